@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 const args = process.argv.slice(2);
-// The node of `dcache run` is in another thread, so this one needs none of the server's modules.
+// Import lazily: `dcache run` starts its node in a worker, so this thread does not need the server's modules.
 async function start() {
   if (args[0] === 'run') return (await import('@dcache/embedded/run')).run(args.slice(1));
   if (args[0] === 'certificate') return (await import('@dcache/embedded/certificate')).certificate(args.slice(1));

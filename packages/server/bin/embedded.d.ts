@@ -1,4 +1,4 @@
-// The entry point `dcache/embedded`. Like the executable, it sits above the package that it loads.
+// The `dcache/embedded` entry point. It lives outside `src`, because `@dcache/embedded` depends on this package.
 export type {
   BackupStatus,
   EmbeddedError,

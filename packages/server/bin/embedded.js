@@ -1,3 +1,3 @@
-// The entry point `dcache/embedded`. Like the executable, it sits above the package that it loads.
-// biome-ignore lint/performance/noReExportAll: the package has the list of names
+// The `dcache/embedded` entry point. It lives outside `src`, because `@dcache/embedded` depends on this package.
+// biome-ignore lint/performance/noReExportAll: the package's index already lists the exports
 export * from '@dcache/embedded';

@@ -77,7 +77,7 @@ export class Chart {
     svgElement('text', { x: margin.left, y: height - 4 }, svg).textContent = `${minutes} min ago`;
     svgElement('text', { x: right, y: height - 4, 'text-anchor': 'end' }, svg).textContent = 'now';
     series.forEach(({ className }, i) => {
-      for (const run of runs(this.#points, i)) {
+      for (const run of segmentsOf(this.#points, i)) {
         const line = run.map(({ atMs, values }) => `${x(atMs).toFixed(1)} ${y(values[i]).toFixed(1)}`).join('L');
         const area = `M${x(run[0].atMs).toFixed(1)} ${bottom}L${line}L${x(run.at(-1).atMs).toFixed(1)} ${bottom}Z`;
         svgElement('path', { class: `area ${className}`, d: area }, svg);
@@ -89,7 +89,7 @@ export class Chart {
     if (nearest) {
       const at = x(nearest.atMs);
       svgElement('line', { class: 'cross', x1: at, x2: at, y1: margin.top, y2: bottom }, svg);
-      parts.push(this.#tip(nearest, at, width));
+      parts.push(this.#tooltip(nearest, at, width));
     }
     this.#host.replaceChildren(...parts);
   }
@@ -100,7 +100,7 @@ export class Chart {
     return this.#points.reduce((best, point) => (!best || distance(point) < distance(best) ? point : best), undefined);
   }
 
-  #tip(point, at, width) {
+  #tooltip(point, at, width) {
     const { series, format } = this.#options;
     const tip = document.createElement('div');
     tip.className = 'tip';
@@ -116,9 +116,9 @@ export class Chart {
 
 const ago = (seconds) => (seconds < 120 ? `${Math.round(seconds)} s ago` : `${Math.round(seconds / 60)} min ago`);
 
-/** Neighbouring points that have a value. */
-function runs(points, i) {
-  const found = [];
+/** Splits series `i` into runs of consecutive points that have a value. */
+function segmentsOf(points, i) {
+  const segments = [];
   let run;
   for (const point of points) {
     if (point.values[i] === null) {
@@ -127,8 +127,8 @@ function runs(points, i) {
       run.push(point);
     } else {
       run = [point];
-      found.push(run);
+      segments.push(run);
     }
   }
-  return found;
+  return segments;
 }

@@ -4,7 +4,7 @@ import { count, counted, fromPercent, shown, span } from './format.js';
 const intervalMs = 5_000;
 const maxRows = 200;
 
-/** The fields of a line of CLIENT LIST. */
+/** Parses one line of CLIENT LIST. */
 function fieldsOf(line) {
   return Object.fromEntries(line.split(' ').map((field) => /^([^=]*)=?(.*)$/s.exec(field).slice(1)));
 }
@@ -15,9 +15,9 @@ function stateOf(client) {
   const subscriptions = Number(client.sub) + Number(client.psub) + Number(client.ssub);
   const keys = (client['waits-for'] ?? '').split(',').map((key) => shown(fromPercent(key)));
   if (isWaiting(client))
-    return element('span', 'waits', client['waits-for'] ? `waiting for ${keys.join(', ')}` : 'waits');
+    return element('span', 'waits', client['waits-for'] ? `waiting for ${keys.join(', ')}` : 'waiting');
   if (subscriptions > 0) return counted(subscriptions, 'subscription');
-  if (client.flags.includes('O')) return 'monitors';
+  if (client.flags.includes('O')) return 'monitoring';
   return client.flags.includes('x') ? 'in a transaction' : '';
 }
 
@@ -27,7 +27,7 @@ export class Clients {
   #content;
   #status;
   #isVisible = false;
-  #isAsking = false;
+  #isPolling = false;
 
   constructor(section, redis) {
     this.#redis = redis;
@@ -41,8 +41,8 @@ export class Clients {
   }
 
   async #poll() {
-    if (!this.#isVisible || document.hidden || this.#isAsking) return;
-    this.#isAsking = true;
+    if (!this.#isVisible || document.hidden || this.#isPolling) return;
+    this.#isPolling = true;
     try {
       const commands = [
         ['CLIENT', 'ID'],
@@ -54,7 +54,7 @@ export class Clients {
     } catch (error) {
       this.#status.textContent = error.message;
     } finally {
-      this.#isAsking = false;
+      this.#isPolling = false;
     }
   }
 
@@ -65,14 +65,14 @@ export class Clients {
     const rows = clients
       .toSorted((a, b) => isWaiting(b) - isWaiting(a))
       .slice(0, maxRows)
-      .map((one) => [
-        shown(one.name || one['lib-name'], 60),
-        stateOf(one),
-        one.addr,
-        shown(fromPercent(one.node ?? '')),
-        one.db,
-        span(Number(one.idle)),
-        one.cmd === 'NULL' ? '' : one.cmd.toUpperCase().replace('|', ' '),
+      .map((client) => [
+        shown(client.name || client['lib-name'], 60),
+        stateOf(client),
+        client.addr,
+        shown(fromPercent(client.node ?? '')),
+        client.db,
+        span(Number(client.idle)),
+        client.cmd === 'NULL' ? '' : client.cmd.toUpperCase().replace('|', ' '),
       ]);
     const columns = {
       Name: '',

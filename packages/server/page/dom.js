@@ -21,12 +21,12 @@ export function table(columns, rows) {
   const toRow = (cells) => element('tr', '', ...cells.map((cell, at) => element('td', classes[at], cell)));
   const head = element('thead', '', element('tr', '', ...titles));
   const frame = element('div', 'rows', element('table', '', head, element('tbody', '', ...rows.map(toRow))));
-  // It can scroll, so the keyboard must reach it.
+  // Make the scrollable area focusable for keyboard users.
   frame.tabIndex = 0;
   return frame;
 }
 
-/** Calls `listener` with whether a part of the element is on the screen, whenever this changes. */
+/** Calls `listener` whenever the element enters or leaves the viewport. */
 export function onVisible(target, listener) {
   new IntersectionObserver((entries) => listener(entries.at(-1).isIntersecting)).observe(target);
 }

@@ -22,7 +22,7 @@ const spanUnits = [
   ['s', 1],
 ];
 
-/** A time in its two largest units, such as `1 h 55 min`. */
+/** Formats a duration in its two largest units, such as `1 h 55 min`. */
 export function span(seconds) {
   const first = spanUnits.findIndex(([, size]) => seconds >= size || size === 1);
   const [unit, size] = spanUnits[first];
@@ -31,9 +31,9 @@ export function span(seconds) {
   return `${Math.floor(seconds / size)} ${unit}${rest > 0 ? ` ${rest} ${nextUnit}` : ''}`;
 }
 
-export const counted = (value, one, many = `${one}s`) => `${count(value)} ${value === 1 ? one : many}`;
+export const counted = (value, singular, plural = `${singular}s`) => `${count(value)} ${value === 1 ? singular : plural}`;
 
-// Keys and values are strings with one character for each byte, because they need not be text.
+// Keys and values are strings with one character per byte, because they need not be text.
 
 export function toBytes(binary) {
   const array = new Uint8Array(binary.length);
@@ -47,7 +47,7 @@ export const fromPercent = (text) => text.replace(/%([\da-f]{2})/gi, (_, digits)
 export const fromHex = (digits) => String.fromCharCode(Number.parseInt(digits, 16));
 const toHex = (character) => character.charCodeAt(0).toString(16).padStart(2, '0');
 
-/** Undefined for bytes that are not valid text. Unless `isWhole`, the last character may be cut. */
+/** Decodes UTF-8, or returns undefined for binary data. Unless `isWhole`, the last character may be truncated. */
 function toText(binary, isWhole) {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(toBytes(binary), {
@@ -59,17 +59,17 @@ function toText(binary, isWhole) {
   }
 }
 
-/** The first bytes as text, with `\xff` for bytes that are not text, or that would change the direction of the text. */
+/** Truncates a value for display, and escapes binary data and bidirectional control characters as `\xff`. */
 export function shown(binary, maxLength = 400) {
   const start = binary.slice(0, maxLength);
   const isWhole = binary.length <= maxLength;
-  const escaped = (part) => part.replace(/[^ -~]/g, (one) => `\\x${toHex(one)}`);
+  const escaped = (part) => part.replace(/[^ -~]/g, (character) => `\\x${toHex(character)}`);
   const text =
-    toText(start, isWhole)?.replace(/[\u202a-\u202e\u2066-\u2069]/g, (one) => escaped(fromText(one))) ?? escaped(start);
+    toText(start, isWhole)?.replace(/[\u202a-\u202e\u2066-\u2069]/g, (character) => escaped(fromText(character))) ?? escaped(start);
   return isWhole ? text : `${text}… (${bytes(binary.length)})`;
 }
 
-/** Text as it is, and other bytes as lines of hexadecimal numbers. */
+/** Returns the decoded text, or a hex dump for binary data. */
 export function readable(binary, isWhole) {
   const toLine = (line) => [...line].map(toHex).join(' ');
   return toText(binary, isWhole) ?? (binary.match(/.{1,16}/gs) ?? []).map(toLine).join('\n');
@@ -78,7 +78,7 @@ export function readable(binary, isWhole) {
 /** Deeper levels of JSON are not indented further. */
 const maxDepth = 20;
 
-/** A JSON object or array on several lines, or undefined for other text. Only its spaces change, so large numbers keep their digits. */
+/** Pretty-prints a JSON object or array, or returns undefined. Only whitespace changes, so large numbers stay exact. */
 export function indented(text) {
   try {
     if (!/^\s*[[{]/.test(text) || !JSON.parse(text)) return undefined;

@@ -2,12 +2,12 @@ const minuteMs = 60_000;
 /** Recent samples are a second apart. Older ones are thinned to the interval of the node's own samples. */
 const recentMs = 5 * minuteMs;
 const sampleMs = 5_000;
-const keptMs = 60 * minuteMs;
+const retentionMs = 60 * minuteMs;
 /** After a longer pause, the samples of the node fill the gap. */
 const gapMs = 2 * sampleMs;
 
 /** The rates between two readings of the node's counters. */
-function between(before, after, atMs) {
+function ratesBetween(before, after, atMs) {
   const seconds = (after.monotonicMs - before.monotonicMs) / 1_000;
   const reads = after.reads - before.reads;
   const writes = after.writes - before.writes;
@@ -40,7 +40,7 @@ export class History {
     this.points = samples.length === 0 ? [] : this.points.filter((point) => point.atMs < timeOf(samples[0]));
     this.#last = undefined;
     for (const sample of samples) {
-      if (this.#last) this.points.push(between(this.#last, sample, timeOf(sample)));
+      if (this.#last) this.points.push(ratesBetween(this.#last, sample, timeOf(sample)));
       this.#last = { ...sample, id };
     }
   }
@@ -48,13 +48,13 @@ export class History {
   /** Adds a reading of the counters. They reset to 0 when the node restarts. */
   add(now, atMs) {
     const last = this.#last;
-    if (last && last.id === now.id && now.monotonicMs > last.monotonicMs) this.points.push(between(last, now, atMs));
+    if (last && last.id === now.id && now.monotonicMs > last.monotonicMs) this.points.push(ratesBetween(last, now, atMs));
     this.#last = now;
     this.points = this.points.filter((point, at, all) => {
       const ageMs = atMs - point.atMs;
       if (ageMs <= recentMs) return true;
       return (
-        ageMs <= keptMs && (at === 0 || Math.floor(point.atMs / sampleMs) !== Math.floor(all[at - 1].atMs / sampleMs))
+        ageMs <= retentionMs && (at === 0 || Math.floor(point.atMs / sampleMs) !== Math.floor(all[at - 1].atMs / sampleMs))
       );
     });
   }

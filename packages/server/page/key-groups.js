@@ -4,12 +4,12 @@ import { bytes, count, counted, percent, shown } from './format.js';
 const timeoutMs = 60_000;
 
 /** Shows the memory by key prefix, when the section first becomes visible. `onChoose` gets the group that was clicked. */
-export function showKeyGroups(section, ask, onChoose) {
+export function showKeyGroups(section, fetchFromNode, onChoose) {
   const status = section.querySelector('[role=status]');
   const load = async () => {
     status.textContent = 'counting';
     try {
-      const response = await ask('/-/memory', { signal: AbortSignal.timeout(timeoutMs) });
+      const response = await fetchFromNode('/-/memory', { signal: AbortSignal.timeout(timeoutMs) });
       if (!response.ok) throw new Error((await response.text()).trim());
       const result = await response.json();
       // With an engine, the node does not hold the keys.
@@ -29,12 +29,12 @@ export function showKeyGroups(section, ask, onChoose) {
 }
 
 function groupsTable({ groups, isSample, bytes: allBytes, unexplainedBytes }, onChoose) {
-  const mark = isSample ? '≈ ' : '';
+  const approximation = isSample ? '≈ ' : '';
   const sizeCells = (size) => {
     const share = Math.min(1, size / allBytes);
     const fill = element('span', 'fill');
     fill.style.width = `${100 * share}%`;
-    return [mark + bytes(size), element('span', 'share', element('span', 'track', fill), percent(share))];
+    return [approximation + bytes(size), element('span', 'share', element('span', 'track', fill), percent(share))];
   };
   const rows = groups.map((group) => {
     const { database, prefix } = group;
@@ -48,7 +48,7 @@ function groupsTable({ groups, isSample, bytes: allBytes, unexplainedBytes }, on
       isRest ? ' other keys' : '',
       database === 0 ? '' : ` in database ${database}`,
     );
-    return [element('span', '', name, note), mark + count(group.keys), ...sizeCells(group.bytes)];
+    return [element('span', '', name, note), approximation + count(group.keys), ...sizeCells(group.bytes)];
   });
   if (unexplainedBytes > 0)
     rows.push([element('span', 'field', 'not in the sample'), '', ...sizeCells(unexplainedBytes)]);

@@ -8,15 +8,15 @@ const maxRounds = 50;
 /**
  * Finds keys by a pattern, and shows the value of one. The source is `RedisKeys` or `PlainKeys`:
  *
- * - `scan(pattern, cursor)` returns `{ keys, cursor }`. The first cursor and the one after the last keys are undefined.
+ * - `scan(pattern, cursor)` returns `{ keys, cursor }`. The cursor is undefined at the start and at the end.
  * - `describe(keys)` returns `{ key, type, items, size, ttlMs }` for each.
  * - `has(key)` is optional, and tells whether the key exists.
  * - `view(key)` returns the elements that show the value.
- * - `onChange(listener)` reports that it has other keys now.
+ * - `onChange(listener)` reports that the database or the type filter has changed.
  */
 export class KeySearch {
   #source;
-  #found;
+  #results;
   #list;
   #value;
   #more;
@@ -26,7 +26,7 @@ export class KeySearch {
 
   constructor(section, source) {
     this.#source = source;
-    this.#found = section.querySelector('.found');
+    this.#results = section.querySelector('.found');
     this.#list = section.querySelector('ul');
     this.#value = section.querySelector('.value');
     this.#more = section.querySelector('.found + .more');
@@ -36,7 +36,7 @@ export class KeySearch {
       event.preventDefault();
       begin();
     });
-    this.#more.addEventListener('click', () => void this.#next());
+    this.#more.addEventListener('click', () => void this.#loadMore());
     if (!source.onChange) return;
     source.onChange(begin);
     onVisible(section, (isVisible) => isVisible && !this.#search && begin());
@@ -49,10 +49,10 @@ export class KeySearch {
     this.#search = { text, patterns, seen: new Set() };
     this.#list.replaceChildren();
     this.#value.replaceChildren(element('p', 'quiet', 'Choose a key to see its value.'));
-    void this.#next();
+    void this.#loadMore();
   }
 
-  async #next() {
+  async #loadMore() {
     const search = this.#search;
     const { text, patterns, seen } = search;
     this.#more.hidden = true;
@@ -71,30 +71,30 @@ export class KeySearch {
       const described = await this.#source.describe([...keys.values()].sort((a, b) => (a.key < b.key ? -1 : 1)));
       if (search !== this.#search) return;
       for (const { key } of described) seen.add(key);
-      this.#list.append(...described.map((one) => this.#item(one)));
+      this.#list.append(...described.map((item) => this.#item(item)));
       this.#more.hidden = patterns.length === 0;
       this.#status.textContent =
         patterns.length === 0 ? counted(seen.size, 'key') : `partial results: ${counted(seen.size, 'key')} so far`;
     } catch (error) {
       if (search === this.#search) this.#status.textContent = error.message;
     }
-    this.#found.hidden = this.#search.seen.size === 0;
+    this.#results.hidden = this.#search.seen.size === 0;
   }
 
-  #item(about) {
-    const { key, type, items, size, ttlMs } = about;
-    const name = button(shown(key), () => void this.#show(about, name));
+  #item(keyInfo) {
+    const { key, type, items, size, ttlMs } = keyInfo;
+    const name = button(shown(key), () => void this.#show(keyInfo, name));
     name.title = name.textContent;
     const kind = items === undefined ? [] : [`${type} · ${count(items)}`];
     const notes = [...kind, ...(ttlMs > 0 ? [`${span(ttlMs / 1_000)} left`] : [])].join(' · ');
     return element('li', '', name, element('span', '', notes), size && element('span', 'size', bytes(size)));
   }
 
-  async #show(about, name) {
-    for (const one of this.#list.querySelectorAll('[aria-current]')) one.removeAttribute('aria-current');
+  async #show(keyInfo, name) {
+    for (const item of this.#list.querySelectorAll('[aria-current]')) item.removeAttribute('aria-current');
     name.setAttribute('aria-current', 'true');
-    const view = await this.#source.view(about).catch((error) => [element('p', 'quiet', error.message)]);
+    const view = await this.#source.view(keyInfo).catch((error) => [element('p', 'quiet', error.message)]);
     if (name.isConnected && name.hasAttribute('aria-current'))
-      this.#value.replaceChildren(element('h3', '', shown(about.key)), ...view);
+      this.#value.replaceChildren(element('h3', '', shown(keyInfo.key)), ...view);
   }
 }

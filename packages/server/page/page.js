@@ -12,7 +12,7 @@ import { Redis } from './redis.js';
 import { RedisKeys } from './redis-keys.js';
 
 const minuteMs = 60_000;
-/** The spans of the charts. A node that has just started fills a shorter one. */
+/** The time ranges of the charts. A node that has just started uses a shorter range. */
 const spans = {
   recent: [minuteMs, 2 * minuteMs, 5 * minuteMs],
   hour: [5 * minuteMs, 15 * minuteMs, 60 * minuteMs],
@@ -21,7 +21,7 @@ const intervalMs = 1_000;
 /** Request timeout, after which the page shows that the node is not responding. */
 const timeoutMs = 4_000;
 const tokenName = 'dcache-token';
-/** An application serves the page, so the browser probably cannot reach the addresses of the members. */
+/** Whether an application serves the UI. If so, the browser probably cannot reach the addresses of the members. */
 const isMounted = new URL('.', import.meta.url).pathname !== '/-/';
 
 const byId = (id) => document.getElementById(id);
@@ -186,7 +186,7 @@ function showMembers({ members, status, backup }) {
   );
 }
 
-/** A node that has died, and is no longer a member. */
+/** Renders a node that has failed and is no longer a member. */
 function lostNode(name) {
   const item = element('li');
   item.append(
@@ -285,7 +285,7 @@ function showSlowest(slowest) {
 function fetchFromNode(path, options = {}) {
   const token = sessionStorage.getItem(tokenName);
   const headers = { ...options.headers, ...(token ? { authorization: `Bearer ${token}` } : {}) };
-  // With the policy of the page, `no-referrer`, a browser may send `Origin: null` with a POST.
+  // With the page's `no-referrer` policy, a browser may send `Origin: null` with a POST.
   const referrerPolicy = 'same-origin';
   return fetch(path.startsWith('/-/') ? new URL(path.slice('/-/'.length), import.meta.url) : path, {
     signal: AbortSignal.timeout(timeoutMs),
@@ -338,13 +338,13 @@ async function step() {
 for (const button of byId('spans').children)
   button.addEventListener('click', () => {
     spansMs = spans[button.value];
-    for (const one of byId('spans').children) one.setAttribute('aria-pressed', one === button);
+    for (const sibling of byId('spans').children) sibling.setAttribute('aria-pressed', sibling === button);
     showCharts(performance.now());
   });
 
 let hasTools = false;
 
-/** The sections are hidden while the page loads, so the browser cannot follow the fragment of its address by itself. */
+/** The sections are hidden while the page loads, so the browser cannot scroll to the URL fragment by itself. */
 function goTo(fragment) {
   const section = /^#(prefixes|keys|clients|console)$/.test(fragment) ? byId(fragment.slice(1)) : undefined;
   section?.scrollIntoView();

@@ -16,18 +16,18 @@ function matches(key, pattern) {
   return key.startsWith(first) && key.length - last.length >= at && key.endsWith(last);
 }
 
-/** The keys of database 0 by plain HTTP, for a page that cannot send Redis commands. See `KeySearch`. */
+/** Lists the keys of database 0 over plain HTTP, if the UI cannot send Redis commands. See `KeySearch`. */
 export class PlainKeys {
-  #ask;
+  #fetchFromNode;
 
-  /** `ask` is `fetch` with the token of the page. */
-  constructor(ask) {
-    this.#ask = ask;
+  /** `fetchFromNode` wraps `fetch` and adds the user's token. */
+  constructor(fetchFromNode) {
+    this.#fetchFromNode = fetchFromNode;
   }
 
   async scan(escaped, cursor) {
     const pattern = escaped.replace(/\\([*?[\\])/g, '$1');
-    const prefix = pattern.split('*')[0].replace(/./gs, (one) => `%${one.charCodeAt(0).toString(16).padStart(2, '0')}`);
+    const prefix = pattern.split('*')[0].replace(/./gs, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, '0')}`);
     const response = await this.#get(
       `/-/keys?prefix=${prefix}${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`,
     );
@@ -50,7 +50,7 @@ export class PlainKeys {
   }
 
   async #get(path) {
-    const response = await this.#ask(path);
+    const response = await this.#fetchFromNode(path);
     if (!response.ok) throw new Error((await response.text()).trim());
     return response;
   }

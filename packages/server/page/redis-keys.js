@@ -3,19 +3,19 @@ import { count, counted, shown } from './format.js';
 import { cell, shownBytes, stringView } from './value.js';
 
 const pageItems = 50;
-/** Limit for the fields that are shown of one entry of a stream. */
+/** Maximum number of fields shown per stream entry. */
 const maxFields = 20;
 
 const pairs = (flat) => Array.from({ length: flat.length / 2 }, (_, at) => [flat[2 * at], flat[2 * at + 1]]);
 
-/** Reads a page by a cursor of HSCAN or SSCAN. */
-const scanned = (command, toRows) => async (run, key, cursor) => {
+/** Returns a function that reads one page with HSCAN or SSCAN. */
+const cursorPager = (command, toRows) => async (run, key, cursor) => {
   const [next, items] = await run(command, key, cursor ?? '0', 'COUNT', pageItems);
   return { rows: toRows(items), next: next === '0' ? undefined : next };
 };
 
-/** Reads a page by ranks. One more item shows whether another page follows. */
-const ranked = (command, options, toItems) => async (run, key, from) => {
+/** Returns a function that reads one page by rank. It fetches an extra item to detect a following page. */
+const rankPager = (command, options, toItems) => async (run, key, from) => {
   const at = from ?? 0;
   const items = toItems(await run(command, key, at, at + pageItems, ...options));
   const rows = items.slice(0, pageItems).map((cells, i) => [count(at + i), ...cells.map(cell)]);
@@ -44,25 +44,25 @@ const types = {
     length: 'HLEN',
     names: ['field'],
     columns: { Field: 'data', Value: 'data' },
-    page: scanned('HSCAN', (flat) => pairs(flat.map(cell))),
+    page: cursorPager('HSCAN', (flat) => pairs(flat.map(cell))),
   },
   set: {
     length: 'SCARD',
     names: ['member'],
     columns: { Member: 'data' },
-    page: scanned('SSCAN', (members) => members.map((member) => [cell(member)])),
+    page: cursorPager('SSCAN', (members) => members.map((member) => [cell(member)])),
   },
   list: {
     length: 'LLEN',
     names: ['element'],
     columns: { Index: 'number', Element: 'data' },
-    page: ranked('LRANGE', [], (elements) => elements.map((element) => [element])),
+    page: rankPager('LRANGE', [], (elements) => elements.map((element) => [element])),
   },
   zset: {
     length: 'ZCARD',
     names: ['member'],
     columns: { Rank: 'number', Member: 'data', Score: 'number' },
-    page: ranked('ZRANGE', ['WITHSCORES'], pairs),
+    page: rankPager('ZRANGE', ['WITHSCORES'], pairs),
   },
   stream: {
     length: 'XLEN',
@@ -72,7 +72,7 @@ const types = {
   },
 };
 
-/** In parts, because the size of a reply is limited. */
+/** Reads a string in chunks, because the size of a reply is limited. */
 async function readString(run, key) {
   const partBytes = 16 * 1_048_576;
   let value = '';
@@ -92,18 +92,18 @@ function groupsTable(groups) {
 }
 
 /** A table with buttons for the previous and the next page. `read` takes the position of a page, or undefined for the first. */
-async function paged(columns, read) {
+async function pagedTable(columns, read) {
   const frame = element('div');
   const show = async (positions) => {
     const { rows, next } = await read(positions.at(-1));
-    const go = (text, to) => {
+    const pageButton = (text, to) => {
       const fail = (error) => frame.replaceChildren(element('p', 'quiet', error.message));
       const refocus = () => frame.querySelector(`[value=${text}]`).focus();
       const control = button(text, () => void show(to).then(refocus, fail), 'more');
       return Object.assign(control, { value: text, disabled: !to });
     };
-    const previous = go('Previous', positions.length > 0 && positions.slice(0, -1));
-    const following = go('Next', next !== undefined && [...positions, next]);
+    const previous = pageButton('Previous', positions.length > 0 && positions.slice(0, -1));
+    const following = pageButton('Next', next !== undefined && [...positions, next]);
     const number = element('span', 'quiet', `page ${positions.length + 1}`);
     frame.replaceChildren(table(columns, rows));
     if (!previous.disabled || !following.disabled) frame.append(element('div', 'pages', number, previous, following));
@@ -112,7 +112,7 @@ async function paged(columns, read) {
   return frame;
 }
 
-/** The keys of the chosen database, by Redis commands. See `KeySearch`. */
+/** Lists the keys of the selected database with Redis commands. See `KeySearch`. */
 export class RedisKeys {
   #redis;
   #type;
@@ -129,7 +129,7 @@ export class RedisKeys {
   }
 
   async scan(pattern, cursor) {
-    // The search reports a failure of the node.
+    // Ignore errors, because the scan below reports them.
     if (cursor === undefined) this.#redis.countKeys().catch(() => {});
     const type = this.#type.value ? ['TYPE', this.#type.value] : [];
     const [next, keys] = await this.#redis.run('SCAN', cursor ?? '0', 'MATCH', pattern, 'COUNT', 500, ...type);
@@ -141,10 +141,10 @@ export class RedisKeys {
     return typeof type === 'string' && type !== 'none' && type === (this.#type.value || type);
   }
 
-  /** Leaves out the keys that have gone meanwhile. */
+  /** Fetches the metadata of keys, and omits those that no longer exist. */
   async describe(keys) {
-    const questions = [['TYPE'], ['PTTL'], ['MEMORY', 'USAGE']];
-    const results = await this.#redis.pipeline(keys.flatMap(({ key }) => questions.map((words) => [...words, key])));
+    const commands = [['TYPE'], ['PTTL'], ['MEMORY', 'USAGE']];
+    const results = await this.#redis.pipeline(keys.flatMap(({ key }) => commands.map((words) => [...words, key])));
     const number = (result) => (typeof result === 'number' ? result : undefined);
     const described = keys.map(({ key }, at) => {
       const [type, ttlMs, size] = results.slice(3 * at, 3 * at + 3);
@@ -152,7 +152,7 @@ export class RedisKeys {
     });
     const collections = described.filter(({ type }) => Object.hasOwn(types, type));
     const lengths = await this.#redis.pipeline(collections.map(({ key, type }) => [types[type].length, key]));
-    for (const [at, one] of collections.entries()) one.items = number(lengths[at]);
+    for (const [at, collection] of collections.entries()) collection.items = number(lengths[at]);
     return described.filter(({ type }) => type !== 'none');
   }
 
@@ -175,7 +175,7 @@ export class RedisKeys {
     return [
       element('p', 'quiet', summary.join(' · ')),
       ...(groups?.length > 0 ? [groupsTable(groups)] : []),
-      await paged(columns, (position) => page(run, key, position)),
+      await pagedTable(columns, (position) => page(run, key, position)),
     ];
   }
 }

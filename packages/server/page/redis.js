@@ -1,7 +1,7 @@
 import { count, toBytes } from './format.js';
 
 const timeoutMs = 30_000;
-/** The page reads at most this much of an answer, in bytes. */
+/** Maximum size of a response. */
 const maxResponseBytes = 32 * 1_048_576;
 const databases = 16;
 
@@ -18,45 +18,45 @@ export async function readStart(response, maxBytes) {
   return new Blob(parts).slice(0, maxBytes);
 }
 
-function decoded(result) {
-  if (Array.isArray(result)) return result.map(decoded);
+function decodeResult(result) {
+  if (Array.isArray(result)) return result.map(decodeResult);
   if (result?.error !== undefined) return new Error(result.error);
   return typeof result === 'string' ? atob(result) : result;
 }
 
-/** Keeps integers exact that are too large for a number. */
-const exact = (_, value, context) =>
+/** A JSON reviver that preserves integers beyond the safe range. */
+const reviveBigInt = (_, value, context) =>
   typeof value === 'number' && !Number.isSafeInteger(value) && context ? BigInt(context.source) : value;
 
-/** Sends Redis commands to the database that the user has chosen. Strings have one character for each byte. */
+/** Sends Redis commands to the database that the user has chosen. Strings have one character per byte. */
 export class Redis extends EventTarget {
-  #ask;
-  #choice;
-  #last = Promise.resolve();
+  #fetchFromNode;
+  #selector;
+  #queue = Promise.resolve();
 
-  /** `ask` is `fetch` with the token of the page. `choice` is the element that selects the database. */
-  constructor(ask, choice) {
+  /** `fetchFromNode` wraps `fetch` and adds the user's token. `selector` is the element that selects the database. */
+  constructor(fetchFromNode, selector) {
     super();
-    this.#ask = ask;
-    this.#choice = choice;
-    choice.append(...Array.from({ length: databases }, (_, at) => new Option(`Database ${at}`, at)));
-    choice.addEventListener('change', () => this.dispatchEvent(new Event('select')));
+    this.#fetchFromNode = fetchFromNode;
+    this.#selector = selector;
+    selector.append(...Array.from({ length: databases }, (_, at) => new Option(`Database ${at}`, at)));
+    selector.addEventListener('change', () => this.dispatchEvent(new Event('select')));
   }
 
   get database() {
-    return Number(this.#choice.value);
+    return Number(this.#selector.value);
   }
 
   select(database) {
     if (!/^\d+$/.test(database) || Number(database) >= databases) throw new Error('ERR DB index is out of range');
-    this.#choice.value = Number(database);
+    this.#selector.value = Number(database);
     this.dispatchEvent(new Event('select'));
   }
 
   /** Writes the number of keys beside each database. */
   async countKeys() {
     const info = await this.run('INFO', 'keyspace');
-    for (const option of this.#choice.options) {
+    for (const option of this.#selector.options) {
       const keys = new RegExp(`^db${option.value}:keys=(\\d+)`, 'm').exec(info)?.[1];
       option.text = `Database ${option.value}${keys ? ` (${count(Number(keys))})` : ''}`;
     }
@@ -65,27 +65,27 @@ export class Redis extends EventTarget {
   /** Returns the result of each command, or its `Error`. The reads count neither in the charts nor for eviction. */
   async pipeline(commands, database = this.database) {
     if (commands.length === 0) return [];
-    return (await this.#inTurn([['CLIENT', 'NO-TOUCH', 'ON'], ...commands], database)).slice(1);
+    return (await this.#enqueue([['CLIENT', 'NO-TOUCH', 'ON'], ...commands], database)).slice(1);
   }
 
-  /** Runs a command of the user, which counts like that of any client. */
+  /** Runs a console command. Unlike `pipeline`, it affects statistics and eviction. */
   async runAsUser(words) {
-    const [result] = await this.#inTurn([words], this.database);
+    const [result] = await this.#enqueue([words], this.database);
     if (result instanceof Error) throw result;
     return result;
   }
 
   /** One request runs at a time, because CLIENT LIST would show the others. */
-  #inTurn(commands, database) {
-    const results = this.#last.then(() => this.#send(commands, database));
-    this.#last = results.catch(() => {});
+  #enqueue(commands, database) {
+    const results = this.#queue.then(() => this.#send(commands, database));
+    this.#queue = results.catch(() => {});
     return results;
   }
 
   async #send(commands, database) {
-    // The node keeps bytes that are not UTF-8, unless it sees what looks like the escape of such a character.
+    // The node preserves non-UTF-8 bytes unless it sees a non-ASCII `\u` escape, so hide literal backslashes.
     const body = toBytes(JSON.stringify(commands).replaceAll('\\\\', '\\u005c'));
-    const response = await this.#ask(`/-/redis/${database === 0 ? '' : `${database}/`}pipeline`, {
+    const response = await this.#fetchFromNode(`/-/redis/${database === 0 ? '' : `${database}/`}pipeline`, {
       method: 'POST',
       body,
       headers: { 'upstash-encoding': 'base64' },
@@ -93,9 +93,9 @@ export class Redis extends EventTarget {
     });
     const start = await readStart(response, maxResponseBytes);
     if (start.size === maxResponseBytes) throw new Error('The reply is too large for the web UI.');
-    const parsed = JSON.parse(await start.text(), exact);
+    const parsed = JSON.parse(await start.text(), reviveBigInt);
     if (!response.ok) throw new Error(parsed.error);
-    return parsed.map((one) => (one.result === 'OK' ? 'OK' : decoded('error' in one ? one : one.result)));
+    return parsed.map((reply) => (reply.result === 'OK' ? 'OK' : decodeResult('error' in reply ? reply : reply.result)));
   }
 
   /** Like `pipeline`, but rejects with the first error. */

@@ -1,7 +1,7 @@
 import { button, element } from './dom.js';
 import { bytes, indented, readable, shown, toBytes } from './format.js';
 
-/** Of a larger value, only the beginning is read until the user asks for all. In bytes. */
+/** The size of a value's preview. The rest is read on request. */
 export const shownBytes = 16_384;
 /** A larger value would freeze the browser, so it is offered as a file. */
 const maxRenderedBytes = 2 * 1_048_576;
@@ -16,20 +16,20 @@ export function stringView(start, length, type, readWhole) {
   const json = isWhole ? indented(text) : undefined;
   if (json !== undefined) summary.push('JSON, formatted');
   const view = element('div', '', element('p', 'quiet', summary.join(' · ')), element('pre', '', json ?? text));
-  if (!isWhole) view.append(wholeButton(view, length, type, readWhole));
+  if (!isWhole) view.append(expandButton(view, length, type, readWhole));
   return [view];
 }
 
-/** An item of a collection. A long one, and JSON, can be expanded. */
+/** Renders a collection item. Long items and JSON can be expanded. */
 export function cell(binary) {
   const isLong = binary.length > cellBytes;
   if (!isLong && !indented(binary)?.includes('\n')) return shown(binary);
   const view = element('span', '', shown(binary, cellBytes), ' ');
-  view.append(wholeButton(view, binary.length, '', async () => binary, isLong ? undefined : 'Format'));
+  view.append(expandButton(view, binary.length, '', async () => binary, isLong ? undefined : 'Format'));
   return view;
 }
 
-function wholeButton(view, length, type, readWhole, label = 'Show all') {
+function expandButton(view, length, type, readWhole, label = 'Show all') {
   const show = (whole) =>
     whole.length > maxRenderedBytes ? download(whole) : view.replaceChildren(...stringView(whole, whole.length, type));
   const fail = (error) => view.append(element('p', 'quiet', error.message));

@@ -94,7 +94,7 @@ export async function restoreCollection(
 }
 
 function wasWritten({ type, results }: Reply): boolean {
-  return type === ReplyType.ok && (results ?? []).every((one) => one.type === ReplyType.ok);
+  return type === ReplyType.ok && (results ?? []).every((result) => result.type === ReplyType.ok);
 }
 
 function put(key: Uint8Array, collection: CollectionType, items: readonly Item[]): TransactionWrite {
@@ -110,14 +110,14 @@ function* batchesOf(collection: Collection): Generator<readonly Item[]> {
   let batch: Item[] = [];
   let bytes = 0;
   for (let rank = 0; rank < collection.size; rank++) {
-    const one = collection.at(rank)!;
-    const size = one.member.length + one.value.length;
+    const entry = collection.at(rank)!;
+    const size = entry.member.length + entry.value.length;
     if (batch.length === batchItems || (batch.length > 0 && bytes + size > batchBytes)) {
       yield batch;
       batch = [];
       bytes = 0;
     }
-    batch.push(collection.expiring === 0 ? one : item(one.member, one.value, collection.expiryOf(one.member)));
+    batch.push(collection.expiring === 0 ? entry : item(entry.member, entry.value, collection.expiryOf(entry.member)));
     bytes += size;
   }
   yield batch;

@@ -146,7 +146,7 @@ export class SnapshotRestore {
       if (outcome !== 'disturbed') return outcome === 'restored';
       const store = await settled();
       if (store.has(saved.key)) return false;
-      // In a cache that evicts, the last attempt may have failed for lack of room.
+      // In a cache that evicts, the last attempt may have failed for lack of memory.
       if (attempt === maxAttempts && store.stats().evictions > evictions) return false;
       evictions = store.stats().evictions;
     }
@@ -209,7 +209,7 @@ export class SnapshotRestore {
     return missing;
   }
 
-  /** False for a value that is too large, and for the keys that version 0.2.0 has written by mistake. */
+  /** False for a value that is too large, and for the keys that version 0.2.0 wrote by mistake. */
   #isAccepted({ key, flags, valueBytes }: ScanEntry): boolean {
     if (key.length > maxLimits.maxKeyBytes || isLibrariesKey(key)) return false;
     const maxBytes = this.#target.maxValueBytes + (hasTypePrefix(flags) ? maxTypePrefixBytes : 0);

@@ -6,7 +6,7 @@ const shortBytes = 2_097_152;
 
 /**
  * Divides the time of the event loop between large requests and everything else. In each turn, large requests run for
- * about 10 ms. After that, small requests and the messages of Raft are handled.
+ * about 10 ms. After that, small requests and the Raft messages are handled.
  */
 export class TimeSlices {
   /** Waiting requests, short and long ones. They alternate, so that short ones do not wait for all long ones. */
@@ -15,7 +15,7 @@ export class TimeSlices {
   #isScheduled = false;
   #startMs: number | undefined;
 
-  /** Whether a large request may run in this turn. The first one always may. */
+  /** Returns whether a large request may run in this turn. The first call in a turn starts the time slice. */
   get hasTime(): boolean {
     const nowMs = performance.now();
     if (this.#startMs === undefined) {

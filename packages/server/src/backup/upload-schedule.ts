@@ -25,7 +25,7 @@ export class UploadSchedule {
   readonly #handover: Handover;
   /** The monotonic time of the oldest entry that may not be in the backup, or at which this node began to lead. */
   #waitingSinceMs: number | undefined;
-  /** Whether the last upload had no write of a client to send. */
+  /** Whether the last upload contained no client writes. */
   #isQuiet = true;
   #revision = 0;
   readonly #snapshotRetry = new SnapshotRetry();

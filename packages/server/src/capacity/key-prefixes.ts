@@ -36,7 +36,7 @@ export function largestPrefixes(store: Pick<Store, 'scanFrom' | 'sizeOf' | 'stat
   const hasMissedMost = expectedBytes > 2 * sampledBytes;
   if (hasMissedMost) sizes.set('a few large keys (find them with redis-cli --memkeys)', expectedBytes - sampledBytes);
   return [...sizes]
-    .sort(([, one], [, other]) => other - one)
+    .sort(([, a], [, b]) => b - a)
     .slice(0, namedPrefixes)
     .map(([name, bytes]) => `${name} (${Math.round((100 * bytes) / (hasMissedMost ? expectedBytes : sampledBytes))}%)`)
     .join(', ');

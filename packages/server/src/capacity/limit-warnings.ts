@@ -21,7 +21,7 @@ export class LimitWarnings {
   }
 
   /**
-   * Warns once for each limit that this node has no memory for. The limit may come from a larger machine, or from a
+   * Warns once per limit that this node has no memory for. The limit may come from a larger machine, or from a
    * backup.
    */
   checkHost(maxBytes: number, host: Host = currentHost()): void {

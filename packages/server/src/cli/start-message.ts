@@ -18,7 +18,7 @@ dcache --help lists all commands and flags. dcache-client reads and writes keys.
 const formatNode = ({ host, port }: Address): string => formatAddress(host, port);
 
 /**
- * The message for a user at a terminal after the start: version, addresses, and commands to reach the node. `cluster`
+ * Formats the startup banner for a terminal: version, addresses, and commands to reach the node. `cluster`
  * is the cluster to which the node already belonged. A node without one may still be waiting.
  */
 export function startMessage(

@@ -56,7 +56,7 @@ export class EngineBackup {
       );
     this.#store.advance(this.#nowMs());
     await this.#copyLibraries();
-    for (const one of used) await this.#copyDatabase(one);
+    for (const database of used) await this.#copyDatabase(database);
     return this.#store;
   }
 
@@ -155,10 +155,10 @@ export class EngineBackup {
     const all = (listed as readonly EngineReply[]).map(fieldsOf).map((library) => ({
       name: textOf(library.get('library_name')),
       code: library.get('library_code') as Uint8Array,
-      functions: (library.get('functions') as readonly EngineReply[]).map(fieldsOf).map((one) => ({
-        name: textOf(one.get('name')),
-        description: one.get('description') ? textOf(one.get('description')) : undefined,
-        flags: (one.get('flags') as readonly EngineReply[]).map((flag) => textOf(flag) as FunctionFlag),
+      functions: (library.get('functions') as readonly EngineReply[]).map(fieldsOf).map((fields) => ({
+        name: textOf(fields.get('name')),
+        description: fields.get('description') ? textOf(fields.get('description')) : undefined,
+        flags: (fields.get('flags') as readonly EngineReply[]).map((flag) => textOf(flag) as FunctionFlag),
       })),
     }));
     if (all.length > 0) this.#add(librariesKey, { value: new FunctionLibraries(all).encode() }, 0, null);

@@ -5,11 +5,11 @@ import type { EngineLink, EnginePrimary } from './engine-link.js';
 import { internalKeyPrefix, revisionFrom } from './names.js';
 import { metadataScript } from './scripts.js';
 
-/** Limit for the scans of one page. If few keys have the prefix, a page can be empty although others follow. */
+/** Maximum number of SCAN calls per page. If few keys have the prefix, a page can be empty although others follow. */
 const maxRounds = 20;
 const internalPrefix = Buffer.from(internalKeyPrefix);
 
-/** Lists keys by prefix, from one server of the engine after the other. A cursor is valid on every node of dcache. */
+/** Lists keys by prefix, scanning the engine's servers in turn. A cursor is valid on every dcache node. */
 export class EnginePages implements KeyScan {
   readonly #link: EngineLink;
   readonly #nowMs: () => number;

@@ -8,10 +8,10 @@ import { internalKeyPrefix } from './names.js';
 
 const queryChannel = `${internalKeyPrefix}questions`;
 const replyChannelOf = (name: string): string => `${internalKeyPrefix}answers:${name}`;
-/** Time limit for the answers to a question, in milliseconds. */
+/** How long a query waits for replies. */
 const replyTimeoutMs = 250;
 
-interface Question {
+interface PendingQuery {
   readonly answers: (readonly Uint8Array[])[];
   readonly answered: () => void;
 }
@@ -21,7 +21,7 @@ export class EngineRelay implements RespRelay {
   readonly #link: EngineLink;
   readonly #clock: Clock;
   readonly #name = randomBytes(8).toString('hex');
-  readonly #pending = new Map<string, Question>();
+  readonly #pending = new Map<string, PendingQuery>();
   #lastId = 0;
   /** Never called: the engine itself passes all other messages on. */
   onMessage: RespRelay['onMessage'] = () => {};
@@ -45,7 +45,7 @@ export class EngineRelay implements RespRelay {
     const id = Buffer.from(String(++this.#lastId));
     const answers: (readonly Uint8Array[])[] = [];
     const message = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [Buffer.from(this.#name), id, ...parts] }]);
-    // In a cluster, PUBLISH counts only the subscribers of one server. Then the time limit ends the question.
+    // In a cluster, PUBLISH counts only the subscribers of one server. The query then ends at its timeout.
     let expectedReplies = Number.POSITIVE_INFINITY;
     return new Promise((resolve, reject) => {
       const done = (): void => {
@@ -67,8 +67,8 @@ export class EngineRelay implements RespRelay {
   }
 
   #onQuery(message: Uint8Array): void {
-    const [question] = decodeRelayMessages(message);
-    const [from, id, ...parts] = question?.parts ?? [];
+    const [query] = decodeRelayMessages(message);
+    const [from, id, ...parts] = query?.parts ?? [];
     if (!from || !id || textOf(from) === this.#name) return;
     const reply: RelayMessage = { topic: RelayTopic.answer, parts: [id, ...this.onQuestion(parts)] };
     this.#link.read(undefined, ['PUBLISH', replyChannelOf(textOf(from)), encodeRelayMessages([reply])]).catch(() => {
@@ -79,9 +79,9 @@ export class EngineRelay implements RespRelay {
   #onReply(message: Uint8Array): void {
     const [answer] = decodeRelayMessages(message);
     const [id, ...parts] = answer?.parts ?? [];
-    const question = id && this.#pending.get(textOf(id));
-    if (!question) return;
-    question.answers.push(parts.map((part) => new Uint8Array(part)));
-    question.answered();
+    const query = id && this.#pending.get(textOf(id));
+    if (!query) return;
+    query.answers.push(parts.map((part) => new Uint8Array(part)));
+    query.answered();
   }
 }

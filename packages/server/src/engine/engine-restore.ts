@@ -20,7 +20,7 @@ import type { EngineLink } from './engine-link.js';
 import { bulkLane, describeKey, usedDatabases } from './keyspace.js';
 import { EngineError } from './wire/reply.js';
 
-/** Limits for the keys that are sent before their replies are awaited. */
+/** Limits for one pipelined batch. */
 const batchKeys = 250;
 const batchBytes = 4 * 1_048_576;
 

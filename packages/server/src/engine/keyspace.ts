@@ -2,7 +2,7 @@ import type { EngineLink, EnginePrimary } from './engine-link.js';
 import type { LaneKind } from './wire/connection.js';
 import { textOf } from './wire/topology.js';
 
-/** A database of one server of the engine that has keys. */
+/** A non-empty database on one of the engine's servers. */
 export interface UsedDatabase {
   readonly primary: EnginePrimary;
   readonly database: number;
@@ -10,11 +10,11 @@ export interface UsedDatabase {
 }
 
 export async function usedDatabases(link: EngineLink): Promise<readonly UsedDatabase[]> {
-  const found = link.primaries().map(async (primary) => {
+  const perPrimary = link.primaries().map(async (primary) => {
     const lines = textOf(await primary.read(['INFO', 'keyspace'])).matchAll(/^db(\d+):keys=([1-9]\d*)/gm);
     return [...lines].map(([, database, keys]) => ({ primary, database: Number(database), keys: Number(keys) }));
   });
-  return (await Promise.all(found)).flat();
+  return (await Promise.all(perPrimary)).flat();
 }
 
 export function bulkLane(database: number): LaneKind {

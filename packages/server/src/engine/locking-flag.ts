@@ -3,7 +3,7 @@ import type { RespReply } from '@dcache/protocol/commands';
 import type { Arguments } from '@dcache/redis';
 
 const flag = 'allow-key-locking';
-/** Limit for the scripts that are remembered. For a forgotten one, the client gets NOSCRIPT and sends it again. */
+/** Maximum number of cached digests. After an eviction, the client gets NOSCRIPT and sends it again. */
 const maxScripts = 1_000;
 
 const textOf = (bytes: Uint8Array | undefined, maxBytes?: number): string =>
@@ -23,7 +23,7 @@ export class LockingFlag {
     if (name === 'eval' || name === 'eval_ro') return args.map((arg, at) => (at === 1 ? this.#script(arg) : arg));
     if (isLoad(name, args)) return args.map((arg, at) => (at === 2 ? this.#script(arg) : arg));
     if (this.#digests.size === 0 || !(name === 'script' || name.startsWith('evalsha'))) return args;
-    const digestOf = (one: Uint8Array): Uint8Array => this.#digests.get(textOf(one, 41).toLowerCase()) ?? one;
+    const digestOf = (digest: Uint8Array): Uint8Array => this.#digests.get(textOf(digest, 41).toLowerCase()) ?? digest;
     return args.map((arg, at) => (at === 1 || name === 'script' ? digestOf(arg) : arg));
   }
 
@@ -36,7 +36,7 @@ export class LockingFlag {
     const line = /^#![^\r\n]*/.exec(textOf(script, 1_024))?.[0];
     if (!line?.includes(flag)) return script;
     const without = line.replace(/ flags=(\S*)/g, (_, flags: string) => {
-      const others = flags.split(',').filter((one) => one !== flag);
+      const others = flags.split(',').filter((name) => name !== flag);
       return others.length === 0 ? '' : ` flags=${others.join()}`;
     });
     const changed = Buffer.concat([Buffer.from(without, 'latin1'), script.subarray(line.length)]);

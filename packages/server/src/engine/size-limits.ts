@@ -8,7 +8,7 @@ const tooLong = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 /** KEYS: a key. ARGV: the bytes to append, and the limit for the value. */
 const appendScript = `
 local length = redis.pcall('STRLEN', KEYS[1])
--- The key has another type. An error that is returned, not raised, keeps its words.
+-- The key has the wrong type. Returning the error instead of raising it preserves its message.
 if type(length) == 'table' then return length end
 if length + #ARGV[1] > tonumber(ARGV[2]) then return redis.error_reply('${tooLong}') end
 return redis.call('APPEND', KEYS[1], ARGV[1])

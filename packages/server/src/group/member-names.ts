@@ -1,6 +1,6 @@
 import type { Logger } from '@dcache/base';
 
-/** Fields in the log lines of Raft that contain the Raft ID of a member, or a list of ids. */
+/** The fields of Raft's log lines that contain one or more Raft IDs. */
 const memberFields: ReadonlySet<string> = new Set(['to', 'from', 'leader', 'full', 'silent']);
 
 /** Returns a logger that replaces the Raft IDs of members by their names. */

@@ -28,7 +28,7 @@ export class MemoryReturn {
   }
 
   /**
-   * Call this periodically with the current sizes of the store and of a log in memory. Returns whether the size of the
+   * Call this periodically with the current sizes of the store and of an in-memory log. Returns whether the size of the
    * store has changed since the last call.
    */
   poll(allocatedBytes: number, logBytes = 0): boolean {

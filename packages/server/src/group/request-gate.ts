@@ -17,7 +17,7 @@ import { replyOf, report } from '../log/write-receiver.js';
 import { withDefaultTtl } from './default-ttl.js';
 import type { ValueReader } from './value-reader.js';
 
-/** Time limit for pending requests when the node stops, in milliseconds. */
+/** Timeout for pending requests when the node stops, in milliseconds. */
 const drainMs = 1_000;
 /** Interval at which `drain` checks for pending requests, in milliseconds. */
 const pollIntervalMs = 10;
@@ -26,7 +26,7 @@ const pollIntervalMs = 10;
 export interface RequestTarget extends Omit<CommandHandler, 'write'> {
   /** Whether any writes are pending. */
   readonly isWriting: boolean;
-  /** Reads the store from a `WriteObserver`. An engine has neither. */
+  /** Reads the store from a `WriteObserver`. Undefined in engine mode. */
   readonly values?: ValueReader;
   submit(command: Command, receiver: WriteReceiver, options?: RequestOptions): void;
 }

@@ -21,7 +21,7 @@ export class WriteWindow<Write extends { readonly bytes: number }> {
     else this.#begin(write);
   }
 
-  /** Releases a write's share of the window. Call this exactly once for each started write. */
+  /** Releases a write's share of the window. Call this exactly once per started write. */
   end({ bytes }: Write): void {
     this.#startedBytes -= bytes;
     // Guard against reentry, because starting a write can complete it synchronously.

@@ -42,7 +42,7 @@ export function assess(facts: ClusterFacts): Assessment {
   const { leader, confState, members, isCommitStalled, isOutOfSpace } = facts;
   const byId = new Map(members.map((member) => [member.id, member]));
   const memberOf = (id: number): MemberFacts => byId.get(id)!;
-  const areLinked = (one: number, other: number): boolean => memberOf(one).hears(other) && memberOf(other).hears(one);
+  const areLinked = (voter: number, other: number): boolean => memberOf(voter).hears(other) && memberOf(other).hears(voter);
   const tolerated = toleratedFailures({
     leader,
     confState,
@@ -61,10 +61,10 @@ export function assess(facts: ClusterFacts): Assessment {
     if (problem) problems.set(member.id, problem);
     if (warning) warnings.push(warning);
   }
-  for (const [at, one] of voters.entries())
-    for (const other of voters.slice(at + 1).filter(({ id }) => !areLinked(one.id, id))) {
-      warnings.push(`${one.name} and ${other.name} cannot reach each other; check the network between them`);
-      for (const { id } of [one, other]) if (!problems.has(id)) problems.set(id, 'broken link');
+  for (const [at, voter] of voters.entries())
+    for (const other of voters.slice(at + 1).filter(({ id }) => !areLinked(voter.id, id))) {
+      warnings.push(`${voter.name} and ${other.name} cannot reach each other; check the network between them`);
+      for (const { id } of [voter, other]) if (!problems.has(id)) problems.set(id, 'broken link');
     }
   const outage = outageOf(facts);
   return {

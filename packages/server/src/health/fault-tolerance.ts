@@ -5,8 +5,8 @@ export interface VoterFacts {
   readonly confState: Pick<ConfState, 'voters' | 'votersOutgoing'>;
   /** Whether a voter runs, and stores new entries. */
   readonly canCommit: (id: number) => boolean;
-  /** Whether two voters hear each other. */
-  readonly areLinked: (one: number, other: number) => boolean;
+  /** Whether two voters receive each other's reports. */
+  readonly areLinked: (a: number, b: number) => boolean;
   /** Whether the backup would vote for this voter if it lost its only partner. */
   readonly backupVotesFor: (id: number) => boolean;
   /**
@@ -40,6 +40,6 @@ function fullyLinked(voters: readonly number[], facts: VoterFacts): readonly num
   const broken = voters.map((id) =>
     id === facts.leader ? 0 : voters.filter((other) => other !== id && !facts.areLinked(id, other)).length,
   );
-  const most = Math.max(0, ...broken);
-  return most === 0 ? voters : fullyLinked(voters.toSpliced(broken.indexOf(most), 1), facts);
+  const maxBroken = Math.max(0, ...broken);
+  return maxBroken === 0 ? voters : fullyLinked(voters.toSpliced(broken.indexOf(maxBroken), 1), facts);
 }

@@ -27,7 +27,7 @@ export class NodeHealth {
     this.#termLag = new LagWatch(threshold);
   }
 
-  /** Undefined unless the node is stuck. On a healthy node, this is cheap enough for each request. */
+  /** Returns why the node is stuck, after clearing any lag that has ended. Cheap enough to call for each request. */
   get whyStuck(): string | undefined {
     const isUnheard = this.#unheard > this.#threshold;
     if (!isUnheard && !this.#appliedLag.isLagging && !this.#termLag.isLagging) return undefined;

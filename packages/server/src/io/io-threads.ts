@@ -15,7 +15,7 @@ import { ThreadHandle } from './thread-handle.js';
 
 /** Interval at which the main thread publishes log time to the I/O threads. */
 const publishIntervalMs = 50;
-/** Pause before a thread that has failed is replaced, in milliseconds. */
+/** Delay before a thread that has failed is replaced, in milliseconds. */
 const restartMs = 500;
 /** The TCP keepalive delay, which matches the RPC port. */
 const keepAliveMs = 15_000;
@@ -120,7 +120,7 @@ export class IoThreads implements ClientPort {
     await Promise.all([...this.#threads.values()].map((thread) => thread.report()));
   }
 
-  /** The threads read certificates and tokens again. */
+  /** Tells the threads to reload certificates and tokens. */
   reload(): void {
     this.#broadcast('reload');
   }

@@ -116,7 +116,7 @@ export class MainLink {
     return this.#barrier;
   }
 
-  /** The main thread reads the keys. Rejects with a `LargeValues` if the values have more than `maxBytes`. */
+  /** Reads keys on the main thread. Rejects with a `LargeValues` if the values have more than `maxBytes`. */
   read(
     keys: readonly Uint8Array[],
     level: ReadLevel | undefined,
@@ -139,7 +139,7 @@ export class MainLink {
     else waiting?.resolve(outcome);
   }
 
-  /** The functions for messages that concern requests or connections. */
+  /** The handlers for messages about requests or connections. */
   readonly handlers: Omit<Handlers<ToThread>, Control> = {
     outcomes: (bytes) => {
       for (const [number, outcome] of decodeOutcomes(bytes)) this.#settle(number, outcome);

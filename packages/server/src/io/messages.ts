@@ -26,16 +26,16 @@ export interface RelayEnd {
   accepted(bytes: number): void;
   /** Nothing more will be received. */
   receiveEnd(): void;
-  /** The other side has gone, or its thread. */
+  /** The other side has closed, or its thread has exited. */
   receiveClose(): void;
 }
 
 /** A handler for each message type, which receives the message's remaining fields. */
 export type Handlers<Message extends readonly [string, ...unknown[]]> = {
-  readonly [One in Message as One[0]]: One extends readonly [string, ...infer Rest] ? (...rest: Rest) => void : never;
+  readonly [One in Message as Variant[0]]: Variant extends readonly [string, ...infer Rest] ? (...rest: Rest) => void : never;
 };
 
-/** Passes a message to its function. */
+/** Passes a message to its handler. */
 export function handle<Message extends readonly [string, ...unknown[]]>(
   handlers: Handlers<Message>,
   [type, ...rest]: Message,
@@ -48,7 +48,7 @@ export interface RelayedClient {
   readonly protocol: RelayedProtocol;
   readonly address: string | undefined;
   readonly port: number | undefined;
-  /** Undefined without TLS, and if peers prove nothing by certificates. */
+  /** Undefined without TLS, or if peers do not authenticate with certificates. */
   readonly certificate: PeerCertificate | undefined;
 }
 
@@ -115,8 +115,8 @@ export type ToMain =
       /** Larger values are not sent: the thread has to reserve memory for them first. */
       maxBytes: number,
     ]
-  /** `isAnswer` if the main thread has asked for it. */
-  | readonly [type: 'report', report: ThreadReport, isAnswer: boolean]
+  /** `wasRequested` is false for a periodic report. */
+  | readonly [type: 'report', report: ThreadReport, wasRequested: boolean]
   | readonly [type: 'log', level: 'debug' | 'info' | 'warn' | 'error', fields: object, message: string]
   /** The answer to `listen`. */
   | readonly [type: 'listening', fault: string | undefined];

@@ -78,7 +78,7 @@ export class ThreadCache implements CommandHandler {
     const view = await this.#awaitView(level);
     const localRead = view && this.readStore(view, (find) => keys.map(find));
     if (!localRead) return this.#readOnMainThread(keys, options);
-    admit?.(localRead.result.reduce((sum, one) => sum + (one?.value.length ?? 0), 0));
+    admit?.(localRead.result.reduce((sum, entry) => sum + (entry?.value.length ?? 0), 0));
     return localRead.result;
   }
 

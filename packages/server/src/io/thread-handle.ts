@@ -114,11 +114,11 @@ export class ThreadHandle {
     barrier: (number, reads) => this.#options.gate.pass(reads, (hasPassed) => this.send(['passed', number, hasPassed])),
     renew: () => this.#options.renewLease(),
     read: (...args) => void this.#read(...args),
-    report: (report, isAnswer) => {
+    report: (report, wasRequested) => {
       this.#options.onReport(report);
       this.#noteActive(report);
       // Ignore periodic reports here, because they may have been sent before the main thread asked.
-      if (isAnswer) this.#reported.shift()?.();
+      if (wasRequested) this.#reported.shift()?.();
     },
     log: (level, fields, message) => this.#options.logger[level](fields, message),
     listening: (fault) => this.#listening.shift()?.(fault),

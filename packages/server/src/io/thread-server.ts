@@ -140,7 +140,7 @@ export class ThreadServer {
     clock.every(forwardIncompleteMs, () => this.#resp.forwardHalves());
   }
 
-  /** Handles a message of the main thread. */
+  /** Handles a message from the main thread. */
   take(message: ToThread): void {
     this.#guard.run('client', () => handle(this.#handlers, message));
   }
@@ -154,7 +154,7 @@ export class ThreadServer {
     }
   }
 
-  #report(isAnswer: boolean): void {
+  #report(wasRequested: boolean): void {
     this.#reader.update();
     this.#memory.dropped(this.#reader.droppedBytes);
     this.#slow.floorMs = this.#state.slowFloorMs;
@@ -168,7 +168,7 @@ export class ThreadServer {
       port: this.#mux.stats(),
       connections: this.#http.size + this.#grpc.connections + this.#resp.connections,
     };
-    this.#link.send(['report', report, isAnswer]);
+    this.#link.send(['report', report, wasRequested]);
   }
 }
 

@@ -2,12 +2,12 @@ import { type Clock, silentLogger } from '@dcache/base';
 import { printableKey, SlowLog, type SlowRequest } from '../observe/slow-log.js';
 
 /** Maximum number of slow requests per report. The main thread keeps fewer. */
-const maxNoted = 100;
+const maxPending = 100;
 
 /** Collects the slow requests of an I/O thread for the main thread, which logs and remembers them. */
 export class ThreadSlowLog extends SlowLog {
   readonly #clock: Clock;
-  #noted: SlowRequest[] = [];
+  #pending: SlowRequest[] = [];
 
   constructor(thresholdMs: number, clock: Clock) {
     super(thresholdMs, clock, silentLogger);
@@ -20,14 +20,14 @@ export class ThreadSlowLog extends SlowLog {
     key: Uint8Array | undefined,
     error?: string,
   ): void {
-    if (this.#noted.length < maxNoted)
-      this.#noted.push({ protocol, verb, ms, key: printableKey(key), atMs: this.#clock.wallMs(), error });
+    if (this.#pending.length < maxPending)
+      this.#pending.push({ protocol, verb, ms, key: printableKey(key), atMs: this.#clock.wallMs(), error });
   }
 
   /** Returns the requests since the last call. */
   take(): readonly SlowRequest[] {
-    const noted = this.#noted;
-    this.#noted = [];
-    return noted;
+    const requests = this.#pending;
+    this.#pending = [];
+    return requests;
   }
 }

@@ -75,7 +75,7 @@ export class NodeDiagnostics implements Diagnostics {
     return nodeMetrics(this.#nodeContext.metrics, this.#statsOf(this.#node.report()));
   }
 
-  /** The data of the overview page. */
+  /** The data of the web UI. */
   overview(): Overview {
     const report = this.#node.report();
     const monotonicMs = this.#nodeContext.clock.monotonicMs();

@@ -1,6 +1,6 @@
 import { createHash, randomBytes, randomInt } from 'node:crypto';
 
-/** The id for a new cluster: 64 random bits in hexadecimal. */
+/** The ID for a new cluster: 64 random bits in hexadecimal. */
 export function newClusterId(): string {
   return randomBytes(8).toString('hex');
 }

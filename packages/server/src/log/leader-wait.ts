@@ -2,7 +2,7 @@ import { type Clock, callAt } from '@dcache/base';
 import type { ReplicatedLog } from './replicated-log.js';
 
 /**
- * Waits for the next change of the leader. Thousands of requests can wait during an election, so all of them share one
+ * Waits for the next leader change. Thousands of requests can wait during an election, so all of them share one
  * listener. It exists only while a request waits.
  */
 export class LeaderWait {
@@ -31,7 +31,7 @@ export class LeaderWait {
       const cancel = callAt(this.#clock, untilMs, () => done(false));
       this.#waiting.add(done);
       this.#stopListening ??= this.#log.onLeaderChange(() => {
-        for (const one of [...this.#waiting]) one(true);
+        for (const waiter of [...this.#waiting]) waiter(true);
       });
     });
   }

@@ -50,9 +50,9 @@ const nameFormat = 1;
 export class LocalLog implements RespDisk {
   readonly storage: LogStorage;
   readonly raftId: number;
-  /** The directory. Empty for a log in memory. */
+  /** The directory. Empty for an in-memory log. */
   readonly dataDir: string;
-  /** Undefined for a log in memory. */
+  /** Undefined for an in-memory log. */
   volume: Volume | undefined;
   readonly #disk: DiskStorage | undefined;
   readonly #hasSyncs: boolean;

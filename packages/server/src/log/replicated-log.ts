@@ -13,9 +13,9 @@ import {
  * another class. Log positions are Raft indexes.
  */
 export interface ReplicatedLog {
-  /** The id of this node in the log's configuration. */
+  /** The ID of this node in the log's configuration. */
   readonly id: number;
-  /** The id of the leader. 0 if it is unknown. */
+  /** The ID of the leader. 0 if it is unknown. */
   leader(): number;
   /**
    * Appends an entry on the leader. Resolves with its replies when it is applied on this node. Rejects with a
@@ -70,7 +70,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     this.#onStall = onStall;
   }
 
-  /** Must be called before the node starts, so that no change of the leader is missed. */
+  /** Must be called before the node starts, so that no leader change is missed. */
   attach(node: RaftNode<readonly Reply[]>): void {
     this.#node = node;
     node.on('leader-change', ({ leader, term }) => {

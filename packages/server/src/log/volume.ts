@@ -50,7 +50,7 @@ export class Volume {
   }
 }
 
-/** The size of a log file, given the unused space at the start. */
+/** The size of a log file, given the unused space at startup. */
 export function segmentBytesFor(availableBytes: number = Number.POSITIVE_INFINITY): number {
   return mib * Math.max(1, Math.floor(Math.min(availableBytes / 64, hostLimits().buffers.segmentBytes) / mib));
 }

@@ -183,7 +183,7 @@ export function fittedTags(announcement: Partial<Announcement>): { fitted: Recor
   if (!fits()) rest.isBackupFailing = false;
   if (!fits()) rest.isTerminating = false;
   const wanted = Object.keys(encodeTags(rest));
-  // The id 0 stands for any member.
+  // The ID 0 stands for any member.
   if (rest.missing && !fits()) rest.missing = [0];
   for (const field of dispensable) {
     if (fits()) break;

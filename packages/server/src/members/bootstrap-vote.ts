@@ -44,14 +44,14 @@ export class BootstrapVote {
    */
   step(others: readonly PoolMember[], listed: number): boolean {
     // Include failed members, which may still be serving on the other side of a partition.
-    const founder = others.find(
+    const clusterOwner = others.find(
       (member) => member.status !== 'left' && (announcementOf(member).cluster || announcementOf(member).founder),
     );
     const alive = others.filter((member) => member.status === 'alive' && announcementOf(member).raftId);
     const participants = alive.filter((member) => announcementOf(member).expect);
     const [lower] = participants.filter(({ name }) => name < this.#name).sort((a, b) => (a.name < b.name ? -1 : 1));
-    const obstacle = founder
-      ? `${founder.name} has a cluster, or is about to bootstrap one`
+    const obstacle = clusterOwner
+      ? `${clusterOwner.name} has a cluster, or is about to bootstrap one`
       : (this.#describeShortfall(participants, alive.length + 1, listed) ??
         (lower && `${lower.name} will bootstrap the cluster`));
 
@@ -61,7 +61,7 @@ export class BootstrapVote {
       return false;
     }
     if (obstacle !== undefined) {
-      const id = founder ? undefined : lower && announcementOf(lower).claim;
+      const id = clusterOwner ? undefined : lower && announcementOf(lower).claim;
       this.#backed = id === undefined ? undefined : { name: lower!.name, id };
       this.#obstacle = obstacle;
       return false;

@@ -14,23 +14,23 @@ const longestPause = 5_000 / intervalMs;
  */
 export class ChangeBackoff {
   /** The length of the current pause, and how much of it is left, in intervals. */
-  #length = 0;
+  #pauseIntervals = 0;
   #remaining = 0;
   #position: LogPosition | undefined;
 
   /** Starts a pause after a change has failed at `position`. */
   begin({ term, appliedIndex }: LogPosition): void {
-    this.#length = this.#isSame({ term, appliedIndex }) ? Math.min(2 * this.#length, longestPause) : firstPause;
-    this.#remaining = this.#length;
+    this.#pauseIntervals = this.#isSame({ term, appliedIndex }) ? Math.min(2 * this.#pauseIntervals, longestPause) : firstPause;
+    this.#remaining = this.#pauseIntervals;
     this.#position = { term, appliedIndex };
   }
 
   /** Whether changes have kept failing for more than a second without any progress in the log. */
   get isLong(): boolean {
-    return this.#length * intervalMs > 1_000;
+    return this.#pauseIntervals * intervalMs > 1_000;
   }
 
-  /** Call this once for each interval. */
+  /** Call this once per interval. */
   tick(): void {
     if (this.#remaining > 0) this.#remaining--;
   }

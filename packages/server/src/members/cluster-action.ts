@@ -41,7 +41,7 @@ export interface BackupView {
   readonly isUnreachable: boolean;
   /** Whether the cluster of this node has ever been the writer. */
   readonly hasWritten: boolean;
-  /** Whether the last record has the id of this cluster, but a diverged timeline: a disk was copied or truncated. */
+  /** Whether the last record has the ID of this cluster, but a diverged timeline: a disk was copied or truncated. */
   readonly hasDiverged: boolean;
   /** Whether this cluster's leader may use another backup location, in which case its silence here proves nothing. */
   readonly isSeparate?: boolean;
@@ -63,7 +63,7 @@ export type ClusterAction =
   | { readonly kind: 'join'; readonly cluster: string }
   /** Stops, because that cluster is older. */
   | { readonly kind: 'superseded'; readonly cluster: string }
-  /** Keeps starting, voting for a founder, electing a leader or serving. */
+  /** Keeps starting, taking part in the bootstrap vote, electing a leader or serving. */
   | { readonly kind: 'continue' }
   /** The backup belongs to an unrelated cluster. The node does not start, or reports an error if it runs. */
   | { readonly kind: 'refuse' }
@@ -86,8 +86,8 @@ export function decideAction(view: ClusterView): ClusterAction {
   if (cluster === undefined) return newNodeAction(view, backup?.last);
   // Age must not count here: the older cluster hands the backup over to the younger one, so both would stop serving.
   if (backup) return memberAction(cluster, backup);
-  const senior = view.yields ? seniorOf(cluster, view.others) : undefined;
-  return senior === undefined ? { kind: 'continue' } : { kind: 'superseded', cluster: senior };
+  const olderCluster = view.yields ? seniorOf(cluster, view.others) : undefined;
+  return olderCluster === undefined ? { kind: 'continue' } : { kind: 'superseded', cluster: olderCluster };
 }
 
 /** Whether a member's cluster has released or lost the backup. The member may not know that yet. */

@@ -15,7 +15,7 @@ export interface ClusterWatchOptions {
   readonly joins: boolean;
   /** Whether this node runs with `--standalone`. */
   readonly isStandalone: boolean;
-  /** Whether this node has acknowledged a write of a client, and so has data to lose. */
+  /** Whether this node has acknowledged a client write, and so has data to lose. */
   readonly isWrittenTo: () => boolean;
   /** Whether this node stops when its cluster meets an older one: see `seniority.ts`. */
   readonly yields?: boolean;
@@ -105,7 +105,7 @@ export class ClusterWatch {
     logger.error(
       { cluster: log.cluster, seen: otherCluster, other },
       `gossip discovered a node in cluster ${otherCluster} that is also named ${name}; ` +
-        `this node keeps its name, because ${this.#whyKept}; give ` +
+        `this node keeps its name, because ${this.#reasonToStay}; give ` +
         settingAdvice('id', (id) => `one of the nodes a different ${id}, and `) +
         'each cluster its own Serf key',
     );
@@ -187,7 +187,7 @@ export class ClusterWatch {
     return this.#options.serf.members().filter(({ name, status }) => name !== this.#options.name && status === 'alive');
   }
 
-  get #whyKept(): string {
+  get #reasonToStay(): string {
     return this.#options.isStandalone ? 'it runs with --standalone' : 'clients have written to it';
   }
 
@@ -203,15 +203,15 @@ export class ClusterWatch {
       this.#logYounger(foreign[0]);
       return;
     }
-    const keeps = own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasBootstrapped && isWrittenTo()));
-    this.#logForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort(), keeps);
+    const staysInCluster = own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasBootstrapped && isWrittenTo()));
+    this.#logForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort(), staysInCluster);
     if (own === undefined || this.#hasSeenOwn) return;
     const [cluster, count] = foreign;
     const nodes = count === 1 ? 'one node' : `${count} nodes`;
     if (this.#hasBootstrapped) {
       // If both clusters were just bootstrapped, only one node may stop. A node that joins with another cluster's data
       // directory always stops.
-      if (keeps || (count === 1 && (own < cluster || !this.#isFresh(cluster)))) return;
+      if (staysInCluster || (count === 1 && (own < cluster || !this.#isFresh(cluster)))) return;
       this.#fail(
         new StartError(
           'foreign',
@@ -280,16 +280,16 @@ export class ClusterWatch {
     );
   }
 
-  #logForeign(clusters: readonly string[], keeps: boolean): void {
+  #logForeign(clusters: readonly string[], staysInCluster: boolean): void {
     const seen = clusters.join(', ');
-    if (!this.#shouldLog(`clusters ${seen} ${keeps}`)) return;
+    if (!this.#shouldLog(`clusters ${seen} ${staysInCluster}`)) return;
     const { log, logger, yields } = this.#options;
     const advice =
       yields && clusters.some((cluster) => clusters.some((other) => isOlder(cluster, other)))
         ? "the nodes of the younger cluster will stop when they see the older cluster's leader."
         : `was a node started with ${bootstrapName()} twice?`;
-    const own = keeps
-      ? ` This node is the only member of cluster ${log.cluster} and stays in it, because ${this.#whyKept}; ` +
+    const own = staysInCluster
+      ? ` This node is the only member of cluster ${log.cluster} and stays in it, because ${this.#reasonToStay}; ` +
         'decide which cluster to keep, and stop the nodes of the other'
       : '';
     logger.error(

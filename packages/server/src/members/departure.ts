@@ -4,8 +4,7 @@ import { ForwardFrame, type FrameSender } from '../peers/forwarder.js';
 import type { Membership } from './membership.js';
 
 /**
- * How long a node that stops waits for its removal, or for another change of the members or the leader. In
- * milliseconds.
+ * How long a departing node waits for its removal. Each membership or leader change restarts this timeout.
  */
 const leaveTimeoutMs = 3_000;
 /**

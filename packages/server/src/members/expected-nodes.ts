@@ -19,17 +19,16 @@ export interface ExpectingNode {
   readonly logger: Logger;
 }
 
-/** Interval of the steps of the vote, in milliseconds. */
+/** Interval between steps of the vote. */
 const stepMs = 50;
 /** Interval at which the `join` addresses are resolved again, and the time limit for that, in milliseconds. */
 const resolveMs = 1_000;
 const lookupTimeoutMs = 5_000;
 /**
- * How long the chosen node waits for listed nodes that do not respond, because they may have a cluster. In
- * milliseconds.
+ * How long the chosen node waits for listed nodes that do not respond, because they may have a cluster.
  */
 const maxSilentMs = 30_000;
-/** When the node first logs what it waits for, and how often it does again, in milliseconds. */
+/** Delay before the node logs what it is waiting for, and the interval between reminders. */
 const firstLogMs = 5_000;
 const logAgainMs = 60_000;
 

@@ -6,8 +6,8 @@ import type { ResolvedOptions } from '../settings/options.js';
 import { mayHaveNeighbours } from './neighbours.js';
 
 /**
- * Deletes the file of `--first-start-file`, and returns whether it existed. The file states that there is no cluster
- * yet. This is true for one start only, so a restart must not find it, also after a power failure.
+ * Deletes the `--first-start-file`, and returns whether it existed. The file states that there is no cluster
+ * yet. This is true for one start only, so a restart must not find it, even after a power failure.
  */
 export async function consumeFirstStartFile(path: string | undefined): Promise<boolean> {
   if (path === undefined) return false;

@@ -15,7 +15,7 @@ export interface BootstrapCandidate {
   readonly areSeedsDown: () => boolean;
   /** Checks the pool for a cluster and adopts it. Returns whether this node belongs to one now. */
   readonly hasCluster: () => Promise<boolean>;
-  /** Announces the intention of this node to the pool, by the tag `founder`. */
+  /** Announces this node's bootstrap progress in the `founder` gossip tag. */
   readonly announce: (founder: 'asks' | 'founds') => void;
   readonly isStopping: () => boolean;
   readonly clock: Clock;
@@ -87,7 +87,7 @@ async function findsOthers(node: BootstrapCandidate): Promise<boolean> {
   for (;;) {
     const leftMs = deadlineMs - node.clock.monotonicMs();
     if (node.isStopping() || node.areSeedsDown() || leftMs <= 0) return false;
-    // In short steps, because another node may join this one meanwhile.
+    // Wait in short steps, because another node may join this one meanwhile.
     if ((await node.ask(Math.min(contactPollMs, leftMs))) || others(node).length > 0) return true;
   }
 }

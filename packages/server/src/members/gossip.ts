@@ -29,11 +29,11 @@ export interface GossipContext {
   readonly rejoinAfterLeave: boolean;
   /** Decides whether this node keeps its name against another live node, regardless of the pool. */
   readonly keepsName: (conflict: ConflictReport) => boolean;
-  /** Accepts connections of other nodes on the TCP port of gossip. Undefined if they have no use for it. */
+  /** Accepts peer connections on the gossip port. Undefined without I/O threads. */
   readonly takePeer: ((socket: Socket) => void) | undefined;
 }
 
-/** Creates the Serf of this node without starting it. */
+/** Creates this node's Serf instance without starting it. */
 export function makeGossip(
   options: ResolvedOptions,
   { security, clock, logger, keepsName, takePeer, rejoinAfterLeave }: GossipContext,

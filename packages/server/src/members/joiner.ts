@@ -10,7 +10,7 @@ const lastWaitMs = 1_000;
  * different node each time, including this node.
  */
 const repeatMs = 30_000;
-/** Time limit for one attempt, because a missing machine or a paused process sends no error. */
+/** Timeout for one attempt, because a missing machine or a paused process sends no error. */
 const tryMs = 5_000;
 /** Maximum number of different errors that are logged. Each is logged once. */
 const maxFaults = 8;

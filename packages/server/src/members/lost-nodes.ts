@@ -96,11 +96,11 @@ export class LostNodes {
   onDisconnect(id: number): void {
     if (this.#disconnectedMs.has(id)) return;
     this.#disconnectedMs.set(id, this.#options.clock.monotonicMs());
-    // A node that has started from a snapshot has seen no change of the members yet.
+    // A node that has started from a snapshot has seen no membership change yet.
     if (this.#knownNames.size === 0) this.#knownNames = new Set(this.#options.members());
   }
 
-  /** Call this after each applied change of the members. */
+  /** Call this after each applied membership change. */
   onMembersChange(): void {
     const gossip = this.#options.gossip();
     const members = this.#options.members();

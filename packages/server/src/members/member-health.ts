@@ -53,7 +53,7 @@ export class MemberHealth {
     return true;
   }
 
-  /** For how long the members and their status have not changed, in milliseconds. */
+  /** How long the members and their status have not changed, in milliseconds. */
   get unchangedMs(): number {
     return this.#unchanged * intervalMs;
   }

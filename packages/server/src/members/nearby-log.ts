@@ -14,7 +14,7 @@ export interface NearbyLogOptions {
   readonly clock: Clock;
 }
 
-/** Interval of the check whether this node needs a source, in milliseconds. */
+/** How often this node checks whether it needs a source. */
 const pollIntervalMs = 250;
 /** The polling interval on a voter, which only needs to notice a demotion. */
 const votingMs = 1_000;

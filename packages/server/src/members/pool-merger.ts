@@ -2,7 +2,7 @@ import { type Clock, formatAddress, type Logger } from '@dcache/base';
 import type { Serf } from '@dcache/serf';
 import type { Stranger } from '../peers/peers.js';
 
-/** Time limit for an attempt, and pause before the same node is contacted again, in milliseconds. */
+/** Timeout for an attempt, and pause before the same node is contacted again, in milliseconds. */
 const joinTimeoutMs = 2_000;
 const cooldownMs = 5_000;
 /** Maximum number of nodes that are contacted within `cooldownMs`. */

@@ -3,7 +3,7 @@ import type { ConfState } from '@dcache/raft';
 import type { Identity } from '@dcache/state';
 import type { GossipMember } from './membership-view.js';
 
-/** The data that shows whether the running members can be a majority. */
+/** The input for deciding whether the running members can form a majority. */
 export interface QuorumView {
   readonly confState: Pick<ConfState, 'voters' | 'votersOutgoing'>;
   readonly identityOf: (id: number) => Identity | undefined;
@@ -61,7 +61,7 @@ export interface QuorumWatchOptions {
   readonly logger: Logger;
 }
 
-/** Interval of the check, in milliseconds. */
+/** Polling interval. */
 const intervalMs = 1_000;
 /**
  * How long the state must last before it is logged, in milliseconds. A leader may appear late, and then the

@@ -4,7 +4,7 @@ import type { LocalNode } from './local-node.js';
 import type { Membership } from './membership.js';
 import { isVoteNeeded } from './standing.js';
 
-/** Interval of the check, in milliseconds. */
+/** Polling interval. */
 const pollIntervalMs = 250;
 
 /**

@@ -41,7 +41,7 @@ export function hasMissedTakeover(node: LogEnd & Pick<RaftStatus, 'term'>, later
 export class AbandonedError extends Error {
   readonly code = 'superseded';
 
-  /** `dataDir` is undefined for a node in memory. */
+  /** `dataDir` is undefined for an in-memory node. */
   constructor(dataDir: string | undefined) {
     const remedy =
       dataDir === undefined

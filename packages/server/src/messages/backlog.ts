@@ -11,7 +11,7 @@ export interface Position {
 export interface Batch {
   readonly position: Position;
   /**
-   * The random id of the process that has asked for this batch, and its request number. 0 if the leader has added it.
+   * The random ID of the process that has asked for this batch, and its request number. 0 if the leader has added it.
    */
   readonly origin: number;
   readonly request: number;

@@ -4,7 +4,7 @@ import { type Ack, type Append, FrameType } from './stream-codec.js';
 /** No more batches are added to a frame once it reaches this size. */
 const frameBytes = 1_048_576;
 
-/** What the leader knows of one follower. */
+/** The leader's view of one follower. */
 interface Progress {
   /** Where the follower will be when it has received all frames. */
   sent: Position;

@@ -181,7 +181,7 @@ export class MessageStream implements RespStream {
     }
   }
 
-  /** Call this when the members change, and with the id of a node to which a connection has opened. */
+  /** Call this when the members change, and with the ID of a node to which a connection has opened. */
   membersChanged(reconnected?: number): void {
     if (reconnected === this.#source) this.#sendPending();
     if (!this.#sequencer || !this.#options.log.isLeader) return;

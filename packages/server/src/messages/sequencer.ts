@@ -83,7 +83,7 @@ export class Sequencer {
     this.#isRetired = true;
   }
 
-  /** Repeats what may have been lost. Returns whether another tick is needed. */
+  /** Resends frames that may have been lost. Returns whether another tick is needed. */
   tick(): boolean {
     const state = this.#state;
     if (this.#isRetired) return false;
@@ -130,8 +130,8 @@ export class Sequencer {
     const { backlog, count } = this.#host;
     if (state.kind !== 'open' || this.#isRetired) return;
     const last = state.lastRequests.get(from);
-    const isRepeated = (one: Pick<Batch, 'origin' | 'request'>): boolean =>
-      one.origin === origin && one.request >= request;
+    const isRepeated = (earlier: Pick<Batch, 'origin' | 'request'>): boolean =>
+      earlier.origin === origin && earlier.request >= request;
     // If the backlog is too short to tell, ignore the request. The sender will detect a gap and abandon it.
     const isNew =
       last?.origin === origin

@@ -66,7 +66,7 @@ export interface Collect {
   readonly position: Position;
 }
 
-/** The answer to `Collect`. Its sender accepts nothing of an earlier term any more. */
+/** The response to `Collect`. Its sender then ignores all frames from earlier terms. */
 export interface Report {
   readonly type: typeof FrameType.report;
   readonly term: number;

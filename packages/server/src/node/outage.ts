@@ -35,6 +35,7 @@ export class Outage implements RespOutage {
     this.#isAvailable = isAvailable;
   }
 
+  /** Updates the state, and returns whether errors are likely to be temporary. */
   get isPassing(): boolean {
     this.update();
     // Allow extra time after the outage: a command sent to the previous leader fails only when it times out.

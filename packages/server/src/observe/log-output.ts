@@ -12,20 +12,20 @@ export interface LogOutputOptions {
   readonly format?: ((line: string) => string) | undefined;
 }
 
-/** Bytes of one write. */
+/** Maximum size of one write. */
 const writeBytes = 65_536;
-/** Pause before a full target is tried again, in milliseconds. It doubles up to `lastRetryMs`. */
+/** Delay before a full target is tried again, in milliseconds. It doubles up to `lastRetryMs`. */
 const firstRetryMs = 1;
 const lastRetryMs = 50;
-/** Time limit for the last lines before the process ends, in milliseconds. */
+/** Timeout for the last lines before the process ends, in milliseconds. */
 const flushTimeoutMs = 1_000;
 /** How long another thread may take to finish a write that it has begun, in milliseconds. */
 const threadMs = 100;
-/** When the buffer is full, only lines of this level are accepted (`fatal` of pino). */
+/** When the buffer is full, only lines of this level are accepted (pino's `fatal`). */
 const fatalLevel = 60;
 
 /**
- * Buffers the lines of the log for their reader, as a destination for `pino`. A slow reader neither blocks the node nor
+ * A buffered `pino` destination. A slow reader neither blocks the node nor
  * fills its memory: when `maxBytes` are waiting, new lines are dropped and counted. A line reports their number as soon
  * as there is room. The oldest lines are kept, because they show how a problem began. Lines are written together, once
  * in each event loop turn.

@@ -16,7 +16,7 @@ import {
 import type { RequestMetrics } from './metrics-requests.js';
 import type { PortStats } from './port-stats.js';
 
-/** The statistics of a node's parts. Undefined for parts that are not running yet. */
+/** The statistics of a node's components. Undefined for components that are not running yet. */
 export interface NodeStats {
   readonly raft: { readonly stats: RaftStats; readonly status: RaftStatus } | undefined;
   /** The name of the node with this Raft ID. */
@@ -28,7 +28,7 @@ export interface NodeStats {
   readonly store: StoreStats;
   /** The bytes that the eviction policy never frees. Default 0. */
   readonly unevictableBytes?: number;
-  /** The Raft IDs of the members that gossip does not know as alive. Default none. */
+  /** The Raft IDs of the members that gossip does not report as alive. Default none. */
   readonly failedMembers?: () => readonly number[];
   /** The leader's assessment. Undefined on a node without a log. */
   readonly assessment?: () => Assessment | undefined;
@@ -42,7 +42,7 @@ export interface NodeStats {
   readonly version: string;
 }
 
-/** All metrics of a node in the text format of Prometheus. */
+/** All metrics of a node in the Prometheus text format. */
 export async function nodeMetrics(
   requests: RequestMetrics,
   node: NodeStats,
@@ -187,9 +187,9 @@ function raftFamilies({ raft, nameOf, failedMembers }: NodeStats): Family[] {
     gauge('raft_is_leader', '1 on the leader.', Number(status.role === 'leader')),
     gauge('raft_has_leader', '1 while a leader is known.', Number(status.leader !== undefined)),
     gauge('raft_term', 'The current term.', status.term),
-    gauge('raft_commit_index', 'Highest entry known to be committed.', status.commitIndex),
-    gauge('raft_applied_index', 'Highest entry applied.', status.appliedIndex),
-    gauge('raft_last_index', 'Highest entry in the log.', status.lastIndex),
+    gauge('raft_commit_index', 'Index of the last entry known to be committed.', status.commitIndex),
+    gauge('raft_applied_index', 'Index of the last applied entry.', status.appliedIndex),
+    gauge('raft_last_index', 'Index of the last entry in the log.', status.lastIndex),
     gauge('raft_voters', 'Voters in the Raft configuration.', status.confState.voters.length),
     gauge(
       'raft_voters_failed',
@@ -285,7 +285,7 @@ function serfFamilies(serf: SerfStats): Family[] {
 
 function storeFamilies({ store, unevictableBytes = 0 }: NodeStats): Family[] {
   return [
-    gauge('store_entries', 'Entries.', store.entries),
+    gauge('store_entries', 'Entries in the store.', store.entries),
     gauge('store_expiring_entries', 'Entries with a TTL.', store.expiringEntries),
     gauge('store_live_bytes', 'Logical size of all entries, which counts toward the memory limit.', store.liveBytes),
     gauge(

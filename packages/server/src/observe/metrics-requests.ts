@@ -9,7 +9,7 @@ export const requestBoundsSeconds: readonly number[] = [
   0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
 
-/** Requests of HTTP and gRPC that do not write. */
+/** The read-only HTTP and gRPC verbs. */
 const readingVerbs = /^(get(_|$)|head$|scan$)/;
 
 /** The durations of all requests with one protocol and verb. Counting allocates no memory. */
@@ -89,7 +89,7 @@ export class RequestMetrics {
   /** The reads of accelerated clients, by the thread that has answered them. */
   readonly accelerated: Record<'application' | 'node', number> = { application: 0, node: 0 };
 
-  /** `debug` is a logger that writes debug lines. Without it, requests have no ids. */
+  /** `debug` is a logger that writes debug lines. Without it, requests have no IDs. */
   constructor(
     slow: SlowLog,
     parts: {
@@ -179,7 +179,7 @@ export class RequestMetrics {
     return this.#debug !== undefined || this.#tracing?.isOn === true;
   }
 
-  /** Like `done`, for several requests that started and were answered together. `key` is that of one of them. */
+  /** Like `done`, for several requests that started and were answered together. `key` is any one of their keys. */
   doneTogether(series: RequestSeries, startMs: number, count: number, key: Uint8Array): void {
     const ms = performance.now() - startMs;
     series.observe(ms / 1_000, count);
@@ -213,7 +213,7 @@ export class RequestMetrics {
     this.#logger = undefined;
   }
 
-  /** Returns all counts, and begins again at 0. */
+  /** Returns all counts and resets them. */
   take(): RequestCounts {
     const { hits, misses } = this;
     const series = this.#series

@@ -23,7 +23,7 @@ export interface OverviewMember {
   readonly problem: MemberProblem | undefined;
 }
 
-/** The data of the overview page. Counters start with the process; the page computes rates from two responses. */
+/** The data of the web UI. Counters start with the process; the page computes rates from two responses. */
 export interface Overview {
   readonly version: string;
   /** A monotonic clock, for rates. */

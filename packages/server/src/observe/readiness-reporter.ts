@@ -27,7 +27,7 @@ export interface ReadinessReporterOptions {
 /** How long a node must be unready before the first warning, and the interval between later warnings. */
 export const firstMs = 30_000;
 export const againMs = 300_000;
-/** Interval of the check whether the node is ready, in milliseconds. */
+/** How often readiness is checked. */
 const pollIntervalMs = 1_000;
 /** The number of members that a line names. Others are only counted. */
 const maxNamed = 10;
@@ -39,7 +39,7 @@ const maxNamed = 10;
 export class ReadinessReporter {
   readonly #options: ReadinessReporterOptions;
   #readyMs = 0;
-  /** For how long the node must not be ready until the next line. */
+  /** How long the node must have been unready before the next warning. */
   #logAfterMs = firstMs;
   #cancel: (() => void) | undefined;
 
@@ -47,7 +47,7 @@ export class ReadinessReporter {
     this.#options = options;
   }
 
-  /** Call this when gossip runs. */
+  /** Call this once gossip is running. */
   start(): void {
     const { settings, localNode, clock, logger } = this.#options;
     const { id, bootstrap, inMemory, dataDir } = settings;
@@ -157,13 +157,13 @@ export class ReadinessReporter {
     return fault === undefined ? pool : `${pool}, and no peer is reachable at ${addresses.join(', ')} (${fault})`;
   }
 
-  /** What the user can do so that the pool gets a cluster. */
+  /** Returns advice on forming a cluster from the gossip pool. */
   #advice(): string {
     const { joiner } = this.#options.localNode;
     const others = this.#others().filter(({ status }) => status === 'alive');
     if (others.length === 0)
       return joiner.addresses.length > 0 ? '' : `; use ${bootstrapName()} or ${settingName('join')}`;
-    const clusters = new Set(others.map((member) => announcementOf(member).cluster).filter((one) => one));
+    const clusters = new Set(others.map((member) => announcementOf(member).cluster).filter((cluster) => cluster));
     if (clusters.size === 0 && !this.#options.settings.bootstrapExpect)
       return `, and none of them has a cluster: start one of them with ${bootstrapName()}`;
     return clusters.size > 1 ? `, which belong to several clusters: ${[...clusters].sort().join(', ')}` : '';

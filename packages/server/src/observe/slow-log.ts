@@ -21,7 +21,7 @@ const linesPerSecond = 10;
 
 /**
  * Records slow requests. Those above the threshold (`--slow-request`) are logged, at most ten different ones per
- * second. The slowest ones of the last ten minutes are shown on the overview page. A fast request costs only a
+ * second. The slowest ones of the last ten minutes are shown on the web UI. A fast request costs only a
  * comparison with `floorMs`.
  */
 export class SlowLog {

@@ -12,7 +12,7 @@ export interface DialsOptions {
   /** Where the main thread of a node with I/O threads accepts its peers. Undefined for all other nodes. */
   readonly directAddressOf?: ((id: NodeId) => Address | undefined) | undefined;
   readonly security: PeerSecurity | undefined;
-  readonly onOpen: (id: NodeId, dialled: OpenDial) => void;
+  readonly onOpen: (id: NodeId, connection: OpenDial) => void;
   /** The other side has rejected this node. */
   readonly onRefusal: (id: NodeId, refusal: PeerRefusal, address: Address) => void;
   readonly clock: Clock;
@@ -34,9 +34,9 @@ export interface OpenDial extends Dialled {
 const firstRetryMs = 50;
 const lastRetryMs = 400;
 
-/** Time limit for a dial of a direct address, in milliseconds. A firewall may drop its packets. */
+/** Timeout for a dial of a direct address, in milliseconds. A firewall may drop its packets. */
 const directTimeoutMs = 2_000;
-/** Pause before a direct address that did not respond is tried again, in milliseconds. */
+/** Delay before a direct address that did not respond is tried again, in milliseconds. */
 const directRetryMs = 30_000;
 
 /** Number of stored dials above which old ones are deleted, and their age in milliseconds. */
@@ -125,12 +125,12 @@ export class Dials {
     const address = addressOf(id)!;
     dial.isUnderWay = true;
     connect().then(
-      (dialled) => {
+      (connection) => {
         dial.isUnderWay = false;
         dial.retryMs = firstRetryMs;
         dial.lastFailure = '';
-        if (this.#stopping.signal.aborted) dialled.socket.destroy();
-        else onOpen(id, dialled);
+        if (this.#stopping.signal.aborted) connection.socket.destroy();
+        else onOpen(id, connection);
       },
       (error: Error) => {
         dial.isUnderWay = false;
@@ -155,22 +155,22 @@ export class Dials {
       return await this.#connectDirect(id, direct);
     } catch (error) {
       if (error instanceof PeerRefusal || this.#stopping.signal.aborted) throw error;
-      const dialled = await this.#connectRpc(id);
+      const connection = await this.#connectRpc(id);
       dial.directAtMs = clock.monotonicMs() + directRetryMs;
       const address = formatAddress(direct.host, direct.port);
       logger.info(
         { peer: id, address, fault: (error as Error).message },
         'a peer is reachable only through its I/O threads, which is slower; open its gossip port for TCP',
       );
-      return dialled;
+      return connection;
     }
   }
 
   async #connectRpc(id: NodeId): Promise<OpenDial> {
     const { addressOf, directAddressOf, identity, security } = this.#options;
     const address = addressOf(id)!;
-    const dialled = await dialPeer(address, id, identity(), this.#stopping.signal, security);
-    return { ...dialled, address, isRelayed: directAddressOf?.(id) !== undefined };
+    const connection = await dialPeer(address, id, identity(), this.#stopping.signal, security);
+    return { ...connection, address, isRelayed: directAddressOf?.(id) !== undefined };
   }
 
   async #connectDirect(id: NodeId, address: Address): Promise<OpenDial> {
@@ -188,7 +188,7 @@ export class Dials {
     }
   }
 
-  /** Deletes dials that were not repeated since their last pause. Each start of a node in memory has a new id. */
+  /** Deletes dials that were not repeated since their last pause. Each start of an in-memory node has a new ID. */
   #forgetDials(): void {
     const oldMs = this.#options.clock.monotonicMs() - oldDialMs;
     for (const [id, { isUnderWay, notBeforeMs }] of this.#dials)

@@ -1,9 +1,9 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { concatBytes, utf8 } from '@dcache/base';
 
-/** Bytes of a nonce. */
+/** The size of a handshake nonce. */
 const nonceBytes = 16;
-/** Bytes of a proof. */
+/** The size of an HMAC-SHA256 proof. */
 export const proofBytes = 32;
 
 /** Keys that peers share. Proofs are made with the first one, and accepted with any. */

@@ -130,14 +130,14 @@ export async function dialPeer(
     return await performHandshake(socket, to, { ...self, cluster }, security, protocols);
   } catch (error) {
     socket.destroy();
-    throw dialFault(error as NodeJS.ErrnoException, security.tls !== undefined);
+    throw withProbableCause(error as NodeJS.ErrnoException, security.tls !== undefined);
   } finally {
     signal?.removeEventListener('abort', abort);
   }
 }
 
 /** Adds the probable cause to an error, if its code shows one. */
-function dialFault(error: NodeJS.ErrnoException, isSecure: boolean): Error {
+function withProbableCause(error: NodeJS.ErrnoException, isSecure: boolean): Error {
   const { message, code = '' } = error;
   if (isSecure && /^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/.test(code))
     return new Error(`${message}: the peer does not use TLS; set the TLS flags on all nodes or on none`, {
@@ -175,28 +175,28 @@ async function performHandshake(
   });
   socket.write(hello);
   const body = await readHandshake(socket, 0);
-  const { answer, fields, proof, gossip, time } = decodeHelloResponse(body);
-  if (isTooOld(answer.feature, self.level)) throw new Error(tooOldMessage('that node', answer.feature));
-  if (answer.status !== HelloStatus.ok) throw new PeerRefusal(answer, gossip);
+  const { answer: response, fields, proof, gossip, time } = decodeHelloResponse(body);
+  if (isTooOld(response.feature, self.level)) throw new Error(tooOldMessage('that node', response.feature));
+  if (response.status !== HelloStatus.ok) throw new PeerRefusal(response, gossip);
   const helloBytes = hello.subarray(peerPreface.length + 2);
-  const { feature } = answer;
+  const { feature } = response;
   if (keys === undefined) {
     if (proof.length > 0)
       throw new Error(`the peer has a Serf key and this node has none; set ${settingName('encrypt')}`);
     const tokenKeys = security.tokenKeys?.();
-    const exchange = { dialNonce: nonce, answerNonce: answer.nonce, transcript: concatBytes([helloBytes, body]) };
-    const demandsToken = answer.nonce.length > 0;
+    const exchange = { dialNonce: nonce, answerNonce: response.nonce, transcript: concatBytes([helloBytes, body]) };
+    const demandsToken = response.nonce.length > 0;
     const isProven =
       demandsToken && (await proveToken(socket, tokenKeys ?? [], exchange, (from) => readHandshake(from, 0)));
     const refusal = isProven || !tokenKeys ? undefined : security.refusalOf?.(security.nameOf?.(to));
     if (refusal !== undefined) throw new Error(`not accepted: ${refusal}`);
     return { socket, time, feature, isProven };
   }
-  if (!isProof(proof, keys, 'answer', nonce, answer.nonce, concatBytes([helloBytes, fields])))
+  if (!isProof(proof, keys, 'answer', nonce, response.nonce, concatBytes([helloBytes, fields])))
     throw new Error("the peer does not have this node's Serf key");
-  socket.write(withLength(prove(keys[0]!, 'dial', nonce, answer.nonce, concatBytes([helloBytes, body]))));
-  const nonces = { dialNonce: nonce, answerNonce: answer.nonce };
-  return { ...(await encrypt(socket, 'server', answer.protocol, nonces, security)), time, feature, isProven: true };
+  socket.write(withLength(prove(keys[0]!, 'dial', nonce, response.nonce, concatBytes([helloBytes, body]))));
+  const nonces = { dialNonce: nonce, answerNonce: response.nonce };
+  return { ...(await encrypt(socket, 'server', response.protocol, nonces, security)), time, feature, isProven: true };
 }
 
 /** Continues with TLS after both proofs, if the selected protocol has it and the connection is not encrypted yet. */
@@ -232,21 +232,21 @@ export interface Accepted extends Opened {
  * rejects if the handshake does not complete or the peer fails to authenticate.
  */
 export async function acceptPeer(socket: Socket, self: PeerIdentity, security: PeerSecurity = {}): Promise<Accepted> {
-  // A peer may go away at any moment, also between its refusal and the end of this socket.
+  // A peer may go away at any moment, even between its rejection and the end of this socket.
   socket.on('error', ignore);
   try {
     const helloBytes = await readHandshake(socket, peerPreface.length);
     const hello = decodeHello(helloBytes);
     const fault = security.tls?.peerFault(socket, hello.name);
-    const answer = fault === undefined ? respondToHello(hello, self) : refusalWith(HelloStatus.notPeer, fault);
+    const response = fault === undefined ? respondToHello(hello, self) : refusalWith(HelloStatus.notPeer, fault);
     const keys = security.keys?.();
-    if (answer.status === HelloStatus.ok && keys !== undefined) {
+    if (response.status === HelloStatus.ok && keys !== undefined) {
       const nonces = { dialNonce: hello.nonce, answerNonce: newNonce() };
-      await demandProof(socket, helloBytes, hello, { ...answer, nonce: nonces.answerNonce }, keys, self.time);
-      const opened = await encrypt(socket, 'client', answer.protocol, nonces, security);
+      await demandProof(socket, helloBytes, hello, { ...response, nonce: nonces.answerNonce }, keys, self.time);
+      const opened = await encrypt(socket, 'client', response.protocol, nonces, security);
       return { ...opened, hello, refusal: undefined, isProven: true };
     }
-    const { isProven, refusal } = await respondWithoutKeys(socket, helloBytes, hello, { answer, self, security });
+    const { isProven, refusal } = await respondWithoutKeys(socket, helloBytes, hello, { answer: response, self, security });
     // Close explicitly, because this node reads nothing more and would not notice the peer closing.
     if (refusal !== undefined) socket.destroySoon();
     return { socket, hello, refusal, isProven };
@@ -265,16 +265,16 @@ async function respondWithoutKeys(
 ): Promise<Omit<Accepted, 'hello' | 'socket'>> {
   const { self, security } = context;
   const tokenKeys = context.answer.status === HelloStatus.ok ? security.tokenKeys?.() : undefined;
-  const answer = tokenKeys ? { ...context.answer, nonce: newNonce() } : context.answer;
+  const response = tokenKeys ? { ...context.answer, nonce: newNonce() } : context.answer;
   const { name, gossipPort: port = 0 } = self;
-  const gossip = areStrangers(answer.status) && port > 0 ? { port, name } : undefined;
-  const responseBytes = encodeHelloResponse(encodeResponseFields(answer), new Uint8Array(), gossip, self.time);
+  const gossip = areStrangers(response.status) && port > 0 ? { port, name } : undefined;
+  const responseBytes = encodeHelloResponse(encodeResponseFields(response), new Uint8Array(), gossip, self.time);
   socket.write(responseBytes);
-  if (answer.status !== HelloStatus.ok) return { refusal: answer.message, isProven: false };
-  if (answer.nonce.length === 0) return { refusal: undefined, isProven: false };
+  if (response.status !== HelloStatus.ok) return { refusal: response.message, isProven: false };
+  if (response.nonce.length === 0) return { refusal: undefined, isProven: false };
   const exchange = {
     dialNonce: hello.nonce,
-    answerNonce: answer.nonce,
+    answerNonce: response.nonce,
     transcript: concatBytes([helloBytes, responseBytes.subarray(2)]),
   };
   return demandToken(
@@ -291,17 +291,17 @@ async function demandProof(
   socket: Socket,
   helloBytes: Uint8Array,
   hello: Hello,
-  answer: HelloResponse,
+  response: HelloResponse,
   keys: PeerKeys,
   time: PeerTime | undefined,
 ): Promise<void> {
-  const fields = encodeResponseFields(answer);
-  const ownProof = prove(keys[0]!, 'answer', hello.nonce, answer.nonce, concatBytes([helloBytes, fields]));
+  const fields = encodeResponseFields(response);
+  const ownProof = prove(keys[0]!, 'answer', hello.nonce, response.nonce, concatBytes([helloBytes, fields]));
   const responseBytes = encodeHelloResponse(fields, ownProof, undefined, time);
   socket.write(responseBytes);
   const peerProof = await readHandshake(socket, 0);
   if (
-    !isProof(peerProof, keys, 'dial', hello.nonce, answer.nonce, concatBytes([helloBytes, responseBytes.subarray(2)]))
+    !isProof(peerProof, keys, 'dial', hello.nonce, response.nonce, concatBytes([helloBytes, responseBytes.subarray(2)]))
   )
     throw new Error(`${hello.name} does not have this node's Serf key`);
 }

@@ -37,7 +37,7 @@ export interface PeersOptions extends Omit<DialsOptions, 'security' | 'onOpen' |
    */
   readonly onStranger?: (id: NodeId, stranger: Stranger | undefined) => void;
   readonly security?: PeerSecurity;
-  /** What is known of the other members, if nodes prove themselves with tokens. */
+  /** The state of the other members, if nodes authenticate with tokens. */
   readonly members?: Pick<UnprovenPeersOptions, 'otherMembers' | 'isRequiredElsewhere' | 'onRequired'> | undefined;
   /** Handles exceptions of the callbacks. By default the connections have their own. */
   readonly guard?: InputGuard;
@@ -53,13 +53,13 @@ export interface Stranger extends Address {
 /** Sends a frame back. Returns false if the connection is closed or full. */
 export type Reply = (kind: number, payload: Uint8Array) => boolean;
 
-/** Limit for connections of one peer: two if both sides dialed, and some that are half-open. */
+/** Maximum number of connections per peer: two if both sides dialed, and some that are half-open. */
 const maxLinks = 4;
 
-/** Limit for peers whose features are stored. Each start of a node in memory has a new id. */
+/** Limit for peers whose features are stored. Each start of an in-memory node has a new ID. */
 const maxFeatures = 256;
 
-/** Interval at which a missing connection of `BusyLinks` is dialed again, in milliseconds. */
+/** Interval at which a missing `BusyLinks` connection is dialed again, in milliseconds. */
 const busyRetryMs = 2_000;
 
 /** The information that the handshake provides about a peer. */
@@ -99,7 +99,7 @@ export class Peers implements Transport, FrameSender {
   readonly #refusals: RepeatFilter;
   readonly #guard: InputGuard;
   readonly #security: PeerSecurity | undefined;
-  /** Undefined if nodes do not prove themselves with tokens. */
+  /** Undefined if nodes do not authenticate with tokens. */
   readonly #unproven: UnprovenPeers | undefined;
   #handler: TransportHandler | undefined;
 
@@ -130,10 +130,10 @@ export class Peers implements Transport, FrameSender {
     this.#dials = new Dials({
       ...options,
       security: this.#security,
-      onOpen: (id, { socket, address, ...dialled }) => {
+      onOpen: (id, { socket, address, ...dialed }) => {
         const name = security?.tls?.provesNames ? security.nameOf?.(id) : undefined;
-        this.#open(id, socket, { ...dialled, name }, endpointOf(address));
-        if (dialled.hasDerivedTls) void this.#keepBusyLink(id, address, socket);
+        this.#open(id, socket, { ...dialed, name }, endpointOf(address));
+        if (dialed.hasDerivedTls) void this.#keepBusyLink(id, address, socket);
       },
       onRefusal: (id, { isStranger, gossip }, { host }) => {
         if (isStranger) options.onStranger?.(id, gossip && { ...gossip, host });
@@ -230,14 +230,14 @@ export class Peers implements Transport, FrameSender {
     for (const { connection } of [...this.#links.values()].flat()) connection.close();
   }
 
-  /** Keeps a connection of `BusyLinks` open for as long as the encrypted connection that this node has dialed. */
+  /** Keeps a `BusyLinks` connection open for as long as the encrypted connection that this node has dialed. */
   async #keepBusyLink(id: NodeId, address: Address, encrypted: Socket): Promise<void> {
     const { signal } = this.#stopping;
     const isNeeded = (): boolean => !signal.aborted && !encrypted.destroyed;
     while (isNeeded()) {
-      const dialled = this.#busyLinks.has(id) ? undefined : await this.#dials.dialBusyLink(id, address);
-      if (dialled && isNeeded()) this.#busyLinks.add(id, dialled.socket, dialled.nonces!, 'dial');
-      else dialled?.socket.destroy();
+      const dialed = this.#busyLinks.has(id) ? undefined : await this.#dials.dialBusyLink(id, address);
+      if (dialed && isNeeded()) this.#busyLinks.add(id, dialed.socket, dialed.nonces!, 'dial');
+      else dialed?.socket.destroy();
       await pause(this.#options.clock, busyRetryMs, signal);
     }
   }

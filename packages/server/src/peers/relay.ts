@@ -28,7 +28,7 @@ export interface RelayPeers {
 /** Sends a frame back to the sender. */
 type SendReply = (kind: number, payload: Uint8Array) => boolean;
 
-interface Question {
+interface PendingQuery {
   missing: number;
   readonly answers: (readonly Uint8Array[])[];
   readonly done: () => void;
@@ -46,10 +46,10 @@ interface Waiting {
 export class Relay {
   readonly #peers: RelayPeers;
   readonly #waiting = new Map<number, Waiting[]>();
-  readonly #questions = new Map<number, Question>();
+  readonly #queries = new Map<number, PendingQuery>();
   #queue: RelayMessage[] = [];
   #queuedBytes = 0;
-  #lastQuestion = 0;
+  #lastQueryId = 0;
   /** Receives the messages of other nodes. */
   onMessage: (message: RelayMessage, from?: number) => void = () => {};
   /** Answers the questions of other nodes. */
@@ -94,19 +94,19 @@ export class Relay {
 
   /** `send` receives the question, and returns the number of answers to wait for. */
   #ask(parts: readonly Uint8Array[], maxMs: number, send: (frame: Uint8Array) => number): ReturnType<Relay['ask']> {
-    const id = ++this.#lastQuestion;
+    const id = ++this.#lastQueryId;
     const frame = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [numberBytes(id), ...parts] }]);
     return new Promise((resolve) => {
       const answers: (readonly Uint8Array[])[] = [];
       const cancel = this.#peers.clock.after(maxMs, () => done());
       const done = (): void => {
         cancel();
-        this.#questions.delete(id);
+        this.#queries.delete(id);
         resolve(answers);
       };
       const missing = send(frame);
       if (missing === 0) done();
-      else this.#questions.set(id, { missing, answers, done });
+      else this.#queries.set(id, { missing, answers, done });
     });
   }
 
@@ -142,11 +142,11 @@ export class Relay {
   }
 
   #onResponse(id: number, parts: readonly Uint8Array[]): void {
-    const question = this.#questions.get(id);
-    if (!question) return;
+    const query = this.#queries.get(id);
+    if (!query) return;
     // Copied, because the memory of the frame is reused.
-    question.answers.push(parts.map((part) => new Uint8Array(part)));
-    if (--question.missing === 0) question.done();
+    query.answers.push(parts.map((part) => new Uint8Array(part)));
+    if (--query.missing === 0) query.done();
   }
 
   #flush(): void {
@@ -173,7 +173,7 @@ export class Relay {
   #wait(id: number, frame: Uint8Array): void {
     const nowMs = this.#peers.clock.monotonicMs();
     const waiting = (this.#waiting.get(id) ?? []).filter(({ untilMs }) => untilMs > nowMs);
-    const bytes = waiting.reduce((sum, one) => sum + one.frame.length, frame.length);
+    const bytes = waiting.reduce((sum, queued) => sum + queued.frame.length, frame.length);
     if (bytes <= maxWaitingBytes) waiting.push({ frame, untilMs: nowMs + maxWaitMs });
     this.#waiting.set(id, waiting);
     // An empty frame makes the node connect again after a failure.

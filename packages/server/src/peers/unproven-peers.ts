@@ -4,11 +4,11 @@ import { RepeatFilter } from '../security/repeat-filter.js';
 export interface UnprovenPeersOptions {
   /** The Raft IDs of the other members; undefined while this node is not a member itself. */
   readonly otherMembers: () => readonly number[] | undefined;
-  /** Whether a node proved itself when it connected last. */
+  /** Whether a node authenticated on its last connection. */
   readonly hasProved: (id: number) => boolean;
   /** Whether this process bootstrapped the cluster, or another member already requires proofs. */
   readonly isRequiredElsewhere: () => boolean;
-  /** Called once, when proofs are required from now on. */
+  /** Called once, when authentication becomes mandatory. */
   readonly onRequired: () => void;
   readonly clock: Clock;
   readonly logger: Logger;

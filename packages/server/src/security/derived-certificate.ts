@@ -10,7 +10,7 @@ import * as der from './der.js';
  * The labels, derivation and subjects must not change. Other versions and saved root certificates depend on them.
  */
 
-/** Connections between nodes and connections of clients have unrelated keys. */
+/** Peer and client connections use unrelated keys. */
 export type CertificatePurpose = 'peer' | 'client';
 
 /** A private key and its certificate in PEM, under the names that `node:tls` uses. */

@@ -19,7 +19,7 @@ export interface TlsFiles {
   /** Certificate and key for incoming connections. */
   readonly serverCert: string;
   readonly serverKey: string;
-  /** If set, clients must have a certificate of this CA. */
+  /** If set, clients must have a certificate from this CA. */
   readonly serverCa?: string | undefined;
   /** Certificate and key for connections to other nodes. */
   readonly peerCert?: string | undefined;
@@ -37,7 +37,7 @@ export interface PeerCertificate {
   readonly names: ReadonlySet<string>;
 }
 
-/** Time limit for a TLS handshake, in milliseconds. */
+/** Timeout for a TLS handshake, in milliseconds. */
 const handshakeTimeoutMs = 10_000;
 
 interface Material {
@@ -163,9 +163,9 @@ function load(files: TlsFiles, name: string, nowMs: number): Material {
   const serverCa = readOptional('server-tls-ca-file', files.serverCa, nowMs);
   const peerCa = readOptional('peer-tls-ca-file', files.peerCa, nowMs);
   const clientCas = [serverCa, peerCa].filter((ca): ca is string => ca !== undefined);
-  const dialledCa = peerCa ?? serverCa;
+  const outgoingCa = peerCa ?? serverCa;
   const server = contextOptions('server', files.serverCert, files.serverKey, clientCas, nowMs);
-  const peer = contextOptions('peer', files.peerCert, files.peerKey, dialledCa === undefined ? [] : [dialledCa], nowMs);
+  const peer = contextOptions('peer', files.peerCert, files.peerKey, outgoingCa === undefined ? [] : [outgoingCa], nowMs);
   if (peerCa !== undefined) {
     checkOwnName('server-tls-cert-file', files.serverCert, server, name);
     checkOwnName('peer-tls-cert-file', files.peerCert, peer, name);

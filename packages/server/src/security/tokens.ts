@@ -5,7 +5,7 @@ import { type Access, readTokenFile, type TokenLine } from './token-file.js';
 
 export type { Access };
 
-/** Limit for the keys that nodes prove to each other: their proofs must fit into one part of the handshake. */
+/** Maximum number of peer keys. Their proofs must fit in one handshake message. */
 const maxPeerKeys = 8;
 
 /** A long-lived call or connection that a token has authorized. */

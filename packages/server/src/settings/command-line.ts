@@ -67,7 +67,7 @@ export function normalizeArguments(args: readonly string[], flags: readonly Sett
   return args.map((arg) => {
     const doubled = /^-[a-z][a-z-]/.test(arg) ? `-${arg}` : arg;
     const [flag = '', name = ''] = /^--([a-z-]+)/.exec(doubled) ?? [];
-    const setting = flags.find((flag) => synonymsOf(name).includes(flag.name));
+    const setting = flags.find((candidate) => synonymsOf(name).includes(candidate.name));
     if (setting && setting.name !== name) return `--${setting.name}${doubled.slice(flag.length)}`;
     if (setting?.kind !== 'boolean' || doubled[flag.length] !== '=') return doubled;
     return parseBoolean(doubled.slice(flag.length + 1), name) ? flag : `--no-${name}`;

@@ -59,7 +59,7 @@ const formats =
 
 export interface FileValues extends SourceValues {
   readonly warnings: readonly string[];
-  /** All variables of a dotenv file, also those of other programs. */
+  /** All variables of a dotenv file, including those of other programs. */
   readonly variables: Readonly<Record<string, string>>;
   /** As in `Dotenv`. */
   readonly quoted: ReadonlySet<string> | undefined;
@@ -73,8 +73,7 @@ function formatOf(path: string): string {
 
 /**
  * Reads a configuration file. Its extension determines the format. The keys are flags without their dashes, written
- * with `-` or `_`. In dotenv files, they can be in upper case and begin with `DCACHE_`. A file that other programs
- * read, too, has them in a section `dcache`, or with this prefix.
+ * with `-` or `_`. In dotenv files, they can be in upper case and begin with `DCACHE_`. A file shared with other programs must use a `dcache` section or this prefix.
  *
  * Throws a `TypeError` that contains the file, the line if it is known, and what is allowed.
  */
@@ -139,7 +138,7 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
     // A list whose items are commented out.
     if (value === null && kind === 'list') continue;
     if (values.has(name)) throw new TypeError(`--conf ${path} has ${name} twice, spelled in different ways`);
-    values.set(name, written(value, key, path));
+    values.set(name, toWritten(value, key, path));
     // An adjacent invisible character becomes part of the value, so allow it only in free text such as a name. In
     // `data-dir`, it would put the log outside the intended volume.
     if ((kind !== 'text' || choices || name === 'data-dir') && [value].flat().some(hasInvisibleEdge))
@@ -192,7 +191,7 @@ function throwUnknownKey(key: string, path: string): never {
   );
 }
 
-function written(value: unknown, key: string, path: string): Written {
+function toWritten(value: unknown, key: string, path: string): Written {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return String(value);
   if (Array.isArray(value) && value.every((part) => typeof part === 'string')) return value;

@@ -14,7 +14,7 @@ export interface EngineAddress {
  */
 export function parseEngine(text: string): EngineAddress {
   const [, scheme, login, list] = /^(rediss?):\/\/(?:([^@]*)@)?([^/@]+)\/?$/.exec(text) ?? [];
-  const nodes = (list ?? '').split(',').map((one) => parseAddress(one.trim()));
+  const nodes = (list ?? '').split(',').map((address) => parseAddress(address.trim()));
   if (scheme === undefined || !nodes.every((node) => node !== undefined && node.port !== 0))
     throw new TypeError(
       '--engine must be redis://host:port, or rediss:// for TLS; separate cluster nodes with commas, and put ' +

@@ -53,7 +53,7 @@ export function readEnvironment(
     // For a service named dcache-rpc, the runtime sets DCACHE_RPC_PORT=tcp://….
     if (isServiceLink(variable, value)) continue;
     const setting = program.settings.find(({ name, alias }) =>
-      [name, alias].some((one) => one && variableName(one) === variable),
+      [name, alias].some((spelling) => spelling && variableName(spelling) === variable),
     );
     if (setting) {
       const other = places.get(setting.name);

@@ -13,7 +13,7 @@ export const embeddedNames: ReadonlyMap<string, string> = new Map([
 /** All names of the setting that has this name. */
 export function synonymsOf(name: string): string[] {
   const embedded = embeddedNames.get(name) ?? name;
-  return [embedded, ...[...embeddedNames.keys()].filter((one) => embeddedNames.get(one) === embedded)];
+  return [embedded, ...[...embeddedNames.keys()].filter((flag) => embeddedNames.get(flag) === embedded)];
 }
 
 /** The setting with which a node bootstraps a cluster alone. */

@@ -249,8 +249,8 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if (!options.grpc && !options.http && !servesRedis(options))
     throw new TypeError(`at least one protocol must be enabled; use --grpc, ${settingName('http')} or --resp`);
   const filled = withDefaults(options);
-  const serfAddress = address('addr', filled.addr);
-  const serfRpc = options.serfRpc === undefined ? undefined : address('serf-rpc', options.serfRpc);
+  const serfAddress = requireAddress('addr', filled.addr);
+  const serfRpc = options.serfRpc === undefined ? undefined : requireAddress('serf-rpc', options.serfRpc);
   if (options.sentinelPort !== undefined && options.redisPort === undefined)
     throw new TypeError('--sentinel-port needs --redis-port: the port to which the Sentinel sends its clients');
   checkPorts(ownPorts({ ...filled, serfAddress, serfRpc }));
@@ -272,17 +272,17 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
       `${settingName('backup-max-age')} must be 0 or at least 100 ms to allow time for an upload, got ` +
         `${filled.backupMaxAgeMs} ms`,
     );
-  checkExpected(filled);
+  checkBootstrapExpect(filled);
   checkIoThreads(filled.ioThreads);
   return {
     ...filled,
     serfAddress,
     serfRpc,
     bootstrap: Boolean(filled.bootstrap || filled.standalone || filled.bootstrapExpect === 1),
-    id: name(filled.id),
-    zone: zone(filled.zone),
-    join: filled.join.map((text) => address('join', text)),
-    advertise: advertised(options.advertise),
+    id: checkNodeName(filled.id),
+    zone: checkZone(filled.zone),
+    join: filled.join.map((text) => requireAddress('join', text)),
+    advertise: parseAdvertise(options.advertise),
     maxBytes: options.maxBytes ?? hostLimits().defaultDataBytes,
     maxValueBytes: options.maxValueBytes ?? hostLimits().request.serverValueBytes,
     clientMemory: options.clientMemory ?? hostLimits().queues.clientBytes,
@@ -292,12 +292,12 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
       eviction: options.eviction,
       ...(options.slowRequestMs !== undefined && { slowRequestMs: filled.slowRequestMs }),
     },
-    skipEntry: filled.skipEntry.map(entryName),
-    notifyKeyspaceEvents: events(filled.notifyKeyspaceEvents),
+    skipEntry: filled.skipEntry.map(checkEntryName),
+    notifyKeyspaceEvents: checkEventFlags(filled.notifyKeyspaceEvents),
   };
 }
 
-/** Applies the defaults, ranges and choices of the table of settings. */
+/** Applies the defaults, ranges and choices from the settings table. */
 function withDefaults(options: ServerOptions): FilledOptions {
   const filled: Record<string, unknown> = {};
   for (const setting of serverSettings) {
@@ -312,7 +312,7 @@ function withDefaults(options: ServerOptions): FilledOptions {
   return filled as FilledOptions;
 }
 
-function checkExpected({ bootstrapExpect, bootstrap, standalone, join }: FilledOptions): void {
+function checkBootstrapExpect({ bootstrapExpect, bootstrap, standalone, join }: FilledOptions): void {
   if (bootstrapExpect <= 1) return;
   if (bootstrap || standalone)
     throw new TypeError(
@@ -325,7 +325,7 @@ function checkExpected({ bootstrapExpect, bootstrap, standalone, join }: FilledO
     );
 }
 
-function entryName(text: string): string {
+function checkEntryName(text: string): string {
   if (/^[1-9]\d{0,15}-[0-9a-f]{8}$/.test(text)) return text;
   throw new TypeError(
     `${settingName('skip-entry')} must be the index and checksum from a node's error message, such as 1234-0a1b2c3d, ` +
@@ -333,7 +333,7 @@ function entryName(text: string): string {
   );
 }
 
-function address(option: string, text: string): Address {
+function requireAddress(option: string, text: string): Address {
   const parsed = parseAddress(text);
   if (parsed) return parsed;
   // It would be unclear which colon precedes the port.
@@ -354,7 +354,7 @@ export type PortSettings = Pick<
   'serfAddress' | 'rpcPort' | 'serfRpc' | (typeof redisPorts)[number]['option']
 >;
 
-/** The ports in these settings. Port 0 stands for a free one, or for none. */
+/** The ports in these settings. Port 0 means any free port, or a disabled one. */
 export function ownPorts(settings: PortSettings): OwnPort[] {
   const { serfAddress, rpcPort, serfRpc } = settings;
   const { host } = serfAddress;
@@ -421,7 +421,7 @@ function checkEngine(options: ServerOptions): void {
  * Checks the name of a node, which is used in gossip and in the log: 1 to 128 bytes without spaces or control
  * characters.
  */
-function name(text: string): string {
+function checkNodeName(text: string): string {
   if (Buffer.byteLength(text) > 128 || !/^[^\p{C}\s/]+$/u.test(text))
     throw new TypeError(
       `--id must be 1 to 128 bytes without spaces, slashes or control characters, got ${JSON.stringify(text)}`,
@@ -430,7 +430,7 @@ function name(text: string): string {
 }
 
 /** Checks the name of a zone. It is short, because gossip carries it with the other tags of a node. */
-function zone(text: string): string {
+function checkZone(text: string): string {
   if (Buffer.byteLength(text) > 64 || !/^[^\p{C}\s]*$/u.test(text))
     throw new TypeError(
       `--zone must be at most 64 bytes without spaces or control characters, got ${JSON.stringify(text)}`,
@@ -438,7 +438,7 @@ function zone(text: string): string {
   return text;
 }
 
-function events(text: string): string {
+function checkEventFlags(text: string): string {
   if (!/^[Ag$lshzxeKEtmdn]*$/.test(text))
     throw new TypeError(
       `${settingName('notify-keyspace-events')} must contain only characters from Ag$lshzxeKEtmdn, got ${JSON.stringify(text)}`,
@@ -461,10 +461,10 @@ function checkIoThreads(count: number): void {
 }
 
 /** `host`, `host:port` or `[v6]:port`. */
-function advertised(text: string | undefined): ResolvedOptions['advertise'] {
+function parseAdvertise(text: string | undefined): ResolvedOptions['advertise'] {
   if (text === undefined || text === '') return undefined;
-  const whole =
+  const parsed =
     parseAddress(text) ?? parseAddress(text.includes(':') && !text.startsWith('[') ? `[${text}]:0` : `${text}:0`);
-  if (!whole) throw new TypeError(`${settingName('advertise')} must be host or host:port, got ${show(text)}`);
-  return { host: whole.host, port: whole.port === 0 ? undefined : whole.port };
+  if (!parsed) throw new TypeError(`${settingName('advertise')} must be host or host:port, got ${show(text)}`);
+  return { host: parsed.host, port: parsed.port === 0 ? undefined : parsed.port };
 }

@@ -98,8 +98,8 @@ function expandText(written: string, expansion: Expansion): string {
   const result = withHome(text);
   const fault = missing[0] ? `the variable ${missing[0].name} is not set` : text.includes('${') && faultOf(value);
 
-  const used = [written, withHome(former)].find((one) =>
-    isLocation ? exists(one) : variable === 'DCACHE_ID' && one === deployment.nodeName,
+  const used = [written, withHome(former)].find((candidate) =>
+    isLocation ? exists(candidate) : variable === 'DCACHE_ID' && candidate === deployment.nodeName,
   );
   if (used !== undefined && (used !== result || fault)) {
     warn(
@@ -125,7 +125,7 @@ function expandSecret(written: string, expansion: Expansion): string {
   const { value, variable, variables, deployment, warn, refusal } = expansion;
   const { text, former, missing } = interpretations(written, expansion, true);
   const isFromFile = value.source === 'file';
-  if (isFromFile && /^(\$\{\w+\})+$/.test(text)) throw refusal(withoutValue);
+  if (isFromFile && /^(\$\{\w+\})+$/.test(text)) throw refusal(unsetVariableMessage);
   const mayBeInUse =
     passwords.includes(variable) && former.length >= minPasswordLength && !/\s|^\$\{\w+\}$/.test(former);
   const isEarlier = mayBeInUse && deployment.age === 'earlier';
@@ -153,7 +153,7 @@ function expandSecret(written: string, expansion: Expansion): string {
   return text;
 }
 
-const withoutValue = `refers to a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`;
+const unsetVariableMessage = `refers to a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`;
 
 /** A value as this version reads it, and as 0.7.0 did. */
 function interpretations(written: string, { value, variable, variables, refusal }: Expansion, needsBraces: boolean) {
@@ -162,7 +162,7 @@ function interpretations(written: string, { value, variable, variables, refusal 
   const template = variables.quoted?.has(variable) ? written : written.replace(/^\$([A-Z_][A-Z\d_]*)$/, '$${$1?}');
   const { [variable]: _, ...file } = variables.file ?? {};
   const { text, missing } = interpolate(needsBraces ? template : written, { ...variables, file }, needsBraces);
-  if (text.trim() === '' && /^(\$\{\w+\??\}|\$\w+)+$/.test(written)) throw refusal(withoutValue);
+  if (text.trim() === '' && /^(\$\{\w+\??\}|\$\w+)+$/.test(written)) throw refusal(unsetVariableMessage);
   return { text, missing, former: formerInterpolation(written, variables, value.setting.isSecret === true) };
 }
 

@@ -45,7 +45,7 @@ function mayShareHost({ addr = defaultAddr, join, inMemory = true, serverTlsCert
   return isLoopback(address.host) || address.port !== parseAddress(defaultAddr)!.port;
 }
 
-/** An id that no other running node has, and that stays the same after a restart at this address. */
+/** An ID that no other running node has, and that stays the same after a restart at this address. */
 export function idAt(addr: string): string {
   const suffix = parseAddress(addr)?.port === 0 ? `${process.pid}-${Math.random().toString(36).slice(2, 8)}` : addr;
   return `${hostname().slice(0, 64)}-${suffix.slice(-63)}`;

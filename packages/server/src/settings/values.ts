@@ -12,8 +12,8 @@ export function parseSetting(setting: Setting, written: Written): unknown {
     return [written].flat().flatMap((part) =>
       part
         .split(',')
-        .map((one) => one.trim())
-        .filter((one) => one !== ''),
+        .map((item) => item.trim())
+        .filter((item) => item !== ''),
     );
   if (typeof written !== 'string')
     throw new TypeError(`${settingName(name)} must have exactly one value, got ${written.length}`);
@@ -42,7 +42,7 @@ function parseChoice(text: string, name: string, choices: readonly string[]): st
   throw new TypeError(`${settingName(name)} must be one of ${choices.join(', ')}, got ${JSON.stringify(text)}`);
 }
 
-/** Reads the spellings of booleans in the flag package of Go, and yes and no. Undefined for any other text. */
+/** Parses a boolean as Go's flag package does, and also accepts yes and no. Undefined for any other text. */
 export function booleanOf(text: string): boolean | undefined {
   if (/^(true|t|1|yes)$/i.test(text)) return true;
   return /^(false|f|0|no)$/i.test(text) ? false : undefined;

@@ -7,7 +7,7 @@ export type CommandFault =
   | { readonly kind: 'delay'; readonly ms: number }
   | { readonly kind: 'disconnect' };
 
-interface Planned {
+interface PlannedFault {
   readonly fault: CommandFault;
   /** In lower case. Undefined for all commands. */
   readonly command: string | undefined;
@@ -15,7 +15,7 @@ interface Planned {
 }
 
 /** The texts of errors that Redis sends with these codes. */
-const texts: Readonly<Record<string, string>> = {
+const redisErrors: Readonly<Record<string, string>> = {
   LOADING: 'LOADING Redis is loading the dataset in memory',
   READONLY: "READONLY You can't write against a read only replica.",
   BUSY: 'BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.',
@@ -27,7 +27,7 @@ const texts: Readonly<Record<string, string>> = {
 /** The faults that a test has injected for upcoming commands. Each command gets the first fault that matches. */
 export class CommandFaults {
   readonly #clock: Clock;
-  #planned: Planned[] = [];
+  #planned: PlannedFault[] = [];
   /** Functions that end the wait of a delayed command. */
   readonly #delays = new Set<() => void>();
 
@@ -40,7 +40,7 @@ export class CommandFaults {
   }
 
   add(fault: CommandFault, count: number, command?: string): void {
-    const planned = fault.kind === 'error' ? { ...fault, message: texts[fault.message] ?? fault.message } : fault;
+    const planned = fault.kind === 'error' ? { ...fault, message: redisErrors[fault.message] ?? fault.message } : fault;
     this.#planned.push({ fault: planned, command: command?.toLowerCase(), left: count });
   }
 

@@ -7,8 +7,8 @@ interface Timer {
   readonly everyMs: number | undefined;
 }
 
-/** Real timers are at most this far away, in milliseconds. Longer delays overflow in Node.js. */
-const longestMs = 2 ** 30;
+/** The maximum delay of a real timer. Longer delays overflow in Node.js. */
+const maxDelayMs = 2 ** 30;
 
 /** A real-time clock that tests can also advance. Timers that become due then run immediately, in order. */
 export class MovingClock implements Clock {
@@ -88,7 +88,7 @@ export class MovingClock implements Clock {
     this.#cancelNext?.();
     const next = this.#next();
     if (!next) return;
-    this.#cancelNext = this.#clock.after(Math.min(longestMs, Math.max(0, next.dueMs - this.monotonicMs())), () => {
+    this.#cancelNext = this.#clock.after(Math.min(maxDelayMs, Math.max(0, next.dueMs - this.monotonicMs())), () => {
       const nowMs = this.monotonicMs();
       for (let due = this.#next(); due && due.dueMs <= nowMs; due = this.#next()) this.#fire(due, nowMs);
       this.#schedule();

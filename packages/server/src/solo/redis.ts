@@ -23,7 +23,7 @@ import { openSoloApis } from './protocols.js';
 import { settle } from './settle.js';
 import { SoloCache } from './solo-cache.js';
 
-const known: Known<RedisOptions> = {
+const knownOptions: Known<RedisOptions> = {
   port: true,
   host: true,
   password: true,
@@ -133,7 +133,7 @@ class SoloRedis implements TestRedis {
 type Accept = (socket: Socket) => void;
 
 /** Most tests need only Redis, so the code that tells protocols apart is loaded on demand. */
-async function acceptOf({ protocols }: ClientApis): Promise<Accept> {
+async function connectionHandlerOf({ protocols }: ClientApis): Promise<Accept> {
   if (!protocols.http && !protocols.grpc) return protocols.resp!;
   return (await import('../api/port.js')).hostClientRouter(protocols, defaultLimits.maxKeyBytes);
 }
@@ -221,7 +221,7 @@ class SoloNode implements RedisNode {
  * ```
  */
 export async function startRedis(options: RedisOptions = {}): Promise<TestRedis> {
-  warnOfUnknownOptions('startRedis', options, known);
+  warnOfUnknownOptions('startRedis', options, knownOptions);
   const { host = '127.0.0.1', port = 0, password, maxBytes, nodes: count = 1, keepsAlive = false } = options;
   if (!Number.isInteger(count) || count < 1 || count > 99)
     throw new ArgumentError(`nodes must be an integer from 1 to 99, got ${count}`);
@@ -291,7 +291,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
         resp: { faults, relay: new LocalRelay(relays), isAlive, firstClientId: at * 2 ** 32 + 1 },
       });
       apis.push(api);
-      accept = await acceptOf(api);
+      accept = await connectionHandlerOf(api);
     }
     for (const node of nodes) await node.start();
   } catch (error) {

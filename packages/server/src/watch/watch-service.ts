@@ -13,7 +13,7 @@ import type { Taken, Watch, Watches } from './watches.js';
 /** This node's replica of the cache, as watches need it. */
 export interface WatchedReplica {
   readonly watches: Watches;
-  /** The cluster's id; undefined while this node has none. */
+  /** The cluster's ID; undefined while this node has none. */
   readonly cluster: () => string | undefined;
   /**
    * Resolves when this node has its data; at the level linearizable, when it also has everything that was committed
@@ -68,8 +68,7 @@ export class WatchService {
 
   /**
    * Opens a watch at a position, by default the current one. Rejects with `bad-argument` for a position of another
-   * cluster, or one that this cluster has not reached. The caller must close the watch. `client` is an object of the
-   * client's connection, if it can have several watches.
+   * cluster, or one that this cluster has not reached. The caller must close the watch. `client` identifies the client's connection, if it can have several watches.
    */
   async open(filter: WatchFilter, from: string | undefined, client: object = {}): Promise<OpenWatch> {
     const { watches, cluster, caughtUp, appliedIndex } = this.#replica;
@@ -132,7 +131,7 @@ export class OpenWatch {
   readonly #cluster: string;
   readonly #watch: Watch;
   readonly #onClose: () => void;
-  #fault: DcacheError | undefined;
+  #error: DcacheError | undefined;
   #isClosed = false;
   #isReady = true;
   #wake: (() => void) | undefined;
@@ -151,7 +150,7 @@ export class OpenWatch {
   async run(send: (update: WatchedNews) => Promise<void>): Promise<void> {
     let isMore = false;
     while (!this.#isClosed) {
-      if (this.#fault) throw this.#fault;
+      if (this.#error) throw this.#error;
       if (!isMore && !this.#isReady) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
@@ -176,7 +175,7 @@ export class OpenWatch {
   }
 
   fail(fault: DcacheError): void {
-    this.#fault = fault;
+    this.#error = fault;
     this.wake();
     this.#release?.();
   }

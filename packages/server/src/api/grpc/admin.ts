@@ -144,7 +144,7 @@ function waitForDrain(call: StreamCall, clock: Clock): Promise<void> {
 }
 
 async function restore(call: StreamCall, admin: AdminHandler, clock: Clock): Promise<RestoreResult> {
-  const intake = admin.restoreSnapshot();
+  const pendingRestore = admin.restoreSnapshot();
   try {
     let replace: boolean | undefined;
     const messages = call[Symbol.asyncIterator]() as AsyncIterator<Request<Admin['snapshotRestore']>>;
@@ -152,12 +152,12 @@ async function restore(call: StreamCall, admin: AdminHandler, clock: Clock): Pro
       const next = await inTime(clock, stallMs, messages.next(), stalledError);
       if (next.done) break;
       replace ??= next.value.replace;
-      intake.write(next.value.data);
+      pendingRestore.write(next.value.data);
     }
     if (call.cancelled) throw disconnectedError();
-    return await intake.finish(replace ?? false);
+    return await pendingRestore.finish(replace ?? false);
   } finally {
-    intake.close();
+    pendingRestore.close();
   }
 }
 

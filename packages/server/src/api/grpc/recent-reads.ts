@@ -42,7 +42,7 @@ export class RecentReads {
 
   /** Returns no results if the batch is unknown, or if `admit` throws because there is no memory to send them. */
   get({ session, sequence }: SessionStamp, admit: (bytes: number) => void): readonly ReadResult[] {
-    const batch = this.#sessions.get(session)?.find((one) => one.sequence === sequence);
+    const batch = this.#sessions.get(session)?.find((stored) => stored.sequence === sequence);
     if (!batch) return [];
     try {
       admit(batch.bytes);

@@ -10,8 +10,7 @@ import { PlainRequests } from './plain-request.js';
 import { keepAliveEndingOf } from './responses.js';
 
 /**
- * If a request is still incomplete after this time, `node:http` takes the connection over. It has its own timeouts. In
- * milliseconds.
+ * A request that is still incomplete after this time moves to `node:http`, which has its own timeouts.
  */
 const incompleteTimeoutMs = 1_000;
 

@@ -75,7 +75,7 @@ export function valueResponse(found: StoredValue, nowMs: number, ending: string)
 /** Cached `Buffer` views of the store's memory. Creating a view per read would cost more than copying a small value. */
 const buffers = new WeakMap<Uint8Array, Buffer>();
 
-/** Returns a stored value as a string with one character for each byte. */
+/** Returns a stored value as a string with one character per byte. */
 function storedText(bytes: Uint8Array, at: number, length: number): string {
   let buffer = buffers.get(bytes);
   if (buffer === undefined) {

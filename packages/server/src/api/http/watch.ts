@@ -56,6 +56,6 @@ function toEvents({ changes, position, isCompacted }: WatchedNews): string {
     return `id: ${eventId}\ndata: ${JSON.stringify(data)}\n\n`;
   });
   if (isCompacted) events.push(`event: compacted\ndata: {"kind":"compacted"}\n`);
-  // Without data, browsers raise no event, but they remember the id. It also keeps the connection alive.
+  // Without data, browsers raise no event, but they remember the ID. It also keeps the connection alive.
   return `${events.join('')}id: ${position}\n\n`;
 }

@@ -33,7 +33,7 @@ export function parseRestRequest(method: string, target: string, headers: HttpHe
     const [name, ...rest] = parameter.split('=');
     const value = rest.join('=');
     if (name === '_token') authorization ??= `Bearer ${decode(value)}`;
-    else if (name) options.push(...(value ? [name, value] : [name]).map((one) => decode(one.replaceAll('+', ' '))));
+    else if (name) options.push(...(value ? [name, value] : [name]).map((part) => decode(part.replaceAll('+', ' '))));
   }
   const kind = kindOf(words);
   if (kind !== 'path' && kind !== 'events' && options.length > 0)

@@ -63,7 +63,7 @@ export class RestApi {
     const steps =
       kind === 'path'
         ? batch.add([...words, ...valueIn(body, method, words), ...options])
-        : readCommands(body, isMany, (one) => batch.add(one));
+        : readCommands(body, isMany, (command) => batch.add(command));
     for (const _ of steps) await exchange.reservation.nextTurn();
     const isBase64 = format === 'base64';
     if (kind !== 'multi-exec') {

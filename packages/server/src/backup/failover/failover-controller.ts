@@ -39,7 +39,7 @@ const announcedFirstMs = 1_500;
 export interface FailoverOptions {
   /** Undefined for the first node of a server. */
   readonly restart: Restart | undefined;
-  /** Replaces this node by an empty one. */
+  /** Replaces this node with an empty one. */
   readonly onRestart: (restart: Restart) => void;
 }
 
@@ -388,7 +388,7 @@ export class FailoverController {
   #enter(state: FailoverState): void {
     const { localNode, changes } = this.#context;
     this.#state = state;
-    // A standby that claims stays unannounced until it has won.
+    // A standby does not announce itself until its claim has succeeded.
     if (state.name !== 'claiming') localNode.announce();
     changes.notify();
   }

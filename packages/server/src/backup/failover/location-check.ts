@@ -96,7 +96,7 @@ export class LocationCheck {
   get mismatch(): string | undefined {
     if (this.isShared) return undefined;
     const { chain, group } = this.#context;
-    // A node that has restarted without its data has two ids.
+    // A node that has restarted without its data has two IDs.
     const names = [...new Set([...this.#separate].map((id) => group.nameOf(id) ?? id))].sort();
     return (
       `${chain.archive.url} is not shared with ${names.join(', ')}. Backups continue, but failover is ` +

@@ -11,7 +11,7 @@ import type { BackupContext } from '../backup-context.js';
 const kinds = ['request', 'found', 'missing', 'failed'] as const;
 export type LookupResult = Exclude<(typeof kinds)[number], 'request'>;
 
-/** Time limit for a reply, in milliseconds. */
+/** Timeout for a reply, in milliseconds. */
 const replyTimeoutMs = 4_000;
 
 /** Asks other members whether they find a test object in their backup location, and replies to their requests. */

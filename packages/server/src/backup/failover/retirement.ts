@@ -60,7 +60,7 @@ async function stopForFailover({ group, localNode, machine, chain, node, logger 
   const from = group.log.status().appliedIndex + 1;
   const end = storage.lastIndex() + 1;
   const tail = (from < end && storage.entries(from, end, Number.POSITIVE_INFINITY)) || [];
-  // Copies, because the log frees its memory when it stops.
+  // Copy the entries, because the log frees its memory when it stops.
   const writes = tail
     .filter(({ type, data }) => type === EntryType.normal && data.length > 0)
     .map(({ index, data }) => ({ index, data: new Uint8Array(data) }));

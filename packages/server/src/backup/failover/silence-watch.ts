@@ -14,7 +14,7 @@ type Context = Pick<BackupContext, 'chain' | 'node' | 'tasks' | 'timing' | 'cloc
  * measured by adding up the nominal delays of short timers.
  */
 export class SilenceWatch {
-  /** For how long this leader has run without a successful poll. */
+  /** How long this leader has run without a successful poll. */
   silentMs = 0;
   readonly #context: Context;
   readonly #isSealed: () => boolean;

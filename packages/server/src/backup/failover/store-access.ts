@@ -6,7 +6,7 @@ import type { SilenceWatch } from './silence-watch.js';
 
 type Context = Omit<BackupContext, 'settings' | 'hooks' | 'machine'>;
 
-/** A follower waits this long for the leader's next tag, which may never arrive. In milliseconds. */
+/** A follower waits this long for the leader's next tag, which may never arrive. */
 const maxConfirmingMs = 20_000;
 
 /**
@@ -26,7 +26,7 @@ export class StoreAccess {
   readonly #isSealed: () => boolean;
   /** The monotonic time of the last check. */
   #checkedMs: number;
-  /** For how long this leader has had a failed task. */
+  /** How long this leader has had a failed task. */
   #failedForMs = 0;
   /** When this follower first saw the leader in the `confirming` state. */
   #confirmingSinceMs: number | undefined;

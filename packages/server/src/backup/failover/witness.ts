@@ -72,7 +72,7 @@ export class Witness {
 
   async #requestVoteIfNeeded(): Promise<void> {
     const { group, chain, uploader, lease, timing, clock, logger } = this.#context;
-    // This runs at the start, so that it does not delay a vote.
+    // This runs at startup, so that it does not delay a vote.
     this.#isAtomic ??= await this.#testObjectStore();
     if (!this.#isAtomic || !this.#isInPair()) return;
     if (!this.#hasLostPartner() || !this.#wouldWin()) return;

@@ -3,7 +3,7 @@ export const unknownSuccessor = 0;
 
 /** A member is reported as missing after this time, which is well before it would send its first probe. */
 const missingMs = 2_000;
-/** The gossip tags have space for this many ids. */
+/** The gossip tags have space for this many IDs. */
 const maxReported = 3;
 
 /** Another member of the leader's cluster. */

@@ -19,7 +19,7 @@ export interface LeaseHolder {
   publish(possible: readonly number[], missing: readonly number[]): void;
 }
 
-/** With more senders of probes than this, only the object store renews the lease. */
+/** With more probing nodes than this, only the object store renews the lease. */
 const maxProbers = 16;
 
 /**
@@ -70,7 +70,7 @@ export class WriterLease {
     return this.#probe !== undefined || this.remainingMs < this.#timing.leaseMs / 2;
   }
 
-  /** Infinite unless this node leads. */
+  /** Returns the remaining time, which is infinite on a follower. The first call in a term updates the successors. */
   get remainingMs(): number {
     const term = this.#holder.term();
     if (term !== this.#term) this.#enterTerm(term);
@@ -164,7 +164,7 @@ export class WriterLease {
     return work.finally(stop);
   }
 
-  /** Call this when Raft starts, with the possible successors that the last process has known. */
+  /** Call this when Raft starts, with the possible successors that the previous process saved. */
   start(successors: readonly number[], hasReadBackup: boolean): void {
     const nowMs = this.#time.nowMs();
     this.#time.steadyMs = nowMs;

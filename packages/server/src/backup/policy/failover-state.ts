@@ -9,7 +9,7 @@ import { assert } from '@dcache/base';
 export type FailoverState =
   /** Has not read the backup yet, so it must not choose a cluster. */
   | { readonly name: 'reading' }
-  /** Opens its own log, joins a cluster or votes for a founder. Raft does not run yet. */
+  /** Opens its own log, joins a cluster or takes part in the bootstrap vote. Raft is not running yet. */
   | { readonly name: 'starting' }
   /** Is empty, and watches the writer in order to join or replace it. */
   | { readonly name: 'standby'; readonly verdict: Verdict | undefined }
@@ -32,7 +32,7 @@ export type RetirementCause =
   | 'replaced'
   /** Another node has failed over while this one had no leader. */
   | 'overtaken'
-  /** This node has failed over, so the tail of its log may be missing in the backup. */
+  /** This node has failed over, so the tail of its log may be missing from the backup. */
   | 'failed-over'
   /** No leader has admitted this new process. */
   | 'unreachable';

@@ -13,7 +13,7 @@ const markerName = 'backup-unchecked';
 type Context = Omit<BackupContext, 'settings' | 'timing' | 'machine' | 'node' | 'lease'>;
 
 /**
- * Compares the data directory with the backup at the start, because it may be an old copy or have been truncated. If
+ * Compares the data directory with the backup at startup, because it may be an old copy or have been truncated. If
  * the object store is down, the node serves unchecked. A snapshot of the log then drops the entries that would show a
  * difference, so a marker file remembers the missing check across restarts.
  */

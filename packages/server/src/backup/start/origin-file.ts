@@ -33,7 +33,7 @@ export class OriginFile {
     if (cluster && origin) chain.written = { cluster, origin, sequence: Number(sequence) };
   }
 
-  /** Call this when the last record may have changed. Writes once for each cluster and backup. */
+  /** Call this when the last record may have changed. Writes once per cluster and backup. */
   update(): void {
     const { chain, localNode, node } = this.#context;
     const { dataDir } = localNode.openLog;

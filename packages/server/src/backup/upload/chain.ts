@@ -7,7 +7,7 @@ export interface WrittenRecord {
   readonly sequence: number;
 }
 
-/** What a node knows of the chain of records. All its tasks share it, so that they agree on the writer. */
+/** A node's view of the record chain. All its tasks share it, so that they agree on the writer. */
 export class Chain {
   readonly archive: Archive;
   /** The last record. It is kept even if its object is deleted, so that an earlier writer does not appear current. */

@@ -10,7 +10,7 @@ export class SnapshotRetry {
   #delay = firstDelay;
   #waited = 0;
 
-  /** Call this once for each interval in which no snapshot is being uploaded. */
+  /** Call this once per interval in which no snapshot is being uploaded. */
   isDue(hasFailed: boolean): boolean {
     if (hasFailed && ++this.#waited < this.#delay) return false;
     this.#waited = 0;

@@ -31,7 +31,7 @@ type LastRecord = Pick<Head, 'term' | 'leader' | 'position' | 'isReleased' | 'ad
 
 export interface UploadView {
   readonly role: UploaderRole;
-  /** The last record, which has the id of this cluster. Undefined for an empty backup. */
+  /** The last record, which has the ID of this cluster. Undefined for an empty backup. */
   readonly head: LastRecord | undefined;
   /** Whether buffered entries lead from `head` to the state of this node. With `none`, the two are equal. */
   readonly entries: 'none' | 'some' | 'unknown';

@@ -5,7 +5,7 @@ import type { BufferingMachine } from './buffering-machine.js';
 import type { Chain } from './chain.js';
 import { isCheckpointDue, planUpload, type Upload, type UploaderRole } from './upload-plan.js';
 
-/** What the uploader needs to know of its node. */
+/** The uploader's view of its node. */
 export interface UploadingNode {
   cluster(): string | undefined;
   /** The Raft term in which this node leads. Undefined on a follower and on a standby. */
@@ -81,7 +81,7 @@ export class Uploader {
     return head.position.index >= this.#machine.buffer.last.index || this.#entriesAfter(head)?.length === 0;
   }
 
-  /** Uploads run one after the other. Resolves with whether it has added a record. */
+  /** Queues an upload, and resolves to whether it added a record. */
   upload(upload: Upload = {}): Promise<boolean> {
     const run = this.#queue.then(() => this.#upload(upload));
     // Reread the head after an error, because the record may have been stored even though the request failed.

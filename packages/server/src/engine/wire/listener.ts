@@ -23,7 +23,7 @@ interface Subscriber {
 }
 
 const retryMs = 50;
-/** How often a new subscription follows a slot that moves. */
+/** Maximum number of MOVED redirections for a new subscription. */
 const maxMoves = 20;
 /** Maps each pub/sub message type to the command that subscribes to it. */
 const kindOf: Readonly<Record<string, SubscribeCommand>> = {

@@ -60,6 +60,6 @@ export class EngineNode {
 
   close(): void {
     for (const { data, writes, waits, watched } of this.#lanes.values())
-      for (const one of [data, writes.lane, waits, watched]) one.close();
+      for (const lane of [data, writes.lane, waits, watched]) lane.close();
   }
 }

@@ -7,7 +7,7 @@ import { EngineError, type EngineReply } from './reply.js';
 /** Which servers of the engine take writes, and for which keys. */
 export interface Topology {
   readonly isCluster: boolean;
-  /** In the order of their first slots, so that all nodes of dcache have the same order. */
+  /** In the order of their first slots, so that all dcache nodes have the same order. */
   readonly primaries: readonly Primary[];
   /** The primary of each slot. Empty if the engine is not a cluster. */
   readonly owners: readonly (EngineNode | undefined)[];
@@ -27,7 +27,7 @@ type NodeAt = (address: Address) => EngineNode;
 
 /** Returns one server's view of the topology. Rejects if the server cannot be queried. */
 export async function topologyFrom(node: EngineNode, nodeAt: NodeAt): Promise<Topology> {
-  // Users without the right to call INFO or ROLE may call HELLO.
+  // Unlike INFO and ROLE, HELLO needs no permissions.
   const hello = await query(node, 'HELLO', '2');
   const mode = textFieldOf(hello, 'mode');
   if (mode === 'cluster') return clusterFrom(node, nodeAt);
