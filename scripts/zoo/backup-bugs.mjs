@@ -99,7 +99,7 @@ export const backupBugs = [
     episode: 'writer without storage',
     story: 'a writer without the storage serves beside the standby that has resumed',
     file: 'server/dist/backup/lease/writer-lease.js',
-    edits: [['this.remainingMs <= 0', 'false']],
+    edits: [['this.remainingMs() <= 0', 'false']],
   },
   {
     name: 'no-sign-of-life',
@@ -119,8 +119,8 @@ export const backupBugs = [
     name: 'no-last-audit',
     episode: 'deleted objects',
     story: 'a stop in order leaves a backup whose objects were deleted',
-    file: 'server/dist/backup/node-backup.js',
-    edits: [['this.#maintenance.audit()', 'undefined']],
+    file: 'server/dist/backup/final-upload.js',
+    edits: [['maintenance.audit()', 'undefined']],
   },
   {
     name: 'waits-for-a-stalled-request',

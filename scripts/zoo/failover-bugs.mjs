@@ -69,7 +69,7 @@ export const failoverBugs = [
     episode: 'disk faults',
     case: { size: '3', fault: 'hung', extent: 'all', role: 'leader' },
     file: 'server/dist/node/server-node.js',
-    edits: [['group.health.node.whyStuck', 'group.health.node.whyStuck ?? group.health.assessment.outage']],
+    edits: [['group.health.node.checkStuck()', 'group.health.node.checkStuck() ?? group.health.assessment.outage']],
   },
   {
     name: 'pong-from-a-stuck-node',
@@ -117,7 +117,7 @@ export const failoverBugs = [
     episode: 'promise',
     case: { ...oneFlaw, size: '3', flaw: 'broken link' },
     file: assessment,
-    edits: [['memberOf(one).hears(other) && memberOf(other).hears(one)', 'true']],
+    edits: [['memberOf(a).hears(b) && memberOf(b).hears(a)', 'true']],
   },
   {
     name: 'counts-a-follower-without-the-backup',

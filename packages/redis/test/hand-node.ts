@@ -107,9 +107,9 @@ export class HandNode {
     const resources: Resources = {
       requests: budget,
       answers: budget,
-      slices: { hasTime: true, next: () => turn() },
-      answersOf: () => budget.open(ignore),
-      roomIn: () => endless,
+      slices: { checkTimeLeft: () => true, next: () => turn() },
+      responseShareOf: () => budget.open(ignore),
+      createReservation: () => endless,
     };
     const metrics = {
       frequencies: { isOn: false, stop: ignore },

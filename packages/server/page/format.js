@@ -31,7 +31,8 @@ export function span(seconds) {
   return `${Math.floor(seconds / size)} ${unit}${rest > 0 ? ` ${rest} ${nextUnit}` : ''}`;
 }
 
-export const counted = (value, singular, plural = `${singular}s`) => `${count(value)} ${value === 1 ? singular : plural}`;
+export const counted = (value, singular, plural = `${singular}s`) =>
+  `${count(value)} ${value === 1 ? singular : plural}`;
 
 // Keys and values are strings with one character per byte, because they need not be text.
 
@@ -65,7 +66,8 @@ export function shown(binary, maxLength = 400) {
   const isWhole = binary.length <= maxLength;
   const escaped = (part) => part.replace(/[^ -~]/g, (character) => `\\x${toHex(character)}`);
   const text =
-    toText(start, isWhole)?.replace(/[\u202a-\u202e\u2066-\u2069]/g, (character) => escaped(fromText(character))) ?? escaped(start);
+    toText(start, isWhole)?.replace(/[\u202a-\u202e\u2066-\u2069]/g, (character) => escaped(fromText(character))) ??
+    escaped(start);
   return isWhole ? text : `${text}… (${bytes(binary.length)})`;
 }
 

@@ -48,13 +48,15 @@ export class History {
   /** Adds a reading of the counters. They reset to 0 when the node restarts. */
   add(now, atMs) {
     const last = this.#last;
-    if (last && last.id === now.id && now.monotonicMs > last.monotonicMs) this.points.push(ratesBetween(last, now, atMs));
+    if (last && last.id === now.id && now.monotonicMs > last.monotonicMs)
+      this.points.push(ratesBetween(last, now, atMs));
     this.#last = now;
     this.points = this.points.filter((point, at, all) => {
       const ageMs = atMs - point.atMs;
       if (ageMs <= recentMs) return true;
       return (
-        ageMs <= retentionMs && (at === 0 || Math.floor(point.atMs / sampleMs) !== Math.floor(all[at - 1].atMs / sampleMs))
+        ageMs <= retentionMs &&
+        (at === 0 || Math.floor(point.atMs / sampleMs) !== Math.floor(all[at - 1].atMs / sampleMs))
       );
     });
   }

@@ -27,7 +27,9 @@ export class PlainKeys {
 
   async scan(escaped, cursor) {
     const pattern = escaped.replace(/\\([*?[\\])/g, '$1');
-    const prefix = pattern.split('*')[0].replace(/./gs, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, '0')}`);
+    const prefix = pattern
+      .split('*')[0]
+      .replace(/./gs, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, '0')}`);
     const response = await this.#get(
       `/-/keys?prefix=${prefix}${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ''}`,
     );

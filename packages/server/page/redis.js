@@ -95,7 +95,9 @@ export class Redis extends EventTarget {
     if (start.size === maxResponseBytes) throw new Error('The reply is too large for the web UI.');
     const parsed = JSON.parse(await start.text(), reviveBigInt);
     if (!response.ok) throw new Error(parsed.error);
-    return parsed.map((reply) => (reply.result === 'OK' ? 'OK' : decodeResult('error' in reply ? reply : reply.result)));
+    return parsed.map((reply) =>
+      reply.result === 'OK' ? 'OK' : decodeResult('error' in reply ? reply : reply.result),
+    );
   }
 
   /** Like `pipeline`, but rejects with the first error. */

@@ -202,7 +202,7 @@ test('each node reports its status, its health and, by reflection, its services'
     const check = healthService.Check as unknown as GrpcMethod<object, { status: string }>;
     for (const service of ['', 'pb.Cache', 'dcache.v1.Cache', 'dcache.v1.Admin'])
       assert.equal((await call(node, check, { service })).status, 'SERVING');
-    await assert.rejects(call(node, check, { service: 'a'.repeat(65_536) }), /at most 65536 are allowed/);
+    await assert.rejects(call(node, check, { service: 'a'.repeat(65_536) }), /the limit is 65536/);
   }
   const names = await listServices(leader);
   for (const name of ['pb.Cache', 'dcache.v1.Cache', 'dcache.v1.Admin', 'grpc.health.v1.Health'])

@@ -39,7 +39,7 @@ export class ConnectionMemory {
   ) {
     this.#resources = resources;
     this.#requests = resources.requests.open(() => onStalled(stalledError));
-    this.#replies = resources.answersOf(socket);
+    this.#replies = resources.responseShareOf(socket);
     this.#onMemoryAvailable = onMemoryAvailable;
     this.unread = new UnreadReplies(socket, resources);
   }
@@ -87,6 +87,6 @@ export class ConnectionMemory {
   }
 
   openReplyMemory(): ReplyRoom {
-    return this.#resources.roomIn(this.#replies);
+    return this.#resources.createReservation(this.#replies);
   }
 }

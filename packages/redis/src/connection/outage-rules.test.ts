@@ -14,7 +14,7 @@ const failingOver = { kind: 'failing-over', reason: 'it fails over' } as const;
 
 function embeddedNode(): HandNode {
   const node = new HandNode();
-  Object.assign(node.server, { outage: { isPassing: true }, holdsCommands: () => true });
+  Object.assign(node.server, { outage: { checkTransient: () => true }, holdsCommands: () => true });
   return node;
 }
 
@@ -37,13 +37,13 @@ test('only an outage that passes is hidden from the application, and no intended
         isolation: { availability: { kind } },
       } as never),
     );
-  assert.ok(hidden('normal', { isPassing: true }).includes('no-leader'));
-  assert.ok(!hidden('normal', { isPassing: true }).includes('not-ready'));
+  assert.ok(hidden('normal', { checkTransient: () => true }).includes('no-leader'));
+  assert.ok(!hidden('normal', { checkTransient: () => true }).includes('not-ready'));
   for (const kind of ['electing', 'failing-over'] as const) {
-    assert.deepEqual(hidden(kind, { isPassing: true }), ['no-leader', 'not-ready', 'stopping']);
-    assert.deepEqual([hidden(kind, { isPassing: false }), hidden(kind, undefined)], [[], []]);
+    assert.deepEqual(hidden(kind, { checkTransient: () => true }), ['no-leader', 'not-ready', 'stopping']);
+    assert.deepEqual([hidden(kind, { checkTransient: () => false }), hidden(kind, undefined)], [[], []]);
   }
-  assert.deepEqual(hidden('unavailable', { isPassing: true }), []);
+  assert.deepEqual(hidden('unavailable', { checkTransient: () => true }), []);
 });
 
 test('a client is made to repeat a write only if it has certainly not run', async () => {

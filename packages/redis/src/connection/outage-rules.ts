@@ -21,7 +21,7 @@ export function waitsForService({ server, isHttpRequest }: RespClient): boolean 
 /** Whether an embedded node's error is caused by a temporary outage, so that a retry would succeed. */
 export function isTransientError(error: RespError, { outage, isolation }: RespServer): boolean {
   const { kind } = isolation.availability;
-  if (!(error instanceof OutageError) || kind === 'unavailable' || !outage?.isPassing) return false;
+  if (!(error instanceof OutageError) || kind === 'unavailable' || !outage?.checkTransient()) return false;
   // A healthy node rejects writes deliberately during a handover, or when the backup lag exceeds its limit.
   return kind !== 'normal' || !error.message.startsWith('LOADING');
 }
@@ -62,6 +62,6 @@ export function dismissWaitingClients(server: RespServer): void {
     if (missesMessages || client.tracking) client.dismiss();
     else if (availability.kind === 'unavailable')
       client.waiting?.unblock(new RespError(`LOADING ${availability.reason}`));
-    else if (client.waiting && !server.outage?.isPassing) client.dismiss();
+    else if (client.waiting && !server.outage?.checkTransient()) client.dismiss();
   }
 }

@@ -44,7 +44,7 @@ export class QuickGets {
   #isAllowed(): boolean {
     const { client, isIdle, lastReplyBytes } = this.#connection;
     // After a large reply, avoid the fast path: a value that overflows its buffer would wait for the barrier twice.
-    return isIdle && lastReplyBytes <= outBytes && isPlain(client) && !client.server.metrics.tellsEach;
+    return isIdle && lastReplyBytes <= outBytes && isPlain(client) && !client.server.metrics.tracesRequests;
   }
 
   /** Returns held chunks to the general path. Call before adding anything to the reply queue. */

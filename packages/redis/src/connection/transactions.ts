@@ -50,7 +50,7 @@ function sessionRunner(client: RespClient): (command: SessionCommand, args: Argu
     }
     const bytes = bytesOf(reply);
     if (bytes <= tinyBytes) return reply;
-    if (heldBytes > smallBytes && !slices.hasTime) await slices.next();
+    if (heldBytes > smallBytes && !slices.checkTimeLeft()) await slices.next();
     if (heldBytes + bytes > maxReadBytes || (heldBytes > 0 && !memory.fits(heldBytes + bytes)))
       return replyDroppedError;
     heldBytes += bytes;

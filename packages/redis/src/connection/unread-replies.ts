@@ -20,7 +20,7 @@ export class UnreadReplies {
   count(waitingBytes: number): void {
     const bytes = waitingBytes > smallBytes ? waitingBytes : 0;
     if (bytes === this.#bytes) return;
-    const share = this.#resources.answersOf(this.#socket);
+    const share = this.#resources.responseShareOf(this.#socket);
     if (bytes > this.#bytes) share.hold(bytes - this.#bytes);
     else share.give(this.#bytes - bytes);
     this.#bytes = bytes;
@@ -28,11 +28,11 @@ export class UnreadReplies {
 
   /** Whether this client has unread replies while the shared memory is exhausted. */
   get isOverdrawn(): boolean {
-    return this.#bytes > 0 && !this.#resources.answersOf(this.#socket).fits(0);
+    return this.#bytes > 0 && !this.#resources.responseShareOf(this.#socket).fits(0);
   }
 
   /** Whether there is memory for another reply of this size. */
   fits(bytes: number): boolean {
-    return bytes <= smallBytes || this.#resources.answersOf(this.#socket).fits(bytes);
+    return bytes <= smallBytes || this.#resources.responseShareOf(this.#socket).fits(bytes);
   }
 }

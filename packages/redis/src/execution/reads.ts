@@ -83,7 +83,10 @@ function readFirst(steps: readonly Step[], find: Find): readonly (RespReply | Fa
   const results: (RespReply | FailedRead)[] = [];
   let allBytes = 0;
   for (const step of steps) {
-    if (allBytes > maxGroupReplyBytes || (isLong(step.command as ReadCommand) && !server.resources.slices.hasTime))
+    if (
+      allBytes > maxGroupReplyBytes ||
+      (isLong(step.command as ReadCommand) && !server.resources.slices.checkTimeLeft())
+    )
       break;
     try {
       const reply = readNow(step, entries);

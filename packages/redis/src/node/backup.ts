@@ -27,5 +27,5 @@ export type Availability =
 /** The outages of an embedded node, whose clients have no other node to go to. */
 export interface RespOutage {
   /** Whether the outage is temporary: the node recently lost or changed its leader, and expects to serve again. */
-  readonly isPassing: boolean;
+  checkTransient(): boolean;
 }

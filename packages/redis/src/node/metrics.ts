@@ -10,7 +10,7 @@ export interface Metrics {
   readonly slow: SlowRequests;
   readonly frequencies: Frequencies;
   /** Whether single requests are logged or traced. */
-  readonly tellsEach: boolean;
+  readonly tracesRequests: boolean;
   hits: number;
   misses: number;
   /** The clients that were disconnected because their node had missed messages, or because they did not read them. */

@@ -10,13 +10,13 @@ export interface Resources {
   readonly answers: SharedBudget;
   readonly slices: {
     /** Whether a large request may run in this turn of the event loop. */
-    readonly hasTime: boolean;
+    checkTimeLeft(): boolean;
     /** Resolves in a later turn. `bytes` is the size of the work, if known. */
     next(bytes?: number): Promise<void>;
   };
   /** The share of a connection in `answers`. */
-  answersOf(socket: Socket): Share;
-  roomIn(share: Share): ReplyRoom;
+  responseShareOf(socket: Socket): Share;
+  createReservation(share: Share): ReplyRoom;
 }
 
 /** The memory of one reply. Sizes are in bytes. */

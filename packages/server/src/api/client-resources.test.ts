@@ -7,7 +7,7 @@ test('a connection that moves through many nodes has one listener, and holds mem
   const socket = new Socket();
   const nodes = [1, 2, 3].map(() => new ClientResources());
   const used = (): number[] => nodes.map(({ answers }) => answers.usedBytes);
-  for (const node of nodes) node.answersOf(socket).hold(100);
+  for (const node of nodes) node.responseShareOf(socket).hold(100);
   assert.deepEqual([socket.listenerCount('close'), used()], [1, [0, 0, 100]]);
   socket.emit('close');
   assert.deepEqual(used(), [0, 0, 0]);

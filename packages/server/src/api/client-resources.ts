@@ -53,14 +53,14 @@ export class ClientResources {
   }
 
   /** Creates the memory reservation for one response. */
-  roomIn(share: Share): ResponseReservation {
+  createReservation(share: Share): ResponseReservation {
     return new ResponseReservation(share, this.slices);
   }
 
   /**
    * Returns a connection's share of the response budget. A client that reads nothing while others wait is disconnected.
    */
-  answersOf(socket: Socket): Share {
+  responseShareOf(socket: Socket): Share {
     const existing = this.#responseShares.get(socket);
     if (existing) return existing;
     const share = this.answers.open(() => socket.destroy());

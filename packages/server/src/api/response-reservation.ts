@@ -66,7 +66,7 @@ export class ResponseReservation {
    * later.
    */
   begin(): void {
-    if (!this.#isRunning && !this.#slices.hasTime) throw new Postponed(0);
+    if (!this.#isRunning && !this.#slices.checkTimeLeft()) throw new Postponed(0);
     this.#isRunning = true;
   }
 

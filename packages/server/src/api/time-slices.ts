@@ -16,7 +16,7 @@ export class TimeSlices {
   #startMs: number | undefined;
 
   /** Returns whether a large request may run in this turn. The first call in a turn starts the time slice. */
-  get hasTime(): boolean {
+  checkTimeLeft(): boolean {
     const nowMs = performance.now();
     if (this.#startMs === undefined) {
       this.#startMs = nowMs;

@@ -90,7 +90,7 @@ export class EngineRestore {
     try {
       for (const { key } of entries) {
         if (!isLibrariesKey(key)) last = Math.max(last, databaseOf(key));
-        if (!this.#slices.hasTime) await this.#slices.next();
+        if (!this.#slices.checkTimeLeft()) await this.#slices.next();
       }
     } finally {
       entries.close();
@@ -130,7 +130,7 @@ export class EngineRestore {
     };
     try {
       for (const entry of entries) {
-        if (!this.#slices.hasTime) await this.#slices.next();
+        if (!this.#slices.checkTimeLeft()) await this.#slices.next();
         if (entry.collection ? entry.collection.size === 0 : databaseOf(entry.key) === 0) continue;
         const payload = await this.#dump(entry);
         bytes += payload.length;
@@ -147,7 +147,7 @@ export class EngineRestore {
     for (const steps = dumpCollection(collection); ; ) {
       const step = steps.next();
       if (step.done) return step.value;
-      if (!this.#slices.hasTime) await this.#slices.next();
+      if (!this.#slices.checkTimeLeft()) await this.#slices.next();
     }
   }
 

@@ -59,7 +59,7 @@ function member(id: 1 | 2) {
 test('a busy follower that stays a second behind its leader is not stuck', () => {
   const { health, status, hear, run } = member(2);
   run((second) => {
-    assert.equal(health.node.whyStuck, undefined);
+    assert.equal(health.node.checkStuck(), undefined);
     status.appliedIndex = (second - 1) * 10_000;
     hear(second * 10_000);
   });
@@ -71,17 +71,17 @@ test('a follower that falls behind is stuck until it has caught up', () => {
   run((second) => {
     status.appliedIndex = longSeconds + second - 2;
     hear(longSeconds + second);
-    assert.match(health.node.whyStuck!, /behind the leader/);
+    assert.match(health.node.checkStuck()!, /behind the leader/);
   });
   status.appliedIndex = 2 * longSeconds;
-  assert.equal(health.node.whyStuck, undefined);
+  assert.equal(health.node.checkStuck(), undefined);
 });
 
 test('a leader that cannot commit the first entry of its term is stuck', () => {
   const { health, status, run } = member(1);
   status.term++;
   run();
-  assert.match(health.node.whyStuck!, /new leader/);
+  assert.match(health.node.checkStuck()!, /new leader/);
 });
 
 test('an uncommitted entry is an outage only if its transfer makes no progress', () => {
@@ -91,7 +91,7 @@ test('an uncommitted entry is an outage only if its transfer makes no progress',
   assert.equal(health.assessment.outage, undefined);
   run();
   assert.match(health.assessment.outage!, /cannot accept writes/);
-  assert.equal(health.node.whyStuck, undefined);
+  assert.equal(health.node.checkStuck(), undefined);
 });
 
 test('the assessment of a silent leader expires, unless a large message delays its reports', () => {
@@ -110,18 +110,18 @@ test('under a leader of version 0.10.0, a follower is stuck only if it does not 
     status.commitIndex++;
   };
   run(() => {
-    assert.equal(health.node.whyStuck, undefined);
+    assert.equal(health.node.checkStuck(), undefined);
     status.appliedIndex = status.commitIndex;
     commit();
   });
   run(commit);
-  assert.match(health.node.whyStuck!, /behind the leader/);
+  assert.match(health.node.checkStuck()!, /behind the leader/);
 });
 
 test('a follower is stuck while the leader does not receive its reports', () => {
   const { health, hear, run } = member(2);
   run(() => health.receive(1, encodeReport({ heard: [], backup, isStuck: false, assessment, appliedIndex: 0 })));
-  assert.match(health.node.whyStuck!, /is not receiving/);
+  assert.match(health.node.checkStuck()!, /is not receiving/);
   run(() => hear(0));
-  assert.equal(health.node.whyStuck, undefined);
+  assert.equal(health.node.checkStuck(), undefined);
 });

@@ -154,7 +154,7 @@ export class ClusterHealth {
     const bytes = encodeReport({
       heard: partners.filter((id) => this.#received.has(id)),
       backup: backup()?.health ?? noBackup,
-      isStuck: this.node.whyStuck !== undefined,
+      isStuck: this.node.checkStuck() !== undefined,
       appliedIndex: this.#appliedIndex,
       assessment: log.isLeader ? this.#assess(status) : undefined,
     });

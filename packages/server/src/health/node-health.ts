@@ -28,7 +28,7 @@ export class NodeHealth {
   }
 
   /** Returns why the node is stuck, after clearing any lag that has ended. Cheap enough to call for each request. */
-  get whyStuck(): string | undefined {
+  checkStuck(): string | undefined {
     const isUnheard = this.#unheard > this.#threshold;
     if (!isUnheard && !this.#appliedLag.isLagging && !this.#termLag.isLagging) return undefined;
     const { leader, appliedIndex, appliedTerm, isDiskFull } = this.#status();

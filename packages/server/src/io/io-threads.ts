@@ -171,7 +171,7 @@ export class IoThreads implements ClientPort {
         originMs: Math.max(...[0, 1, 2].map(() => sharedMs() - clock.monotonicMs())),
         frequencies: metrics.frequencies.buffer,
         maxConnections: port.maxConnections,
-        relaysAll: metrics.tellsEach,
+        relaysAll: metrics.tracesRequests,
       },
       sharing,
       requests: group.requests,

@@ -32,7 +32,9 @@ export interface RelayEnd {
 
 /** A handler for each message type, which receives the message's remaining fields. */
 export type Handlers<Message extends readonly [string, ...unknown[]]> = {
-  readonly [One in Message as Variant[0]]: Variant extends readonly [string, ...infer Rest] ? (...rest: Rest) => void : never;
+  readonly [Variant in Message as Variant[0]]: Variant extends readonly [string, ...infer Rest]
+    ? (...rest: Rest) => void
+    : never;
 };
 
 /** Passes a message to its handler. */

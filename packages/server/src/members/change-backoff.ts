@@ -20,7 +20,9 @@ export class ChangeBackoff {
 
   /** Starts a pause after a change has failed at `position`. */
   begin({ term, appliedIndex }: LogPosition): void {
-    this.#pauseIntervals = this.#isSame({ term, appliedIndex }) ? Math.min(2 * this.#pauseIntervals, longestPause) : firstPause;
+    this.#pauseIntervals = this.#isSame({ term, appliedIndex })
+      ? Math.min(2 * this.#pauseIntervals, longestPause)
+      : firstPause;
     this.#remaining = this.#pauseIntervals;
     this.#position = { term, appliedIndex };
   }

@@ -203,7 +203,8 @@ export class ClusterWatch {
       this.#logYounger(foreign[0]);
       return;
     }
-    const staysInCluster = own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasBootstrapped && isWrittenTo()));
+    const staysInCluster =
+      own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasBootstrapped && isWrittenTo()));
     this.#logForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort(), staysInCluster);
     if (own === undefined || this.#hasSeenOwn) return;
     const [cluster, count] = foreign;

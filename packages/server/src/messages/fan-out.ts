@@ -72,7 +72,9 @@ export class FanOut {
   probe(): boolean {
     const { floor } = this;
     const { last } = this.#options.backlog;
-    const behind = [...this.#followers].filter(([, one]) => one.matchNumber < last.number || one.sentFloor < floor);
+    const behind = [...this.#followers].filter(
+      ([, follower]) => follower.matchNumber < last.number || follower.sentFloor < floor,
+    );
     for (const [id, progress] of behind) this.#send(id, progress, 0);
     return behind.length > 0;
   }

@@ -8,7 +8,7 @@ import { silentLogger, systemClock } from '@dcache/base';
 import { eventually, freePort } from '@dcache/testing';
 import { newClusterId } from '../log/cluster-id.js';
 import { LocalLog } from '../log/local-log.js';
-import { beginBootstrap } from '../members/founding-file.js';
+import { beginBootstrap } from '../members/bootstrap-marker.js';
 import { Server } from './server.js';
 
 test('equal nodes wait for each other, and more than the expected ones found one cluster', async (t) => {

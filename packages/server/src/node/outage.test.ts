@@ -12,27 +12,27 @@ function running() {
   };
   const settings = { backupTakeoverMs: 10_000, requestTimeoutMs: 5_000 };
   const outage = new Outage(group as never, settings as never, { monotonicMs: () => state.nowMs }, () => true);
-  const isPassingAfter = (seconds: number): boolean => {
+  const isTransientAfter = (seconds: number): boolean => {
     for (let left = seconds; left > 0; left--) {
       outage.update();
       state.nowMs += 1_000;
     }
-    return outage.isPassing;
+    return outage.checkTransient();
   };
-  assert.equal(isPassingAfter(20), false);
-  return { state, isPassingAfter };
+  assert.equal(isTransientAfter(20), false);
+  return { state, isTransientAfter };
 }
 
 test('an outage counts as passing for a minute, and until the commands for the former leader have timed out', () => {
-  const { state, isPassingAfter } = running();
+  const { state, isTransientAfter } = running();
   state.leader = 0;
-  assert.deepEqual([isPassingAfter(59), isPassingAfter(1)], [true, false]);
+  assert.deepEqual([isTransientAfter(59), isTransientAfter(1)], [true, false]);
   state.leader = 2;
-  assert.deepEqual([isPassingAfter(9), isPassingAfter(1)], [true, false]);
+  assert.deepEqual([isTransientAfter(9), isTransientAfter(1)], [true, false]);
 });
 
 test('a pause is an outage, because commands time out before the node learns of its new leader', () => {
-  const { state, isPassingAfter } = running();
+  const { state, isTransientAfter } = running();
   state.nowMs += 16_000;
-  assert.equal(isPassingAfter(0), true);
+  assert.equal(isTransientAfter(0), true);
 });

@@ -36,7 +36,7 @@ export class Outage implements RespOutage {
   }
 
   /** Updates the state, and returns whether errors are likely to be temporary. */
-  get isPassing(): boolean {
+  checkTransient(): boolean {
     this.update();
     // Allow extra time after the outage: a command sent to the previous leader fails only when it times out.
     const limitMs = this.#isDown ? maxOutageMs(this.#settings) : 2 * this.#settings.requestTimeoutMs;

@@ -259,7 +259,7 @@ export class ServerNode {
 
   #whyStuck(): string | undefined {
     const { group } = this.member;
-    return group.health.node.whyStuck;
+    return group.health.node.checkStuck();
   }
 
   /** Whether clients should use this node. All probes and PING share this rule. */

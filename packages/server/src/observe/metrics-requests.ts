@@ -175,7 +175,7 @@ export class RequestMetrics {
   }
 
   /** Whether individual requests are logged or traced. */
-  get tellsEach(): boolean {
+  get tracesRequests(): boolean {
     return this.#debug !== undefined || this.#tracing?.isOn === true;
   }
 

@@ -91,7 +91,7 @@ export class ReadinessReporter {
     const { localNode, group } = this.#options;
     const cluster = localNode.log?.cluster;
     if (cluster === undefined) return `this node has not joined a cluster; ${this.#describePool()}${this.#advice()}`;
-    if (group.hasLeader) return group.health?.node.whyStuck;
+    if (group.hasLeader) return group.health?.node.checkStuck();
     const { fault } = group.quorum;
     if (fault !== undefined) return `${fault}${this.#takeoverAdvice()}`;
     const survivors = this.#survivors(cluster);

@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { type Address, type Clock, formatAddress, type Logger } from '@dcache/base';
 import type { NodeId } from '@dcache/raft';
 import { busyProtocol } from './handshake.js';
-import { type Dialled, dialPeer, type PeerIdentity, PeerRefusal, type PeerSecurity } from './peer-socket.js';
+import { type DialResult, dialPeer, type PeerIdentity, PeerRefusal, type PeerSecurity } from './peer-socket.js';
 
 export interface DialsOptions {
   /** The identity of this node. Called at each handshake, because the cluster ID may be known only later. */
@@ -20,7 +20,7 @@ export interface DialsOptions {
 }
 
 /** An established outgoing connection and the route that it takes. */
-export interface OpenDial extends Dialled {
+export interface OpenDial extends DialResult {
   readonly address: Address;
   /** Whether the connection is relayed through one of the peer's I/O threads. */
   readonly isRelayed: boolean;
@@ -44,7 +44,7 @@ const maxDials = 64;
 const oldDialMs = 60_000;
 
 interface Dial {
-  isUnderWay: boolean;
+  isPending: boolean;
   retryMs: number;
   notBeforeMs: number;
   /** When the direct address may be tried again. */
@@ -67,7 +67,7 @@ export class Dials {
 
   get underWay(): number {
     let count = 0;
-    for (const { isUnderWay } of this.#dials.values()) if (isUnderWay) count++;
+    for (const { isPending } of this.#dials.values()) if (isPending) count++;
     return count;
   }
 
@@ -94,7 +94,7 @@ export class Dials {
   }
 
   /** Opens a connection for `BusyLinks`. Undefined if that fails. */
-  async dialBusyLink(id: NodeId, address: Address): Promise<Dialled | undefined> {
+  async dialBusyLink(id: NodeId, address: Address): Promise<DialResult | undefined> {
     const { identity, security, logger } = this.#options;
     const protocols = { min: busyProtocol, max: busyProtocol };
     try {
@@ -113,27 +113,27 @@ export class Dials {
   #next(id: NodeId): Dial | undefined {
     const { clock, addressOf } = this.#options;
     if (this.#dials.size > maxDials) this.#forgetDials();
-    const fresh = { isUnderWay: false, retryMs: firstRetryMs, notBeforeMs: 0, directAtMs: 0, lastFailure: '' };
+    const fresh = { isPending: false, retryMs: firstRetryMs, notBeforeMs: 0, directAtMs: 0, lastFailure: '' };
     const dial = this.#dials.get(id) ?? fresh;
     this.#dials.set(id, dial);
-    const mayDial = !this.#stopping.signal.aborted && !dial.isUnderWay && clock.monotonicMs() >= dial.notBeforeMs;
+    const mayDial = !this.#stopping.signal.aborted && !dial.isPending && clock.monotonicMs() >= dial.notBeforeMs;
     return mayDial && addressOf(id) ? dial : undefined;
   }
 
   #begin(id: NodeId, dial: Dial, connect: () => Promise<OpenDial>): void {
     const { clock, addressOf, logger, onOpen, onRefusal } = this.#options;
     const address = addressOf(id)!;
-    dial.isUnderWay = true;
+    dial.isPending = true;
     connect().then(
       (connection) => {
-        dial.isUnderWay = false;
+        dial.isPending = false;
         dial.retryMs = firstRetryMs;
         dial.lastFailure = '';
         if (this.#stopping.signal.aborted) connection.socket.destroy();
         else onOpen(id, connection);
       },
       (error: Error) => {
-        dial.isUnderWay = false;
+        dial.isPending = false;
         if (this.#stopping.signal.aborted) return;
         dial.notBeforeMs = clock.monotonicMs() + dial.retryMs;
         dial.retryMs = Math.min(lastRetryMs, dial.retryMs * 2);
@@ -191,7 +191,7 @@ export class Dials {
   /** Deletes dials that were not repeated since their last pause. Each start of an in-memory node has a new ID. */
   #forgetDials(): void {
     const oldMs = this.#options.clock.monotonicMs() - oldDialMs;
-    for (const [id, { isUnderWay, notBeforeMs }] of this.#dials)
-      if (!isUnderWay && notBeforeMs < oldMs) this.#dials.delete(id);
+    for (const [id, { isPending, notBeforeMs }] of this.#dials)
+      if (!isPending && notBeforeMs < oldMs) this.#dials.delete(id);
   }
 }

@@ -5,7 +5,7 @@ import { type Command, CommandType, commandBytes, DcacheError, type Reply, Reply
 import { NotAppendedError } from '@dcache/protocol/commands';
 import { HandClock, heapGrowth, turn } from '@dcache/testing';
 import fc from 'fast-check';
-import type { Settled } from '../log/group-commit.js';
+import type { Settled } from '../log/write-bundle.js';
 import { replyOf } from '../log/write-receiver.js';
 import {
   decodeForwardRequest,

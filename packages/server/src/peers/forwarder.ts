@@ -8,7 +8,7 @@ import {
   toDcacheError,
 } from '@dcache/protocol/commands';
 import { splitBatches, totalBytes } from '../log/batches.js';
-import type { Settled } from '../log/group-commit.js';
+import type { Settled } from '../log/write-bundle.js';
 import type { WaitingWrite } from '../log/write-receiver.js';
 import {
   decodeForwardRequest,

@@ -94,7 +94,7 @@ interface Opened {
 }
 
 /** A connection that this node dialed. */
-export interface Dialled extends Opened {
+export interface DialResult extends Opened {
   readonly time: PeerTime | undefined;
   /** The other side's `featureLevel`. */
   readonly feature: number;
@@ -116,7 +116,7 @@ export async function dialPeer(
   signal?: AbortSignal,
   security: PeerSecurity = {},
   protocols: Protocols = peerProtocol,
-): Promise<Dialled> {
+): Promise<DialResult> {
   const { cluster } = self;
   if (cluster === undefined) throw new Error('this node has not joined a cluster yet');
   const socket = security.tls
@@ -159,7 +159,7 @@ async function performHandshake(
   self: PeerIdentity & { readonly cluster: string },
   security: PeerSecurity,
   protocols: Protocols,
-): Promise<Dialled> {
+): Promise<DialResult> {
   const keys = security.keys?.();
   const nonce = newNonce();
   const hello = encodeHello({
@@ -246,7 +246,11 @@ export async function acceptPeer(socket: Socket, self: PeerIdentity, security: P
       const opened = await encrypt(socket, 'client', response.protocol, nonces, security);
       return { ...opened, hello, refusal: undefined, isProven: true };
     }
-    const { isProven, refusal } = await respondWithoutKeys(socket, helloBytes, hello, { answer: response, self, security });
+    const { isProven, refusal } = await respondWithoutKeys(socket, helloBytes, hello, {
+      answer: response,
+      self,
+      security,
+    });
     // Close explicitly, because this node reads nothing more and would not notice the peer closing.
     if (refusal !== undefined) socket.destroySoon();
     return { socket, hello, refusal, isProven };

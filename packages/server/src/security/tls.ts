@@ -165,7 +165,13 @@ function load(files: TlsFiles, name: string, nowMs: number): Material {
   const clientCas = [serverCa, peerCa].filter((ca): ca is string => ca !== undefined);
   const outgoingCa = peerCa ?? serverCa;
   const server = contextOptions('server', files.serverCert, files.serverKey, clientCas, nowMs);
-  const peer = contextOptions('peer', files.peerCert, files.peerKey, outgoingCa === undefined ? [] : [outgoingCa], nowMs);
+  const peer = contextOptions(
+    'peer',
+    files.peerCert,
+    files.peerKey,
+    outgoingCa === undefined ? [] : [outgoingCa],
+    nowMs,
+  );
   if (peerCa !== undefined) {
     checkOwnName('server-tls-cert-file', files.serverCert, server, name);
     checkOwnName('peer-tls-cert-file', files.peerCert, peer, name);

@@ -32,7 +32,7 @@ test('the number of arguments of a command is not limited by the stack', async (
 
 /** The number of turns for which a request gives way, without those in which its input arrives. */
 async function turnsOf(context: TestContext, request: () => Promise<unknown>): Promise<number> {
-  context.mock.getter(TimeSlices.prototype, 'hasTime', () => true);
+  context.mock.method(TimeSlices.prototype, 'checkTimeLeft', () => true);
   const { mock } = context.mock.method(TimeSlices.prototype, 'next');
   await request();
   const turns = mock.callCount();

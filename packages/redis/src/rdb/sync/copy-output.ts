@@ -32,7 +32,7 @@ export class CopyOutput {
   async #waitForRoom(): Promise<void> {
     const { server, buffered } = this.#client;
     const { clock, resources } = server;
-    if (!resources.slices.hasTime) await resources.slices.next();
+    if (!resources.slices.checkTimeLeft()) await resources.slices.next();
     const untilMs = clock.monotonicMs() + maxStalledMs;
     while (buffered().replies > maxUnreadBytes) {
       if (clock.monotonicMs() > untilMs) throw new CopyEnded(`the client has read nothing for ${maxStalledMs} ms`);

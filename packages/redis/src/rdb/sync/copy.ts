@@ -123,7 +123,7 @@ export class Copy {
       for (const steps = dumpCollection(kept, hasShortSizes(this.#server.encodingLimits)); ; ) {
         const { done, value } = steps.next();
         if (done) return value;
-        if (!slices.hasTime) await slices.next();
+        if (!slices.checkTimeLeft()) await slices.next();
       }
     } finally {
       kept.release();

@@ -139,7 +139,7 @@ export class NodeExchange implements HttpExchange {
   get reservation(): ResponseReservation {
     if (!this.#reservation) {
       const reservation = new ResponseReservation(
-        this.#resources.answersOf(this.#request.socket),
+        this.#resources.responseShareOf(this.#request.socket),
         this.#resources.slices,
       );
       this.#reservation = reservation;

@@ -99,7 +99,7 @@ export class HttpGetFastPath {
     view?: OpenView,
   ): string | 'later' | undefined {
     const { metrics, authorize, maxKeyBytes } = this.#options;
-    if (metrics?.tellsEach || !this.#plain.has(lines)) return undefined;
+    if (metrics?.tracesRequests || !this.#plain.has(lines)) return undefined;
     const startMs = metrics ? performance.now() : 0;
     const parts = readTarget(target, maxKeyBytes);
     if (parts === undefined) return undefined;

@@ -47,7 +47,7 @@ export class HttpSetFastPath {
   /** Starts the write in `bytes` if it qualifies, and returns whether it did. If so, `client` receives the result. */
   take({ method, target, lines, start, bodyStart, end }: PlainRequest, bytes: Buffer, client: SetClient): boolean {
     const { metrics, authorize, limits, handler } = this.#options;
-    if (metrics?.tellsEach || (method !== 'POST' && method !== 'PUT') || !this.#plain.has(lines)) return false;
+    if (metrics?.tracesRequests || (method !== 'POST' && method !== 'PUT') || !this.#plain.has(lines)) return false;
     const startMs = metrics ? performance.now() : 0;
     const parts = readTarget(target, limits.maxKeyBytes);
     if (parts === undefined) return false;

@@ -70,13 +70,13 @@ export class InnerSocket extends Duplex {
   }
 
   async #deliver(replies: Buffer): Promise<void> {
-    const responseShare = this.#resources.answersOf(this as unknown as Socket);
+    const responseShare = this.#resources.responseShareOf(this as unknown as Socket);
     const { slices } = this.#resources;
     for (let at = 0; at < replies.length && !this.destroyed; at += partBytes) {
       const part = replies.subarray(at, at + partBytes);
       this.bytesWritten += part.length;
       this.#share?.moved();
-      if (this.bytesWritten >= chunkBytes && !slices.hasTime) {
+      if (this.bytesWritten >= chunkBytes && !slices.checkTimeLeft()) {
         // The server causes this delay, so the client must not be disconnected as a stalled reader.
         responseShare.isPaused = true;
         await slices.next();

@@ -49,7 +49,7 @@ export class AvailabilityMonitor {
 
   /** Detects an expired lease. Call this before each request: after a pause, sockets may be read before timers run. */
   checkLease(): void {
-    if (this.#lease === 'valid' && this.#context.lease.hasExpired) this.#update();
+    if (this.#lease === 'valid' && this.#context.lease.hasExpired()) this.#update();
   }
 
   #update(): void {
@@ -67,7 +67,7 @@ export class AvailabilityMonitor {
     // Publish a deadline, because other threads keep reading while this thread is paused. Read the clocks first, so
     // that a pause here can only make the deadline earlier.
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
-    const remainingMs = Math.min(lease.remainingMs, leaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
+    const remainingMs = Math.min(lease.remainingMs(), leaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
     group.leaseTable.limit({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
     // A node that is about to become ready may already lead, and must run the tasks of its followers.
     group.suspend(next.kind === 'unavailable' || next.reason === reasons.leaseExpired ? next.reason : undefined);

@@ -254,7 +254,7 @@ export class FailoverController {
     if (isSteady && !leads) return this.#probe.end();
     if (state.name === 'member' && !isLed(state) && localNode.discovery)
       this.#logRank = this.#context.group.recovery.rank();
-    const isFull = !isSteady || lease.isNeeded || clock.monotonicMs() - this.#fullPollMs >= timing.idlePollMs;
+    const isFull = !isSteady || lease.isNeeded() || clock.monotonicMs() - this.#fullPollMs >= timing.idlePollMs;
     if (isFull) this.#fullPollMs = clock.monotonicMs();
     try {
       await Promise.all([chain.poll(isFull), leads && isFull && hasWritten && lease.poll()]);
@@ -294,7 +294,7 @@ export class FailoverController {
   async #keepServing(leads: boolean): Promise<void> {
     const { uploader, lease } = this.#context;
     if (leads && this.#handover.isSealed) await this.#handover.reopen();
-    if (leads && lease.hasExpired) await lease.regain(() => uploader.upload({ isForced: true }));
+    if (leads && lease.hasExpired()) await lease.regain(() => uploader.upload({ isForced: true }));
     await this.#probe.end();
   }
 

@@ -66,12 +66,12 @@ export class WriterLease {
   }
 
   /** Whether the lease depends on the object store now, so that its requests are urgent. */
-  get isNeeded(): boolean {
-    return this.#probe !== undefined || this.remainingMs < this.#timing.leaseMs / 2;
+  isNeeded(): boolean {
+    return this.#probe !== undefined || this.remainingMs() < this.#timing.leaseMs / 2;
   }
 
   /** Returns the remaining time, which is infinite on a follower. The first call in a term updates the successors. */
-  get remainingMs(): number {
+  remainingMs(): number {
     const term = this.#holder.term();
     if (term !== this.#term) this.#enterTerm(term);
     return term === undefined ? Number.POSITIVE_INFINITY : this.#leftMs;
@@ -82,13 +82,13 @@ export class WriterLease {
     return this.#time.nowMs() - this.#time.steadyMs <= 2 * this.#timing.tickMs;
   }
 
-  get hasExpired(): boolean {
-    return this.remainingMs <= 0;
+  hasExpired(): boolean {
+    return this.remainingMs() <= 0;
   }
 
   /** Returns the state of the lease. The first call after its expiry starts the `confirming` period. */
   checkState(): LeaseState {
-    this.#expiredMs = this.hasExpired ? (this.#expiredMs ?? this.#time.steadyMs) : undefined;
+    this.#expiredMs = this.hasExpired() ? (this.#expiredMs ?? this.#time.steadyMs) : undefined;
     if (this.#expiredMs === undefined) return 'valid';
     // Measure in steady time, so that a throttled process also has time to renew. It runs at double speed after a
     // pause.
@@ -99,7 +99,7 @@ export class WriterLease {
   tick(): void {
     const { leaseMs } = this.#timing;
     const time = this.#time;
-    const leads = Number.isFinite(this.remainingMs);
+    const leads = Number.isFinite(this.remainingMs());
     this.#wasPaused ||= leads && time.nowMs() - time.steadyMs >= leaseMs;
     time.tick();
     // Keep some lag: all members may have been paused, so a follower elected soon afterwards must write a record.
@@ -109,7 +109,7 @@ export class WriterLease {
 
   /** Updates and publishes the possible successors. Also call this before stopping, as members may have just left. */
   observe(): void {
-    if (Number.isFinite(this.remainingMs)) this.#lead();
+    if (Number.isFinite(this.remainingMs())) this.#lead();
     else this.#follow();
     const unknown = this.#mayHaveUnknownSuccessor ? [unknownSuccessor] : [];
     const sorted = (ids: number[]): number[] => [...new Set([...unknown, ...ids])].sort((a, b) => a - b);

@@ -87,7 +87,7 @@ async function clusterFrom(node: EngineNode, nodeAt: NodeAt): Promise<Topology> 
     firstSlots.set(owner, Math.min(Number(first), firstSlots.get(owner) ?? slotCount));
     replicas.push(...others.map(addressOf));
   }
-  const primaries = [...firstSlots].map(([one, firstSlot]) => ({ node: one, firstSlot }));
+  const primaries = [...firstSlots].map(([primary, firstSlot]) => ({ node: primary, firstSlot }));
   const epoch = Number(/^cluster_current_epoch:(\d+)/m.exec(textOf(info))?.[1] ?? 0);
   const rank = /^cluster_state:ok/m.test(textOf(info)) ? 2 ** 50 + epoch : epoch;
   return { isCluster: true, primaries: primaries.sort((a, b) => a.firstSlot - b.firstSlot), owners, replicas, rank };

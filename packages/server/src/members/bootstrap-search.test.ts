@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import type { Member } from '@dcache/serf';
 import { HandClock, turn } from '@dcache/testing';
-import { askForMs, type BootstrapCandidate, shouldBootstrap } from './founding.js';
+import { type BootstrapCandidate, searchTimeoutMs, shouldBootstrap } from './bootstrap-search.js';
 
 /** Nodes that see each other's tags at once, if they answer. */
 class Pool {
@@ -32,12 +32,12 @@ class Pool {
       clock: this.clock,
       logger: silentLogger,
     };
-    return shouldBootstrap(parts).then((isFounder) => {
-      if (isFounder) {
+    return shouldBootstrap(parts).then((bootstraps) => {
+      if (bootstraps) {
         this.founded.push(name);
         this.isCluster = true;
       }
-      return isFounder;
+      return bootstraps;
     });
   }
 
@@ -79,7 +79,7 @@ test('the search ends as soon as no node can run at the addresses', async () => 
 test('without a response, the addresses are tried for a limited time before a cluster is founded', async () => {
   const pool = new Pool();
   void pool.start('a', () => false);
-  await pool.pass(askForMs - 100);
+  await pool.pass(searchTimeoutMs - 100);
   assert.deepEqual(pool.founded, []);
   await pool.pass(1_000);
   assert.deepEqual(pool.founded, ['a']);
@@ -90,7 +90,7 @@ test('an address that never answers delays the founding as long as one that refu
   const silent = (withinMs: number): Promise<boolean> =>
     new Promise((resolve) => void pool.clock.after(withinMs, () => resolve(false)));
   void pool.start('a', () => false, silent);
-  await pool.pass(askForMs - 100);
+  await pool.pass(searchTimeoutMs - 100);
   assert.deepEqual(pool.founded, []);
   await pool.pass(200);
   assert.deepEqual(pool.founded, ['a']);

@@ -23,7 +23,7 @@ export interface BootstrapCandidate {
 }
 
 /** How long the `join` addresses are tried before the node assumes that there is no cluster, in milliseconds. */
-export const askForMs = 3_000;
+export const searchTimeoutMs = 3_000;
 const searchPollMs = 300;
 /** How long to wait for gossip about other nodes that started at the same time, in milliseconds. */
 const settleMs = 400;
@@ -83,7 +83,7 @@ export async function shouldBootstrap(node: BootstrapCandidate): Promise<boolean
 
 /** Whether a node responds at the addresses in time. */
 async function findsOthers(node: BootstrapCandidate): Promise<boolean> {
-  const deadlineMs = node.clock.monotonicMs() + askForMs;
+  const deadlineMs = node.clock.monotonicMs() + searchTimeoutMs;
   for (;;) {
     const leftMs = deadlineMs - node.clock.monotonicMs();
     if (node.isStopping() || node.areSeedsDown() || leftMs <= 0) return false;

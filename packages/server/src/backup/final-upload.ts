@@ -1,0 +1,55 @@
+import { BackupError } from '@dcache/backup';
+import { inTime } from '@dcache/base';
+import type { BackupContext } from './backup-context.js';
+import { bestEffort } from './best-effort.js';
+import type { FailoverController } from './failover/failover-controller.js';
+import type { Handover } from './failover/handover.js';
+import type { Maintenance } from './maintenance.js';
+import { ForeignBackupError } from './upload/uploader.js';
+
+/**
+ * Timeout for the final upload, which must fit in the 15-second shutdown. It is shorter than the S3 request timeout, so
+ * a stalled request is retried only by `hedged`.
+ */
+const finishMs = 10_000;
+
+interface Components {
+  readonly failover: FailoverController;
+  readonly handover: Handover;
+  readonly maintenance: Maintenance;
+}
+
+/** Uploads the remaining writes at shutdown. Logs a failure instead of rejecting. */
+export async function runFinalUpload(context: BackupContext, components: Components): Promise<void> {
+  const { chain, uploader, machine, lease, clock, logger } = context;
+  try {
+    const timeoutError = (): Error =>
+      new BackupError('storage', `the upload to ${chain.archive.url} timed out after ${finishMs} ms`);
+    await lease.withHeartbeats(inTime(clock, finishMs, uploadRest(context, components), timeoutError));
+  } catch (error) {
+    const { message } = error as Error;
+    if (error instanceof ForeignBackupError && components.failover.enterStandbyIfReplaced()) return;
+    if (uploader.head?.position.revision === machine.revision && !chain.missing)
+      logger.warn({}, `the final upload failed, but all writes were already backed up: ${message}`);
+    else {
+      logger.error({}, `the backup is missing the last writes: ${message}`);
+      context.hooks.onFinalUploadFailed?.();
+    }
+  }
+}
+
+async function uploadRest(context: BackupContext, { handover, maintenance }: Components): Promise<void> {
+  const { group, uploader, clock, logger } = context;
+  const { log } = group;
+  const { isSealed } = handover;
+  // Do not release the backup if other voters may keep the cluster running.
+  const isReleased = log.isLeader && (isSealed || log.status().confState.voters.length === 1);
+  // Upload the writes first, in case the process is killed. Release last, because a successor then starts
+  // immediately.
+  if (!isSealed) await Promise.all([uploader.upload(), bestEffort(clock, maintenance.audit())]);
+  if (isSealed || log.isLeader) await uploader.upload({ isReleased });
+  if (uploader.isComplete) logger.info({}, 'uploaded the remaining writes to the backup');
+  else if (!group.hasLeader) await uploader.upload({ isFailover: true });
+  // Without this snapshot, a short run with a new key would leave a state that needs the old key.
+  if (uploader.head?.keyChange) await bestEffort(clock, uploader.checkpoint);
+}
