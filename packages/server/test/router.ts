@@ -8,9 +8,9 @@ import { Router, type RouterOptions } from '#src/group/router.js';
 import { LeaseTable } from '#src/lease/lease-table.js';
 import { LeaseView } from '#src/lease/lease-view.js';
 import { GroupCommit } from '#src/log/group-commit.js';
-import type { Settled } from '#src/log/write-bundle.js';
 import { LogTime } from '#src/log/log-time.js';
 import type { ReplicatedLog } from '#src/log/replicated-log.js';
+import type { Settled } from '#src/log/write-bundle.js';
 import { decodeForwardRequest, encodeForwardResponse } from '#src/peers/forward-codec.js';
 import { Forwarder, handleForwarded } from '#src/peers/forwarder.js';
 

@@ -42,8 +42,7 @@ export function assess(facts: ClusterFacts): Assessment {
   const { leader, confState, members, isCommitStalled, isOutOfSpace } = facts;
   const byId = new Map(members.map((member) => [member.id, member]));
   const memberOf = (id: number): MemberFacts => byId.get(id)!;
-  const areLinked = (a: number, b: number): boolean =>
-    memberOf(a).hears(b) && memberOf(b).hears(a);
+  const areLinked = (a: number, b: number): boolean => memberOf(a).hears(b) && memberOf(b).hears(a);
   const tolerated = toleratedFailures({
     leader,
     confState,

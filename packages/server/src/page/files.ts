@@ -22,7 +22,7 @@ const files: Readonly<Record<string, readonly [file: string, type: string]>> = {
 export const pagePaths: ReadonlySet<string> = new Set(Object.keys(files));
 
 /**
- * Returns a web UI file with its headers. Undefined for unknown paths. The file is read each time, because speed does not
+ * Returns a web UI file with its headers, or undefined for an unknown path. It is not cached, because speed does not
  * matter here.
  */
 export function pageFile(

@@ -73,7 +73,8 @@ function formatOf(path: string): string {
 
 /**
  * Reads a configuration file. Its extension determines the format. The keys are flags without their dashes, written
- * with `-` or `_`. In dotenv files, they can be in upper case and begin with `DCACHE_`. A file shared with other programs must use a `dcache` section or this prefix.
+ * with `-` or `_`. In dotenv files, they can be in upper case and begin with `DCACHE_`. A file shared with other
+ * programs must use a `dcache` section or this prefix.
  *
  * Throws a `TypeError` that contains the file, the line if it is known, and what is allowed.
  */

@@ -68,7 +68,8 @@ export class WatchService {
 
   /**
    * Opens a watch at a position, by default the current one. Rejects with `bad-argument` for a position of another
-   * cluster, or one that this cluster has not reached. The caller must close the watch. `client` identifies the client's connection, if it can have several watches.
+   * cluster, or one that this cluster has not reached. The caller must close the watch. `client` identifies the
+   * client's connection, if it can have several watches.
    */
   async open(filter: WatchFilter, from: string | undefined, client: object = {}): Promise<OpenWatch> {
     const { watches, cluster, caughtUp, appliedIndex } = this.#replica;
