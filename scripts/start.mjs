@@ -39,7 +39,7 @@ const taken = (
 ).filter(Boolean);
 if (taken.length > 0) {
   console.error(
-    `Cannot start: ${taken.join(', ')} on ${host} ${taken.length === 1 ? 'is' : 'are'} taken by another process.`,
+    `Cannot start: ${taken.join(', ')} on ${host} ${taken.length === 1 ? 'is' : 'are'} in use by another process.`,
   );
   console.error(
     `The three nodes need TCP ports ${rpcPort}-${rpcPort + 2} for clients, and TCP and UDP ports ${serfPort}-${serfPort + 2} for Serf. Stop the program that uses them, or choose other ports: npm start -- --rpc-port 9300 --serf-port 9100`,
@@ -52,7 +52,7 @@ console.log('Starting three nodes …');
 for (const node of nodes) startNode(node);
 const servers = await formed();
 if (!servers) {
-  if (!isStopping) console.error('The three nodes did not form a cluster, because one of them has ended.');
+  if (!isStopping) console.error('Failed to form a cluster, because a node exited.');
   keepsLogs ||= !isStopping;
   await stop(1);
 } else {
@@ -68,7 +68,7 @@ function firstPorts() {
     return ['rpc-port', 'serf-port'].map((name) => {
       const port = Number(values[name]);
       if (!Number.isInteger(port) || port < 1 || port > 65_533)
-        throw new TypeError(`--${name} is ${values[name]}; it must be the first of three ports, 1 to 65533`);
+        throw new TypeError(`--${name} must be a port from 1 to 65533 (the first of three), got ${values[name]}`);
       return port;
     });
   } catch (error) {
@@ -112,34 +112,34 @@ function startNode(node) {
   node.child.stderr.pipe(log, { end: false });
   node.exited = new Promise((resolve) => node.child.once('exit', resolve));
   node.exited.then(() => {
-    if (!isStopping) return tellEnded(node);
+    if (!isStopping) return reportExit(node);
   });
 }
 
 /** Reports the remaining nodes after a node has ended, and whether they can still write. */
-async function tellEnded(node) {
+async function reportExit(node) {
   // A node that ended by a signal was killed by the user, as suggested below. A node that ended with an error has a log
   // worth keeping.
   const isFailed = node.child.exitCode !== null && node.child.exitCode !== 0;
   keepsLogs ||= isFailed;
-  const log = `Its log${keepsLogs ? '' : ', until Ctrl-C'}: ${join(logs, `${node.name}.log`)}`;
+  const log = `Log${keepsLogs ? '' : ' (deleted on exit)'}: ${join(logs, `${node.name}.log`)}`;
   const left = nodes.filter(({ child }) => child && child.exitCode === null && child.signalCode === null);
   if (left.length === 0) {
-    console.log(`${node.name} has ended, and none is left. Its log: ${join(logs, `${node.name}.log`)}`);
+    console.log(`${node.name} exited, and no nodes are running. Log: ${join(logs, `${node.name}.log`)}`);
     process.exit(1);
   }
   const names = left.map(({ name }) => name).join(' and ');
-  const go = left.length === 1 ? 'goes' : 'go';
+  const status = `${node.name} exited; ${names} ${left.length === 1 ? 'is' : 'are'} still running`;
   // A node that left is no longer a member. A killed node is a member until the others remove it.
   const view = await ask(left[0].rpcPort, '/-/status');
   const voters = view?.servers.filter((server) => server.voteStatus === 'Voter') ?? [];
   const alive = voters.filter((voter) => left.some(({ name }) => name === voter.id));
-  if (voters.length === 0) console.log(`${node.name} has ended; ${names} ${go} on. ${log}`);
+  if (voters.length === 0) console.log(`${status}. ${log}`);
   else if (alive.length * 2 > voters.length)
-    console.log(`${node.name} has ended; ${names} ${go} on, ${alive.length} of ${voters.length} members. ${log}`);
+    console.log(`${status} (${alive.length} of ${voters.length} members). ${log}`);
   else
     console.log(
-      `${node.name} has ended; ${names}, ${alive.length} of ${voters.length} members, ${left.length === 1 ? 'is' : 'are'} no majority: nothing can be written, and only ?consistency=local still reads. Ctrl-C, and npm start begins anew. ${log}`,
+      `${status} (${alive.length} of ${voters.length} members). The cluster has lost its quorum: writes fail, and reads require ?consistency=local. To start over, press Ctrl-C and run npm start. ${log}`,
     );
 }
 
@@ -160,7 +160,7 @@ async function formed() {
     if (ended.length === nodes.length) return undefined;
     if (performance.now() > tellAtMs) {
       if (ended.length > 0) return undefined;
-      console.log(`The three nodes have not formed a cluster yet. Their logs: ${logs}`);
+      console.log(`Still waiting for the nodes to form a cluster. Logs: ${logs}`);
       tellAtMs += formTimeoutMs;
     }
     await new Promise((resolve) => setTimeout(resolve, 100));
@@ -169,7 +169,7 @@ async function formed() {
 }
 
 function announce(servers) {
-  console.log('\nA cluster of three; every node holds all data and takes any request:\n');
+  console.log('\nStarted a three-node cluster. Every node holds all data and accepts any request:\n');
   for (const server of servers) {
     const node = nodes.find((one) => one.name === server.id);
     const role = server.isLeader ? 'leader' : 'follower';
@@ -180,12 +180,12 @@ function announce(servers) {
   // In PowerShell, `curl` is another program. The command prompt knows no single quotes.
   const [curl, kill, quote] = isWindows ? ['curl.exe', 'taskkill /f /pid', '"'] : ['curl', 'kill -9', "'"];
   console.log(`
-Write on one node, read on another:
+Write to one node and read from another:
 
   ${curl} -X POST -d ${quote}this is the value${quote} http://localhost:${first.rpcPort}/hello
   ${curl} http://localhost:${second.rpcPort}/hello
 
-Kill the leader and read again; nothing is lost:
+Kill the leader and read again to see that no data is lost:
 
   ${kill} ${leader.child.pid}
   ${curl} http://localhost:${nodes.find((node) => node !== leader).rpcPort}/hello
@@ -196,8 +196,8 @@ List the members:
 
   node lib/dcache-client-bin.js --addr localhost:${second.rpcPort} --get-servers
 
-Logs, until Ctrl-C: ${logs}
-Ctrl-C stops all three.`);
+Logs (deleted on exit): ${logs}
+Press Ctrl-C to stop the cluster.`);
 }
 
 /** Stops all nodes. Each one leaves the cluster before it ends, except the last. */
@@ -211,7 +211,7 @@ async function stop(code) {
   for (const node of nodes) node.child?.kill('SIGINT');
   await Promise.all(nodes.map((node) => node.exited));
   clearTimeout(hard);
-  if (keepsLogs) console.log(`The logs are kept in ${logs}`);
+  if (keepsLogs) console.log(`Logs were saved in ${logs}`);
   else rmSync(logs, { recursive: true, force: true });
   process.exit(code);
 }

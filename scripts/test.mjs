@@ -86,7 +86,7 @@ function testsOfPlace(word) {
   if (found.length > 0) return found;
   const known = [...new Set(suites.map((suite) => suite.name.split('/')[0]))].join(', ');
   console.error(
-    `there are no tests for ${word}; give the path of a source file, a test or a folder, ${[...named.keys()].join(', ')}, a package (${known}), or a folder in one`,
+    `found no tests for ${word}; specify a source file, a test file, a directory, a group (${[...named.keys()].join(', ')}), a package (${known}), or PACKAGE/DIRECTORY`,
   );
   process.exit(2);
 }
@@ -100,17 +100,17 @@ if (passedOn.includes('--list')) {
 const isOnlyFast = String(groupNames) === 'fast';
 const missing = chosen.filter(({ file }) => !existsSync(join(root, file)));
 if (missing.length > 0) {
-  console.error(`not built: ${missing.map(({ file }) => file).join(', ')}; run npm run build`);
+  console.error(`missing compiled tests: ${missing.map(({ file }) => file).join(', ')}; run npm run build`);
   process.exit(2);
 }
 if (chosen.length === 0) {
-  console.error(`${places.join(', ')} has no tests of the kind ${groupNames.join(', ')}`);
+  console.error(`found no ${groupNames.join(' or ')} tests in ${places.join(', ')}`);
   process.exit(2);
 }
 
 if (process.argv.includes('--coverage')) {
   if (!process.allowedNodeEnvironmentFlags.has('--test-coverage-include')) {
-    console.error(`coverage needs Node.js 24 or later, which maps it to the sources; this is ${process.version}`);
+    console.error(`coverage requires Node.js 24 or later for source maps, got ${process.version}`);
     process.exit(2);
   }
   const packages = new Set(chosen.map(({ suite }) => (suite.usesPacked ? '*' : suite.name.split('/')[0])));
@@ -156,7 +156,7 @@ try {
   rmSync(folder, { recursive: true, force: true });
 }
 if (wanted.length === 0)
-  console.log(`\nThese were ${chosen.length} of ${tests.length} test files. To run the others: npm test -- rest`);
+  console.log(`\nRan ${chosen.length} of ${tests.length} test files. To run the others: npm test -- rest`);
 process.exit(code);
 
 /** Returns the files to run. A new file imports all tests that run together, after the seed for their properties. */
@@ -198,8 +198,8 @@ async function runAll(tests) {
       tests: others,
       atOnce: Math.floor((among('long').length === 0 ? 2 : 1.5) * processors),
     },
-    { title: 'tests that wait', tests: among('waiting'), atOnce: processors >> 1 },
-    { title: 'tests that compute', tests: among('computing'), atOnce: processors, hasLowPriority: true },
+    { title: 'waiting tests', tests: among('waiting'), atOnce: processors >> 1 },
+    { title: 'computing tests', tests: among('computing'), atOnce: processors, hasLowPriority: true },
   ].filter((kind) => kind.tests.length > 0);
   const runs = kinds.map((kind, at) => run(kind, at === 0));
   if (runs.length === 1) return (await runs[0]).code;
@@ -226,7 +226,7 @@ async function printSlowest() {
       const name = relative(file.startsWith(folder) ? folder : root, file);
       return `${(ms / 1_000).toFixed(1).padStart(7)} s  ${name}\n`;
     });
-  await print(`\nThe slowest files:\n${lines.join('')}`);
+  await print(`\nSlowest files:\n${lines.join('')}`);
 }
 
 /** The reporters of the user, or `spec`, and one that writes the durations of the files. */

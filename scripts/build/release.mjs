@@ -22,7 +22,7 @@ if (unknown) fail(`unknown option ${unknown}; usage: npm run release -- [--dry-r
 const [, heading, notes = ''] = /^## (.*)\n([\s\S]*?)(?=^## |(?![\s\S]))/m.exec(read('CHANGELOG.md')) ?? [];
 const faults = [...gitFaults(), ...versionFaults()];
 if (heading !== version || notes.trim() === '') faults.push(`CHANGELOG.md must begin with a section "## ${version}"`);
-if (spawnSync(helm, ['version']).status !== 0) faults.push('Helm is missing; install it, or name it in HELM');
+if (spawnSync(helm, ['version']).status !== 0) faults.push('cannot run Helm; install it, or set HELM to its path');
 if (faults.length > 0) fail(faults.join('\nrelease: '));
 
 run(process.execPath, 'scripts/build/manifests.mjs', '--check');
@@ -50,7 +50,7 @@ if (!flags.includes('--dry-run')) {
   await tagEarlierReleases();
 }
 console.log(`
-The folder release has ${files.join(', ')} and SHA256SUMS.
+The release directory contains ${files.join(', ')} and SHA256SUMS.
 ${flags.includes('--dry-run') ? 'No tag was created' : `The tag ${tag} was created`}, and nothing was published. To publish:
 
   git push --follow-tags REMOTE
@@ -70,10 +70,10 @@ async function tagEarlierReleases() {
 function gitFaults() {
   const git = (...args) => spawnSync('git', args, { encoding: 'utf8' });
   const { status, stdout: changes } = git('status', '--porcelain');
-  if (status !== 0) return ['this folder is no checkout of git'];
+  if (status !== 0) return ['this directory is not a Git checkout'];
   return [
-    ...(changes === '' ? [] : [`there are changes that are not committed:\n${changes.trimEnd()}`]),
-    ...(git('tag', '--list', tag).stdout === '' ? [] : [`the tag ${tag} exists; raise the version`]),
+    ...(changes === '' ? [] : [`the working tree has uncommitted changes:\n${changes.trimEnd()}`]),
+    ...(git('tag', '--list', tag).stdout === '' ? [] : [`tag ${tag} already exists; increase the version number`]),
   ];
 }
 
@@ -90,12 +90,12 @@ function versionFaults() {
   ];
   return places.flatMap(([file, pattern]) => {
     const other = [...read(file).matchAll(pattern)].find(([, found]) => found !== version);
-    return other ? [`${file} names the version ${other[1]} instead of ${version}`] : [];
+    return other ? [`${file} has version ${other[1]}, expected ${version}`] : [];
   });
 }
 
 function run(command, ...args) {
-  if (spawnSync(command, args, { stdio: 'inherit' }).status !== 0) fail(`${command} ${args.join(' ')} has failed`);
+  if (spawnSync(command, args, { stdio: 'inherit' }).status !== 0) fail(`${command} ${args.join(' ')} failed`);
 }
 
 function fail(message) {

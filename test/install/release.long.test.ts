@@ -39,10 +39,10 @@ test('the release command refuses an inconsistent commit', {
   const refused = await release();
   assert.equal(refused.code, 1);
   for (const fault of [
-    /not committed/,
+    /uncommitted changes/,
     /CHANGELOG.md must begin/,
-    /Chart.yaml names the version 9.9.9/,
-    /raft.package.json names/,
+    /Chart.yaml has version 9.9.9/,
+    /raft.package.json has version/,
   ])
     assert.match(refused.stderr, fault);
   assert.equal(output('git', 'tag'), '');
@@ -61,6 +61,6 @@ test('the release command refuses an inconsistent commit', {
       helm('template', 'a', join(cwd, `release/chart/dcache-${version}.tgz`)).includes(`image: dcache:${version}`),
     );
     assert.doesNotMatch(readFileSync(join(cwd, 'release/notes.md'), 'utf8'), /^## /m);
-    assert.match((await release()).stderr, /the tag v\S+ exists/);
+    assert.match((await release()).stderr, /tag v\S+ already exists/);
   });
 });

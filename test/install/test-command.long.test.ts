@@ -61,7 +61,7 @@ test('the chosen tests run, and the slowest files are named', () => {
   assert.equal(status, 0, text);
   assert.match(
     text,
-    /The slowest files:\n(\s+\d+\.\d s {2}packages\/testing\/dist\/(until\.medium|turn)\.test\.js\n){2}/,
+    /Slowest files:\n(\s+\d+\.\d s {2}packages\/testing\/dist\/(until\.medium|turn)\.test\.js\n){2}/,
   );
 });
 

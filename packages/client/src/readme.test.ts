@@ -11,7 +11,7 @@ function membersOf(source: string, union: string): string[] {
   return [...body.matchAll(/'([a-z-]+)'/g)].map(([, member]) => member!);
 }
 
-test('the README lists every error code and reason, and every environment variable of the command line', () => {
+test('the manual lists every error code and reason, and every environment variable of the command line', () => {
   const readme = textOf('../README.md');
   const codes = membersOf('../src/errors/errors.ts', 'ClientErrorCode');
   const reasons = membersOf('../src/errors/connect-fault.ts', 'ClientErrorReason');
@@ -20,5 +20,7 @@ test('the README lists every error code and reason, and every environment variab
     ([, name]) => name!,
   );
   assert.deepEqual(variables, ['DCACHE_CLIENT_ADDR', 'DCACHE_TOKEN']);
-  for (const name of [...codes, ...reasons, ...variables]) assert.ok(readme.includes(`\`${name}\``), name);
+  for (const name of [...codes, ...reasons]) assert.ok(readme.includes(`\`${name}\``), name);
+  const commandLine = textOf('../../../docs/command-line.md');
+  for (const name of variables) assert.ok(commandLine.includes(`\`${name}\``), name);
 });

@@ -11,7 +11,7 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGKILL'] as const)
     // Everything is built already. Without scripts, npm does not run `prestart`, which would build again.
     const { child, output, exit } = start(rpcPort, serfPort, ['npm', 'start', '--ignore-scripts', '--']);
     try {
-      await eventually('the cluster is announced', () => output().includes('Ctrl-C stops all three'));
+      await eventually('the cluster is announced', () => output().includes('Press Ctrl-C to stop'));
       child.kill(signal);
       let ended: { code: number | null } | undefined;
       void exit.then((code) => {

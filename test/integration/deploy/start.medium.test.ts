@@ -13,7 +13,7 @@ test('npm start starts three nodes, prints examples that work, and Ctrl-C leaves
   const serfPort = await freeTriple(rpcPort);
   const { child, output, exit } = start(rpcPort, serfPort);
   try {
-    await eventually('the cluster is announced', () => output().includes('Ctrl-C stops all three'));
+    await eventually('the cluster is announced', () => output().includes('Press Ctrl-C to stop'));
     const roles = [...output().matchAll(/node\d {2}http:\/\/127\.0\.0\.1:(\d+) {2}(leader|follower) +pid (\d+)/g)];
     assert.deepEqual(
       roles.map(([, port]) => Number(port)),
@@ -23,7 +23,7 @@ test('npm start starts three nodes, prints examples that work, and Ctrl-C leaves
     const lines = output()
       .split('\n')
       .map((line) => line.trim())
-      .filter((line) => /^(curl|kill|npx) /.test(line));
+      .filter((line) => /^(curl|kill|node) /.test(line));
     const [post, get, kill, again, list] = lines as [string, string, string, string, string];
     const pids = roles.map(([, , , pid]) => Number(pid));
     assert.equal((await run('sh', ['-c', post])).code, 0);
@@ -33,15 +33,15 @@ test('npm start starts three nodes, prints examples that work, and Ctrl-C leaves
     assert.equal((await run('sh', ['-c', kill])).code, 0);
     assert.equal((await run('sh', ['-c', again])).stdout, 'this is the value', 'nothing is lost with the leader');
 
-    const logs = /^Logs, until Ctrl-C: (.+)$/m.exec(output())?.[1] ?? '';
+    const logs = /^Logs \(deleted on exit\): (.+)$/m.exec(output())?.[1] ?? '';
     assert.ok(existsSync(logs));
     await eventually('two of three are told to go on', () =>
-      /^node\d has ended; node\d and node\d go on, 2 of 3 members\. Its log, until Ctrl-C: /m.test(output()),
+      /^node\d exited; node\d and node\d are still running \(2 of 3 members\)\. Log \(deleted on exit\): /m.test(output()),
     );
     const second = pids.find((pid) => !kill.endsWith(` ${pid}`))!;
     process.kill(second, 'SIGKILL');
     await eventually('one that is left alone is no majority', () =>
-      /^node\d has ended; node\d, 1 of [23] members, is no majority: nothing can be written/m.test(output()),
+      /^node\d exited; node\d is still running \(1 of [23] members\)\. The cluster has lost its quorum/m.test(output()),
     );
     child.kill('SIGINT');
     assert.equal(await exit, 0);
@@ -61,6 +61,6 @@ test('if a port is in use, npm start names it and starts nothing', async () => {
   await new Promise<void>((resolve) => blocker.listen(rpcPort + 1, '127.0.0.1', resolve));
   const { output, exit } = start(rpcPort, serfPort);
   assert.equal(await exit, 1);
-  assert.match(output(), new RegExp(`^Cannot start: TCP port ${rpcPort + 1} on 127.0.0.1 is taken by another process`));
+  assert.match(output(), new RegExp(`^Cannot start: TCP port ${rpcPort + 1} on 127.0.0.1 is in use by another process`));
   blocker.close();
 });
