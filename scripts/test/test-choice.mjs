@@ -26,7 +26,8 @@ export function testsFor(word, tests, bases) {
   if (own.length > 0 || path.endsWith('.test.ts')) return { found: own };
 
   const importing = tests.filter(({ source }) => imports(source, path));
-  if (importing.length > 0) return { found: importing, why: `${word} has no test file; selected the tests that import it` };
+  if (importing.length > 0)
+    return { found: importing, why: `${word} has no test file; selected the tests that import it` };
   const { source: top } = tests.find(({ suite }) => isBelow(path, suite.source))?.suite ?? {};
   for (let folder = dirname(path); top !== undefined && isBelow(folder, top); folder = dirname(folder)) {
     const near = tests.filter(({ source, kind }) => ['fast', 'medium'].includes(kind) && dirname(source) === folder);

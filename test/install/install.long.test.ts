@@ -7,11 +7,10 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { copyWorkspace, eventually, freePort, onlyInFullRun } from '@dcache/testing';
+import { copyWorkspace, eventually, freePort, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { http, run } from '../integration/support/harness.js';
 import { RespWire } from '../integration/support/resp-wire.js';
 import { compileSamples, runSamples } from './samples.js';
@@ -23,7 +22,7 @@ let tarball: string;
 let app: string;
 
 before(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'dcache-install-'));
+  folder = temporaryDirectory('dcache-install-');
   const copy = process.env['PACKED_WORKSPACE'] ?? (await mkdtemp(join(folder, 'workspace-')));
   if (!process.env['PACKED_WORKSPACE']) {
     copyWorkspace(root, copy);
@@ -32,8 +31,6 @@ before(async () => {
   tarball = join(copy, (await readdir(copy)).find((file) => file.endsWith('.tgz'))!);
   app = await application(tarball);
 });
-
-after(() => rm(folder, { recursive: true, force: true }));
 
 async function npm(cwd: string, args: readonly string[], env: Record<string, string> = {}): Promise<string> {
   const { code, stdout, stderr } = await run('npm', args, { cwd, env });

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 
 const { licensesOf } = (await import(new URL('../../../scripts/build/bundle-licenses.mjs', import.meta.url).href)) as {
   licensesOf(files: readonly string[]): string[];
 };
-const root = mkdtempSync(join(tmpdir(), 'dcache-licenses-'));
-after(() => rmSync(root, { recursive: true }));
+const root = temporaryDirectory('dcache-licenses-');
 
 /** The text for a bundled package with these files. */
 function textOf(license: string | undefined, files: Record<string, string>): string {

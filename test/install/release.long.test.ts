@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { copyWorkspace, onlyInFullRun } from '@dcache/testing';
+import { copyWorkspace, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { helm, noHelm } from '../integration/deploy/helm.js';
 import { run } from '../integration/support/harness.js';
 
@@ -14,8 +13,7 @@ const root = fileURLToPath(new URL('../../../', import.meta.url));
 test('the release command refuses an inconsistent commit', {
   skip: noHelm,
 }, async (t) => {
-  const cwd = mkdtempSync(join(tmpdir(), 'dcache-release-'));
-  t.after(() => rmSync(cwd, { recursive: true }));
+  const cwd = temporaryDirectory('dcache-release-');
   copyWorkspace(root, cwd);
   writeFileSync(join(cwd, '.gitignore'), `${readFileSync(join(root, '.gitignore'))}node_modules\n`);
   const output = (command: string, ...args: string[]): string =>

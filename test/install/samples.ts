@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, spawnRedis } from '@dcache/testing';
 import { http, run } from '../integration/support/harness.js';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
@@ -26,7 +26,9 @@ async function samplesOf(...languages: readonly string[]): Promise<readonly Samp
     .flat()
     .filter(
       (page) =>
-        !/^docs\/(backup|recipes|testing-with-redis|embedded|embedded-operations|production|rest|server)\.md$/.test(page),
+        !/^docs\/(backup|recipes|testing-with-redis|embedded|embedded-operations|production|rest|server)\.md$/.test(
+          page,
+        ),
     );
   const found: Sample[] = [];
   for (const page of [
@@ -92,7 +94,7 @@ export async function runSamples(app: string, compiled: ReadonlyMap<Sample, stri
   const command = join(app, 'node_modules', '.bin', 'dcache');
   const children: ChildProcess[] = [
     spawn(command, [...flags, '--serf-addr', `127.0.0.1:${await freePort()}`], { stdio: 'ignore' }),
-    spawn('redis-server', ['--port', `${redis}`, '--bind', '127.0.0.1', '--save', ''], { stdio: 'ignore' }),
+    spawnRedis(redis),
   ];
   const ended = Promise.all(children.map((child) => new Promise((resolve) => child.once('close', resolve))));
   try {

@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { temporaryDirectory } from '@dcache/testing';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
@@ -59,10 +59,7 @@ test('a path without tests is an error', () => {
 test('the chosen tests run, and the slowest files are named', () => {
   const { status, text } = npmTest(['packages/testing/src/until.ts', 'packages/testing/src/turn.ts']);
   assert.equal(status, 0, text);
-  assert.match(
-    text,
-    /Slowest files:\n(\s+\d+\.\d s {2}packages\/testing\/dist\/(until\.medium|turn)\.test\.js\n){2}/,
-  );
+  assert.match(text, /Slowest files:\n(\s+\d+\.\d s {2}packages\/testing\/dist\/(until\.medium|turn)\.test\.js\n){2}/);
 });
 
 test('coverage counts the files that no test has loaded', {
@@ -74,9 +71,8 @@ test('coverage counts the files that no test has loaded', {
   assert.ok(Number(/all files +\| +([\d.]+)/.exec(text)?.[1]) < 50, text);
 });
 
-test('a skipped test fails the check of CI, unless it is listed or has run in another step', (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-skips-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+test('a skipped test fails the check of CI, unless it is listed or has run in another step', () => {
+  const folder = temporaryDirectory('dcache-skips-');
   const [file, record, list] = [join(folder, 'a.test.cjs'), join(folder, 'record'), join(folder, 'list')];
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined, TEST_RECORD: record };
   const check = (skip: boolean, listed: string): number | null => {

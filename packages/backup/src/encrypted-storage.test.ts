@@ -1,16 +1,13 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { temporaryDirectory } from '@dcache/testing';
 import { encrypted } from './encrypted-storage.js';
 import { BackupKeys } from './keys.js';
 import { openStorage } from './open-storage.js';
 
-test('equal contents have different ciphertexts, so no two objects share a key and a nonce', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'dcache-encrypted-'));
-  t.after(() => rmSync(directory, { recursive: true }));
+test('equal contents have different ciphertexts, so no two objects share a key and a nonce', async () => {
+  const directory = temporaryDirectory('dcache-encrypted-');
   const plain = openStorage(pathToFileURL(directory).href);
   const keys = new BackupKeys([Buffer.alloc(32, 7).toString('base64')]);
   const storage = encrypted(plain, keys, keys.writing);

@@ -2,13 +2,12 @@ import assert from 'node:assert/strict';
 import { createHash, randomBytes } from 'node:crypto';
 import dns from 'node:dns';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import http, { type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { s3Env } from '@dcache/testing';
+import { s3Env, temporaryDirectory } from '@dcache/testing';
 import { Archive } from './archive.js';
 import { isFull } from './errors.js';
 import { agentFor, proxyAdvice } from './http-exchange.js';
@@ -76,8 +75,7 @@ test('requests have the proxy settings of Node.js, and an error tells of an unus
 
 for (const source of ['a container', 'a web identity'])
   test(`the credentials of ${source} are renewed as soon as the storage calls them expired`, async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'dcache-role-'));
-    t.after(() => rmSync(folder, { recursive: true }));
+    const folder = temporaryDirectory('dcache-role-');
     const file = join(folder, 'token');
     let [valid, asked] = ['', 0];
     const issuer = await serve(t, ({ method, headers }, body) => {
@@ -134,8 +132,7 @@ test("the backup's own keys replace those of the application, and are not mixed 
 
 test('a web identity token goes to the most specific endpoint', async (t) => {
   const issuer = (name: string): Promise<string> => serve(t, () => failure(403, name));
-  const directory = mkdtempSync(join(tmpdir(), 'dcache-role-'));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory('dcache-role-');
   const file = join(directory, 'token');
   writeFileSync(file, 'token');
   const byDefault = await issuer('Default');

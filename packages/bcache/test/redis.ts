@@ -1,9 +1,9 @@
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, spawnRedis } from '@dcache/testing';
 
 const run = promisify(execFile);
 
@@ -41,9 +41,8 @@ export class RedisServer {
   }
 
   async start(): Promise<void> {
-    const own = ['--port', `${this.port}`, '--bind', '127.0.0.1', '--dir', this.#folder, '--save', ''];
     const durable = ['--appendonly', 'yes', '--appendfsync', 'always'];
-    this.#child = spawn('redis-server', [...own, ...durable, ...this.#args], { stdio: 'ignore' });
+    this.#child = spawnRedis(this.port, ['--dir', this.#folder, ...durable, ...this.#args]);
     await eventually('Redis answers', async () => (await this.ask('PING')) === 'PONG');
   }
 

@@ -1,14 +1,11 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, describe, type TestContext, test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
+import { describe, type TestContext, test } from 'node:test';
+import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { Application } from '#test/application.js';
 
 const secret = 'a-secret-of-all-instances';
-const folders = mkdtempSync(join(tmpdir(), 'dcache-deployments-'));
-after(() => rmSync(folders, { recursive: true, force: true }));
+const folders = temporaryDirectory('dcache-deployments-');
 
 const newAddress = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
 

@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
 import { execFile, execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { inspect, promisify } from 'node:util';
 import { silentLogger } from '@dcache/base';
-import { embeddedModule, eventually, freePort } from '@dcache/testing';
+import { embeddedModule, eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { embedRedis } from '#test/embedded.js';
 import type { EmbeddedOptions, EmbeddedRedis } from './index.js';
@@ -17,8 +16,7 @@ const secret = 'a-secret/of:all@instances';
 const entry = JSON.stringify(embeddedModule);
 const ioredis = JSON.stringify(createRequire(import.meta.url).resolve('ioredis'));
 const run = promisify(execFile);
-const folders = mkdtempSync(join(tmpdir(), 'dcache-embedded-'));
-process.on('exit', () => rmSync(folders, { recursive: true, force: true }));
+const folders = temporaryDirectory('dcache-embedded-');
 
 async function start(t: TestContext, options: EmbeddedOptions): Promise<{ redis: EmbeddedRedis; client: Redis }> {
   const redis = await embedRedis({ logger: silentLogger, drainMs: 0, ...options });

@@ -1,17 +1,15 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdtempSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, type TestContext, test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { clientBin, eventually, freePort } from '@dcache/testing';
+import { clientBin, eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
 
-const root = mkdtempSync(join(tmpdir(), 'dcache-failover-'));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory('dcache-failover-');
 const newDirectory = (): string => mkdtempSync(join(root, 'd'));
 const newBackup = (): string => pathToFileURL(newDirectory()).href;
 

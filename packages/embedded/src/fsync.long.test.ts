@@ -1,15 +1,13 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { after, test } from 'node:test';
-import { eventually, freePort, seedCount } from '@dcache/testing';
+import { test } from 'node:test';
+import { eventually, freePort, seedCount, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
 
-const folders = mkdtempSync(join(tmpdir(), 'dcache-fsync-'));
-after(() => rmSync(folders, { recursive: true, force: true }));
+const folders = temporaryDirectory('dcache-fsync-');
 const newFolder = (): string => mkdtempSync(join(folders, 'data-'));
 
 async function persistenceOf(application: Application): Promise<unknown[]> {

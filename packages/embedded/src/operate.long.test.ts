@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { silentLogger } from '@dcache/base';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import express from 'express';
 import { Redis } from 'ioredis';
 import { Application } from '#test/application.js';
@@ -18,8 +17,7 @@ import { type EmbeddedOptions, embedRedis as embedUnpacked } from './index.js';
 
 const secret = 'the-secret-of-the-application';
 const headers = { authorization: `Bearer ${secret}` };
-const folders = mkdtempSync(join(tmpdir(), 'dcache-operate-'));
-process.on('exit', () => rmSync(folders, { recursive: true, force: true }));
+const folders = temporaryDirectory('dcache-operate-');
 
 async function start(t: TestContext, options: EmbeddedOptions) {
   const redis = await embedRedis({ logger: silentLogger, drainMs: 0, ...options });

@@ -1,16 +1,14 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { embeddedModule, freePort } from '@dcache/testing';
+import { embeddedModule, freePort, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { embedRedis } from '#test/embedded.js';
 import type { EmbeddedOptions, EmbeddedRedis } from './index.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-reload-'));
-process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory('dcache-reload-');
 
 /** Runs the text of a module as Vite does. The module returns its nodes. */
 async function evaluate(t: TestContext, file: string, code: string): Promise<EmbeddedRedis[]> {

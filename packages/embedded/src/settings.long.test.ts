@@ -1,16 +1,13 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { clientBin, eventually, freePort } from '@dcache/testing';
+import { clientBin, eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { Application } from '#test/application.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-settings-'));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory('dcache-settings-');
 
 const settings = Object.entries({
   'notify-keyspace-events': 'xE',

@@ -3,22 +3,20 @@ import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, lstatSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { silentLogger } from '@dcache/base';
 import { nodeFileSystem } from '@dcache/raft';
-import { clientBin, embeddedModule, eventually } from '@dcache/testing';
+import { clientBin, embeddedModule, eventually, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { embedRedis } from '#test/embedded.js';
 import type { EmbeddedOptions } from './index.js';
 
 const secret = 'the-secret-of-the-application';
 const headers = { authorization: `Bearer ${secret}` };
-const parent = mkdtempSync(join(tmpdir(), 'dcache-shared-'));
-process.on('exit', () => rmSync(parent, { recursive: true, force: true }));
+const parent = temporaryDirectory('dcache-shared-');
 const newDirectory = (): string => mkdtempSync(join(parent, 'data-'));
 
 async function start(t: TestContext, options: EmbeddedOptions, warnings: string[] = []) {

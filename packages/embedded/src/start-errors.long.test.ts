@@ -1,16 +1,15 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:dgram';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { fileError, silentLogger, startErrorCodes } from '@dcache/base';
+import { temporaryDirectory } from '@dcache/testing';
 import { Server } from 'dcache/embedding/worker';
 import { embedRedis } from './index.js';
 
-const root = mkdtempSync(join(tmpdir(), 'dcache-start-errors-'));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory('dcache-start-errors-');
 
 function directoryWith(name: string, text: string): string {
   const directory = mkdtempSync(join(root, 'd'));

@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
-import { cpSync, existsSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { nodeFileSystem } from '@dcache/raft';
+import { temporaryDirectory } from '@dcache/testing';
 import { workerDirectory } from './worker-directory.js';
 
-test('a process id that is unknown here does not remove the data of workers in another container', async (t) => {
-  const parent = mkdtempSync(join(tmpdir(), 'dcache-'));
+test('a process id that is unknown here does not remove the data of workers in another container', async () => {
+  const parent = temporaryDirectory('dcache-');
   process.env['TMPDIR'] = parent;
-  t.after(() => rmSync(parent, { recursive: true }));
   const own = await workerDirectory(undefined);
   const pathOf = (name: string): string => join(own, `../${2 ** 30}-${name}`);
   const names = ['ended', 'abandoned', 'reloading', 'serving'];

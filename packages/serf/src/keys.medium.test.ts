@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { key, nextKey, sees, start } from '#test/node.js';
 
 test('an encrypted pool can change its key without losing a member, and stores the keyring in a file', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'serf-'));
+  const folder = temporaryDirectory('serf-');
   const keyringFile = join(folder, 'keyring.json');
   const one = await start('one', { keyring: [key], keyringFile });
   const two = await start('two', { keyring: [key] });
@@ -29,7 +29,6 @@ test('an encrypted pool can change its key without losing a member, and stores t
   await heard;
   const third = await start('third', { keyringFile });
   await third.join([two.address]);
-  await rm(folder, { recursive: true });
 });
 
 test('a list of keys that is too long for a response is truncated, with a message', async () => {

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { connect, createConnection, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { fromUtf8, SeededRandom, silentLogger, utf8 } from '@dcache/base';
+import { temporaryDirectory } from '@dcache/testing';
 import { key, running, sees, start } from '#test/node.js';
 import { Keyring, local, type Member, Serf, SerfError } from './index.js';
 import { encodeMessage } from './wire/codec.js';
@@ -208,7 +208,7 @@ test('invalid packets and streams are dropped and counted, and the node keeps ru
 });
 
 test('with a snapshot, a restarted member finds its pool again, unless it left', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'serf-'));
+  const folder = temporaryDirectory('serf-');
   const snapshotPath = join(folder, 'snapshot');
   const one = await start('one');
   const two = await start('two', { snapshotPath });
@@ -236,17 +236,15 @@ test('with a snapshot, a restarted member finds its pool again, unless it left',
   const third = await start('two', { bind: `127.0.0.1:${port}`, snapshotPath });
   assert.equal(third.members().length, 1);
   await third.stop();
-  await rm(folder, { recursive: true });
 });
 
 test('a snapshot file that cannot be used causes an error at the start', async () => {
   const serf = new Serf({ name: 'one', bind: '127.0.0.1:0', snapshotPath: '/nowhere/snapshot' });
   await assert.rejects(serf.start(), { code: 'io' });
-  const folder = await mkdtemp(join(tmpdir(), 'serf-'));
+  const folder = temporaryDirectory('serf-');
   const keyringFile = join(folder, 'keyring.json');
   await writeFile(keyringFile, '{"keys": 1}');
   await assert.rejects(new Serf({ name: 'one', bind: '127.0.0.1:0', keyringFile }).start(), { code: 'keyring' });
-  await rm(folder, { recursive: true });
 });
 
 test('an error names the invalid option and its valid values', () => {

@@ -8,7 +8,7 @@
  *
  * Reading order: hand-clock.ts (simulated time), until.ts (waits for a condition), turn.ts (to check that nothing
  * happens), free-port.ts, heap-growth.ts, test-ca.ts (certificates, created with openssl), workspace-copy.ts (a copy for
- * packing). A helper for a single package belongs in that package.
+ * packing), temporary-directory.ts, real-redis.ts. A helper for a single package belongs in that package.
  */
 
 export { boundaryIntegers, boundaryTexts } from './boundaries.js';
@@ -30,9 +30,11 @@ export { heapGrowth } from './heap-growth.js';
 export { forceIoThreads, noThreads } from './io-threads.js';
 export { passUntil } from './pass-until.js';
 export { clientBin, dcacheBin, embeddedModule } from './programs.js';
+export { spawnRedis, whyNoRedis } from './real-redis.js';
 export { type S3Program, startRealS3 } from './real-s3.js';
 export { conformanceDirectory, noConformanceData, onlyOnLinux } from './requirements.js';
 export { steadyClock } from './steady-clock.js';
+export { temporaryDirectory } from './temporary-directory.js';
 export { type Certificate, TestCa } from './test-ca.js';
 export { turn } from './turn.js';
 export { eventually, until } from './until.js';

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { eventually, onlyInFullRun } from '@dcache/testing';
+import { eventually, onlyInFullRun, temporaryDirectory } from '@dcache/testing';
 import { Server } from 'dcache';
 import { Cluster, Node } from '../support/harness.js';
 import { buildReleased, whyNotReleased } from '../support/released.js';
@@ -23,14 +22,11 @@ async function call(node: Pick<Node, 'rpcPort'>, ...words: string[]): Promise<st
 test('version 0.4.0 hands its backup over, and starts from it again with all data', {
   skip: onlyInFullRun || whyNotReleased(),
 }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-backup-upgrade-'));
+  const folder = temporaryDirectory('dcache-backup-upgrade-');
   const place = join(folder, 'backup');
   const flags = ['--resp', '--standalone', '--backup', pathToFileURL(place).href, '--backup-takeover', '10m'];
   const [old, next] = [await Node.create('old', flags), await Node.create('next', flags)];
-  t.after(async () => {
-    await Promise.all([old.kill(), next.kill()]);
-    rmSync(folder, { recursive: true, force: true });
-  });
+  t.after(() => Promise.all([old.kill(), next.kill()]));
   old.bin = (await buildReleased(folder, commit)).server;
   await start(old);
   await call(old, 'INCR', 'n');
@@ -48,16 +44,13 @@ test('version 0.4.0 hands its backup over, and starts from it again with all dat
 test('version 0.5.0 hands over to an instance with discovery, and continues if that deployment fails', {
   skip: onlyInFullRun || whyNotReleased(),
 }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-backup-upgrade-'));
+  const folder = temporaryDirectory('dcache-backup-upgrade-');
   const place = join(folder, 'backup');
   const backup = pathToFileURL(place).href;
   const old = await Node.create('old', ['--resp', '--standalone', '--backup', backup, '--backup-takeover', '10m']);
   const options = { addr: '127.0.0.1:0', rpcPort: 0, resp: true, bootstrap: true, backup, backupTakeoverMs: 600_000 };
   const next = new Server(options, { backup: { usesDiscovery: true } });
-  t.after(async () => {
-    await Promise.all([old.kill(), next.stop()]);
-    rmSync(folder, { recursive: true, force: true });
-  });
+  t.after(() => Promise.all([old.kill(), next.stop()]));
   old.bin = (await buildReleased(folder, '80e4ae94a01b6708d9e2a490886e8723a9ff8428')).server;
   await start(old);
   await call(old, 'INCR', 'n');

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, dcacheBin, Node, run } from '../support/harness.js';
 import { buildReleased, whyNotReleased } from '../support/released.js';
 
@@ -18,15 +17,12 @@ const shows = (node: Node, pattern: RegExp) =>
 
 /** Three servers with disks. */
 async function threeServers(t: TestContext) {
-  const directory = mkdtempSync(join(tmpdir(), 'dcache-runbooks-'));
+  const directory = temporaryDirectory('dcache-runbooks-');
   const create = (name: string) =>
     Node.create(name, ['--resp', '--grpc', '--in-memory=false', '--data-dir', join(directory, name)]);
   const nodes = [await create('a'), await create('b'), await create('c')] as const;
   const cluster = new Cluster([...nodes]);
-  t.after(async () => {
-    await cluster.destroy();
-    rmSync(directory, { recursive: true, force: true });
-  });
+  t.after(() => cluster.destroy());
   const keys: string[] = [];
   return {
     directory,

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, type Node, run } from '../support/harness.js';
 
 let cluster: Cluster;
@@ -12,7 +11,7 @@ let client: Client;
 let folder: string;
 
 before(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'dcache-test-'));
+  folder = temporaryDirectory('dcache-test-');
   cluster = await Cluster.start(3);
   client = new Client({ address: cluster.nodes.map(addressOf), timeoutMs: 25_000 });
 });
@@ -20,7 +19,6 @@ before(async () => {
 after(async () => {
   await client.close();
   await cluster.destroy();
-  await rm(folder, { recursive: true });
 });
 
 function addressOf(node: Node): string {

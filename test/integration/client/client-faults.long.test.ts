@@ -1,19 +1,18 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { createServer as createTlsServer } from 'node:tls';
 import { Client } from '@dcache/client';
-import { eventually, TestCa } from '@dcache/testing';
+import { eventually, TestCa, temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, Node, run } from '../support/harness.js';
 
 /** Tests the error messages of the command line for wrong arguments and for an unhealthy cluster. */
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-client-faults-'));
+const folder = temporaryDirectory('dcache-client-faults-');
 const full = 'full-access-token-1';
 const reader = 'read-only-token-22';
 const listening: { server: Server; sockets: Set<Socket> }[] = [];
@@ -42,7 +41,6 @@ after(async () => {
     for (const socket of sockets) socket.destroy();
     server.close();
   }
-  rmSync(folder, { recursive: true });
 });
 
 function addressOf(node: Node): string {

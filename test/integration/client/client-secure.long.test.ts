@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Client, type ClientOptions } from '@dcache/client';
-import { eventually, TestCa } from '@dcache/testing';
+import { eventually, TestCa, temporaryDirectory } from '@dcache/testing';
 import { clientBin, Node, run } from '../support/harness.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-client-secure-'));
+const folder = temporaryDirectory('dcache-client-secure-');
 const full = 'full-access-token-1';
 const reader = 'read-only-token-22';
 let ca: TestCa;
@@ -27,10 +26,7 @@ before(async () => {
   await eventually('the node serves', async () => (await client.set('first', 'x')) > 0);
 });
 
-after(async () => {
-  await node?.kill();
-  rmSync(folder, { recursive: true });
-});
+after(() => node?.kill());
 
 /** The client presents a certificate of its own, which the server requires. */
 function connect(options: Partial<ClientOptions> = {}): Client {

@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, Node, ofCluster, run } from '../support/harness.js';
 
 let cluster: Cluster;
@@ -144,7 +142,7 @@ test('when the reader of its output closes the pipe, the client ends without an 
 });
 
 test('a durable member that was removed can join again', ofCluster, async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-test-'));
+  const folder = temporaryDirectory('dcache-test-');
   const durable = await Node.create('node3', ['--in-memory=false', '--data-dir', folder]);
   try {
     cluster.nodes.push(durable);
@@ -159,7 +157,6 @@ test('a durable member that was removed can join again', ofCluster, async () => 
     await durable.exited();
   } finally {
     await durable.kill();
-    await rm(folder, { recursive: true });
   }
 });
 
@@ -174,9 +171,9 @@ test('a member can be removed by name', ofCluster, async () => {
 });
 
 test('a durable voter refuses to leave while another one is down, and keeps running', ofCluster, async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-test-'));
+  const folder = temporaryDirectory('dcache-test-');
   const durable = await Cluster.start(3, (name) => ['--in-memory=false', '--data-dir', join(folder, name)]);
-  t.after(() => durable.destroy().then(() => rm(folder, { recursive: true })));
+  t.after(() => durable.destroy());
   const [needed, down] = (await durable.followers()) as [Node, Node];
   await down.kill();
   const leave = [clientBin, '--addr', `localhost:${needed.rpcPort}`, 'leave', needed.name];

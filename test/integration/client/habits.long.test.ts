@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { clientCommands, clientFlags, flagHabits, serverFlags } from '@dcache/base';
+import { temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, dcacheBin, run } from '../support/harness.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-habits-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryDirectory('dcache-habits-');
 
 /** Runs a line that begins with `dcache` or `dcache-client`. */
 function shell(line: string): ReturnType<typeof run> {

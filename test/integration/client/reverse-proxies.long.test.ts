@@ -2,16 +2,15 @@ import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { after, before, type TestContext, test } from 'node:test';
 import { Client } from '@dcache/client';
-import { type Certificate, eventually, freePort, TestCa } from '@dcache/testing';
+import { type Certificate, eventually, freePort, TestCa, temporaryDirectory } from '@dcache/testing';
 import { Cluster, Node, ofCluster } from '../support/harness.js';
 
-const directory = mkdtempSync(join(tmpdir(), 'dcache-reverse-proxies-'));
+const directory = temporaryDirectory('dcache-reverse-proxies-');
 let node: Node;
 let ca: TestCa;
 let certificate: Certificate;
@@ -24,10 +23,7 @@ before(async () => {
   await eventually('the node serves', async () => (await client.set('first', 'x')) > 0);
 });
 
-after(async () => {
-  await node?.kill();
-  rmSync(directory, { recursive: true });
-});
+after(() => node?.kill());
 
 function file(name: string, text: string): string {
   writeFileSync(join(directory, name), text);

@@ -1,12 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { type Clock, systemClock, utf8 } from '@dcache/base';
 import { Client } from '@dcache/client';
 import { CommandType, ReadLevel } from '@dcache/protocol';
-import { eventually, freePort, until } from '@dcache/testing';
+import { eventually, freePort, temporaryDirectory, until } from '@dcache/testing';
 import { Server } from 'dcache';
 
 const minute = 60_000;
@@ -20,7 +18,7 @@ async function cluster(
   count: number,
   run: (start: (clocks: readonly Clock[]) => Promise<readonly Server[]>) => Promise<void>,
 ): Promise<void> {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-downtime-'));
+  const folder = temporaryDirectory('dcache-downtime-');
   const ports: number[] = [];
   for (let i = 0; i < count; i++) ports.push(await freePort());
   const seeds = ports.map((port) => `127.0.0.1:${port}`);
@@ -40,7 +38,6 @@ async function cluster(
     });
   } finally {
     await Promise.all(servers.map((server) => server.stop()));
-    await rm(folder, { recursive: true, force: true });
   }
 }
 

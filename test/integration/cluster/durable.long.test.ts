@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { Cluster, Node } from '../support/harness.js';
 import { Load } from '../support/load.js';
 
@@ -11,14 +9,11 @@ let folder: string;
 let cluster: Cluster;
 
 before(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'dcache-test-'));
+  folder = temporaryDirectory('dcache-test-');
   cluster = await Cluster.start(3, (name) => ['--in-memory=false', '--data-dir', join(folder, name)]);
 });
 
-after(async () => {
-  await cluster.destroy();
-  await rm(folder, { recursive: true });
-});
+after(() => cluster.destroy());
 
 test('when all nodes are killed under load, no acknowledged write is lost', async () => {
   const load = new Load(cluster.nodes, 8);

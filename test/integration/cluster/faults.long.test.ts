@@ -5,13 +5,12 @@
 
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Clock, systemClock } from '@dcache/base';
 import { Client } from '@dcache/client';
-import { eventually, freePort, TestCa } from '@dcache/testing';
+import { eventually, freePort, TestCa, temporaryDirectory } from '@dcache/testing';
 import { Server } from 'dcache';
 import { Cluster, dcacheBin, http, Node, run } from '../support/harness.js';
 
@@ -20,7 +19,7 @@ if (isMissing && process.env['DCACHE_CI'])
   throw new Error('openssl is not installed; on Debian: apt-get install openssl');
 const skip = isMissing ? 'openssl is not on the PATH' : false;
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-faults-'));
+const folder = temporaryDirectory('dcache-faults-');
 let cluster: Cluster;
 
 before(async () => {
@@ -28,10 +27,7 @@ before(async () => {
   cluster = await Cluster.start(3, ['--trailing-entries', '20', '--remove-failed-after', '2s']);
 });
 
-after(async () => {
-  await cluster.destroy();
-  rmSync(folder, { recursive: true });
-});
+after(() => cluster.destroy());
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
 

@@ -3,11 +3,10 @@
  */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Cluster, http, Node } from '../support/harness.js';
 
 /** Starts three voters and writes a value. The other nodes have no `--join` address of the founder. */
@@ -46,7 +45,7 @@ test('a founder that restarts without --join joins its old cluster again, althou
 });
 
 test('with --first-start-file, the first start does not look for a cluster, and a restart with the same flags finds its own', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-first-'));
+  const folder = temporaryDirectory('dcache-first-');
   const file = join(folder, 'first');
   const founder = await Node.create('n0', ['--bootstrap', '--first-start-file', file, '--log-level', 'debug']);
   const cluster = new Cluster([founder, await Node.create('n1'), await Node.create('n2')]);
@@ -64,7 +63,6 @@ test('with --first-start-file, the first start does not look for a cluster, and 
     assert.equal((await founder.get('k')).text, 'kept');
   } finally {
     await cluster.destroy();
-    await rm(folder, { recursive: true });
   }
 });
 

@@ -1,19 +1,16 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, constants, mkdtempSync, openSync, rmSync } from 'node:fs';
+import { closeSync, constants, openSync } from 'node:fs';
 import { connect, Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
+import { test } from 'node:test';
+import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { dcacheBin, http } from '../support/harness.js';
 
 /** Tests a node whose log output is not read, for example because a pager or a log collector has stopped. */
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-log-'));
-
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryDirectory('dcache-log-');
 
 /** Sends this number of reads on one connection without waiting for the responses. */
 async function readMany(port: number, count: number): Promise<void> {

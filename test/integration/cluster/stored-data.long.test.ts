@@ -1,10 +1,10 @@
 /** docs/design/compatibility.md lists the formats. `write-stored-data.ts` has made the files. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { temporaryDirectory } from '@dcache/testing';
 import { createCache } from 'bcache';
 import { Cluster, clientBin, Node, run } from '../support/harness.js';
 import { released } from '../support/released.js';
@@ -17,12 +17,9 @@ const withoutEncryption = released.slice(-8);
 
 for (const commit of released)
   test(`this version opens all data that ${commit.slice(0, 8)} has stored`, async (t) => {
-    const directory = mkdtempSync(join(tmpdir(), 'dcache-stored-'));
+    const directory = temporaryDirectory('dcache-stored-');
     const nodes: Node[] = [];
-    t.after(async () => {
-      await Promise.all(nodes.map((node) => node.kill()));
-      rmSync(directory, { recursive: true, force: true });
-    });
+    t.after(() => Promise.all(nodes.map((node) => node.kill())));
     const { values, reads } = unpackStored(commit, directory);
     const start = async (...flags: string[]): Promise<Node> => {
       const node = await Node.create('node1', ['--resp', '--grpc', '--standalone', ...flags]);

@@ -1,21 +1,17 @@
 /** Two of three nodes are lost forever. The data of the third one is saved and restored into a new cluster. */
 
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { Client } from '@dcache/client';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, type Node, run } from '../support/harness.js';
 
 let folder: string;
 
-before(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'dcache-test-'));
+before(() => {
+  folder = temporaryDirectory('dcache-test-');
 });
-
-after(() => rm(folder, { recursive: true }));
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
 

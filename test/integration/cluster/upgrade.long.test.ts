@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { SeededRandom } from '@dcache/base';
 import { Client } from '@dcache/client';
@@ -19,7 +18,7 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 import { type NodeVersion, RandomWrites, simulateHolderCrash } from '@dcache/sim';
-import { eventually, freePort, onlyInFullRun, paceLoad } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, paceLoad, temporaryDirectory } from '@dcache/testing';
 import { CacheStateMachine } from 'dcache';
 import { embedRedis } from 'dcache/embedded';
 import { Redis } from 'ioredis';
@@ -31,8 +30,7 @@ import { buildReleased, type Released, released, whyNotReleased } from '../suppo
 import { RespWire } from '../support/resp-wire.js';
 
 const addressOf = (node: Node): string => `127.0.0.1:${node.rpcPort}`;
-const folder = mkdtempSync(join(tmpdir(), 'dcache-upgrade-'));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory('dcache-upgrade-');
 
 /** The released versions. Each one is built once for all tests. */
 const building = new Map<Released, ReturnType<typeof buildReleased>>();

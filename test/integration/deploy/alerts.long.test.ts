@@ -2,12 +2,11 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually, FakeS3, freePort, onlyInFullRun, s3Env } from '@dcache/testing';
+import { eventually, FakeS3, freePort, onlyInFullRun, s3Env, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { dcacheBin, http } from '../support/harness.js';
 
@@ -18,7 +17,7 @@ const token = 'the-token-of-prometheus';
 const longMs = 180_000;
 
 test('no alert fires for a deployment or a replaced crash, and one for each real fault', { skip }, async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'dcache-alerts-'));
+  const directory = temporaryDirectory('dcache-alerts-');
   const s3 = await FakeS3.start();
   s3.pageKeys = 1_000;
   const children = new Map<number, ChildProcess>();
@@ -29,7 +28,6 @@ test('no alert fires for a deployment or a replaced crash, and one for each real
   t.after(async () => {
     await Promise.all([...children.keys()].map((port) => stop(port, 'SIGKILL')));
     await s3.stop();
-    rmSync(directory, { recursive: true });
   });
 
   const web = await freePort({ count: 9 });

@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { DockerfileParser } from 'dockerfile-ast';
 import { parseAllDocuments } from 'yaml';
 import { clientBin, dcacheBin, run } from '../support/harness.js';
@@ -99,7 +98,7 @@ test('the Dockerfile has several stages, runs as an unprivileged user, and has a
     }
 });
 
-test('the health check of the image detects whether the server responds', async (t) => {
+test('the health check of the image detects whether the server responds', async () => {
   const text = DockerfileParser.parse(read('Dockerfile')).getHEALTHCHECKs()[0]!.getRawArgumentsContent()!;
   const [, script = ''] = JSON.parse(text.slice(text.indexOf('['))) as string[];
   const check = async (port: number, ...flags: string[]): Promise<number | null> =>
@@ -114,8 +113,7 @@ test('the health check of the image detects whether the server responds', async 
       if (protocol !== '--http') continue;
       await eventually('the flags of the node count', async () => (await check(unused, ...flags)) === 0);
       // A copy without any other module of the server.
-      const copy = mkdtempSync(join(tmpdir(), 'dcache-check-'));
-      t.after(() => rmSync(copy, { recursive: true }));
+      const copy = temporaryDirectory('dcache-check-');
       for (const file of ['package.json', 'bin/healthcheck.js', 'dist/observe/liveness.js'])
         cpSync(join(root, 'packages/server', file), join(copy, file));
       writeFileSync(join(copy, 'dcache.toml'), `# rpc-port = ${unused}\nrpc-port = ${port}\n`);
@@ -139,7 +137,7 @@ interface Manifest {
   readonly spec: any;
 }
 
-test('the Kubernetes manifests are consistent, and start dcache with valid flags', async () => {
+test('the Kubernetes manifests are consistent, and start dcache with valid flags', () => {
   const text = read('deploy/kubernetes/dcache.yaml');
   const documents = parseAllDocuments(text);
   for (const document of documents) assert.deepEqual(document.errors, []);
@@ -200,42 +198,38 @@ test('the Kubernetes manifests are consistent, and start dcache with valid flags
     );
 
   // dcache accepts the command lines that the shell script creates for the first pod and for others.
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-deploy-'));
-  try {
-    writeFileSync(join(folder, 'dcache'), `#!/bin/sh\nexec '${process.execPath}' '${dcacheBin}' config "$@"\n`, {
-      mode: 0o755,
-    });
-    const tokens = join(folder, 'tokens');
-    writeFileSync(tokens, 'a-token-of-sixteen\n');
-    // Only the path of the tokens differs from the pod.
-    const here = script.replace('/etc/dcache/tokens', tokens);
-    const key = Buffer.alloc(32, 's').toString('base64');
-    for (const [name, address, bound] of [
-      ['dcache-0', '10.1.2.3', '0.0.0.0:9000'],
-      ['dcache-1', '10.1.2.4', '0.0.0.0:9000'],
-      ['dcache-10', 'fd00::7', '[::]:9000'],
-    ] as const) {
-      const env = {
-        PATH: `${folder}:${process.env['PATH']}`,
-        POD_NAME: name,
-        POD_IP: address,
-        DCACHE_ENCRYPT: key,
-      };
-      const [shell, ...options] = container.command as string[];
-      const { status, stdout, stderr } = spawnSync(shell!, [...options, here], { env, encoding: 'utf8' });
-      assert.equal(status, 0, stderr);
-      assert.match(stdout, /^bootstrap-expect = 3 /m);
-      assert.match(stdout, new RegExp(`^id = ${name} `, 'm'));
-      assert.ok(
-        `\n${stdout}`.includes(`\nadvertise = ${address} `) && `\n${stdout}`.includes(`\nserf-addr = ${bound} `),
-        stdout,
-      );
-      assert.match(stdout, /^in-memory = false /m);
-      assert.match(stdout, /^resp = true /m);
-      assert.ok(!stdout.includes(key), 'a secret is not printed');
-    }
-  } finally {
-    rmSync(folder, { recursive: true });
+  const folder = temporaryDirectory('dcache-deploy-');
+  writeFileSync(join(folder, 'dcache'), `#!/bin/sh\nexec '${process.execPath}' '${dcacheBin}' config "$@"\n`, {
+    mode: 0o755,
+  });
+  const tokens = join(folder, 'tokens');
+  writeFileSync(tokens, 'a-token-of-sixteen\n');
+  // Only the path of the tokens differs from the pod.
+  const here = script.replace('/etc/dcache/tokens', tokens);
+  const key = Buffer.alloc(32, 's').toString('base64');
+  for (const [name, address, bound] of [
+    ['dcache-0', '10.1.2.3', '0.0.0.0:9000'],
+    ['dcache-1', '10.1.2.4', '0.0.0.0:9000'],
+    ['dcache-10', 'fd00::7', '[::]:9000'],
+  ] as const) {
+    const env = {
+      PATH: `${folder}:${process.env['PATH']}`,
+      POD_NAME: name,
+      POD_IP: address,
+      DCACHE_ENCRYPT: key,
+    };
+    const [shell, ...options] = container.command as string[];
+    const { status, stdout, stderr } = spawnSync(shell!, [...options, here], { env, encoding: 'utf8' });
+    assert.equal(status, 0, stderr);
+    assert.match(stdout, /^bootstrap-expect = 3 /m);
+    assert.match(stdout, new RegExp(`^id = ${name} `, 'm'));
+    assert.ok(
+      `\n${stdout}`.includes(`\nadvertise = ${address} `) && `\n${stdout}`.includes(`\nserf-addr = ${bound} `),
+      stdout,
+    );
+    assert.match(stdout, /^in-memory = false /m);
+    assert.match(stdout, /^resp = true /m);
+    assert.ok(!stdout.includes(key), 'a secret is not printed');
   }
 });
 
@@ -244,24 +238,20 @@ test('the nodes of the Compose file have valid settings and know each other', ()
     services: Record<string, { command: string; image: string; ports: string[]; volumes: string[] }>;
     configs: { settings: { content: string } };
   };
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-compose-'));
-  try {
-    writeFileSync(join(folder, 'tokens'), 'a-token-of-sixteen\n');
-    const settings = join(folder, 'dcache.toml');
-    writeFileSync(settings, configs.settings.content.replace('/etc/dcache/tokens', join(folder, 'tokens')));
-    const names = Object.keys(services);
-    assert.equal(names.length, 3);
-    for (const [name, { command, image }] of Object.entries(services)) {
-      assert.equal(image, `dcache:${JSON.parse(read('package.json')).version}`);
-      const args = command.replace('/etc/dcache/dcache.toml', settings).split(' ');
-      const out = execFileSync(process.execPath, [dcacheBin, 'config', ...args], { encoding: 'utf8' });
-      assert.match(out, new RegExp(`^id = ${name} `, 'm'));
-      assert.match(out, /^resp = true /m);
-      const others = names.filter((other) => other !== name).map((other) => `${other}:9000`);
-      assert.match(out, new RegExp(`^join = ${others.join(',')} `, 'm'));
-    }
-  } finally {
-    rmSync(folder, { recursive: true });
+  const folder = temporaryDirectory('dcache-compose-');
+  writeFileSync(join(folder, 'tokens'), 'a-token-of-sixteen\n');
+  const settings = join(folder, 'dcache.toml');
+  writeFileSync(settings, configs.settings.content.replace('/etc/dcache/tokens', join(folder, 'tokens')));
+  const names = Object.keys(services);
+  assert.equal(names.length, 3);
+  for (const [name, { command, image }] of Object.entries(services)) {
+    assert.equal(image, `dcache:${JSON.parse(read('package.json')).version}`);
+    const args = command.replace('/etc/dcache/dcache.toml', settings).split(' ');
+    const out = execFileSync(process.execPath, [dcacheBin, 'config', ...args], { encoding: 'utf8' });
+    assert.match(out, new RegExp(`^id = ${name} `, 'm'));
+    assert.match(out, /^resp = true /m);
+    const others = names.filter((other) => other !== name).map((other) => `${other}:9000`);
+    assert.match(out, new RegExp(`^join = ${others.join(',')} `, 'm'));
   }
 });
 
@@ -270,18 +260,14 @@ const hasSystemd = spawnSync('systemd-analyze', ['--version']).status === 0;
 test('systemd accepts the unit file', {
   skip: hasSystemd ? false : 'systemd-analyze is not on the PATH',
 }, () => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-unit-'));
-  try {
-    // dcache is not installed on this machine, so the unit starts another program. The rest is unchanged.
-    const unit = read('deploy/systemd/dcache.service').replace('=/usr/local/bin/dcache', '=/bin/true');
-    writeFileSync(join(folder, 'dcache.service'), unit);
-    const { status, stderr } = spawnSync('systemd-analyze', ['verify', join(folder, 'dcache.service')], {
-      encoding: 'utf8',
-    });
-    assert.deepEqual([status, stderr], [0, '']);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  const folder = temporaryDirectory('dcache-unit-');
+  // dcache is not installed on this machine, so the unit starts another program. The rest is unchanged.
+  const unit = read('deploy/systemd/dcache.service').replace('=/usr/local/bin/dcache', '=/bin/true');
+  writeFileSync(join(folder, 'dcache.service'), unit);
+  const { status, stderr } = spawnSync('systemd-analyze', ['verify', join(folder, 'dcache.service')], {
+    encoding: 'utf8',
+  });
+  assert.deepEqual([status, stderr], [0, '']);
 });
 
 test('dcache accepts the command line and the configuration file of the systemd unit', async () => {
@@ -294,31 +280,27 @@ test('dcache accepts the command line and the configuration file of the systemd 
   assert.match(unit, new RegExp(`--data-dir /var/lib/${state}\\b`));
 
   // dcache accepts the command line that systemd creates. Files that only root may read are passed as credentials.
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-unit-'));
-  try {
-    const copies = new Set([...unit.matchAll(/^LoadCredential=(\w+):\/etc\/dcache\//gm)].map(([, name]) => name!));
-    for (const name of copies) writeFileSync(join(folder, name), 'Zc8q1rX0nT5yQ2wE\n');
-    const config = join(root, 'deploy/systemd/dcache.toml');
-    const [, ...args] = start
-      .replace(/\$\{CREDENTIALS_DIRECTORY\}/g, folder)
-      .replace('/etc/dcache/dcache.toml', config)
-      .split(/ +/);
-    const { code, stdout, stderr } = await run(process.execPath, [dcacheBin, 'config', ...args]);
-    assert.equal(code, 0, stderr);
-    assert.match(stdout, /^bootstrap-expect = 3 +# file /m);
-    assert.match(stdout, /^resp = true /m);
-    const files = [...stdout.matchAll(/^(\S+)-file = (.*?) +# (?:file|flag)/gm)].filter(
-      ([, name]) => !name!.endsWith('-ca'),
+  const folder = temporaryDirectory('dcache-unit-');
+  const copies = new Set([...unit.matchAll(/^LoadCredential=(\w+):\/etc\/dcache\//gm)].map(([, name]) => name!));
+  for (const name of copies) writeFileSync(join(folder, name), 'Zc8q1rX0nT5yQ2wE\n');
+  const config = join(root, 'deploy/systemd/dcache.toml');
+  const [, ...args] = start
+    .replace(/\$\{CREDENTIALS_DIRECTORY\}/g, folder)
+    .replace('/etc/dcache/dcache.toml', config)
+    .split(/ +/);
+  const { code, stdout, stderr } = await run(process.execPath, [dcacheBin, 'config', ...args]);
+  assert.equal(code, 0, stderr);
+  assert.match(stdout, /^bootstrap-expect = 3 +# file /m);
+  assert.match(stdout, /^resp = true /m);
+  const files = [...stdout.matchAll(/^(\S+)-file = (.*?) +# (?:file|flag)/gm)].filter(
+    ([, name]) => !name!.endsWith('-ca'),
+  );
+  assert.ok(files.length > 0);
+  for (const [, name, path] of files)
+    assert.ok(
+      path!.startsWith(`${folder}/`) && copies.has(path!.slice(folder.length + 1)),
+      `${name}: ${path} is of root alone, and the unit runs as another`,
     );
-    assert.ok(files.length > 0);
-    for (const [, name, path] of files)
-      assert.ok(
-        path!.startsWith(`${folder}/`) && copies.has(path!.slice(folder.length + 1)),
-        `${name}: ${path} is of root alone, and the unit runs as another`,
-      );
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
 });
 
 test('dcache config prints exactly what the manual shows', () => {

@@ -1,14 +1,12 @@
 /** The programs of an operator with an embedded node, as docs/embedded.md shows them. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { silentLogger } from '@dcache/base';
-import { freePort } from '@dcache/testing';
+import { freePort, temporaryDirectory } from '@dcache/testing';
 import { embedRedis } from 'dcache/embedded';
 import { holds, open, skip } from '../support/browser.js';
 import { clientBin, run } from '../support/harness.js';
@@ -35,8 +33,7 @@ async function start(t: TestContext) {
 test('dcache-client imports a Redis, and moves the data to another node in a snapshot', {
   skip: noRedis,
 }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-operations-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryDirectory('dcache-operations-');
   const source = await RedisEngine.start(1);
   t.after(() => source.stop());
   const { port, wire } = source.nodes[0]!;

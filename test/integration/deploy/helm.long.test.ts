@@ -1,17 +1,16 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, test } from 'node:test';
+import { describe, test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { dcacheBin } from '../support/harness.js';
 import { chart, helm, noHelm, objectsOf, validate } from './helm.js';
 
 const root = join(chart, '../../..');
 
 describe('the Helm chart', { skip: noHelm }, () => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-helm-'));
-  after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryDirectory('dcache-helm-');
 
   function valuesFile(values: object): string[] {
     writeFileSync(join(folder, 'values.json'), JSON.stringify(values));

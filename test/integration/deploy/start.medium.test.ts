@@ -36,7 +36,9 @@ test('npm start starts three nodes, prints examples that work, and Ctrl-C leaves
     const logs = /^Logs \(deleted on exit\): (.+)$/m.exec(output())?.[1] ?? '';
     assert.ok(existsSync(logs));
     await eventually('two of three are told to go on', () =>
-      /^node\d exited; node\d and node\d are still running \(2 of 3 members\)\. Log \(deleted on exit\): /m.test(output()),
+      /^node\d exited; node\d and node\d are still running \(2 of 3 members\)\. Log \(deleted on exit\): /m.test(
+        output(),
+      ),
     );
     const second = pids.find((pid) => !kill.endsWith(` ${pid}`))!;
     process.kill(second, 'SIGKILL');
@@ -61,6 +63,9 @@ test('if a port is in use, npm start names it and starts nothing', async () => {
   await new Promise<void>((resolve) => blocker.listen(rpcPort + 1, '127.0.0.1', resolve));
   const { output, exit } = start(rpcPort, serfPort);
   assert.equal(await exit, 1);
-  assert.match(output(), new RegExp(`^Cannot start: TCP port ${rpcPort + 1} on 127.0.0.1 is in use by another process`));
+  assert.match(
+    output(),
+    new RegExp(`^Cannot start: TCP port ${rpcPort + 1} on 127.0.0.1 is in use by another process`),
+  );
   blocker.close();
 });

@@ -1,11 +1,9 @@
 /** A snapshot moves every type, all databases, TTLs and functions into an engine and back. */
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { clientBin, Node, run } from '../support/harness.js';
 import { noRedis, RedisEngine } from '../support/redis-engine.js';
 import { RespWire } from '../support/resp-wire.js';
@@ -45,7 +43,7 @@ const inDatabases = (commands: string[][]): string[][] =>
   ['15', '3', '0'].flatMap((one) => [['SELECT', one], ...commands]);
 
 describe('a snapshot with an engine', { skip: noRedis }, () => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-backup-'));
+  const folder = temporaryDirectory('dcache-backup-');
   const file = join(folder, 'snapshot');
   const wires = new Map<Node, RespWire>();
   let [engine, own, front] = [] as unknown as [RedisEngine, Node, Node];
@@ -71,7 +69,6 @@ describe('a snapshot with an engine', { skip: noRedis }, () => {
     for (const wire of wires.values()) wire.close();
     await Promise.all([own.stop(), front.stop()]);
     engine.stop();
-    rmSync(folder, { recursive: true });
   });
 
   test('has all data in both directions', async () => {

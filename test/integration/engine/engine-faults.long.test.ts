@@ -3,11 +3,10 @@
  */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { eventually, freePort, TestCa } from '@dcache/testing';
+import { eventually, freePort, TestCa, temporaryDirectory } from '@dcache/testing';
 import { http, Node } from '../support/harness.js';
 import { noRedis, RedisEngine } from '../support/redis-engine.js';
 import { RespWire } from '../support/resp-wire.js';
@@ -106,7 +105,7 @@ describe('with --engine,', { skip: noRedis }, () => {
     // The user of the node may not call INFO or ROLE.
     for (const { wire } of [old, next])
       await wire.send('ACL', 'SETUSER', 'default', 'on', 'nopass', '~*', '&*', '+@all', '-info', '-role');
-    const folder = mkdtempSync(join(tmpdir(), 'dcache-sentinel-'));
+    const folder = temporaryDirectory('dcache-sentinel-');
     const port = await freePort();
     const file = join(folder, 'sentinel.conf');
     writeFileSync(file, `port ${port}\nbind 127.0.0.1\nsentinel monitor main 127.0.0.1 ${old.port} 1\n`);
@@ -127,7 +126,6 @@ describe('with --engine,', { skip: noRedis }, () => {
       await node.kill();
       sentinel.kill('SIGKILL');
       for (const engine of [first, second]) engine.stop();
-      rmSync(folder, { recursive: true });
     }
   });
 
@@ -146,7 +144,7 @@ describe('with --engine,', { skip: noRedis }, () => {
   });
 
   test('the node needs no administrative rights in the engine, and can use TLS', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'dcache-engine-tls-'));
+    const folder = temporaryDirectory('dcache-engine-tls-');
     const ca = new TestCa(folder, 'engine');
     const { cert, key } = ca.issue('engine');
     const port = await freePort();
@@ -182,7 +180,6 @@ describe('with --engine,', { skip: noRedis }, () => {
       wire?.close();
       await Promise.all([node, refused, silent, stranger].map((one) => one.kill()));
       engine.stop();
-      rmSync(folder, { recursive: true });
     }
   });
 

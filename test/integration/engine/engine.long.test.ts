@@ -2,13 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { Client } from '@dcache/client';
-import { eventually, isFullRun, until } from '@dcache/testing';
+import { eventually, isFullRun, temporaryDirectory, until } from '@dcache/testing';
 import { Cluster, clientBin, Node, run } from '../support/harness.js';
 import { noRedis, RedisEngine } from '../support/redis-engine.js';
 
@@ -157,7 +155,7 @@ describe('with a cluster of three primaries and their replicas', { skip: noRedis
   });
 
   test('a snapshot of a cluster can be restored into an engine, and back', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'dcache-move-'));
+    const folder = temporaryDirectory('dcache-move-');
     const [first, second] = [join(folder, 'first'), join(folder, 'second')];
     const cluster = await Cluster.start(1);
     const cli = async (node: Node, ...args: string[]): Promise<string> => {
@@ -184,7 +182,6 @@ describe('with a cluster of three primaries and their replicas', { skip: noRedis
       assert.ok(Number(headers['dcache-ttl-ms'] ?? headers['dcache-ttl']) > 0, JSON.stringify(headers));
     } finally {
       await cluster.destroy();
-      rmSync(folder, { recursive: true });
     }
   });
 });

@@ -1,13 +1,12 @@
 /** `dcache-client import` with real servers. `NEW_REDIS_SERVER` and `VALKEY_SERVER` name further programs to import from. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, type TestContext, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { eventually, freePort, TestCa } from '@dcache/testing';
+import { eventually, freePort, TestCa, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { newRedis } from '../../fuzz/newer.js';
 import { Cluster, clientBin, type Node, run } from '../support/harness.js';
@@ -17,7 +16,7 @@ import { contentOf, fill, Importer } from './import-sources.js';
 const programs = { 'the installed Redis': 'redis-server', 'Redis 8': newRedis(), Valkey: process.env['VALKEY_SERVER'] };
 
 describe('an import', { skip: noRedis }, () => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-import-'));
+  const folder = temporaryDirectory('dcache-import-');
   let cluster: Cluster;
   let ours: Redis;
 
@@ -31,7 +30,6 @@ describe('an import', { skip: noRedis }, () => {
   after(async () => {
     ours?.disconnect();
     await cluster?.destroy();
-    rmSync(folder, { recursive: true });
   });
 
   function start(t: TestContext, ...args: string[]): Importer {

@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { Agent, request } from 'node:http';
 import { connect, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Node } from '../support/harness.js';
 
 /** The values exceed the size of two log segments, so that the node must open more files. */
@@ -13,7 +11,7 @@ const writes = 100;
 const value = Buffer.alloc(500_000);
 
 test('a durable node can open files for its log, even if idle clients use all connections that it allows', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-idle-'));
+  const folder = temporaryDirectory('dcache-idle-');
   const node = await Node.create('n1', ['--in-memory=false', '--data-dir', join(folder, 'data')]);
   node.openFiles = 200;
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
@@ -38,6 +36,5 @@ test('a durable node can open files for its log, even if idle clients use all co
     for (const socket of idle) socket.destroy();
     agent.destroy();
     await node.kill();
-    await rm(folder, { recursive: true, force: true });
   }
 });

@@ -3,12 +3,11 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { eventually, freePort, onlyInFullRun, noThreads as skip } from '@dcache/testing';
+import { eventually, freePort, onlyInFullRun, noThreads as skip, temporaryDirectory } from '@dcache/testing';
 import { dcacheBin, http } from '../support/harness.js';
 
 const suites = {
@@ -66,7 +65,7 @@ describe('with two I/O threads in each node', { skip }, () => {
 });
 
 test('a file of --import runs once, and not in each thread', { skip }, async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-import-'));
+  const folder = temporaryDirectory('dcache-import-');
   const [file, log] = [join(folder, 'instrumentation.mjs'), join(folder, 'log')];
   await writeFile(file, `import { appendFileSync } from 'node:fs';\nappendFileSync(${JSON.stringify(log)}, 'run ');\n`);
   const [port, serfPort] = [await freePort(), await freePort()];
@@ -84,6 +83,5 @@ test('a file of --import runs once, and not in each thread', { skip }, async () 
   } finally {
     child.kill('SIGKILL');
     await closed;
-    await rm(folder, { recursive: true });
   }
 });

@@ -1,10 +1,9 @@
 /** The parts of the page that send Redis commands. */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, type TestContext, test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import type { Page } from 'playwright-core';
 import { holds, open, screens, shots, skip } from '../support/browser.js';
@@ -204,14 +203,11 @@ test('the console runs commands in the chosen database, and asks before FLUSHALL
 });
 
 test('the console has the rights of the token', options, async (context) => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-page-token-'));
+  const folder = temporaryDirectory('dcache-page-token-');
   await writeFile(join(folder, 'tokens'), 'may-read-and-write-1\nread may-only-read-key-2\n');
   const flags = ['--resp', '--auth-token-file', join(folder, 'tokens')];
   const node = (await Node.create('locked', flags)).start('--bootstrap');
-  context.after(async () => {
-    await node.kill();
-    await rm(folder, { recursive: true });
-  });
+  context.after(() => node.kill());
   await eventually('it is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);
   const { page } = await visit(context, node.rpcPort);
   await enter(page, '#token', 'may-only-read-key-2');

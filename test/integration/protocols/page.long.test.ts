@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-import { eventually, FakeS3, s3Env } from '@dcache/testing';
+import { eventually, FakeS3, s3Env, temporaryDirectory } from '@dcache/testing';
 import type { Page } from 'playwright-core';
 import { holds, open, screens, shots, skip } from '../support/browser.js';
 import { Cluster, http, Node } from '../support/harness.js';
@@ -357,14 +356,11 @@ test('the page of a node with tokens is locked until a valid token is entered, a
   skip,
   timeout: 120_000,
 }, async (context) => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-page-token-'));
+  const folder = temporaryDirectory('dcache-page-token-');
   const file = join(folder, 'tokens');
   await writeFile(file, 'may-read-and-write-1\nread may-only-read-key-2\n');
   const node = (await Node.create('locked', ['--auth-token-file', file])).start('--bootstrap');
-  context.after(async () => {
-    await node.kill();
-    await rm(folder, { recursive: true });
-  });
+  context.after(() => node.kill());
   await eventually('it is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);
   const { page } = await open(context, { viewport: { width: 375, height: 812 } });
   await page.goto(`http://127.0.0.1:${node.rpcPort}/-/`);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Client } from '@dcache/client';
+import { temporaryDirectory } from '@dcache/testing';
 import { Cluster, clientBin, type Node, run } from '../support/harness.js';
 
 let cluster: Cluster;
@@ -32,21 +32,17 @@ test('dcache-client --get-servers prints every server on a line of its own, from
 });
 
 test('dcache-client --key K < file writes the file to the key K, through any node', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-test-'));
-  try {
-    const bytes = Buffer.from(Array.from({ length: 100_000 }, (_, i) => (i * 7) % 256));
-    await writeFile(join(folder, 'file'), bytes);
-    for (const node of cluster.nodes) {
-      const command = `"${process.execPath}" "${clientBin}" --addr localhost:${node.rpcPort} --key K-${node.name} < file`;
-      const { code, stderr } = await run('sh', ['-c', command], { cwd: folder });
-      assert.equal(code, 0, stderr);
-      for (const reader of cluster.nodes) {
-        const read = await reader.get(`K-${node.name}`);
-        assert.ok(read.body.equals(bytes), `written on ${node.name}, read on ${reader.name}`);
-      }
+  const folder = temporaryDirectory('dcache-test-');
+  const bytes = Buffer.from(Array.from({ length: 100_000 }, (_, i) => (i * 7) % 256));
+  await writeFile(join(folder, 'file'), bytes);
+  for (const node of cluster.nodes) {
+    const command = `"${process.execPath}" "${clientBin}" --addr localhost:${node.rpcPort} --key K-${node.name} < file`;
+    const { code, stderr } = await run('sh', ['-c', command], { cwd: folder });
+    assert.equal(code, 0, stderr);
+    for (const reader of cluster.nodes) {
+      const read = await reader.get(`K-${node.name}`);
+      assert.ok(read.body.equals(bytes), `written on ${node.name}, read on ${reader.name}`);
     }
-  } finally {
-    await rm(folder, { recursive: true });
   }
 });
 

@@ -2,12 +2,11 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { test } from 'node:test';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { embedRedis } from 'dcache/embedded';
 import { startRedis } from 'dcache/testing';
 import { Cluster, dcacheBin, http, Node } from '../support/harness.js';
@@ -110,9 +109,8 @@ async function useClients(port: number, otherPort = port): Promise<void> {
   await useVercel(port);
 }
 
-async function tokenFile(context: TestContext): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-rest-'));
-  context.after(() => rm(folder, { recursive: true }));
+async function tokenFile(): Promise<string> {
+  const folder = temporaryDirectory('dcache-rest-');
   await writeFile(join(folder, 'tokens'), `${token}\nread a-token-that-only-reads\n`);
   return join(folder, 'tokens');
 }
@@ -134,7 +132,7 @@ test('the clients work on the followers of a cluster', async (context) => {
 test('the clients work with an engine, and have the rights of their tokens', { skip: noRedis }, async (context) => {
   const engine = await RedisEngine.start(1);
   context.after(() => engine.stop());
-  const flags = ['--resp', '--engine', engine.url, '--auth-token-file', await tokenFile(context)];
+  const flags = ['--resp', '--engine', engine.url, '--auth-token-file', await tokenFile()];
   const node = (await Node.create('engine', flags)).start();
   context.after(() => node.kill());
   await eventually('it is ready', async () => (await http(node.rpcPort, 'GET', '/-/ready')).status === 200);

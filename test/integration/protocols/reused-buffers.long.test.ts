@@ -2,24 +2,21 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { after, type TestContext, test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { SeededRandom } from '@dcache/base';
 import { Client } from '@dcache/client';
-import { eventually, noThreads, TestCa } from '@dcache/testing';
+import { eventually, noThreads, TestCa, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Node } from '../support/harness.js';
 import { noRedis, RedisEngine } from '../support/redis-engine.js';
 
 const noise = randomBytes(2_000_000);
-const directory = mkdtempSync(join(tmpdir(), 'dcache-reused-'));
-after(() => rmSync(directory, { recursive: true, force: true }));
+const directory = temporaryDirectory('dcache-reused-');
 
 /** Starts a node, and lets two clients of each protocol write, read and abort uploads. Returns the last value of each key. */
 async function exchangeValues(t: TestContext, flags: readonly string[], ca?: string) {

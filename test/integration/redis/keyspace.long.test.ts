@@ -1,16 +1,15 @@
 /** Redis clients receive keyspace notifications with the same event names as from Redis. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { after, before, describe, test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, spawnRedis, whyNoRedis } from '@dcache/testing';
 import { Cluster, Node } from '../support/harness.js';
 import { RespWire } from '../support/resp-wire.js';
 
-const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
 const words = (line: string): string[] => line.split(' ').map((word) => (word === "''" ? '' : word));
 
-describe('beside a real Redis', { skip: !hasRedis && 'there is no redis-server' }, () => {
+describe('beside a real Redis', { skip: whyNoRedis() }, () => {
   let node: Node;
   let redis: ChildProcess;
   let ports: readonly number[];
@@ -18,8 +17,7 @@ describe('beside a real Redis', { skip: !hasRedis && 'there is no redis-server' 
   before(async () => {
     node = (await Node.create('n1', ['--resp'])).start('--bootstrap');
     const theirs = await freePort();
-    const flags = ['--port', `${theirs}`, '--save', '', '--databases', '2', '--bind', '127.0.0.1'];
-    redis = spawn('redis-server', flags, { stdio: 'ignore' });
+    redis = spawnRedis(theirs, ['--databases', '2']);
     ports = [node.rpcPort, theirs];
     for (const port of ports)
       await eventually('it answers', async () => {

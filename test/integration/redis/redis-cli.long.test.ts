@@ -1,18 +1,17 @@
 /** The modes of redis-cli that need more than single commands, and a real Redis that reads their results. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { promisify } from 'node:util';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, spawnRedis, temporaryDirectory, whyNoRedis } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Node, ofCluster } from '../support/harness.js';
 
-const skip = spawnSync('redis-server', ['--version']).status !== 0 && 'there is no redis-server';
+const skip = whyNoRedis();
 const library = "#!lua name=tools\nredis.register_function('one', function() return 1 end)";
 
 /** Everything in some databases, in a form that is equal for equal data. */
@@ -36,7 +35,7 @@ async function contentOf(client: Redis): Promise<Record<string, unknown>> {
 }
 
 describe('redis-cli', { ...ofCluster, skip }, () => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-cli-'));
+  const folder = temporaryDirectory('dcache-cli-');
   const children: ChildProcess[] = [];
   const clients: Redis[] = [];
   let node: Node;
@@ -53,8 +52,7 @@ describe('redis-cli', { ...ofCluster, skip }, () => {
   /** Redis refuses to start with a file whose checksum is wrong. */
   const startRedis = async (file: string, ...flags: string[]): Promise<Redis> => {
     const port = await freePort();
-    const place = ['--port', `${port}`, '--bind', '127.0.0.1', '--dir', folder, '--dbfilename', file, '--save', ''];
-    children.push(spawn('redis-server', [...place, ...flags], { stdio: 'ignore' }));
+    children.push(spawnRedis(port, ['--dir', folder, '--dbfilename', file, ...flags]));
     return clientOf(port);
   };
 
@@ -88,7 +86,6 @@ describe('redis-cli', { ...ofCluster, skip }, () => {
     for (const client of clients) client.disconnect();
     for (const child of children) child.kill('SIGKILL');
     await node.kill();
-    rmSync(folder, { recursive: true, force: true });
   });
 
   test('--rdb saves a file with which Redis has all data and functions', async () => {

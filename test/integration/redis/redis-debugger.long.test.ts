@@ -1,11 +1,10 @@
 /** The debugger for scripts with the real redis-cli, beside that of a real Redis. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Node, ofCluster } from '../support/harness.js';
 import { noRedis, RedisEngine } from '../support/redis-engine.js';
@@ -43,7 +42,7 @@ const sessions: Readonly<Record<string, string>> = {
 };
 
 describe('the debugger', { ...ofCluster, skip: noRedis }, () => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-debugger-'));
+  const folder = temporaryDirectory('dcache-debugger-');
   let theirs: RedisEngine;
   let theirPort: number;
   const nodes: Node[] = [];
@@ -77,7 +76,6 @@ describe('the debugger', { ...ofCluster, skip: noRedis }, () => {
   after(async () => {
     theirs.stop();
     for (const node of nodes) await node.kill();
-    rmSync(folder, { recursive: true, force: true });
   });
 
   function assertEqual(flag: string, lines: string, source?: string): void {

@@ -1,11 +1,11 @@
 /** Sends the same commands to dcache and to Redis. The replies must be equal, byte for byte. */
 
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { after, before, describe, test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { eventually, freePort, seedCount } from '@dcache/testing';
+import { eventually, freePort, seedCount, spawnRedis } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { newRedis } from '../../fuzz/newer.js';
 import { engine, Node, ofCluster } from '../support/harness.js';
@@ -31,9 +31,7 @@ describe('beside a real Redis', { skip }, () => {
   before(async () => {
     node = (await Node.create('n1', ['--resp'])).start('--bootstrap');
     const theirs = await freePort();
-    redis = spawn(program!, ['--port', `${theirs}`, '--save', '', '--bind', '127.0.0.1'], {
-      stdio: 'ignore',
-    });
+    redis = spawnRedis(theirs, [], program!);
     ports = { ours: node.rpcPort, theirs };
     for (const port of Object.values(ports))
       await eventually('it answers', async () => {

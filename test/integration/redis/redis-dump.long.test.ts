@@ -1,13 +1,11 @@
 /** Values go from Redis to this server and back with DUMP and RESTORE. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { after, before, describe, test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, spawnRedis, whyNoRedis } from '@dcache/testing';
 import { startRedis, type TestRedis } from 'dcache/testing';
 import { Redis } from 'ioredis';
-
-const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
 
 const long = 'long '.repeat(5_000);
 const numbers = [
@@ -80,7 +78,7 @@ function withoutActivity(reply: unknown): unknown {
   return reply.filter((one, at) => one !== 'active-time' && reply[at - 1] !== 'active-time').map(withoutActivity);
 }
 
-describe('beside a real Redis', { skip: !hasRedis && 'there is no redis-server' }, () => {
+describe('beside a real Redis', { skip: whyNoRedis() }, () => {
   let server: TestRedis;
   let process: ChildProcess;
   let ours: Redis;
@@ -88,7 +86,7 @@ describe('beside a real Redis', { skip: !hasRedis && 'there is no redis-server' 
 
   before(async () => {
     const port = await freePort();
-    process = spawn('redis-server', ['--port', `${port}`, '--save', '', '--bind', '127.0.0.1'], { stdio: 'ignore' });
+    process = spawnRedis(port);
     server = await startRedis();
     ours = new Redis(server.url);
     theirs = new Redis(port, '127.0.0.1');

@@ -1,18 +1,16 @@
 /** Expiring fields in a cluster, and the commands that no installed Redis may have. */
 import assert from 'node:assert/strict';
-import { spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, spawnRedis, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { newRedis } from '../../fuzz/newer.js';
 import { Cluster, clientBin, ofCluster, run } from '../support/harness.js';
 
 let cluster: Cluster;
 let clients: [Redis, Redis, Redis];
-const folder = mkdtempSync(join(tmpdir(), 'dcache-fields-'));
+const folder = temporaryDirectory('dcache-fields-');
 const farMs = 4_000_000_000_000;
 
 before(async () => {
@@ -26,7 +24,6 @@ before(async () => {
 after(async () => {
   for (const client of clients) client.disconnect();
   await cluster.destroy();
-  rmSync(folder, { recursive: true });
 });
 
 const call = (client: Redis, line: string): Promise<unknown> => client.call(...(line.split(' ') as [string]));
@@ -116,9 +113,7 @@ test('Redis 8 starts with the file of a node, and restores its hashes', {
   const [read, times] = await fill('copied', 300);
   const port = await freePort();
   spawnSync('redis-cli', ['-p', `${cluster.nodes[0]!.rpcPort}`, '--rdb', join(folder, 'dump.rdb')]);
-  const child = spawn(newRedis()!, ['--port', `${port}`, '--bind', '127.0.0.1', '--dir', folder, '--save', ''], {
-    stdio: 'ignore',
-  });
+  const child = spawnRedis(port, ['--dir', folder], newRedis()!);
   const redis = new Redis(port).on('error', () => {});
   t.after(() => [redis.disconnect(), child.kill('SIGKILL')]);
   await eventually('Redis has the hash', async () => (await redis.exists('copied')) === 1);

@@ -1,10 +1,8 @@
 /** Functions of Redis clients are data of the cluster. */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Cluster, clientBin, http, Node, ofCluster, run } from '../support/harness.js';
 
@@ -23,7 +21,7 @@ describe('with a cluster on disk,', ofCluster, () => {
   };
 
   before(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'dcache-functions-'));
+    folder = temporaryDirectory('dcache-functions-');
     const flags = (name: string): string[] => [
       '--grpc',
       '--resp',
@@ -39,7 +37,6 @@ describe('with a cluster on disk,', ofCluster, () => {
   after(async () => {
     for (const client of clients.values()) client.disconnect();
     await cluster.destroy();
-    await rm(folder, { recursive: true });
   });
 
   test('a library that was loaded on one node works on all of them, also while they call it together', async () => {

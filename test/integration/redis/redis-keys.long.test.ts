@@ -3,11 +3,10 @@
  * changes. A new command fails here until it has a sample in `redis-keys.ts`.
  */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Node } from '../support/harness.js';
 import { RespWire } from '../support/resp-wire.js';
 import { samples, setup, withoutSample } from './redis-keys.js';
@@ -30,7 +29,7 @@ function parse(line: string): Sample {
 }
 
 describe('each command with keys', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-keys-'));
+  const folder = temporaryDirectory('dcache-keys-');
   const wires: RespWire[] = [];
   let node: Node;
   let other: RespWire;
@@ -64,7 +63,6 @@ describe('each command with keys', () => {
   after(async () => {
     for (const wire of wires) wire.close();
     await node.kill();
-    rmSync(folder, { recursive: true });
   });
 
   test('has a sample', async () => {

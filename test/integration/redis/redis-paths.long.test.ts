@@ -1,10 +1,10 @@
 /** Random commands have the same replies, data, TTLs and events on every path through a cluster, and in Redis. */
 
 import assert from 'node:assert/strict';
-import { spawn, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { eventually, freePort, seedCount } from '@dcache/testing';
+import { eventually, freePort, seedCount, spawnRedis, whyNoRedis } from '@dcache/testing';
 import { definitions, commands as table } from 'dcache/simulation';
 import { Redis } from 'ioredis';
 import type { Mode } from '../../fuzz/cases.js';
@@ -19,7 +19,7 @@ import { Peer } from '../../fuzz/peer.js';
 import type { Words } from '../../fuzz/words.js';
 import { Cluster } from '../support/harness.js';
 
-const skip = spawnSync('redis-server', ['--version']).status !== 0 && 'there is no redis-server';
+const skip = whyNoRedis();
 /** For a longer search: `DCACHE_PATH_SEEDS=5000`. */
 const seeds = Number(process.env['DCACHE_PATH_SEEDS'] ?? seedCount(40, 3));
 const commandsOfCase = 25;
@@ -169,9 +169,7 @@ test('so have the commands of later versions, which are compared with Redis 8 if
 /** Without `program`, the paths are only compared with each other. */
 async function compare(t: TestContext, program: string | undefined, commandsOf: typeof caseOf): Promise<void> {
   const port = await freePort();
-  const child = program
-    ? spawn(program, ['--port', `${port}`, '--save', '', '--bind', '127.0.0.1'], { stdio: 'ignore' })
-    : undefined;
+  const child = program ? spawnRedis(port, [], program) : undefined;
   t.after(() => child?.kill('SIGKILL'));
   const cluster = await Cluster.start(3, ['--resp', '--notify-keyspace-events', 'KA', '--max-value-bytes', '1mb']);
   t.after(() => cluster.destroy());

@@ -1,12 +1,11 @@
 /** Each port for Redis clients answers as one kind of Redis, and clients leave a node that cannot serve them. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { Cluster as IoCluster, Redis } from 'ioredis';
 import { createSentinel } from 'redis';
 import { Cluster, type Node, run } from '../support/harness.js';
@@ -16,7 +15,7 @@ type Role = 'plain' | 'sentinel' | 'cluster';
 
 const host = '127.0.0.1';
 const programs = fileURLToPath(new URL('../../../programs/', import.meta.url));
-const folder = mkdtempSync(join(tmpdir(), 'dcache-roles-'));
+const folder = temporaryDirectory('dcache-roles-');
 const ports = new Map<string, Record<Role, number>>();
 const cleanups: (() => void)[] = [];
 let cluster: Cluster;
@@ -50,7 +49,6 @@ before(async () => {
 after(async () => {
   for (const cleanup of cleanups) cleanup();
   await cluster.destroy();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 function wire(port: number): RespWire {

@@ -1,9 +1,8 @@
 /** Behind a load balancer, the calls of one scan reach different nodes. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { Connection } from '../../fuzz/connection.js';
 import { Cluster, http, type Node, ofCluster } from '../support/harness.js';
 
@@ -18,9 +17,9 @@ test(
   'a scan returns every key once, although its calls reach all nodes in turn and one restarts',
   ofCluster,
   async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'dcache-scan-'));
+    const folder = temporaryDirectory('dcache-scan-');
     const cluster = await Cluster.start(3, (name) => ['--resp', '--in-memory=false', '--data-dir', join(folder, name)]);
-    t.after(() => cluster.destroy().then(() => rmSync(folder, { recursive: true })));
+    t.after(() => cluster.destroy());
     const { nodes } = cluster;
     const pairs = names.flatMap((name) => [name, '1']);
     await call(nodes[0]!, 'MSET', ...pairs);

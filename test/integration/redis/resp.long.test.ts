@@ -1,12 +1,11 @@
 /** Redis clients on a cluster of three nodes. They can use any node. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Redis } from 'ioredis';
 import { Cluster, http, Node } from '../support/harness.js';
 import { RespWire } from '../support/resp-wire.js';
@@ -255,7 +254,7 @@ test('a node with local reads answers GETs and the commands between them in orde
 });
 
 test('tokens can be used as passwords', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'dcache-resp-'));
+  const dir = temporaryDirectory('dcache-resp-');
   const file = join(dir, 'tokens');
   writeFileSync(file, 'write-me-0123456789abcdef\nread read-me-0123456789abcdef\n', { mode: 0o600 });
   const node = (await Node.create('n1', ['--resp', '--auth-token-file', file])).start('--bootstrap');
@@ -289,7 +288,6 @@ test('tokens can be used as passwords', async () => {
   } finally {
     wire.close();
     await node.kill();
-    rmSync(dir, { recursive: true });
   }
 });
 

@@ -15,18 +15,17 @@
  */
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Clock, systemClock } from '@dcache/base';
 import { Client } from '@dcache/client';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { Server } from 'dcache';
 import { dcacheBin, http, Node, run } from '../support/harness.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-bad-'));
+const folder = temporaryDirectory('dcache-bad-');
 let node: Node;
 
 before(async () => {
@@ -35,10 +34,7 @@ before(async () => {
   await eventually('the node is ready', async () => (await node.status()).isReady);
 });
 
-after(async () => {
-  await node.kill();
-  rmSync(folder, { recursive: true });
-});
+after(() => node.kill());
 
 test('a key may have 64 KiB; every protocol refuses a longer one', async () => {
   const [longest, longer] = ['k'.repeat(65_536), 'k'.repeat(65_537)];

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { clientBin, dcacheBin, http, Node, run } from '../support/harness.js';
 
 let node: Node;
@@ -174,39 +173,31 @@ test('a node whose name is in use reports it once, in the last line of its log',
 });
 
 test('the error for an unusable data directory contains the reason', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-test-'));
-  try {
-    const file = join(folder, 'file');
-    await writeFile(file, 'not a directory');
-    // In /proc, creating a folder fails with another error than in a folder without write permission.
-    for (const [path, reason] of [
-      [file, 'it is a file, not a directory'],
-      [join(file, 'below'), 'ENOTDIR'],
-      ['/proc/dcache-test', ''],
-    ] as const) {
-      const { code, stderr } = await dcache('--http', '--rpc-port', '0', '--in-memory=false', '--data-dir', path);
-      assert.equal(code, 1);
-      assert.match(stderr, new RegExp(`^dcache: --data-dir ${path} cannot be used: .*${reason}.*\\n$`));
-    }
-  } finally {
-    await rm(folder, { recursive: true });
+  const folder = temporaryDirectory('dcache-test-');
+  const file = join(folder, 'file');
+  await writeFile(file, 'not a directory');
+  // In /proc, creating a folder fails with another error than in a folder without write permission.
+  for (const [path, reason] of [
+    [file, 'it is a file, not a directory'],
+    [join(file, 'below'), 'ENOTDIR'],
+    ['/proc/dcache-test', ''],
+  ] as const) {
+    const { code, stderr } = await dcache('--http', '--rpc-port', '0', '--in-memory=false', '--data-dir', path);
+    assert.equal(code, 1);
+    assert.match(stderr, new RegExp(`^dcache: --data-dir ${path} cannot be used: .*${reason}.*\\n$`));
   }
 });
 
 test('a durable node without --data-dir warns that it uses a temporary folder', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-test-'));
-  try {
-    // The folder belongs to another node, so that the program ends by itself.
-    await mkdir(join(folder, 'dcache'));
-    await writeFile(join(folder, 'dcache', 'dcache.json'), '{"format":1,"name":"other"}');
-    const args = [dcacheBin, '--http', '--id', 'me', '--rpc-port', '0', '--in-memory=false'];
-    const { stderr } = await run(process.execPath, args, { env: { TMPDIR: folder } });
-    const { level, msg } = JSON.parse(stderr.split('\n')[0]!);
-    assert.equal(level, 40);
-    assert.ok(msg.startsWith(`the log is stored in ${join(folder, 'dcache')}, the default --data-dir; temporary`), msg);
-  } finally {
-    await rm(folder, { recursive: true });
-  }
+  const folder = temporaryDirectory('dcache-test-');
+  // The folder belongs to another node, so that the program ends by itself.
+  await mkdir(join(folder, 'dcache'));
+  await writeFile(join(folder, 'dcache', 'dcache.json'), '{"format":1,"name":"other"}');
+  const args = [dcacheBin, '--http', '--id', 'me', '--rpc-port', '0', '--in-memory=false'];
+  const { stderr } = await run(process.execPath, args, { env: { TMPDIR: folder } });
+  const { level, msg } = JSON.parse(stderr.split('\n')[0]!);
+  assert.equal(level, 40);
+  assert.ok(msg.startsWith(`the log is stored in ${join(folder, 'dcache')}, the default --data-dir; temporary`), msg);
 });
 
 test('the client reports errors in one line', async () => {

@@ -1,19 +1,18 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { eventually } from '@dcache/testing';
+import { eventually, temporaryDirectory } from '@dcache/testing';
 import { Node } from '../support/harness.js';
 
 test('HTTP takes a token as a Basic password, but never asks a browser for one', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'dcache-basic-'));
+  const directory = temporaryDirectory('dcache-basic-');
   const writer = 'the-writer-with-a:colon';
   const reader = 'the-reader-of-this-test';
   writeFileSync(join(directory, 'tokens'), `${writer}\nread ${reader}\n`);
   const node = await Node.create('node1', ['--resp', '--auth-token-file', join(directory, 'tokens')]);
   node.start('--bootstrap');
-  t.after(() => node.kill().then(() => rmSync(directory, { recursive: true })));
+  t.after(() => node.kill());
   const send = (credentials: string, path: string, body?: string): Promise<Response> =>
     fetch(`http://127.0.0.1:${node.rpcPort}${path}`, {
       headers: { authorization: `Basic ${btoa(credentials)}` },

@@ -4,15 +4,14 @@ import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { type EmbeddedOptions, type EmbeddedRedis, embedRedis } from 'dcache/embedded';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
@@ -27,13 +26,12 @@ const marker = (path: (typeof paths)[number]): string => `Zk3vQ8pLw1Xc-${path}`;
 
 /** Nodes, and everything that they have logged. */
 function nodesOf(t: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-encryption-'));
+  const folder = temporaryDirectory('dcache-encryption-');
   const nodes: EmbeddedRedis[] = [];
   const lines: string[] = [];
   const log = (fields: object, message: string): void => void lines.push(`${message} ${inspect(fields)}`);
   t.after(async () => {
     for (const node of nodes.reverse()) await node.stop();
-    rmSync(folder, { recursive: true });
   });
   const start = async (options: EmbeddedOptions): Promise<EmbeddedRedis> => {
     nodes.push(await embedRedis({ ...options, drainMs: 0, logger: { debug: log, info: log, warn: log, error: log } }));

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import { eventually, freePort, TestCa } from '@dcache/testing';
+import { eventually, freePort, TestCa, temporaryDirectory } from '@dcache/testing';
 import { parse } from 'yaml';
 import { Cluster, dcacheBin, http, Node, run } from '../support/harness.js';
 
@@ -15,7 +14,7 @@ if (isMissing && process.env['DCACHE_CI'])
   throw new Error('openssl is not installed; on Debian: apt-get install openssl');
 const skip = isMissing ? 'openssl is not on the PATH' : false;
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-secure-'));
+const folder = temporaryDirectory('dcache-secure-');
 const full = 'full-access-token-1';
 const reader = 'read-only-token-22';
 let nodesCa: TestCa;
@@ -66,10 +65,7 @@ before(async () => {
   });
 });
 
-after(async () => {
-  await cluster?.destroy();
-  rmSync(folder, { recursive: true });
-});
+after(() => cluster?.destroy());
 
 test('with TLS and a token, a value can be written on one node and read on another', { skip }, async () => {
   const [first, second] = cluster.nodes as [Node, Node];

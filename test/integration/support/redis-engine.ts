@@ -1,15 +1,14 @@
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, whyNoRedis } from '@dcache/testing';
 import { RespWire } from './resp-wire.js';
 
 const slots = 16_384;
 
 /** The reason to skip tests with an engine. In CI, redis-server must be installed. */
-export const noRedis: string | false =
-  spawnSync('redis-server', ['--version']).status !== 0 && !process.env['DCACHE_CI'] && 'there is no redis-server';
+export const noRedis: string | false = !process.env['DCACHE_CI'] && whyNoRedis();
 
 /** Starts the synchronization of a replica immediately, instead of waiting for other replicas that could share it. */
 const sync = ['--repl-diskless-sync-delay', '0'];

@@ -1,17 +1,15 @@
 // scripts/interop/interop-next.mjs tests deployments with Next.js itself. These tests cover eviction and long times.
 
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, mkdtempSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, mock, test } from 'node:test';
-import { HandClock } from '@dcache/testing';
+import { mock, test } from 'node:test';
+import { HandClock, temporaryDirectory } from '@dcache/testing';
 import { type Cache, createCache } from '../cache.js';
 import { type NextIsrCacheHandler, nextCacheHandler, nextIsrCacheHandler } from './next.js';
 import { NextBuild } from './next-build.js';
 
-const root = mkdtempSync(join(tmpdir(), 'bcache-next-'));
-after(() => rmSync(root, { recursive: true }));
+const root = temporaryDirectory('bcache-next-');
 const page = (html: string) => ({ kind: 'APP_PAGE', html, headers: { 'x-next-cache-tags': 'tag' } });
 mock.method(NextBuild.prototype, 'readPage', async (_: unknown, key: string) =>
   key === '/built' ? { lastModified: Date.now(), value: page('prerendered') } : null,

@@ -1,15 +1,12 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { HandClock, passUntil, turn, until } from '@dcache/testing';
+import { HandClock, passUntil, temporaryDirectory, turn, until } from '@dcache/testing';
 import { local } from '#test/local.js';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { type Cache, createCache } from '../cache.js';
 
-const directory = await mkdtemp(join(tmpdir(), 'bcache-aged-'));
-test.after(() => rm(directory, { recursive: true }));
+const directory = temporaryDirectory('bcache-aged-');
 
 function setMany(cache: Cache, prefix: string, count: number, ttl: '1ms' | '1m' | '1d'): void {
   for (let i = 0; i < count; i++) cache.set(`${prefix}:${i}`, i, ttl);

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
 import { mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { writeChunks } from './file.js';
 
-const root = await mkdtemp(join(tmpdir(), 'bcache-file-'));
-test.after(() => rm(root, { recursive: true }));
+const root = temporaryDirectory('bcache-file-');
 
 async function* chunksOf(text: string, beforeEnd?: () => Promise<void>): AsyncGenerator<Uint8Array> {
   yield Buffer.from(text);

@@ -1,20 +1,15 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type TestContext, test } from 'node:test';
-import { until } from '@dcache/testing';
+import { test } from 'node:test';
+import { temporaryDirectory, until } from '@dcache/testing';
 import { connected } from '#test/local.js';
 import { createCache } from '../cache.js';
 
-async function folder(t: TestContext): Promise<string> {
-  const path = await mkdtemp(join(tmpdir(), 'bcache-saved-'));
-  t.after(() => rm(path, { recursive: true }));
-  return path;
-}
+const newDirectory = (): string => temporaryDirectory('bcache-saved-');
 
-test('a cluster that was stopped completely starts with its saved values, except for expired ones', async (t) => {
-  const file = join(await folder(t), 'cache');
+test('a cluster that was stopped completely starts with its saved values, except for expired ones', async () => {
+  const file = join(newDirectory(), 'cache');
   const before = await createCache<unknown>({ maxKeys: 50_000 });
   for (let i = 0; i < 20_000; i++) before.set(`k${i}`, { i });
   before.namespace('users').set('1', new Map([['name', 'Ada']]), { tags: ['staff'] });
@@ -41,8 +36,8 @@ test('a cluster that was stopped completely starts with its saved values, except
   await Promise.all([a!.close(), b!.close()]);
 });
 
-test('writes and deletions after the save win, and each node can load its own file', async (t) => {
-  const path = await folder(t);
+test('writes and deletions after the save win, and each node can load its own file', async () => {
+  const path = newDirectory();
   const [old, young] = [join(path, 'old'), join(path, 'young')];
   const before = await createCache<string>();
   before.set('kept', 'old').set('written', 'old').set('deleted', 'old');
@@ -63,8 +58,8 @@ test('writes and deletions after the save win, and each node can load its own fi
   await Promise.all([a!.close(), b!.close()]);
 });
 
-test('a file that is incomplete, damaged, of a later format or not a saved file is an error, and nothing is loaded', async (t) => {
-  const path = await folder(t);
+test('a file that is incomplete, damaged, of a later format or not a saved file is an error, and nothing is loaded', async () => {
+  const path = newDirectory();
   const file = join(path, 'cache');
   const before = await createCache<string>();
   for (let i = 0; i < 5_000; i++) before.set(`k${i}`, 'x'.repeat(50));

@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { HandClock, passUntil, until } from '@dcache/testing';
+import { HandClock, passUntil, temporaryDirectory, until } from '@dcache/testing';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { createCache } from '../cache.js';
 import type { KeyvStore } from './store.js';
@@ -226,9 +224,8 @@ for (const count of [5_000, 22_000])
     await second.close();
   });
 
-test('TTLs in the store and in files are right after a suspension, also for a new process', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'bcache-'));
-  t.after(() => rmSync(folder, { recursive: true }));
+test('TTLs in the store and in files are right after a suspension, also for a new process', async () => {
+  const folder = temporaryDirectory('bcache-');
   const hourMs = 3_600_000;
   const clock = new HandClock();
   const store = new MapStore();

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { temporaryDirectory } from '@dcache/testing';
 import { type Input, readValue } from './value.js';
 
 const { signal } = new AbortController();
@@ -33,9 +34,8 @@ test('empty standard input is refused as a value, unless it was requested explic
   assert.equal((await readValue('-', signal, input(false, 'a', 'b'))).toString(), 'ab');
 });
 
-test('a file may be empty, and a file with the name - can be used with a path', async (context) => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-test-'));
-  context.after(() => rm(folder, { recursive: true }));
+test('a file may be empty, and a file with the name - can be used with a path', async () => {
+  const folder = temporaryDirectory('dcache-test-');
   const file = join(folder, '-');
   await writeFile(file, '');
   assert.equal((await readValue(file, signal, input(false, 'another'))).length, 0);

@@ -1,22 +1,20 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { lstat, mkdtemp, open, readdir, readFile, rm, stat, symlink, utimes, writeFile } from 'node:fs/promises';
+import { lstat, open, readdir, readFile, stat, symlink, utimes, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { hostname, tmpdir } from 'node:os';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, test } from 'node:test';
+import { beforeEach, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { onlyOnLinux } from '@dcache/testing';
+import { onlyOnLinux, temporaryDirectory } from '@dcache/testing';
 import { replaceFile, targetKind, writeThrough } from './files.js';
 
 let folder: string;
 
-beforeEach(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'dcache-files-'));
+beforeEach(() => {
+  folder = temporaryDirectory('dcache-files-');
 });
-
-afterEach(() => rm(folder, { recursive: true }));
 
 const modeOf = async (file: string): Promise<number> => (await stat(file)).mode & 0o777;
 const say = (text: string) => async (put: (chunk: Uint8Array) => Promise<unknown>) =>

@@ -1,13 +1,13 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: dotenv files name variables in this way.
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { homedir, tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { parseRunLine } from './command-line.js';
 
-const directory = mkdtempSync(join(tmpdir(), 'dcache-files-'));
-after(() => rmSync(directory, { recursive: true }));
+const directory = temporaryDirectory('dcache-files-');
 const secret = '0123456789abcdef0123';
 
 function parse(flag: string, content: string | Buffer, environment = {}) {

@@ -1,15 +1,13 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, describe, type TestContext, test } from 'node:test';
+import { describe, type TestContext, test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { dcacheBin, eventually, freePort } from '@dcache/testing';
+import { dcacheBin, eventually, freePort, temporaryDirectory } from '@dcache/testing';
 
-const cwd = mkdtempSync(join(tmpdir(), 'dcache-run-'));
-after(() => rmSync(cwd, { recursive: true, force: true }));
+const cwd = temporaryDirectory('dcache-run-');
 
 /** A command whose code has a client in `redis`. */
 function node(code: string): string[] {

@@ -1,20 +1,18 @@
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { cp, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { Worker } from 'node:worker_threads';
-import { until } from '@dcache/testing';
+import { temporaryDirectory, until } from '@dcache/testing';
 import { codeOf } from '#test/cluster.js';
 import { entriesOf } from '#test/storage.js';
 import { lockDirectory } from './directory-lock.js';
 import { DiskStorage } from './disk-storage.js';
 import { readOwner } from './lock-owner.js';
 
-const folder = await mkdtemp(join(tmpdir(), 'raft-lock-'));
-after(() => rm(folder, { recursive: true }));
+const folder = temporaryDirectory('raft-lock-');
 const lockModule = new URL('./directory-lock.js', import.meta.url).href;
 
 /** Another process that takes the lock, reports it, and runs until it is killed. */

@@ -1,20 +1,18 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { closeSync, constants, openSync } from 'node:fs';
-import { mkdir, mkdtemp, open as openFile, readdir, rm, stat } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, open as openFile, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { SeededRandom } from '@dcache/base';
-import { onlyOnLinux } from '@dcache/testing';
+import { onlyOnLinux, temporaryDirectory } from '@dcache/testing';
 import { allOf, entriesOf, metadataOf, testLogStorage, writeState } from '#test/storage.js';
 import { DiskStorage, type DiskStorageOptions } from './disk-storage.js';
 import { type FileSystem, nodeFileSystem } from './file-system.js';
 import { SimulatedDisk } from './simulated-disk.js';
 
-const folder = await mkdtemp(join(tmpdir(), 'raft-disk-'));
-after(() => rm(folder, { recursive: true }));
+const folder = temporaryDirectory('raft-disk-');
 let made = 0;
 
 function open(disk: SimulatedDisk, options: Partial<DiskStorageOptions> = {}): Promise<DiskStorage> {

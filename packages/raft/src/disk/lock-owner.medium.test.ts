@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { isAlive, ownerWith } from './lock-owner.js';
 
 test('an owner without a socket in another container keeps its lock only while it writes data', {
@@ -11,7 +11,7 @@ test('an owner without a socket in another container keeps its lock only while i
   // It started before the first process of this container.
   const owner = { ...ownerWith('token', false), started: '-1' };
   const isAliveWhileWriting = async (name: string): Promise<boolean> => {
-    const directory = mkdtempSync(join(tmpdir(), 'raft-owner-'));
+    const directory = temporaryDirectory('raft-owner-');
     mkdirSync(join(directory, 'log'));
     writeFileSync(join(directory, name), '');
     let seconds = 0;
@@ -20,7 +20,6 @@ test('an owner without a socket in another container keeps its lock only while i
       return await isAlive(directory, owner);
     } finally {
       clearInterval(writer);
-      rmSync(directory, { recursive: true });
     }
   };
   assert.deepEqual(await Promise.all(['log/log-1.wal', 'lock.other'].map(isAliveWhileWriting)), [true, false]);

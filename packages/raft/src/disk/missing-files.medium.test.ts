@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { entriesOf, metadataOf, writeState } from '#test/storage.js';
 import { DiskStorage } from './disk-storage.js';
 import { segmentHeaderBytes } from './segment.js';
 import { segmentName } from './segment-store.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'raft-missing-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryDirectory('raft-missing-');
 
 const open = (directory: string): Promise<DiskStorage> => DiskStorage.open({ directory, segmentBytes: 65_536 });
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { temporaryDirectory } from '@dcache/testing';
 
 const story = fileURLToPath(import.meta.resolve('#test/sync-story.js'));
 const skip = spawnSync('strace', ['true']).status !== 0 && 'needs strace';
@@ -12,9 +12,8 @@ const skip = spawnSync('strace', ['true']).status !== 0 && 'needs strace';
 const minEntryBytes = 1_000;
 
 for (const fsync of ['always', 'everysec'])
-  test(`with fsync ${fsync}, the kernel has synced all that the log reports as durable`, { skip }, (t) => {
-    const folder = realpathSync(mkdtempSync(join(tmpdir(), 'raft-sync-')));
-    t.after(() => rmSync(folder, { recursive: true }));
+  test(`with fsync ${fsync}, the kernel has synced all that the log reports as durable`, { skip }, () => {
+    const folder = realpathSync(temporaryDirectory('raft-sync-'));
     const directory = join(folder, 'log');
     const trace = join(folder, 'trace');
     // Each successful call of each thread is one line, written when it returns, with the paths of descriptors.

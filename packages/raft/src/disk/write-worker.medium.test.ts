@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { mkdtemp, open, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import { promisify } from 'node:util';
-import { onlyOnLinux } from '@dcache/testing';
+import { onlyOnLinux, temporaryDirectory } from '@dcache/testing';
 import { writeInWorker } from './write-worker.js';
 
 const writeDurably = (fd: number, bytes: Uint8Array, position: number): Promise<void> =>
@@ -14,11 +13,9 @@ const writeDurably = (fd: number, bytes: Uint8Array, position: number): Promise<
 
 let folder: string;
 
-before(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'raft-writes-'));
+before(() => {
+  folder = temporaryDirectory('raft-writes-');
 });
-
-after(() => rm(folder, { recursive: true }));
 
 test('data that is larger than the shared memory is written completely, in several parts', async () => {
   const path = join(folder, 'large');

@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { steadyClock, until } from '@dcache/testing';
+import { steadyClock, temporaryDirectory, until } from '@dcache/testing';
 import { codeOf, retry, TextMap, type TextNode } from '#test/cluster.js';
 import { DiskStorage } from '../disk/disk-storage.js';
 import { MemoryStorage } from '../log/storage.js';
@@ -157,27 +155,23 @@ test('application frames use the same connection, and sending to a node without 
 });
 
 test('after all nodes were stopped, they restore everything from disk', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'raft-nodes-'));
+  const folder = temporaryDirectory('raft-nodes-');
   const open = (id: number): Promise<DiskStorage> =>
     DiskStorage.open({ directory: join(folder, String(id)), nodeId: id, segmentBytes: 1 << 20 });
-  try {
-    {
-      await using a = new SocketNode(1, { bootstrap: {}, storage: await open(1) });
-      await using b = new SocketNode(2, { storage: await open(2) });
-      await using c = new SocketNode(3, { storage: await open(3) });
-      for (const { node } of [a, b, c]) await node.start();
-      await connectAll([a, b, c]);
-      await addVoters(a.node, [2, 3]);
-      await Promise.all(Array.from({ length: 200 }, (_, i) => a.node.propose(utf8(`k${i}=${i}`))));
-    }
+  {
     await using a = new SocketNode(1, { bootstrap: {}, storage: await open(1) });
     await using b = new SocketNode(2, { storage: await open(2) });
-    for (const { node } of [a, b]) await node.start();
-    await connectAll([a, b]);
-    await retry(() => b.node.readBarrier('linearizable'));
-    assert.equal(b.map.values.size, 200);
-    assert.equal(b.map.values.get('k199'), '199');
-  } finally {
-    await rm(folder, { recursive: true });
+    await using c = new SocketNode(3, { storage: await open(3) });
+    for (const { node } of [a, b, c]) await node.start();
+    await connectAll([a, b, c]);
+    await addVoters(a.node, [2, 3]);
+    await Promise.all(Array.from({ length: 200 }, (_, i) => a.node.propose(utf8(`k${i}=${i}`))));
   }
+  await using a = new SocketNode(1, { bootstrap: {}, storage: await open(1) });
+  await using b = new SocketNode(2, { storage: await open(2) });
+  for (const { node } of [a, b]) await node.start();
+  await connectAll([a, b]);
+  await retry(() => b.node.readBarrier('linearizable'));
+  assert.equal(b.map.values.size, 200);
+  assert.equal(b.map.values.get('k199'), '199');
 });

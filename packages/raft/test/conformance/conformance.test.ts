@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { conformanceDirectory, noConformanceData } from '@dcache/testing';
+import { conformanceDirectory, noConformanceData, temporaryDirectory } from '@dcache/testing';
 import { differenceText, runScripts } from './run.js';
 
 const given = conformanceDirectory;
@@ -32,13 +31,9 @@ describe("additional scripts, for commands and options that etcd's scripts rarel
 describe('the runner', () => {
   /** Runs a single script with this text. */
   function run(text: string, name = 'script.txt'): ReturnType<typeof runScripts> {
-    const temporary = mkdtempSync(join(tmpdir(), 'conformance-'));
-    try {
-      writeFileSync(join(temporary, name), text);
-      return runScripts(temporary);
-    } finally {
-      rmSync(temporary, { recursive: true });
-    }
+    const temporary = temporaryDirectory('conformance-');
+    writeFileSync(join(temporary, name), text);
+    return runScripts(temporary);
   }
 
   test('a script with unexpected output fails, and the difference shows both versions', () => {
@@ -58,27 +53,23 @@ describe('the runner', () => {
   });
 
   test('an unreadable or excessive script fails, and the others still run', () => {
-    const temporary = mkdtempSync(join(tmpdir(), 'conformance-'));
-    try {
-      writeFileSync(join(temporary, 'a.txt'), 'add-nodes 1000000000 voters=(1) index=2\n----\nok\n');
-      writeFileSync(join(temporary, 'b.txt'), 'stabilize\n----\nok\n\ncampaign 1\n');
-      writeFileSync(join(temporary, 'c.txt'), 'add-nodes 1 fly=true\n----\nok\n');
-      symlinkSync(join(temporary, 'nowhere'), join(temporary, 'd.txt'));
-      mkdirSync(join(temporary, 'deeper'));
-      writeFileSync(join(temporary, 'deeper', 'e.txt'), 'vote cfg=(1) votes=(y)\n----\nVoteWon\n');
-      const results = runScripts(temporary);
-      assert.deepEqual(
-        results.map(({ file, mismatch }) => [file, mismatch?.actual.trimEnd()]),
-        [
-          ['a.txt', 'a script has at most 1000 nodes'],
-          ['b.txt', "Error: line 5: 'campaign 1' has no ---- after it"],
-          ['c.txt', 'unknown argument fly'],
-          ['deeper/e.txt', undefined],
-        ],
-      );
-    } finally {
-      rmSync(temporary, { recursive: true });
-    }
+    const temporary = temporaryDirectory('conformance-');
+    writeFileSync(join(temporary, 'a.txt'), 'add-nodes 1000000000 voters=(1) index=2\n----\nok\n');
+    writeFileSync(join(temporary, 'b.txt'), 'stabilize\n----\nok\n\ncampaign 1\n');
+    writeFileSync(join(temporary, 'c.txt'), 'add-nodes 1 fly=true\n----\nok\n');
+    symlinkSync(join(temporary, 'nowhere'), join(temporary, 'd.txt'));
+    mkdirSync(join(temporary, 'deeper'));
+    writeFileSync(join(temporary, 'deeper', 'e.txt'), 'vote cfg=(1) votes=(y)\n----\nVoteWon\n');
+    const results = runScripts(temporary);
+    assert.deepEqual(
+      results.map(({ file, mismatch }) => [file, mismatch?.actual.trimEnd()]),
+      [
+        ['a.txt', 'a script has at most 1000 nodes'],
+        ['b.txt', "Error: line 5: 'campaign 1' has no ---- after it"],
+        ['c.txt', 'unknown argument fly'],
+        ['deeper/e.txt', undefined],
+      ],
+    );
   });
 
   test('a difference of many thousand lines is shown without a comparison of all pairs', () => {

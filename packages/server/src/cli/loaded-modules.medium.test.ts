@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readdir, readFile, realpath, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { temporaryDirectory } from '@dcache/testing';
 
 const bin = fileURLToPath(new URL('../../bin/dcache.js', import.meta.url));
 
@@ -14,19 +14,15 @@ const bin = fileURLToPath(new URL('../../bin/dcache.js', import.meta.url));
  * coverage report.
  */
 async function modulesOf(...args: string[]): Promise<readonly string[]> {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-modules-'));
-  try {
-    const env = { ...process.env, NODE_V8_COVERAGE: folder };
-    const child = spawn(process.execPath, [bin, ...args], { env, stdio: ['ignore', 'ignore', 'pipe'] });
-    // The first line of the log: the node has started.
-    child.stderr.once('data', () => child.kill('SIGINT'));
-    await once(child, 'exit');
-    const reports = await Promise.all((await readdir(folder)).map((name) => readFile(join(folder, name), 'utf8')));
-    const scripts = reports.flatMap((text) => (JSON.parse(text) as { result: { url: string }[] }).result);
-    return scripts.filter(({ url }) => url.startsWith('file:')).map(({ url }) => fileURLToPath(url));
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  const folder = temporaryDirectory('dcache-modules-');
+  const env = { ...process.env, NODE_V8_COVERAGE: folder };
+  const child = spawn(process.execPath, [bin, ...args], { env, stdio: ['ignore', 'ignore', 'pipe'] });
+  // The first line of the log: the node has started.
+  child.stderr.once('data', () => child.kill('SIGINT'));
+  await once(child, 'exit');
+  const reports = await Promise.all((await readdir(folder)).map((name) => readFile(join(folder, name), 'utf8')));
+  const scripts = reports.flatMap((text) => (JSON.parse(text) as { result: { url: string }[] }).result);
+  return scripts.filter(({ url }) => url.startsWith('file:')).map(({ url }) => fileURLToPath(url));
 }
 
 function assertNone(modules: readonly string[], unneeded: RegExp): void {

@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Worker } from 'node:worker_threads';
 import { SeededRandom, systemClock } from '@dcache/base';
-import { until } from '@dcache/testing';
+import { temporaryDirectory, until } from '@dcache/testing';
 import { command, noThreads, portOf, started, Wire } from '#test/thread-node.js';
 import { firstRevisionOf } from '../log/cluster-id.js';
 import { Server } from '../node/server.js';
@@ -97,7 +96,7 @@ function randomCommand(random: SeededRandom): Buffer {
 describe('a node with I/O threads', { skip: noThreads }, testThreads);
 
 function testThreads(): void {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-io-'));
+  const folder = temporaryDirectory('dcache-io-');
   const tokenFile = join(folder, 'tokens');
   const workers = new Set<Worker>();
   const collect = (worker: Worker): void => void workers.add(worker);
@@ -115,7 +114,6 @@ function testThreads(): void {
   after(async () => {
     process.off('worker', collect);
     await Promise.all([server.stop(), plain.stop()]);
-    rmSync(folder, { recursive: true });
   });
 
   for (const readConsistency of ['linearizable', 'local'] as const)

@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { after, test } from 'node:test';
-import { freePort, TestCa, until } from '@dcache/testing';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { freePort, TestCa, temporaryDirectory, until } from '@dcache/testing';
 import { noThreads } from '#test/thread-node.js';
 import { Server } from '../node/server.js';
 import type { ServerOptions } from '../settings/options.js';
@@ -12,8 +10,7 @@ import type { ServerOptions } from '../settings/options.js';
 const skip = !noThreads && process.platform === 'linux' ? false : 'needs Linux and Node.js 22.12, 23.1 or later';
 const hasNoTls = spawnSync('openssl', ['version']).error !== undefined && 'openssl is not on the PATH';
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-peer-port-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryDirectory('dcache-peer-port-');
 
 /** The number of open connections that were accepted on this port. */
 function acceptedOn(port: number): number {

@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdir, mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { mkdir, readdir, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { SeededRandom, silentLogger, systemClock } from '@dcache/base';
 import { SimulatedDisk } from '@dcache/raft';
-import { seedCount } from '@dcache/testing';
+import { seedCount, temporaryDirectory } from '@dcache/testing';
 import { LocalLog } from './local-log.js';
 
 async function modeOf(path: string): Promise<number> {
@@ -13,33 +12,28 @@ async function modeOf(path: string): Promise<number> {
 }
 
 test('only the user of the node can access a new data directory, and an existing one keeps its mode', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-home-'));
-  try {
-    const given = join(folder, 'given');
-    await mkdir(given, { mode: 0o755 });
-    for (const dataDir of [join(folder, 'new', 'deep'), given]) {
-      const home = await LocalLog.open({
-        inMemory: false,
-        dataDir,
-        name: 'n1',
-        clock: systemClock,
-        logger: silentLogger,
-      });
-      await home.adopt('c1');
-      const entries = await readdir(dataDir, { recursive: true, withFileTypes: true });
-      assert.ok(
-        entries.some(({ name }) => name === 'dcache.json') && entries.some(({ name }) => name === 'identity.json'),
-      );
-      for (const entry of entries)
-        assert.equal(await modeOf(join(entry.parentPath, entry.name)), entry.isDirectory() ? 0o700 : 0o600, entry.name);
-      await home.storage.close();
-    }
-    for (const path of [join(folder, 'new'), join(folder, 'new', 'deep')])
-      assert.equal(await modeOf(path), 0o700, path);
-    assert.equal(await modeOf(given), 0o755);
-  } finally {
-    await rm(folder, { recursive: true });
+  const folder = temporaryDirectory('dcache-home-');
+  const given = join(folder, 'given');
+  await mkdir(given, { mode: 0o755 });
+  for (const dataDir of [join(folder, 'new', 'deep'), given]) {
+    const home = await LocalLog.open({
+      inMemory: false,
+      dataDir,
+      name: 'n1',
+      clock: systemClock,
+      logger: silentLogger,
+    });
+    await home.adopt('c1');
+    const entries = await readdir(dataDir, { recursive: true, withFileTypes: true });
+    assert.ok(
+      entries.some(({ name }) => name === 'dcache.json') && entries.some(({ name }) => name === 'identity.json'),
+    );
+    for (const entry of entries)
+      assert.equal(await modeOf(join(entry.parentPath, entry.name)), entry.isDirectory() ? 0o700 : 0o600, entry.name);
+    await home.storage.close();
   }
+  for (const path of [join(folder, 'new'), join(folder, 'new', 'deep')]) assert.equal(await modeOf(path), 0o700, path);
+  assert.equal(await modeOf(given), 0o755);
 });
 
 test('the name of the owner in the data directory survives a power failure, like the log', async () => {
@@ -62,20 +56,16 @@ test('the name of the owner in the data directory survives a power failure, like
 });
 
 test('if a power failure left an empty name file, the node still starts with its log', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-home-'));
-  try {
-    const open = (name: string): Promise<LocalLog> =>
-      LocalLog.open({ inMemory: false, dataDir: folder, name, clock: systemClock, logger: silentLogger });
-    const first = await open('n1');
-    await first.storage.close();
-    for (const left of [new Uint8Array(0), new Uint8Array(29)]) {
-      await writeFile(join(folder, 'dcache.json'), left);
-      const again = await open('n1');
-      assert.equal(again.raftId, first.raftId);
-      await again.storage.close();
-      await assert.rejects(open('n2'), /belongs to node n1/);
-    }
-  } finally {
-    await rm(folder, { recursive: true });
+  const folder = temporaryDirectory('dcache-home-');
+  const open = (name: string): Promise<LocalLog> =>
+    LocalLog.open({ inMemory: false, dataDir: folder, name, clock: systemClock, logger: silentLogger });
+  const first = await open('n1');
+  await first.storage.close();
+  for (const left of [new Uint8Array(0), new Uint8Array(29)]) {
+    await writeFile(join(folder, 'dcache.json'), left);
+    const again = await open('n1');
+    assert.equal(again.raftId, first.raftId);
+    await again.storage.close();
+    await assert.rejects(open('n2'), /belongs to node n1/);
   }
 });

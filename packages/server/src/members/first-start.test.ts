@@ -1,20 +1,16 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { consumeFirstStartFile, reasonToSkipWait } from './first-start.js';
 
 test('the file of a first start counts once, and one that cannot be deleted is an error', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-first-'));
-  try {
-    const path = join(folder, 'first');
-    await writeFile(path, '');
-    assert.deepEqual([await consumeFirstStartFile(path), await consumeFirstStartFile(path)], [true, false]);
-    await assert.rejects(consumeFirstStartFile(folder), /failed to delete --first-start-file \S+/);
-  } finally {
-    await rm(folder, { recursive: true });
-  }
+  const folder = temporaryDirectory('dcache-first-');
+  const path = join(folder, 'first');
+  await writeFile(path, '');
+  assert.deepEqual([await consumeFirstStartFile(path), await consumeFirstStartFile(path)], [true, false]);
+  await assert.rejects(consumeFirstStartFile(folder), /failed to delete --first-start-file \S+/);
 });
 
 test('a founder that other machines can reach waits, unless it is standalone or both of its ports are new', async () => {

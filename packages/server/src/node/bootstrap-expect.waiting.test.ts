@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLogger, systemClock } from '@dcache/base';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { newClusterId } from '../log/cluster-id.js';
 import { LocalLog } from '../log/local-log.js';
 import { beginBootstrap } from '../members/bootstrap-marker.js';
@@ -61,7 +59,7 @@ test('no cluster is bootstrapped while a listed node accepts connections but is 
 });
 
 test('the chosen node continues if it has crashed before the first entry of its cluster', async (t) => {
-  const dataDir = await mkdtemp(join(tmpdir(), 'dcache-'));
+  const dataDir = temporaryDirectory('dcache-');
   const log = await LocalLog.open({ inMemory: false, dataDir, name: 'n0', clock: systemClock, logger: silentLogger });
   const cluster = newClusterId();
   await beginBootstrap(log, cluster);
@@ -70,7 +68,7 @@ test('the chosen node continues if it has crashed before the first entry of its 
   const addr = `127.0.0.1:${await freePort()}`;
   const options = { id: 'n0', http: true, addr, rpcPort: 0, join: [addr], bootstrapExpect: 3 };
   const server = new Server({ ...options, inMemory: false, dataDir });
-  t.after(() => server.stop().then(() => rm(dataDir, { recursive: true })));
+  t.after(() => server.stop());
   await server.start();
   await eventually('it is ready', () => server.isReady);
   assert.equal(server.status().cluster, cluster);

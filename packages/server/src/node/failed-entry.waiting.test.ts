@@ -1,18 +1,16 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, type TestContext, test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { fromUtf8, silentLogger, utf8 } from '@dcache/base';
 import { CacheContent, type ContentCommand } from '@dcache/state';
 import { set } from '@dcache/state/testing';
-import { eventually, freePort } from '@dcache/testing';
+import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { SnapshotFileReader } from '../admin/snapshot-file.js';
 import type { ServerOptions } from '../settings/options.js';
 import { Server } from './server.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-failed-entry-'));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory('dcache-failed-entry-');
 
 /** Makes every node throw when it applies a write of the key `fatal`. */
 function plantFault({ mock }: TestContext): void {

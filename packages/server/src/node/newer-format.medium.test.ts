@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
@@ -9,7 +8,7 @@ import { concatBytes, fromUtf8, silentLogger, systemClock, utf8 } from '@dcache/
 import { CommandType, encodeLogEntry, ReadLevel } from '@dcache/protocol';
 import { EntryType } from '@dcache/raft';
 import { CacheStateMachine } from '@dcache/state';
-import { freePort, until } from '@dcache/testing';
+import { freePort, temporaryDirectory, until } from '@dcache/testing';
 import { LocalLog } from '../log/local-log.js';
 import { Server } from './server.js';
 
@@ -23,7 +22,7 @@ async function durable(
     readonly folder: string;
   }) => Promise<void>,
 ): Promise<void> {
-  const dataDir = await mkdtemp(join(tmpdir(), 'dcache-format-'));
+  const dataDir = temporaryDirectory('dcache-format-');
   const servers: Server[] = [];
   const fatal: Error[] = [];
   const start = async (): Promise<Server> => {
@@ -55,7 +54,6 @@ async function durable(
     await run({ start, open, files, folder: dataDir });
   } finally {
     await Promise.all(servers.map((server) => server.stop().catch(() => undefined)));
-    await rm(dataDir, { recursive: true, force: true });
   }
 }
 

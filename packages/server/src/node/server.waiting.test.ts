@@ -2,24 +2,19 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { request } from 'node:http';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterEach, test } from 'node:test';
 import { fromUtf8, silentLogger, utf8 } from '@dcache/base';
 import { CommandType, ReadLevel, ReplyType, type SetCommand } from '@dcache/protocol';
-import { freePort, turn, until } from '@dcache/testing';
+import { freePort, temporaryDirectory, turn, until } from '@dcache/testing';
 import type { ServerContext } from '../context/server-context.js';
 import type { ServerOptions } from '../settings/options.js';
 import { Server } from './server.js';
 
 const servers: Server[] = [];
-const folders: string[] = [];
 
 afterEach(async () => {
   await Promise.all(servers.splice(0).map((server) => server.stop()));
-  await Promise.all(folders.splice(0).map((folder) => rm(folder, { recursive: true, force: true })));
 });
 
 async function make(
@@ -107,8 +102,7 @@ test('a server can be stopped at any moment of its start, and closes everything'
 });
 
 test('a durable server that is stopped during its start closes its log, so that the next start can use it', async () => {
-  const dataDir = await mkdtemp(join(tmpdir(), 'dcache-server-test-'));
-  folders.push(dataDir);
+  const dataDir = temporaryDirectory('dcache-server-test-');
   for (const turns of [0, 1, 3, 6, 12, 24]) {
     const { server } = await make('n1', { bootstrap: true, inMemory: false, dataDir });
     const starting = server.start().catch(() => {});
@@ -129,8 +123,7 @@ test('a second stop has no effect, and a stopped server cannot be started', asyn
 });
 
 test('a server is not ready while it starts, because it would stop without draining', async () => {
-  const dataDir = await mkdtemp(join(tmpdir(), 'dcache-'));
-  folders.push(dataDir);
+  const dataDir = temporaryDirectory('dcache-');
   const { server } = await make('n1', { bootstrap: true, inMemory: false, dataDir });
   let isStarted = false;
   const starting = server.start().then(() => {
@@ -295,8 +288,7 @@ test('a node with only --bootstrap at the address of a failed member is found by
   const addr = `127.0.0.1:${await freePort()}`;
   const { server: first } = await make('n1', { bootstrap: true, addr });
   await first.start();
-  const dataDir = await mkdtemp(join(tmpdir(), 'dcache-test-'));
-  folders.push(dataDir);
+  const dataDir = temporaryDirectory('dcache-test-');
   const there = { addr: `127.0.0.1:${await freePort()}`, rpcPort: await freePort() };
   // With a log on disk, a stopped node does not leave. To the other node, it looks like a crash. Neither has the
   // address of the other.
@@ -351,8 +343,7 @@ test('two nodes of different clusters with one name keep it if both have data, a
 });
 
 test('a node with the data directory of another cluster ends and changes nothing, and works again in its own cluster', async () => {
-  const dataDir = await mkdtemp(join(tmpdir(), 'dcache-test-'));
-  folders.push(dataDir);
+  const dataDir = temporaryDirectory('dcache-test-');
   const own = await make('own', { bootstrap: true, inMemory: false, dataDir });
   await own.server.start();
   await own.server.write(set('k', 'kept'));

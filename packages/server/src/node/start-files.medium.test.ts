@@ -1,14 +1,13 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { unreadableFile } from '@dcache/base/text-file';
+import { temporaryDirectory } from '@dcache/testing';
 import { readConfigFile } from '../settings/config-file.js';
 import { Server } from './server.js';
 
-const directory = mkdtempSync(join(tmpdir(), 'dcache-start-files-'));
-after(() => rmSync(directory, { recursive: true }));
+const directory = temporaryDirectory('dcache-start-files-');
 
 test('a missing file, a directory and an empty file fail the start with a code, the path and a remedy', async () => {
   mkdirSync(join(directory, 'directory.json'));

@@ -1,19 +1,18 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { CommandType, cacheServiceV1, v1WatchRequest } from '@dcache/protocol';
-import { until } from '@dcache/testing';
+import { temporaryDirectory, until } from '@dcache/testing';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import { Server } from '../node/server.js';
 import { dialPeer, type PeerSecurity } from '../peers/peer-socket.js';
 import { Tokens } from './tokens.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-access-'));
+const folder = temporaryDirectory('dcache-access-');
 const file = join(folder, 'tokens');
 const [staying, revoked] = ['staying-token-0123456789', 'revoked-token-0123456789'];
 writeFileSync(file, `${staying}\n${revoked}\n`);
@@ -35,10 +34,7 @@ before(async () => {
   port = Number(server.rpcAddr.split(':').at(-1));
 });
 
-after(async () => {
-  await server.stop();
-  rmSync(folder, { recursive: true });
-});
+after(() => server.stop());
 
 test('a new cluster with tokens accepts a peer only if it has one that may write', async () => {
   const { cluster, raftId } = server.status();

@@ -1,20 +1,19 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer, type Server } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
-import { type Certificate, TestCa, until } from '@dcache/testing';
+import { type Certificate, TestCa, temporaryDirectory, until } from '@dcache/testing';
 import { Tls } from './tls.js';
 
 const isMissing = spawnSync('openssl', ['version']).error !== undefined;
 if (isMissing && process.env['DCACHE_CI'])
   throw new Error('openssl is not installed; on Debian: apt-get install openssl');
 const skip = isMissing ? 'openssl is not on the PATH' : false;
-const folder = mkdtempSync(join(tmpdir(), 'dcache-tls-'));
+const folder = temporaryDirectory('dcache-tls-');
 let ca: TestCa;
 let own: Certificate;
 let others: Certificate;
@@ -25,8 +24,6 @@ before(() => {
   own = ca.issue('node1');
   others = ca.issue('node2');
 });
-
-after(() => rmSync(folder, { recursive: true }));
 
 /** A node `name` that uses the certificate `server` for incoming connections, and `peer` for outgoing ones. */
 function make(name: string, server: Certificate, peer?: Certificate, peerCa: string | undefined = ca.cert): Tls {

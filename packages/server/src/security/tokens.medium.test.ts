@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { Tokens } from './tokens.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-tokens-'));
+const folder = temporaryDirectory('dcache-tokens-');
 const file = join(folder, 'tokens');
-after(() => rmSync(folder, { recursive: true }));
 
 const full = 'full-access-token-1';
 const reader = 'limited-token-2222';

@@ -1,19 +1,17 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { before, test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { formatConfiguration, loadConfiguration } from './config.js';
 import { toOptions } from './effective.js';
 import { resolveOptions } from './options.js';
 
 let folder: string;
 
-before(async () => {
-  folder = await mkdtemp(join(tmpdir(), 'dcache-config-'));
+before(() => {
+  folder = temporaryDirectory('dcache-config-');
 });
-
-after(() => rm(folder, { recursive: true }));
 
 async function file(name: string, text: string): Promise<string> {
   const path = join(folder, name);

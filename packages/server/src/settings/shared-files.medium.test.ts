@@ -1,13 +1,13 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: configuration files name variables in this way.
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { homedir, hostname, tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { homedir, hostname } from 'node:os';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { loadConfiguration } from './config.js';
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache-shared-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryDirectory('dcache-shared-');
 
 /** The settings that are given, and the warnings as one text. */
 async function read(

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { hostname, tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { loadConfiguration } from './config.js';
 import { toOptions } from './effective.js';
 import { fromProgram } from './program-options.js';
 
-test('without an id, a node with a log on disk takes the name in its data directory', async (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), 'dcache-name-'));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+test('without an id, a node with a log on disk takes the name in its data directory', async () => {
+  const dataDir = temporaryDirectory('dcache-name-');
   const idOf = async (...args: string[]) =>
     toOptions((await loadConfiguration(args, { DCACHE_DATA_DIR: dataDir }, '')).effective).id;
   assert.equal(await idOf('--in-memory=false'), hostname());

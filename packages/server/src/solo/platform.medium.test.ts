@@ -5,14 +5,13 @@
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { temporaryDirectory } from '@dcache/testing';
 
-const folder = mkdtempSync(join(tmpdir(), 'dcache platform-'));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryDirectory('dcache platform-');
 
 const otherPlatform = `
 import fs from 'node:fs';

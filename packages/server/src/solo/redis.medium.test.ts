@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { Cluster, Redis } from 'ioredis';
 import type { RedisOptions, TestRedis } from './options.js';
 import { startRedis } from './redis.js';
@@ -164,8 +164,7 @@ test('a password is required if there is one, and is in the address', async () =
 });
 
 test('the data is in the file after a restart, with all types and times to live', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'dcache-dev-'));
-  cleanups.push(() => rm(folder, { recursive: true }));
+  const folder = temporaryDirectory('dcache-dev-');
   const file = join(folder, 'data.dcache');
   await writeFile(`${file}.part`, 'of an interrupted save', { mode: 0o644 });
   const first = await start({ file });

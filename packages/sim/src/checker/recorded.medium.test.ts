@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { conformanceDirectory, noConformanceData } from '@dcache/testing';
+import { conformanceDirectory, noConformanceData, temporaryDirectory } from '@dcache/testing';
 import { HistoryFormatError, judgeHistory, parseHistory } from './recorded.js';
 
 const root = fileURLToPath(new URL('../../../..', import.meta.url));
@@ -130,29 +129,25 @@ test('a file that is not a history is refused with the line and the reason', () 
 });
 
 test('the command prints one result per file, explains errors on standard error, and exits with 2 for an invalid file', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'check-history-'));
-  try {
-    const file = (name: string, text: string): string => {
-      writeFileSync(join(folder, name), text);
-      return join(folder, name);
-    };
-    const bad = file('stale.log', staleRead);
-    const good = file('fine.txt', '{:process 0, :type :invoke, :f :get, :key "0", :value nil}');
-    const run = (...args: string[]): ReturnType<typeof spawnSync> =>
-      spawnSync(process.execPath, [join(root, 'scripts/test/check-history.mjs'), ...args], { encoding: 'utf8' });
-    const judged = run(bad, good);
-    assert.equal(judged.stdout, 'stale.log not-linearizable\nfine.txt linearizable\n');
-    assert.match(String(judged.stderr), /stale\.log: no order of these operations explains line 7/);
-    assert.equal(judged.status, 0);
-    assert.equal(run('--exit-code', bad).status, 1);
-    assert.equal(run('--exit-code', good).status, 0);
-    const refused = run(file('noise.bin', 'hello'), good);
-    assert.equal(refused.status, 2);
-    assert.equal(refused.stdout, 'fine.txt linearizable\n');
-    assert.match(String(refused.stderr), /noise\.bin: line 1/);
-    assert.equal(run().status, 2);
-    assert.equal(run(join(folder, 'absent')).status, 2);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  const folder = temporaryDirectory('check-history-');
+  const file = (name: string, text: string): string => {
+    writeFileSync(join(folder, name), text);
+    return join(folder, name);
+  };
+  const bad = file('stale.log', staleRead);
+  const good = file('fine.txt', '{:process 0, :type :invoke, :f :get, :key "0", :value nil}');
+  const run = (...args: string[]): ReturnType<typeof spawnSync> =>
+    spawnSync(process.execPath, [join(root, 'scripts/test/check-history.mjs'), ...args], { encoding: 'utf8' });
+  const judged = run(bad, good);
+  assert.equal(judged.stdout, 'stale.log not-linearizable\nfine.txt linearizable\n');
+  assert.match(String(judged.stderr), /stale\.log: no order of these operations explains line 7/);
+  assert.equal(judged.status, 0);
+  assert.equal(run('--exit-code', bad).status, 1);
+  assert.equal(run('--exit-code', good).status, 0);
+  const refused = run(file('noise.bin', 'hello'), good);
+  assert.equal(refused.status, 2);
+  assert.equal(refused.stdout, 'fine.txt linearizable\n');
+  assert.match(String(refused.stderr), /noise\.bin: line 1/);
+  assert.equal(run().status, 2);
+  assert.equal(run(join(folder, 'absent')).status, 2);
 });

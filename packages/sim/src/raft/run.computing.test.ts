@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { seedCount } from '@dcache/testing';
+import { seedCount, temporaryDirectory } from '@dcache/testing';
 import { type RunOptions, type RunResult, type RunSummary, simulate } from './run.js';
 
 /** Runs seeds that must have no violation. An error contains the command that repeats the run. */
@@ -103,21 +102,17 @@ test('a seed always gives exactly the same run, and another seed a different one
 });
 
 test('the command prints how to repeat a failed seed, and writes its trace', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'sim-'));
-  try {
-    const script = fileURLToPath(new URL('../../../../scripts/test/sim.mjs', import.meta.url));
-    const run = (...args: string[]): { status: number | null; stdout: string; stderr: string } =>
-      spawnSync(process.execPath, [script, '--trace', folder, ...args], { encoding: 'utf8' });
-    const failing = run('--from', '2', '--seeds', '1', '--mutation', 'sync-does-nothing');
-    assert.equal(failing.status, 1);
-    assert.match(failing.stderr, /replay: npm run sim -- --from 2 --seeds 1 --mutation sync-does-nothing/);
-    assert.match(readFileSync(join(folder, 'sim-2.trace'), 'utf8'), /VIOLATION/);
-    const holding = run('--from', '2', '--seeds', '1');
-    assert.equal(holding.status, 0);
-    assert.match(holding.stdout, /1 seeds from 2 .* 0 failed/);
-    assert.equal(run('--seeds', 'many').status, 2);
-    assert.equal(run('--mutation', 'none').status, 2);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  const folder = temporaryDirectory('sim-');
+  const script = fileURLToPath(new URL('../../../../scripts/test/sim.mjs', import.meta.url));
+  const run = (...args: string[]): { status: number | null; stdout: string; stderr: string } =>
+    spawnSync(process.execPath, [script, '--trace', folder, ...args], { encoding: 'utf8' });
+  const failing = run('--from', '2', '--seeds', '1', '--mutation', 'sync-does-nothing');
+  assert.equal(failing.status, 1);
+  assert.match(failing.stderr, /replay: npm run sim -- --from 2 --seeds 1 --mutation sync-does-nothing/);
+  assert.match(readFileSync(join(folder, 'sim-2.trace'), 'utf8'), /VIOLATION/);
+  const holding = run('--from', '2', '--seeds', '1');
+  assert.equal(holding.status, 0);
+  assert.match(holding.stdout, /1 seeds from 2 .* 0 failed/);
+  assert.equal(run('--seeds', 'many').status, 2);
+  assert.equal(run('--mutation', 'none').status, 2);
 });

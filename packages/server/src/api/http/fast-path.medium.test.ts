@@ -1,14 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterEach, test } from 'node:test';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
 import { silentLogger } from '@dcache/base';
 import { defaultLimits } from '@dcache/protocol';
-import { TestCa, turn, until } from '@dcache/testing';
+import { TestCa, temporaryDirectory, turn, until } from '@dcache/testing';
 import { FakeCache } from '#test/fake-cache.js';
 import { Watched } from '#test/watched.js';
 import { ClientResources } from '../client-resources.js';
@@ -209,8 +207,7 @@ test('the server stops reading from a client that does not read its answers', as
 });
 
 test('a large answer is written in parts, so that the time limit of a slow TLS client restarts with each part', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'dcache-fast-path-'));
-  cleanups.push(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryDirectory('dcache-fast-path-');
   const { cert, key } = new TestCa(folder, 'clients').issue('node');
   const accepted: Socket[] = [];
   const fastPath = new HttpFastPath({

@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryDirectory } from '@dcache/testing';
 import { setLogAside } from './replaced-log.js';
 
-test('only three unsaved logs stay, always including the last one, and other directories are left alone', async (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), 'dcache-replaced-'));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+test('only three unsaved logs stay, always including the last one, and other directories are left alone', async () => {
+  const dataDir = temporaryDirectory('dcache-replaced-');
   const nameOf = (day: number): string => `replaced-2030-01-0${day}T000000.000Z`;
   const renamed = `${nameOf(1)}.keep`;
   writeFileSync(join(dataDir, 'dcache.json'), '{}');
