@@ -328,8 +328,8 @@ test('all command lines in the documentation have valid flags', () => {
       for (const [flag] of given.matchAll(/(?<![\w-])--[a-z][a-z-]*/g))
         assert.ok(flags.has(flag), `${path}: ${program} does not take ${flag}`);
     }
-    // These pages also mention flags of Node.js, Helm, Docker or the benchmarks.
-    if (/\/(embedded|helm|performance|run)\.md$/.test(path)) continue;
+    // These pages also mention flags of Node.js, npm, Helm, Docker or the benchmarks.
+    if (/\/(embedded|helm|installing|performance|run)\.md$/.test(path)) continue;
     for (const [, flag] of text.matchAll(/`(--[a-z][a-z-]*[a-z])(?![a-z-])/g))
       assert.ok(allFlags.has(flag!) || clientFlags.has(flag!), `${path} names ${flag}, which nothing takes`);
     assert.ok(path !== 'docs/runbooks/upgrade.md' || lines.length + inline.length > 3, 'the commands are found');
