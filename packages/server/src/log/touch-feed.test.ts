@@ -100,7 +100,8 @@ test('a recreated key counts as one miss in the cluster, whichever nodes have re
   for (const readers of [[], [0], [1], [0, 1, 2]]) {
     const replicas = new Replicas(3, 100, 'sieve', true);
     const report = async (): Promise<void> => {
-      replicas.clock.pass(touchIntervalMs);
+      // A small sum of misses is reported only once in ten intervals.
+      replicas.clock.pass(10 * touchIntervalMs);
       await turn();
     };
     replicas.apply({ type: CommandType.raise, level: recencyEvictionLevel });
