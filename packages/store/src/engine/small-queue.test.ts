@@ -27,6 +27,15 @@ function agedStore(capacity = 100, options: StoreOptions = {}): Store {
   return store;
 }
 
+/** `evicted` lists the keys that the main queue has evicted, oldest first. */
+function storeWithMainEvictions(): { store: Store; evicted: Uint8Array[] } {
+  const store = new Store({ maxBytes: 100 * entryBytes, seed: 1 });
+  for (let key = 0; key < 200; key++) for (const _ of ['write', 'access']) write(store, key);
+  write(store, 1_000, 25);
+  const evicted = Array.from({ length: 200 }, (_, key) => keyOf(key)).filter((key) => !store.has(key));
+  return { store, evicted };
+}
+
 function sharedStore(capacity: number): { store: Store; reader: SharedReader } {
   const sharing = new StoreSharing();
   const store = agedStore(capacity, { sharing });
@@ -67,14 +76,42 @@ test('a raised memory limit does not multiply the misses of earlier evictions', 
 });
 
 test('a miss of the main queue shrinks the small queue, if that memory would have kept the key', () => {
-  const store = new Store({ maxBytes: 100 * entryBytes, seed: 1 });
-  for (let key = 0; key < 200; key++) for (const _ of ['write', 'access']) write(store, key);
-  write(store, 1_000, 25);
-  const evicted = Array.from({ length: 200 }, (_, key) => keyOf(key)).filter((key) => !store.has(key));
+  const { store, evicted } = storeWithMainEvictions();
   store.noteMiss(evicted.at(-40)!);
   assert.deepEqual([store.takeMissedBytes(), store.stats().evictedMisses], [0, 1]);
   store.noteMiss(evicted.at(-10)!);
   assert.equal(store.takeMissedBytes(), -stepBytes);
+});
+
+test('the step grows if only the main queue causes misses', () => {
+  const { store, evicted } = storeWithMainEvictions();
+  for (const key of evicted.slice(-20)) store.noteMiss(key);
+  assert.ok(store.takeMissedBytes() < (-20 * maxStepBytes) / 2);
+});
+
+test('the step stays small while both queues cause misses', () => {
+  const { store, evicted } = storeWithMainEvictions();
+  write(store, 2_000, 30);
+  for (const [index, key] of evicted.slice(-10).entries()) {
+    store.noteMiss(key);
+    assert.equal(store.takeMissedBytes(), -stepBytes);
+    store.noteMiss(keyOf(1_010 + index));
+    assert.equal(store.takeMissedBytes(), stepBytes);
+  }
+});
+
+test('the step also grows if evicted keys are written again without a read', () => {
+  const store = agedStore(1_000);
+  write(store, 900, 50);
+  assert.equal(store.takeMissedBytes(), 50 * maxStepBytes);
+});
+
+test('the step stays small while the main queue is still filling', () => {
+  const store = new Store({ maxBytes: 1_000 * entryBytes, seed: 1 });
+  for (const _ of ['write', 'access']) write(store, 1e6, 400);
+  write(store, 0, 700);
+  for (let key = 0; key < 50; key++) store.noteMiss(keyOf(key));
+  assert.equal(store.takeMissedBytes(), 50 * stepBytes);
 });
 
 test('an inspection marks no key in any thread, but its misses count', () => {
