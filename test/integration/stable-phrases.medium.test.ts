@@ -1,6 +1,7 @@
 /**
  * Phrases that other programs depend on. Do not reword them. The same holds for Redis's texts, which the differential
- * tests compare, and for all errors that a script can catch and store.
+ * tests compare, and for any text produced while applying a log entry, which must be identical on all replicas. Errors
+ * that a script can catch may change: a script runs on one node, and only its effects are replicated.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

@@ -46,7 +46,7 @@ export function visitDump(payload: Uint8Array, visit: (part: ValuePart) => void)
   }
   const steps = openValue(reader, type, { isValkey, templates });
   for (let step = 0; step < steps.count; step++) visit(counted(steps.read(reader, step)));
-  if (!reader.isAtEnd) throw new PayloadError('there are bytes after the value');
+  if (!reader.isAtEnd) throw new PayloadError('unexpected data after the value');
   return true;
 }
 
@@ -67,9 +67,9 @@ export function readDump(payload: Uint8Array): Dumped | undefined {
     }
   });
   if (!isIntact) return undefined;
-  if (!dumped || ('items' in dumped && items.length === 0)) throw new PayloadError('an empty collection');
+  if (!dumped || ('items' in dumped && items.length === 0)) throw new PayloadError('the collection is empty');
   const hasMembers = 'items' in dumped && dumped.collection !== CollectionType.list;
   if (hasMembers && new TextSet(items.map(({ member }) => fromLatin1(member))).size < items.length)
-    throw new PayloadError('a member occurs twice');
+    throw new PayloadError('duplicate member');
   return dumped;
 }

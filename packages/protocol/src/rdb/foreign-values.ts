@@ -21,7 +21,7 @@ function skipFields(reader: PayloadReader): void {
     if (kind <= 2) reader.wideLength();
     else if (kind <= 4) reader.take(kind === 3 ? 4 : 8);
     else if (kind === 5) reader.string();
-    else throw new PayloadError(`a field of a module with the kind ${kind}`);
+    else throw new PayloadError(`unknown module field type ${kind}`);
   }
 }
 

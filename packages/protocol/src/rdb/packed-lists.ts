@@ -102,7 +102,7 @@ function listpackElement(reader: PayloadReader, first: number): readonly [Uint8A
     return [reader.take(length), 5 + length];
   }
   const size = [2, 3, 4, 8][first - 0xf1];
-  if (size === undefined) throw new PayloadError(`a listpack with the encoding ${first}`);
+  if (size === undefined) throw new PayloadError(`unknown listpack encoding ${first}`);
   return [decimal(reader.integer(size)), 1 + size];
 }
 
@@ -129,14 +129,14 @@ function ziplistElement(reader: PayloadReader, first: number): Uint8Array {
     [0xfe, 1],
   ]).get(first);
   if (size !== undefined) return decimal(reader.integer(size));
-  if (first < 0xf1 || first > 0xfd) throw new PayloadError(`a ziplist with the encoding ${first}`);
+  if (first < 0xf1 || first > 0xfd) throw new PayloadError(`unknown ziplist encoding ${first}`);
   return decimal((first & 0x0f) - 1);
 }
 
 /** A set of integers: the size of each one:u32 | count:u32 | integers */
 export function intset(reader: PayloadReader): Uint8Array[] {
   const size = reader.unsigned(4);
-  if (size !== 2 && size !== 4 && size !== 8) throw new PayloadError(`a set of integers with ${size} bytes each`);
+  if (size !== 2 && size !== 4 && size !== 8) throw new PayloadError(`intset elements must be 2, 4 or 8 bytes, got ${size}`);
   const elements: Uint8Array[] = [];
   for (let left = reader.unsigned(4); left > 0; left--) elements.push(counted(decimal(reader.integer(size))));
   return elements;

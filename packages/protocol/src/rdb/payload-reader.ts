@@ -39,7 +39,7 @@ export function counted<Element>(element: Element): Element {
   return element;
 }
 
-const truncatedError = (): PayloadError => new PayloadError('the value ends too early');
+const truncatedError = (): PayloadError => new PayloadError('the value is truncated');
 
 /**
  * Reads the lengths, numbers and strings of a dumped value. Throws a `PayloadError`, or the error of the current meter.
@@ -128,7 +128,7 @@ export class PayloadReader {
       return this.wide();
     }
     const { length, encoding } = this.#head();
-    if (encoding !== undefined) throw new PayloadError('an encoded string instead of a length');
+    if (encoding !== undefined) throw new PayloadError('expected a length, got an encoded string');
     return BigInt(length);
   }
 
@@ -136,7 +136,7 @@ export class PayloadReader {
     const { length, encoding } = this.#head();
     if (encoding === undefined) return this.take(length);
     if (encoding < 3) return utf8(String(this.integer(2 ** encoding)));
-    if (encoding > 3) throw new PayloadError(`the string encoding ${encoding}`);
+    if (encoding > 3) throw new PayloadError(`unknown string encoding ${encoding}`);
     const packedBytes = this.length();
     const bytes = this.length();
     if (bytes > Math.min(packedBytes * maxExpansion, maxStringBytes)) throw truncatedError();

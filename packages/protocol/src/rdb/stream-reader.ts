@@ -79,7 +79,7 @@ export class StreamReader {
     const entries = orUnreadable(() => readNode(key, part));
     if ('fault' in entries) return entries;
     for (const { id } of entries) {
-      if (id <= this.#topId) return { fault: 'ids without order' };
+      if (id <= this.#topId) return { fault: 'stream IDs are out of order' };
       if (this.#length++ === 0) this.#firstId = id;
       this.#topId = id;
     }
@@ -91,9 +91,9 @@ export class StreamReader {
     const start = reader.position;
     const type = this.#type;
     const isOld = type === streamTypes.old;
-    if (reader.length() !== this.#length) faults.push('another number of entries');
+    if (reader.length() !== this.#length) faults.push('the stream length does not match the number of entries');
     const lastId = readId(reader);
-    if (this.#topId > lastId) faults.push('an entry behind the last id');
+    if (this.#topId > lastId) faults.push('an entry ID exceeds the last ID of the stream');
     if (!isOld) readId(reader);
     const highestDeletedId = isOld ? 0n : readId(reader);
     const about = { lastId, highestDeletedId, added: isOld ? this.#length : reader.length() };
@@ -103,7 +103,7 @@ export class StreamReader {
       const read = isOld ? this.#estimated(lastId, last) : entriesReadOf(reader.wideLength());
       return { name, lastId: last, read, ...readConsumers(reader, type, faults) };
     });
-    if (new TextSet(groups.map(({ name }) => fromLatin1(name))).size < groups.length) faults.push('a group twice');
+    if (new TextSet(groups.map(({ name }) => fromLatin1(name))).size < groups.length) faults.push('duplicate consumer group');
     const hasProducers = type >= streamTypes.withProducers && countProducers(reader) > 0;
     if (faults.length > 0) return { fault: faults[0]! };
     return { end: { about, groups, hasProducers }, type, raw: reader.since(start) };
@@ -133,17 +133,17 @@ function countProducers(reader: PayloadReader): number {
 }
 
 function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] {
-  if (key.length !== 16) throw new PayloadError('an id with a wrong length');
+  if (key.length !== 16) throw new PayloadError('a stream ID must be 16 bytes');
   const first = readRawId(new PayloadReader(key));
   const elements = listpack(part).values();
   const next = (): Uint8Array => {
     const { done, value } = elements.next();
-    if (done) throw new PayloadError('an entry ends too early');
+    if (done) throw new PayloadError('a stream entry is truncated');
     return value;
   };
   const integer = (): bigint => {
     const text = fromLatin1(next());
-    if (!/^-?\d{1,20}$/.test(text)) throw new PayloadError('a string instead of a number');
+    if (!/^-?\d{1,20}$/.test(text)) throw new PayloadError('expected a number, got a string');
     return BigInt(text);
   };
   const takeElements = (count: bigint): Uint8Array[] => {
@@ -164,7 +164,7 @@ function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] 
     integer();
     if ((flags & deleted) === 0) entries.push({ id, fields });
   }
-  if (!elements.next().done) throw new PayloadError('there are elements after the entries');
+  if (!elements.next().done) throw new PayloadError('unexpected data after the stream entries');
   return entries;
 }
 
@@ -181,7 +181,7 @@ function readConsumers(
       const id = readRawId(reader);
       const time = times.get(id);
       if (time) pending.push({ id, consumer, ...time });
-      else faults.push('a consumer with an entry that is not pending');
+      else faults.push('a consumer owns an entry that is not pending');
       times.delete(id);
     }).length;
   const consumers = reader.many((): Consumer => {
@@ -197,7 +197,7 @@ function readConsumers(
   const hasReleased = type >= streamTypes.withReleased && readOwned(noName) > 0;
   if (hasReleased && consumers.every((one) => one.name.length > 0))
     consumers.push({ name: noName, seenMs: 0, activeMs: undefined });
-  if (times.size > 0) faults.push('a pending entry without a consumer');
+  if (times.size > 0) faults.push('a pending entry has no consumer');
   return { pending, consumers };
 }
 

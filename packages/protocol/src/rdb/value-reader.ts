@@ -84,7 +84,7 @@ export function openValue(reader: PayloadReader, type: number, context: ValueCon
   if (repeated[type]) return { count: reader.length(), read: repeated[type] };
   if (whole[type]) return singleStep(whole[type]);
   const steps = context.isValkey && type >= 22 ? openValkeyValue(reader, type) : openRedisValue(reader, type, context);
-  if (!steps) throw new PayloadError(`values of the type ${type} are not supported, and their end is unknown`);
+  if (!steps) throw new PayloadError(`value type ${type} is not supported and cannot be skipped`);
   return steps;
 }
 
@@ -101,7 +101,7 @@ function openValkeyValue(header: PayloadReader, type: number): ValueSteps | unde
 function openRedisValue(header: PayloadReader, type: number, { templates }: ValueContext): ValueSteps | undefined {
   const template = (id: number): readonly Uint8Array[] => {
     const fields = templates.get(id);
-    if (!fields) throw new PayloadError(`a hash with the unknown template ${id}`);
+    if (!fields) throw new PayloadError(`unknown hash template ${id}`);
     return fields;
   };
   switch (type) {
@@ -147,7 +147,7 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
         inner((part) => {
           const [id, ...values] = listpack(part);
           const fields = own ?? template(integerOf(id));
-          if (values.length !== fields.length) throw new PayloadError('a hash that does not fit its template');
+          if (values.length !== fields.length) throw new PayloadError('a hash does not match its template');
           return hashOf(fields.map((field, at) => item(field, values[at]!)));
         }),
       );
@@ -184,18 +184,18 @@ function hashOf(items: readonly Item[]): ValuePart {
 }
 
 function sortedSetOf(items: readonly Item[]): ValuePart {
-  if (items.some(({ score }) => Number.isNaN(score))) return { fault: 'a score that is no number' };
+  if (items.some(({ score }) => Number.isNaN(score))) return { fault: 'a score is not a number' };
   return { collection: CollectionType.sortedSet, items };
 }
 
 function pairItems(elements: readonly Uint8Array[]): readonly Item[] {
-  if (elements.length % 2 !== 0) throw new PayloadError('a field without a value');
+  if (elements.length % 2 !== 0) throw new PayloadError('a field has no value');
   return Array.from({ length: elements.length / 2 }, (_, at) => item(elements[2 * at]!, elements[2 * at + 1]!));
 }
 
 /** Decodes (field, value, expiry) triples. An expiry of 0 means none. */
 function timed(elements: readonly Uint8Array[]): readonly Item[] {
-  if (elements.length % 3 !== 0) throw new PayloadError('a field without a time');
+  if (elements.length % 3 !== 0) throw new PayloadError('a field has no expiry time');
   return Array.from({ length: elements.length / 3 }, (_, at) =>
     item(elements[3 * at]!, elements[3 * at + 1]!, integerOf(elements[3 * at + 2])),
   );
@@ -203,7 +203,7 @@ function timed(elements: readonly Uint8Array[]): readonly Item[] {
 
 function integerOf(element: Uint8Array | undefined): number {
   const text = element ? fromLatin1(element) : '';
-  if (!/^\d{1,15}$/.test(text)) throw new PayloadError('a string instead of a number');
+  if (!/^\d{1,15}$/.test(text)) throw new PayloadError('expected a number, got a string');
   return Number(text);
 }
 

@@ -8,7 +8,7 @@ import { word } from '../syntax/arguments.js';
 import { type Caller, roleOf } from './replication.js';
 
 const lastSlot = slotCount - 1;
-const selfManaged = 'ERR the nodes of this cluster manage their members themselves; see dcache-client --help';
+const selfManaged = 'ERR cluster membership is managed automatically; see dcache-client --help';
 
 /** Implements CLUSTER. One shard owns all slots, and only a draining node redirects clients. */
 function cluster(args: Arguments, caller: Caller): RespReply {

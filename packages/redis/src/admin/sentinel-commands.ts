@@ -56,14 +56,14 @@ function sentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 'en
     case 'MYID':
       return all.find(({ isSelf }) => isSelf)!.id;
     case 'CKQUORUM':
-      if (isDown(server)) throw new RespError('NOQUORUM 1 usable Sentinels. This node reaches no leader');
+      if (isDown(server)) throw new RespError('NOQUORUM 1 usable Sentinels. This node cannot reach a leader');
       return new RespSimple(`OK ${all.length} usable Sentinels. Quorum and failover authorization can be reached`);
     case 'RESET':
       return 0;
     case 'FLUSHCONFIG':
       return ok;
     default:
-      throw new RespError('ERR the nodes choose their leader themselves; see dcache-client transfer-leadership');
+      throw new RespError('ERR the leader is elected automatically; see dcache-client transfer-leadership');
   }
 }
 
