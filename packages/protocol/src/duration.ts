@@ -16,5 +16,5 @@ export function parseDuration(text: string, name: string): number {
   return value;
 }
 
-/** A hundred years. For longer times, use no limit. */
+/** A hundred years. Use no expiry instead of a longer duration. */
 export const maxDurationMs: number = 36_500 * 86_400_000;

@@ -18,7 +18,7 @@ export function sequenceOf(id: StreamId): bigint {
 }
 
 export function idText(id: StreamId): string {
-  // Numbers become text faster than big integers.
+  // Formatting a number is faster than formatting a bigint.
   const ms = msOf(id);
   const sequence = sequenceOf(id);
   return ms <= maxExact && sequence <= maxExact ? `${Number(ms)}-${Number(sequence)}` : `${ms}-${sequence}`;

@@ -4,7 +4,7 @@ import type { Damage } from '@dcache/store';
 
 // Non-fatal warnings for operators about lost data, and about data damaged by version 0.2.0.
 
-/** Receives a message for the log of the node. */
+/** Receives a warning to log. */
 export type WarningListener = (message: string) => void;
 
 /** Longer keys are shortened in messages. */

@@ -10,7 +10,7 @@ import {
 } from './habits.js';
 import { similar } from './similar.js';
 
-/** What these functions need of a command of the library `commander`. */
+/** The parts of a `commander` command that these functions use. */
 export interface ParsedCommand {
   name(): string;
   readonly options: readonly { readonly long?: string | undefined; readonly required: boolean }[];

@@ -13,7 +13,7 @@ export type BridgeName = 'clients' | 'questions';
 
 export const socketName = (name: BridgeName): string => `lock.${name}.sock`;
 
-/** Identifies the network namespace of this process. Undefined on other systems than Linux. */
+/** Identifies the network namespace of this process. Undefined on systems other than Linux. */
 export function networkId(): string | undefined {
   try {
     return readlinkSync('/proc/self/ns/net');

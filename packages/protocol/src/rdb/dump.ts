@@ -11,7 +11,8 @@ import { openValue, type ValuePart, valkeyVersion } from './value-reader.js';
  *
  *   type:u8 | value | version:u16 | crc64:u64
  *
- * Later versions add types, and leave the others as they are. So every version is accepted, and the type decides.
+ * Later versions add types, and leave the others as they are. So every version is accepted, as long as the value type
+ * is known.
  */
 
 export interface DumpedStream extends StreamEnd {

@@ -135,7 +135,7 @@ export class RdbFileReader {
     // The stored checksum is 0 with `rdbchecksum no`.
     if (stored !== 0n && stored !== sum) throw new PayloadError('checksum mismatch');
     this.#isComplete = true;
-    for (; replicationMark.test(fromLatin1(this.#bytes.subarray(this.#reader.position).subarray(0, 41))); ) yield;
+    while (replicationMark.test(fromLatin1(this.#bytes.subarray(this.#reader.position).subarray(0, 41)))) yield;
     throw new PayloadError(`unexpected data after the RDB end marker, as in an append-only file (AOF); ${aofAdvice}`);
   }
 

@@ -1,7 +1,7 @@
 import { PayloadError, type PayloadReader } from './payload-reader.js';
 
 /*
- * Values that do not exist here. They are read only to find their end and to name them.
+ * Skips value types that dcache does not support, reading just enough to name them and find their end.
  */
 
 const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
@@ -15,7 +15,9 @@ export function skipModule(reader: PayloadReader): string {
   return Array.from({ length: 9 }, (_, at) => letters[Number((id >> BigInt(58 - 6 * at)) & 63n)]).join('');
 }
 
-/** Each field follows its kind: 1 and 2 for integers, 3 for a float, 4 for a double and 5 for a string. 0 ends them. */
+/**
+ * Each field starts with its type: 1 and 2 for integers, 3 for a float, 4 for a double and 5 for a string. 0 ends them.
+ */
 function skipFields(reader: PayloadReader): void {
   for (let kind = reader.length(); kind !== 0; kind = reader.length()) {
     if (kind <= 2) reader.wideLength();
@@ -25,12 +27,15 @@ function skipFields(reader: PayloadReader): void {
   }
 }
 
-/** What modules attach to a key, since Redis 8.6: count | count x (class:4 bytes | fields) */
+/** Skips the key metadata of modules (Redis 8.6): count | count x (class:4 bytes | fields) */
 export function skipKeyMetadata(reader: PayloadReader): void {
-  reader.many(() => [reader.take(4), skipFields(reader)]);
+  reader.many(() => {
+reader.take(4);
+skipFields(reader);
+});
 }
 
-/** An element of an array of Redis 8.8: index | kind | 8 bytes for the kinds 1 and 2, else a string */
+/** Skips an array element (Redis 8.8): index | kind | 8 bytes for the kinds 1 and 2, else a string */
 export function skipArrayElement(reader: PayloadReader): void {
   reader.wideLength();
   const kind = reader.length();

@@ -48,7 +48,7 @@ export interface DumpedGroup {
   readonly consumers: readonly Consumer[];
 }
 
-/** What follows the entries. */
+/** The stream metadata that follows the entries. */
 export interface StreamEnd {
   readonly about: { readonly lastId: StreamId; readonly highestDeletedId: StreamId; readonly added: number };
   readonly groups: readonly DumpedGroup[];

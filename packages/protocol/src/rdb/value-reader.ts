@@ -28,7 +28,7 @@ export interface ValueSteps {
   read(reader: PayloadReader, step: number): ValuePart;
 }
 
-/** What a value needs of the file or payload around it. */
+/** Context from the enclosing file or payload that is needed to decode a value. */
 export interface ValueContext {
   /** Valkey 9 and Redis give the types from 22 on different meanings. */
   readonly isValkey: boolean;

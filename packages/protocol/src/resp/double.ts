@@ -33,7 +33,7 @@ export function parseDouble(text: string): number | undefined {
 }
 
 /**
- * The part of a text that `strtod` sees in a string of C: after the leading white space, and before the first zero
+ * The part of a text that `strtod` sees in a C string: after the leading white space, and before the first zero
  * byte.
  */
 export function numberPartOf(text: string): string {

@@ -33,5 +33,5 @@ export function toReply(reply: ServerReply): RespReply {
   return Array.isArray(reply) ? reply.map(toReply) : (reply as RespReply);
 }
 
-/** An error reply, in the words of the server. Its first word is the code. */
+/** A server's error reply, with its original text. Its first word is the code. */
 export class ServerError extends RespError {}

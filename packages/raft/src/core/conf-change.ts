@@ -24,10 +24,10 @@ export const Transition = {
 } as const;
 export type Transition = (typeof Transition)[keyof typeof Transition];
 
-/** One change of one member. */
+/** A change to a single member. */
 export interface ConfChangeSingle {
   readonly type: ConfChangeType;
-  /** The change is ignored if this is 0: a leader replaces a change this way. */
+  /** A change with node ID 0 is a no-op. */
   readonly nodeId: NodeId;
 }
 
@@ -37,7 +37,10 @@ interface ConfChangeV1 extends ConfChangeSingle {
   readonly context?: Uint8Array;
 }
 
-/** Any change of the members. An empty one with the transition `auto` leaves a joint configuration. (Thesis §4.3) */
+/**
+ * An arbitrary membership change. An empty change with the transition `auto` leaves a joint configuration. (Thesis
+ * §4.3)
+ */
 export interface ConfChangeV2 {
   /** Default `auto`. */
   readonly transition?: Transition;

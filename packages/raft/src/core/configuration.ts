@@ -23,7 +23,7 @@ export const emptyConfiguration: ConfState = {
 };
 
 /**
- * A new configuration, and the members that were removed on the way. Their progress is invalid, even if they were added
+ * A new configuration, and the members that the change removed. Their progress is invalid, even if they were added
  * again.
  */
 export interface ChangedConfiguration {

@@ -69,7 +69,7 @@ export class RaftLog {
     return term > lastTerm || (term === lastTerm && index >= this.lastIndex);
   }
 
-  /** Appends entries of this node as leader. */
+  /** Appends entries that this node created as leader. */
   append(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
     const first = entries[0]!.index;

@@ -14,7 +14,7 @@ import type { RaftState } from './state.js';
  *    progress, the leader sends it only heartbeats. Otherwise the leader resumes sending entries.
  */
 
-/** The `context` of an acknowledgement of a learner that has a source. Leaders without this feature ignore it. */
+/** The `context` of acknowledgements from a learner that has a source. Leaders without this feature ignore it. */
 export const fromSource = 1;
 
 /** Number of heartbeats without progress after which the leader sends the entries itself. */

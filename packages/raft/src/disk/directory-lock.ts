@@ -8,7 +8,7 @@ import { fileOf, type LockMark, lockLoss } from './lock-mark.js';
 import { isAlive, type Owner, ownerWith, readOwner } from './lock-owner.js';
 import { listenIn, removeSocket } from './lock-socket.js';
 
-/** Interval of the check whether a lock is lost, in milliseconds. Each write is checked anyway. */
+/** Interval between checks for a lost lock, in milliseconds. Each write is checked anyway. */
 const checkMs = 3_000;
 
 /** The locks that this thread holds, keyed by absolute directory path. */

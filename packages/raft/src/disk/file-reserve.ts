@@ -14,7 +14,7 @@ const reserveFiles = 8;
 export class FileReserve {
   readonly #held: number[] = [];
 
-  /** Calls `open`. If too many files are open, closes one of the reserve and tries again. */
+  /** Calls `open`. If too many files are open, closes a reserved descriptor and tries again. */
   async open<T>(open: () => Promise<T>): Promise<T> {
     this.#fill();
     for (;;) {

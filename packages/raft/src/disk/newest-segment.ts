@@ -10,7 +10,7 @@ const pattern = /^newest-(\d+)$/;
 export class NewestSegment {
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
-  /** 0 in a new log, and in one of version 0.5.0 or earlier. */
+  /** 0 in a new log, and in a log from version 0.5.0 or earlier. */
   sequence = 0;
 
   constructor(fileSystem: FileSystem, directory: string) {

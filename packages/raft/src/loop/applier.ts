@@ -12,8 +12,8 @@ import { largeEntryBytes } from './busy.js';
 const notableEntryBytes = 65_536;
 const longEntryMs = 100;
 /**
- * An entry of this size waits for the next turn of the event loop, because building or receiving it can have taken
- * long, too.
+ * An entry of this size waits for the next turn of the event loop, because building or receiving it may already have
+ * been slow.
  */
 export const ownTurnBytes = 524_288;
 
@@ -21,9 +21,9 @@ export interface ApplierOptions<Reply> {
   readonly stateMachine: StateMachine<Reply>;
   readonly clock: Clock;
   readonly sliceMs: number;
-  /** Called before an entry that can take long. */
+  /** Called before an entry that may be slow to apply. */
   readonly beforeLongEntry?: () => void;
-  /** Called after such an entry, and after any other that has taken long. */
+  /** Called after such an entry, and after any other slow entry. */
   readonly afterLongEntry?: (durationMs: number) => void;
   /** Applies the change in the core. */
   readonly applyConfEntry: (entry: Entry) => ConfState;

@@ -159,7 +159,7 @@ export class Outbox {
     const { sent } = this;
     this.#options.clock.after(commitDelayMs, () => {
       this.#delaysCommit = false;
-      // A later commit index waits now, and has its own delay.
+      // A newer commit index is now pending, so restart the delay.
       if (this.sent !== sent) return this.#delayCommit();
       this.#isCommitDue = true;
       this.#options.schedule();

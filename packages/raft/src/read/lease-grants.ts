@@ -19,7 +19,7 @@ export interface LeaseGrantsOptions {
   readonly promise: VotePromise;
   /** The longest lease that this node grants, in milliseconds. */
   readonly maxMs: number;
-  /** Runs an event of the core. */
+  /** Runs `work` in the core loop. */
   readonly run: (work: () => void) => void;
 }
 

@@ -28,7 +28,7 @@ interface Watched extends Topology {
  */
 export class MasterWatch {
   readonly role: 'mixed' | 'sentinel';
-  /** Names by which clients call the master, and when this node last sent them to the others. */
+  /** The master names that clients use, and when this node last sent them to the others. */
   readonly #names = new Map<string, number>([[defaultMasterName, Number.NEGATIVE_INFINITY]]);
   readonly #server: () => Watched;
   readonly #clock: Clock;

@@ -87,7 +87,7 @@ export class Notifications {
 
   #changed(change: Change): void {
     if (this.#subscriptions.isEmpty) return;
-    // Later, because a listener must not use the cache.
+    // Deferred, because a listener must not use the cache.
     if (hidesWrites(change) && this.#onGap) queueMicrotask(this.#onGap);
     const database = databaseOf(change.key);
     for (const event of eventsOf(change)) {

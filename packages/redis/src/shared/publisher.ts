@@ -17,7 +17,7 @@ import type { Tracking } from './tracking.js';
 
 export interface PublisherContext {
   readonly relay: RespRelay;
-  /** Undefined with an engine, and in the server for tests. */
+  /** Undefined with an engine, and in the test server. */
   readonly stream: RespStream | undefined;
   readonly subscriptions: Subscriptions;
   readonly remoteSubscribers: RemoteSubscribers | undefined;

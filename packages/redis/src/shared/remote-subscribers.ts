@@ -12,7 +12,7 @@ const retryMs = 250;
 /** The retry interval after a timeout. It is longer, because the request itself may be keeping that node busy. */
 const silentMs = 2_000;
 
-/** What this node knows of another one. */
+/** The cached subscriber counts of a peer. */
 interface Peer {
   readonly counts: Record<SubscriptionKind, TextMap<number>>;
   /** When to query the peer again. Infinite while it pushes its changes. */

@@ -221,7 +221,7 @@ export class Subscriptions {
     return count;
   }
 
-  /** All names, also those that are added during the iteration of their kind. */
+  /** All names, including those that are added during the iteration of their kind. */
   *all(): Generator<readonly [SubscriptionKind, string], void> {
     for (const kind of subscriptionKinds) for (const name of this.#clients[kind].keys()) yield [kind, name];
   }

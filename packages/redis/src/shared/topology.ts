@@ -16,7 +16,7 @@ export interface Endpoint {
   readonly name: string;
   readonly host: string;
   readonly port: number;
-  /** 40 hexadecimal digits, as in Redis. The same on every node, also after a restart. */
+  /** 40 hexadecimal digits, as in Redis. The same on every node, even after a restart. */
   readonly id: string;
   readonly isSelf: boolean;
 }
@@ -52,7 +52,7 @@ export function sentinelEndpoints(topology: Topology, role: RespRole): readonly 
   return role === 'sentinel' ? [endpointsOf(topology, 'standalone')[0]] : endpointsOf(topology, role);
 }
 
-/** `Place.id` of a node. */
+/** Derives a node's `Endpoint.id` from its name. */
 export function runIdOf(name: string): string {
   return createHash('sha1').update(name).digest('hex');
 }

@@ -18,7 +18,7 @@ const maxTableBytes = hostLimits().tables.trackingBytes;
 const keyOverheadBytes = 250;
 /** Maximum number of a client's own writes whose changes have not arrived here yet. */
 const maxOwn = 10_000;
-/** The channel on which clients of RESP2 receive invalidations. */
+/** The channel on which RESP2 clients receive invalidations. */
 const channel = '__redis__:invalidate';
 
 /** The options of CLIENT TRACKING. */

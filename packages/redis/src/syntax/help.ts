@@ -1,7 +1,7 @@
 import { type RespReply, RespSimple } from '@dcache/protocol/commands';
 import type { Subcommand } from './command-spec.js';
 
-/** The reply to HELP of a command with subcommands, in the form of Redis. */
+/** Builds the reply to a command's HELP subcommand, in Redis's format. */
 export function help(command: string, subcommands: ReadonlyMap<string, Subcommand>): RespReply {
   const lines = [...subcommands].map(([name, { syntax }]) => `${name.toUpperCase()} ${syntax}`.trim());
   return [`${command.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`, ...lines].map(

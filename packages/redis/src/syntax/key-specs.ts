@@ -9,7 +9,7 @@ interface Range {
   /** The last key's position: relative to the first key if non-negative, otherwise relative to the end. */
   readonly last: number;
   readonly step: number;
-  /** With 2, half of the arguments behind the first key are keys. */
+  /** With 2, half of the arguments after the first key are keys. */
   readonly limit: number;
 }
 

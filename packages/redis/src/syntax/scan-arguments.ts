@@ -26,9 +26,9 @@ export function cursorOf(argument: Uint8Array): number {
 
 /** The options of SCAN and its relatives from the argument `from` on. */
 export function scanOptions(args: Arguments, from: number, own?: 'TYPE' | 'NOVALUES'): ScanOptions {
-  let pattern = undefined as Uint8Array | undefined;
+  let pattern: Uint8Array | undefined;
   let count = 10;
-  let type = undefined as string | undefined;
+  let type: string | undefined;
   let omitsValues = false;
   for (let at = from; at < args.length; at++) {
     const option = word(args[at]);

@@ -68,9 +68,9 @@ function operationsOf(args: Arguments, maxValueBytes: number): readonly Operatio
 }
 
 /** The bytes that contain the bits of an operation, and the number of bits after them in the last byte. */
-function partOf({ offset, bits }: Operation): Span & { readonly behind: bigint } {
+function partOf({ offset, bits }: Operation): Span & { readonly trailingBits: bigint } {
   const to = Math.floor((offset + bits + 7) / 8);
-  return { from: Math.floor(offset / 8), to, behind: BigInt(8 * to - offset - bits) };
+  return { from: Math.floor(offset / 8), to, trailingBits: BigInt(8 * to - offset - bits) };
 }
 
 /** A value with the changes of one command. Only the bytes that it uses are copied. */
@@ -103,8 +103,8 @@ function numberIn(value: Fields, from: number, to: number): bigint {
 }
 
 function read(value: Fields, operation: Operation): bigint {
-  const { from, to, behind } = partOf(operation);
-  const number = numberIn(value, from, to) >> behind;
+  const { from, to, trailingBits } = partOf(operation);
+  const number = numberIn(value, from, to) >> trailingBits;
   return operation.isSigned ? BigInt.asIntN(operation.bits, number) : BigInt.asUintN(operation.bits, number);
 }
 
@@ -119,9 +119,9 @@ function applyOverflow(number: bigint, { isSigned, bits, overflow }: Operation):
 }
 
 function write(value: Fields, operation: Operation, number: bigint): void {
-  const { from, to, behind } = partOf(operation);
-  const mask = ((1n << BigInt(operation.bits)) - 1n) << behind;
-  let all = (numberIn(value, from, to) & ~mask) | ((number << behind) & mask);
+  const { from, to, trailingBits } = partOf(operation);
+  const mask = ((1n << BigInt(operation.bits)) - 1n) << trailingBits;
+  let all = (numberIn(value, from, to) & ~mask) | ((number << trailingBits) & mask);
   for (let at = to - 1; at >= from; at--, all >>= 8n) value.set(at, Number(all & 0xffn));
 }
 

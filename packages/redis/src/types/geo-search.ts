@@ -22,7 +22,7 @@ export function parseCoordinates(longitude: Uint8Array, latitude: Uint8Array): C
   throw new RespError(`ERR invalid longitude,latitude pair ${pair}`);
 }
 
-/** What a search asks for. Lengths are in meters. */
+/** The parameters of a search. Lengths are in meters. */
 export interface Search {
   center: Coordinates | undefined;
   radius: number | undefined;
@@ -141,7 +141,7 @@ export interface Found {
 /** The number of items read per step. */
 const partItems = 1_000;
 
-/** The distance of a place from the center. Undefined if it is outside of the area. */
+/** The distance of a location from the center. Undefined if it is outside of the area. */
 function distanceIn({ center, radius, box }: Search, place: Coordinates): number | undefined {
   if (box) {
     const [width, height] = box;
@@ -171,7 +171,7 @@ export function sizeOf(collection: Collection | undefined, search: Search): numb
   return candidates(collection, search).reduce((sum, [from, to]) => sum + to - from, 0);
 }
 
-/** The places in the area, in the order that the search asks for. Yields when other clients may be served. */
+/** Finds the locations in the area, in the requested order. Yields when other clients may be served. */
 export function* find(collection: Collection | undefined, search: Search): Generator<undefined, readonly Found[]> {
   const { count, isAny } = search;
   const found: Found[] = [];

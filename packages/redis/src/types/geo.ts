@@ -91,7 +91,7 @@ function around(args: Arguments, entries: Pick<Entries, 'find'>, at: number, can
   return [collection, search];
 }
 
-/** A search that stores nothing. If the area has many places, it runs in steps. */
+/** A search that stores nothing. If the area has many locations, it runs in steps. */
 function reading(parseRequest: (args: Arguments, entries: Pick<Entries, 'find'>) => SearchRequest): Reading {
   return {
     read: (args, entries) => {

@@ -1,4 +1,4 @@
-/** The commands for expiry times of the fields of a hash. */
+/** The commands for hash field expiry. */
 
 import { CollectionType, equalBytes, item, TextSet, times } from '@dcache/base';
 import {

@@ -38,7 +38,7 @@ function findPositions(
 /** `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]` */
 export function positionsOf(args: Arguments, find: () => Collection | undefined): RespReply {
   let rank = 1;
-  let maxCount = undefined as number | undefined;
+  let maxCount: number | undefined;
   let compared = 0;
   for (let at = 3; at < args.length; at += 2) {
     const option = word(args[at]);

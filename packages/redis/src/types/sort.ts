@@ -44,8 +44,8 @@ function sortedAt(args: Arguments): readonly number[] {
 }
 
 function optionsOf(args: Arguments, canStore: boolean): SortOptions {
-  let by = undefined as SortPattern | undefined;
-  let target = undefined as Uint8Array | undefined;
+  let by: SortPattern | undefined;
+  let target: Uint8Array | undefined;
   let offset = 0;
   let maxCount = -1;
   let isDescending = false;

@@ -34,7 +34,7 @@ export function rankRange(from: Uint8Array, to: Uint8Array): ItemRange {
 
 const toRange = { rank: rankRange, score: scoreRange, member: memberRange };
 
-/** Reads the ends of a range from the argument `at` on, and the options behind them. Throws a `RespError`. */
+/** Reads the ends of a range from the argument `at` on, and the options after them. Throws a `RespError`. */
 function selectionOf(args: Arguments, at: number, kind: Kind): Selection {
   let { by, isReverse = false } = kind;
   let offset = 0;

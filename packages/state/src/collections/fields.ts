@@ -1,4 +1,4 @@
-/** The operations on expiry times of the fields of a hash. */
+/** The operations for hash field expiry. */
 import { ByteWriter, type Collection, type CollectionDraft, type Steps, TextSet, writeItem } from '@dcache/base';
 import {
   atTime,

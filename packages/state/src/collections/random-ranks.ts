@@ -2,7 +2,7 @@ import { finish, type Steps } from '@dcache/base';
 
 /** Numbers that are visited in one step. */
 const stepRanks = 16_384;
-/** If less than this share is selected, drawing numbers costs less than visiting all. */
+/** Below this fraction of the ranks, drawing random ranks is cheaper than scanning all of them. */
 const visitedShare = 1 / 32;
 
 /**

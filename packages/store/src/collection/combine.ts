@@ -76,7 +76,7 @@ class Result {
   readonly #type: CollectionType;
   readonly #header = new CollectionHeader();
   readonly #members: TreeBuilder;
-  /** The scores of a sorted set, and where its members are in the new tree: page and place. */
+  /** The scores of a sorted set, and where its members are in the new tree: page and position. */
   readonly #scores: Float64Array;
   readonly #pages: Uint32Array;
   readonly #positions: Uint16Array;
@@ -273,8 +273,8 @@ function compareMembers({ tree: one }: Source, { tree: other }: Source): number 
 
 /** Compares keys without their heads. */
 function compareKeys(one: PageCursor, other: PageCursor): number {
-  const least = Math.min(one.keyBytes, other.keyBytes);
-  for (let i = 0; i < least; i++) {
+  const length = Math.min(one.keyBytes, other.keyBytes);
+  for (let i = 0; i < length; i++) {
     const difference = one.bytes[one.keyAt + i]! - other.bytes[other.keyAt + i]!;
     if (difference !== 0) return difference;
   }

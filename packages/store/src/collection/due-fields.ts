@@ -5,7 +5,7 @@ import type { Items } from './items.js';
 const STEP_ITEMS = 1_024;
 
 /**
- * The fields of a hash that have expired, until the log removes them. Usually there are none, or a few for some
+ * The fields of a hash that have expired, until the log removes them. Usually there are none, or a few for a few
  * milliseconds. Valid until the hash changes.
  */
 export class DueFields {

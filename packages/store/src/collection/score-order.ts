@@ -26,11 +26,12 @@ export interface TextView {
  * view. Uses an LSD radix sort, so a million scores take tens of milliseconds.
  */
 export function* orderingScores(scores: Float64Array, show: (at: number, view: TextView) => void): Steps<Uint32Array> {
-  const [one, other]: TextView[] = [0, 1].map(() => ({ bytes: noBytes, start: 0, end: 0 }));
+  const one = emptyView();
+const other = emptyView();
   const compare = (a: number, b: number): number => {
-    show(a, one!);
-    show(b, other!);
-    return compareTexts(one!, other!);
+    show(a, one);
+    show(b, other);
+    return compareTexts(one, other);
   };
   return yield* orderingBy(scores, compare, (equal) => orderingTexts(equal, show, compare));
 }
@@ -79,23 +80,28 @@ function* orderingTexts(
   show: (at: number, view: TextView) => void,
   compare: (one: number, other: number) => number,
 ): Steps<ArrayLike<number>> {
-  const [first, text]: TextView[] = [0, 1].map(() => ({ bytes: noBytes, start: 0, end: 0 }));
-  show(equal[0]!, first!);
-  let common = first!.end - first!.start;
+  const first = emptyView();
+const text = emptyView();
+  show(equal[0]!, first);
+  let common = first.end - first.start;
   for (let i = 1; i < equal.length; i++) {
-    show(equal[i]!, text!);
-    common = commonBytes(first!, text!, common);
+    show(equal[i]!, text);
+    common = commonBytes(first, text, common);
     if (i % MANY_EQUAL === 0) yield;
   }
   const numbers = new Float64Array(equal.length);
   for (let i = 0; i < equal.length; i++) {
-    show(equal[i]!, text!);
-    numbers[i] = numberAt(text!, common);
+    show(equal[i]!, text);
+    numbers[i] = numberAt(text, common);
     if (i % MANY_EQUAL === 0) yield;
   }
   const compareEqual = (one: number, other: number): number => compare(equal[one]!, equal[other]!);
   const order = yield* orderingBy(numbers, compareEqual, (rest) => mergeSort([...rest], compareEqual));
   return order.map((at) => equal[at]!);
+}
+
+function emptyView(): TextView {
+return { bytes: noBytes, start: 0, end: 0 };
 }
 
 function compareTexts(one: TextView, other: TextView): number {

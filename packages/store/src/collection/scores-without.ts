@@ -7,7 +7,7 @@ import { SPARE_BYTES, TreeBuilder } from './tree-builder.js';
 /** Number of members that are visited in one step. */
 const STEP_ITEMS = 256;
 
-/** A place in the order of a sorted set. `key` represents the member. */
+/** A position in a sorted set. `key` represents the member. */
 interface Order {
   readonly score: number;
   readonly key: Uint8Array;
@@ -42,7 +42,7 @@ export function* scoresWithout(
   return builder.finish();
 }
 
-/** Whether the selected member is before a place in the order. */
+/** Whether the selected member sorts before the given position. */
 function isBefore(tree: Tree, { score, key }: Order): boolean {
   const own = scoreIn(tree);
   return own === score ? tree.isBelow(key) : own < score;

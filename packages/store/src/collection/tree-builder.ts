@@ -52,7 +52,7 @@ export class TreeBuilder extends PageCursor {
     this.#append(0, head, key, keyAt, keyBytes, stored, 0, stored.length, isLong, 1);
   }
 
-  /** The page of the item that was added last, and its place there. They stay valid until the tree changes. */
+  /** The page of the most recently added item. Valid until the tree changes. */
   get lastPage(): number {
     return this.#pages[0]!;
   }

@@ -10,7 +10,7 @@ const MIN_SPARED_BYTES = 1 << 20;
 /** Copying this many entries, or pages of collections, causes no noticeable pause. */
 const FEW = 1_000;
 /** Limits for a longer rebuild, which must free `sparedBytes` for each entry that it copies. */
-const LONG_REBUILD = { entries: 20_000, liveBytes: 8 << 20, sparedBytes: 1_024 };
+const LONG_REBUILD = { entries: 20_000, liveBytes: 8 << 20, savedBytes: 1_024 };
 /** For this many `tidy` calls after a rebuild (about a minute), only a sparse index justifies a long rebuild. */
 const COOLDOWN_CALLS = 600;
 
@@ -59,5 +59,5 @@ export function isWorthRebuilding(engine: Engine, callsSinceRebuild: number): bo
   const isShort = copied <= LONG_REBUILD.entries && liveBytes <= LONG_REBUILD.liveBytes;
   // Without the cooldown, each burst of large values would cause a pause.
   const countedBytes = callsSinceRebuild < COOLDOWN_CALLS ? indexBytesOf(engine) - emptyIndexBytes : sparedBytes;
-  return isShort && Math.min(sparedBytes, countedBytes) >= copied * LONG_REBUILD.sparedBytes;
+  return isShort && Math.min(sparedBytes, countedBytes) >= copied * LONG_REBUILD.savedBytes;
 }
