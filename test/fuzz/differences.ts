@@ -8,7 +8,7 @@ import type { Words } from './words.js';
 
 /** The errors for the limits in docs/redis-errors.md, and for keys that the server keeps for itself. */
 const refusals =
-  /at most \d+|more than \d+|exceeds (maximum allowed size|proto-max-bulk-len)|the key begins|would be too long|script takes too much memory|SWAPDB .*(transaction|script)/;
+  /at most \d+|more than \d+|exceeds (maximum allowed size|proto-max-bulk-len)|reply would exceed \d+|reserved for Redis databases|would be too long|script takes too much memory|SWAPDB .*(transaction|script)/;
 
 /** Whether the node has refused a command because of a limit that Redis does not have. */
 export function isRefusal({ type, text }: Reply): boolean {

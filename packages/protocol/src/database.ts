@@ -46,7 +46,7 @@ export function keyIn(database: number, key: Uint8Array): Uint8Array {
   if (!isKeyOf(database, key))
     throw new DcacheError(
       'bad-argument',
-      'the key begins like those of the Redis databases 1 to 15, so database 0 cannot have it; use another key',
+      'the key has a prefix that is reserved for Redis databases 1 to 15; use another key',
     );
   if (database === 0) return key;
   const stored = new Uint8Array(databasePrefixBytes + key.length);

@@ -62,7 +62,7 @@ describe('with a cluster on disk,', ofCluster, () => {
     for (const method of ['GET', 'DELETE', 'PUT'])
       assert.equal((await http(node.rpcPort, method, `/${hidden}`, method === 'PUT' ? { body: 'x' } : {})).status, 400);
     const key = Buffer.from('fffe6462feff00106c6962726172696573', 'hex');
-    await assert.rejects(redis(node).get(key), /begins like those of the Redis databases/);
+    await assert.rejects(redis(node).get(key), /prefix that is reserved for Redis databases/);
     assert.equal(((await redis(node).function('LIST')) as unknown[]).length, 1);
     assert.equal((await node.status()).entries, 0);
     assert.match(await redis(node).info('memory'), /number_of_functions:1\r\nnumber_of_libraries:1\r/);

@@ -32,7 +32,7 @@ const maxChannelBytes = 131_072;
 /** Throws a `RespError` for a name that is too long. */
 export function checkChannel(name: Uint8Array): void {
   if (name.length > maxChannelBytes)
-    throw new RespError(`ERR the channel has ${name.length} bytes; at most ${maxChannelBytes} are allowed`);
+    throw new RespError(`ERR the channel name must be at most ${maxChannelBytes} bytes, got ${name.length}`);
 }
 
 /** The subscriptions of this node's clients. Names have one character for each byte. */

@@ -30,7 +30,7 @@ test('the longest pattern and a text of ten times the longest key are compared i
   checkPattern(pattern);
   for (let i = 0; i < 5; i++) assert.equal(matches(pattern, text), false);
   assert.equal(matches(pattern, bytes(`${'a'.repeat(655_360)}b`)), true);
-  assert.throws(() => checkPattern(bytes('a'.repeat(1_025))), /the pattern has 1025 bytes; at most 1024/);
+  assert.throws(() => checkPattern(bytes('a'.repeat(1_025))), /the pattern must be at most 1024 bytes, got 1025/);
 });
 
 test('a command cannot match without a limit, but a final star costs nothing', () => {

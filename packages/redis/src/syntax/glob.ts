@@ -16,7 +16,7 @@ const simpleSteps = 65_536;
 /** Throws a `RespError` for a pattern that is too long. */
 export function checkPattern(pattern: Uint8Array): void {
   if (pattern.length > maxPatternBytes)
-    throw new RespError(`ERR the pattern has ${pattern.length} bytes; at most ${maxPatternBytes} are allowed`);
+    throw new RespError(`ERR the pattern must be at most ${maxPatternBytes} bytes, got ${pattern.length}`);
 }
 
 /** A request's remaining budget for pattern matching. One step takes a few nanoseconds. */

@@ -49,7 +49,7 @@ function checkRepetitions(keys: Arguments): Arguments {
   for (const name of keys.map(nameOf)) {
     counts.set(name, (counts.get(name) ?? 0) + 1);
     if (counts.get(name)! > maxRepetitions)
-      throw new RespError(`ERR the command can name a key at most ${maxRepetitions} times; give it a weight instead`);
+      throw new RespError(`ERR the same key may be given at most ${maxRepetitions} times; give it a weight instead`);
   }
   return keys;
 }
