@@ -7,7 +7,7 @@ const fromTheLiterature = [
     name: 'cuts-what-agrees',
     story: 'a late append removes entries that agree with it (Ongaro, Students’ guide to Raft)',
     file: 'raft/dist/core/log.js',
-    edits: [['const fresh = this.#firstConflict(entries);', 'const fresh = 0;']],
+    edits: [['const conflictAt = this.#firstConflict(entries);', 'const conflictAt = 0;']],
   },
   {
     name: 'commits-past-what-it-was-sent',
@@ -58,7 +58,7 @@ export const raftBugs = [
     name: 'votes-for-any-log',
     story: 'a voter ignores whether the candidate’s log is up to date',
     file: 'raft/dist/core/election.js',
-    edits: [['!isFree || !state.log.isUpToDate(message.index, message.logTerm)', '!isFree']],
+    edits: [['!canVote || !state.log.isUpToDate(message.index, message.logTerm)', '!canVote']],
   },
   {
     name: 'longest-log-wins',
@@ -72,7 +72,7 @@ export const raftBugs = [
     name: 'votes-twice',
     story: 'a node votes for several candidates in the same term',
     file: 'raft/dist/core/election.js',
-    edits: [['const isFree = state.vote === from ||', 'const isFree = true ||']],
+    edits: [['const canVote = state.vote === from ||', 'const canVote = true ||']],
   },
   {
     name: 'half-elects',

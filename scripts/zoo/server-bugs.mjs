@@ -45,7 +45,7 @@ export const serverBugs = [
     story: 'a leader that steps down votes while a follower has a read lease',
     file: 'raft/dist/read/lease-grants.js',
     simulation: 'usurpers',
-    edits: [['promise.lend(leaseMargin * askedMs);', '']],
+    edits: [['promise.lend(leaseMargin * requestedMs);', '']],
   },
   {
     name: 'opens-a-lease-too-early',
@@ -96,7 +96,7 @@ export const serverBugs = [
     file: 'raft/dist/write/proposals.js',
     edits: [
       [
-        'this.#pending.leadershipEnded(isKept ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);',
+        'this.#pending.leadershipEnded(wasTransferred ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);',
         "this.#pending.failAll(() => new RaftError('lost', 'the leader stepped down'));",
       ],
     ],

@@ -4,17 +4,17 @@
  */
 
 /** Returns an array of `count` results of `make`, which is called in index order. */
-export function times<One>(count: number, make: (at: number) => One): One[] {
+export function times<T>(count: number, make: (at: number) => T): T[] {
   // Use a literal for one element, because a growing array reserves space for 17.
   if (count === 1) return [make(0)];
-  const all: One[] = [];
-  for (let at = 0; at < count; at++) all.push(make(at));
-  return all;
+  const result: T[] = [];
+  for (let at = 0; at < count; at++) result.push(make(at));
+  return result;
 }
 
 /** The elements of all lists in one list. */
-export function flatten<One>(lists: readonly (readonly One[])[]): One[] {
-  const all: One[] = [];
-  for (const list of lists) for (const one of list) all.push(one);
-  return all;
+export function flatten<T>(lists: readonly (readonly T[])[]): T[] {
+  const result: T[] = [];
+  for (const list of lists) for (const one of list) result.push(one);
+  return result;
 }

@@ -5,12 +5,9 @@ const runItems = 256;
 const stepItems = 1_024;
 
 /** Sorts items in steps, and returns a new array. Yields when other clients may be served. */
-export function* mergeSort<One>(
-  items: readonly One[],
-  compare: (one: One, other: One) => number,
-): Steps<readonly One[]> {
+export function* mergeSort<T>(items: readonly T[], compare: (one: T, other: T) => number): Steps<readonly T[]> {
   // The array has its final length from the beginning. Growing would copy all of it, in one long step.
-  let sorted = new Array<One>(items.length);
+  let sorted = new Array<T>(items.length);
   for (let at = 0; at < items.length; at += runItems) {
     for (const [i, one] of items
       .slice(at, at + runItems)
@@ -20,7 +17,7 @@ export function* mergeSort<One>(
     yield;
   }
   for (let length = runItems; length < items.length; length *= 2) {
-    const merged = new Array<One>(items.length);
+    const merged = new Array<T>(items.length);
     let count = 0;
     for (let from = 0; from < items.length; from += 2 * length) {
       const middle = Math.min(from + length, items.length);

@@ -12,7 +12,7 @@ import {
 } from './call-faults.js';
 import type { CallHost, StreamOwner } from './call-host.js';
 import { sendMessage, sendStatus } from './call-response.js';
-import { decompress, maxUnpackedBytes } from './compression.js';
+import { decompress, maxDecompressedBytes } from './compression.js';
 import { u32 } from './core/frame.js';
 import type { Stream } from './core/stream.js';
 import { afterDueTimers, type HasDeadline } from './deadlines.js';
@@ -46,14 +46,14 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   /** The request, if the method expects a single one. */
   #request: Message | undefined;
   /** Memory reserved for the decompressed request, whose size flow control does not limit. */
-  #unpacked: Share | undefined;
+  #decompressedShare: Share | undefined;
   /** The size of the request in the budget of its client. */
   #requestBytes = 0;
   /** Whether a large request is waiting for its client's request budget. Its window does not grow during that time. */
   #isWaiting = false;
   #unary: UnaryCall | undefined;
   /** Called when the handler has responded or failed. */
-  #settled: (() => void) | undefined;
+  #onSettled: (() => void) | undefined;
   /** Reserved for the response until it exists. */
   #reservedBytes = 0;
   #streaming: StreamCall | undefined;
@@ -94,7 +94,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
    */
   get progress(): number {
     const { waitingBytes, sentBytes } = this.#stream;
-    return waitingBytes > 0 ? sentBytes : sentBytes + this.#host.takenBytes;
+    return waitingBytes > 0 ? sentBytes : sentBytes + this.#host.acceptedBytes;
   }
 
   /** The response has been sent, and its handler has finished. */
@@ -124,20 +124,22 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     // Reject even a partial second message, because a large one would wait forever for flow control.
     const hasSecond = messages.length + Number(this.#request !== undefined) > 1;
     this.#request ??= messages[0];
-    if (hasSecond || (this.#request && this.#reader?.isInside)) return this.end(secondMessage);
+    if (hasSecond || (this.#request && this.#reader?.hasPartialMessage)) return this.end(secondMessage);
     if (!isEnd) return;
-    if (this.#reader?.isInside || !this.#request) return this.end(truncatedMessage);
+    if (this.#reader?.hasPartialMessage || !this.#request) return this.end(truncatedMessage);
     const { bytes: request, isCompressed } = this.#request;
     if (!isCompressed) return this.#dispatch(request);
     // Wait for the request budget before decompressing, while the message is still small.
-    this.#enter(maxUnpackedBytes(request, this.#host.maxMessageBytes), request.length, () => this.#unpack(request));
+    this.#enter(maxDecompressedBytes(request, this.#host.maxMessageBytes), request.length, () =>
+      this.#decompress(request),
+    );
   }
 
-  #unpack(request: Buffer): void {
+  #decompress(request: Buffer): void {
     const { budget, maxMessageBytes } = this.#host;
-    this.#unpacked = budget.open(() => this.fail(faultStatus('no-room', maxMessageBytes)));
-    decompress(request, this.encoding, maxMessageBytes, this.#unpacked).then(
-      (unpacked) => unpacked && this.#dispatch(unpacked),
+    this.#decompressedShare = budget.open(() => this.fail(faultStatus('no-room', maxMessageBytes)));
+    decompress(request, this.encoding, maxMessageBytes, this.#decompressedShare).then(
+      (decompressed) => decompressed && this.#dispatch(decompressed),
       (error: StatusError) => this.end(error),
     );
   }
@@ -235,8 +237,8 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     return this.#host.maxMessageBytes;
   }
 
-  get isInside(): boolean {
-    return this.#reader?.isInside ?? false;
+  get hasPartialMessage(): boolean {
+    return this.#reader?.hasPartialMessage ?? false;
   }
 
   /** Returns the messages that these bytes complete, or undefined if they are invalid and the call has failed. */
@@ -279,16 +281,16 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     const request = this.decode(bytes);
     if (request === undefined) return;
     if (method.responseStream) {
-      this.#unpacked?.close();
+      this.#decompressedShare?.close();
       return this.#startStreaming(request);
     }
-    if (this.#unpacked) this.#unpacked.isPaused = true;
+    if (this.#decompressedShare) this.#decompressedShare.isPaused = true;
     const call = new UnaryCall(request, this.#metadata, this, this.deadlineMs);
     this.#unary = call;
-    const { answers } = this.#host;
-    const reserved = this.#route.isRepeatable ? answers.reserve() : 0;
+    const { responses } = this.#host;
+    const reserved = this.#route.isRepeatable ? responses.reserve() : 0;
     if (reserved === undefined) {
-      answers.postpone(this);
+      responses.postpone(this);
       return;
     }
     this.#reservedBytes = reserved;
@@ -300,24 +302,24 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     const moreBytes = bytes - this.#reservedBytes;
     // A retried call already has memory reserved for its response.
     if (this.#isPostponed || moreBytes <= 0) return;
-    if (!this.#host.answers.take(moreBytes)) throw new ResponsePostponed(bytes);
+    if (!this.#host.responses.take(moreBytes)) throw new ResponsePostponed(bytes);
     this.#reservedBytes = bytes;
   }
 
   /** Calls the handler. `settled` is called once: before the response is sent, or if there is none. */
   #runHandler(settled?: () => void): void {
-    this.#settled = settled;
-    const { answers } = this.#host;
+    this.#onSettled = settled;
+    const { responses } = this.#host;
     try {
       this.#route.handler(this.#unary!, (error, response) => {
         this.#settle();
         if (error instanceof ResponsePostponed) {
           this.#isPostponed = true;
-          answers.postpone(this, error.bytes);
+          responses.postpone(this, error.bytes);
           return false;
         }
         const isKept = this.#respond(error, response, this.#isPostponed);
-        answers.poll();
+        responses.poll();
         return isKept;
       });
     } catch (error) {
@@ -327,10 +329,10 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   }
 
   #settle(): void {
-    const settled = this.#settled;
-    this.#settled = undefined;
+    const settled = this.#onSettled;
+    this.#onSettled = undefined;
     settled?.();
-    if (this.#reservedBytes > 0) this.#host.answers.release(this.#reservedBytes);
+    if (this.#reservedBytes > 0) this.#host.responses.release(this.#reservedBytes);
     this.#reservedBytes = 0;
   }
 
@@ -340,7 +342,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   }
 
   /** There is room for the postponed response: calls the handler again. */
-  again(settled: () => void): void {
+  retry(settled: () => void): void {
     const call = this.#unary!;
     if (call.cancelled) {
       settled();
@@ -363,9 +365,9 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
 
   /** Sends a single response. Returns false if the handler must produce it again later, which happens at most once. */
   #respond(error: StatusError | null | undefined, response: unknown, hasMemory: boolean): boolean {
-    const { answers } = this.#host;
+    const { responses } = this.#host;
     if (error || this.#isOver || this.#unary?.cancelled) {
-      if (error) answers.learn(0);
+      if (error) responses.learn(0);
       this.end(error ?? undefined);
       return true;
     }
@@ -377,10 +379,10 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
       this.end(unencodable(thrown as Error));
       return true;
     }
-    answers.learn(bytes.length);
-    if (this.#unary && !hasMemory && !answers.has(bytes.length) && this.#route.isRepeatable) {
+    responses.learn(bytes.length);
+    if (this.#unary && !hasMemory && !responses.has(bytes.length) && this.#route.isRepeatable) {
       this.#isPostponed = true;
-      answers.postpone(this, bytes.length);
+      responses.postpone(this, bytes.length);
       return false;
     }
     this.send(bytes);
@@ -410,7 +412,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   }
 
   /** Called when the handler has read all messages so far. */
-  wanted(): void {
+  onAllRead(): void {
     this.#requests?.poll();
   }
 
@@ -424,8 +426,8 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     this.#isOver = true;
     this.#requests?.close();
     this.#reader?.release();
-    this.#unpacked?.close();
+    this.#decompressedShare?.close();
     if (this.#requestBytes > 0) this.#host.requests.leave(this.#requestBytes);
-    this.#host.callOver(this);
+    this.#host.onCallEnd(this);
   }
 }

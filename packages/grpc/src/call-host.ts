@@ -26,13 +26,13 @@ export interface CallHost {
   readonly budget: SharedBudget;
   readonly sharedHeaders: SharedHeaders;
   /** Number of bytes that the operating system has accepted for this client. */
-  readonly takenBytes: number;
+  readonly acceptedBytes: number;
   readonly requests: RequestBudget;
-  readonly answers: ResponseBudget;
+  readonly responses: ResponseBudget;
   /** Whether the socket is full. If so, `owner.drained()` is called when it has room again. */
   waitsForDrain(owner: StreamOwner): boolean;
   /** Called once a call has responded and its handler has finished. */
-  callOver(call: HasDeadline): void;
+  onCallEnd(call: HasDeadline): void;
   /** Returns the headers that report an error to the client. `path` is the method's path, if known. */
   failure(error: StatusError, path: string | undefined): readonly string[];
   /** Like `failure`, but without `grpc-status`, for clients that do not use gRPC. */

@@ -14,7 +14,7 @@ export interface Responder {
   /** Changes whenever the client accepts some of the data. */
   readonly progress: number;
   /** Called when the handler has read all messages so far. */
-  wanted(): void;
+  onAllRead(): void;
   readonly peer: string;
   /** Identifies the connection. All its calls share this object. */
   readonly connection: object;
@@ -72,7 +72,7 @@ export class StreamCall extends Duplex {
   #isEnded = false;
   /** Messages that the handler has not read yet, in order, with their size on the wire. Null marks the end. */
   readonly #unread: { readonly message: unknown; readonly bytes: number }[] = [];
-  #isWanted = false;
+  #isReadRequested = false;
 
   constructor(method: Method, metadata: CallMetadata, responder: Responder, deadlineMs: number, request?: unknown) {
     // The end of the requests must not destroy the stream: the handler still has to respond.
@@ -149,19 +149,19 @@ export class StreamCall extends Duplex {
   }
 
   override _read(): void {
-    this.#isWanted = true;
+    this.#isReadRequested = true;
     this.#deliver();
   }
 
   /** The client can send more only when the handler reads, so the number of waiting messages is bounded. */
   #deliver(): void {
-    if (!this.#isWanted) return;
+    if (!this.#isReadRequested) return;
     const next = this.#unread.shift();
     if (!next) return;
-    this.#isWanted = false;
+    this.#isReadRequested = false;
     if (next.bytes > 0) this.#responder.consume(next.bytes);
     this.push(next.message);
-    if (this.#unread.length === 0) this.#responder.wanted();
+    if (this.#unread.length === 0) this.#responder.onAllRead();
   }
 
   override _write(message: unknown, _encoding: string, done: (error?: Error | null) => void): void {

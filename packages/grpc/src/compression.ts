@@ -9,7 +9,7 @@ export const acceptedEncodings = 'identity,deflate,gzip';
 const maxExpansion = 1_032;
 
 /** Returns an upper bound on a message's decompressed size. */
-export function maxUnpackedBytes({ length }: Buffer, maxBytes: number): number {
+export function maxDecompressedBytes({ length }: Buffer, maxBytes: number): number {
   return Math.min(maxBytes, length * maxExpansion);
 }
 
@@ -23,14 +23,14 @@ export async function decompress(
   maxBytes: number,
   share: Share,
 ): Promise<Buffer | undefined> {
-  const reservedBytes = maxUnpackedBytes(bytes, maxBytes);
+  const reservedBytes = maxDecompressedBytes(bytes, maxBytes);
   if (!share.take(reservedBytes) && !(await share.wait(reservedBytes))) return undefined;
   // Hold the memory until zlib finishes, even if the call ends first.
   const workingMemory = share.split(reservedBytes);
   try {
-    const unpacked = await expand(bytes, encoding, maxBytes);
-    share.hold(unpacked.length);
-    return unpacked;
+    const decompressed = await expand(bytes, encoding, maxBytes);
+    share.hold(decompressed.length);
+    return decompressed;
   } finally {
     workingMemory.close();
   }
@@ -43,8 +43,8 @@ function expand(bytes: Buffer, encoding: string | undefined, maxBytes: number): 
       reject({ code, fault, details } satisfies StatusError);
     if (!unpack)
       return fail(Status.internal, 'bad-request', 'the message is compressed, but there is no grpc-encoding');
-    unpack(bytes, { maxOutputLength: maxBytes }, (error, unpacked) => {
-      if (!error) return resolve(unpacked);
+    unpack(bytes, { maxOutputLength: maxBytes }, (error, decompressed) => {
+      if (!error) return resolve(decompressed);
       if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE')
         return fail(
           Status.resourceExhausted,

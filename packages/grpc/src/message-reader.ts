@@ -6,7 +6,7 @@ export interface Message {
 
 const prefixBytes = 5;
 
-const nothing: Buffer = Buffer.alloc(0);
+const emptyBuffer: Buffer = Buffer.alloc(0);
 
 /** Why a body is invalid. `no-room`: the client has sent nothing for some time, and others need the memory. */
 export type BodyFault = 'too-large' | 'no-room' | 'malformed';
@@ -17,7 +17,7 @@ export type BodyFault = 'too-large' | 'no-room' | 'malformed';
  */
 export abstract class MessageReader {
   /** Begins with the received part of the incomplete message. */
-  protected held: Buffer = nothing;
+  protected buffer: Buffer = emptyBuffer;
   readonly #maxBytes: number;
   #heldBytes = 0;
 
@@ -25,11 +25,11 @@ export abstract class MessageReader {
     this.#maxBytes = maxBytes;
   }
 
-  /** Makes `held` at least `length` bytes long. `needed` is the size of the message, or Infinity if it is unknown. */
+  /** Makes `buffer` at least `length` bytes long. `needed` is the size of the message, or Infinity if it is unknown. */
   protected abstract makeRoom(length: number, needed: number): void;
 
   /** Whether a partial message has arrived. */
-  get isInside(): boolean {
+  get hasPartialMessage(): boolean {
     return this.#heldBytes > 0;
   }
 
@@ -39,7 +39,7 @@ export abstract class MessageReader {
 
   /** The size of the incomplete message with its prefix. Undefined if it is not known yet. */
   get neededBytes(): number | undefined {
-    return this.#heldBytes < prefixBytes ? undefined : prefixBytes + this.held.readUInt32BE(1);
+    return this.#heldBytes < prefixBytes ? undefined : prefixBytes + this.buffer.readUInt32BE(1);
   }
 
   /** Returns the messages that these bytes complete, or an error. After an error, do not call it again. */
@@ -48,22 +48,24 @@ export abstract class MessageReader {
     let at = 0;
     while (at < bytes.length) {
       const needed =
-        this.#heldBytes === 0 ? this.#needed(bytes, at, bytes.length) : this.#needed(this.held, 0, this.#heldBytes);
+        this.#heldBytes === 0
+          ? this.#messageSize(bytes, at, bytes.length)
+          : this.#messageSize(this.buffer, 0, this.#heldBytes);
       if (typeof needed === 'string') return needed;
-      if (this.#heldBytes === 0 && needed <= bytes.length - at && needed !== unknown) {
+      if (this.#heldBytes === 0 && needed <= bytes.length - at && needed !== unknownSize) {
         messages.push(messageOf(bytes.subarray(at, at + needed)));
         at += needed;
         continue;
       }
       const length =
-        Math.min(needed === unknown ? prefixBytes : needed, this.#heldBytes + bytes.length - at) - this.#heldBytes;
+        Math.min(needed === unknownSize ? prefixBytes : needed, this.#heldBytes + bytes.length - at) - this.#heldBytes;
       this.#hold(bytes.subarray(at, at + length), needed);
       at += length;
       // The prefix may be complete only now. Check its size before a caller reserves memory for it.
-      const whole = this.#needed(this.held, 0, this.#heldBytes);
-      if (typeof whole === 'string') return whole;
-      if (this.#heldBytes !== whole) continue;
-      messages.push(messageOf(this.held.subarray(0, this.#heldBytes)));
+      const totalBytes = this.#messageSize(this.buffer, 0, this.#heldBytes);
+      if (typeof totalBytes === 'string') return totalBytes;
+      if (this.#heldBytes !== totalBytes) continue;
+      messages.push(messageOf(this.buffer.subarray(0, this.#heldBytes)));
       this.release();
     }
     return messages;
@@ -71,7 +73,7 @@ export abstract class MessageReader {
 
   /** Drops the incomplete message. */
   release(): void {
-    this.held = nothing;
+    this.buffer = emptyBuffer;
     this.#heldBytes = 0;
   }
 
@@ -79,20 +81,20 @@ export abstract class MessageReader {
   #hold(part: Buffer, needed: number): void {
     const length = this.#heldBytes + part.length;
     this.makeRoom(length, needed);
-    part.copy(this.held, this.#heldBytes);
+    part.copy(this.buffer, this.#heldBytes);
     this.#heldBytes = length;
   }
 
-  /** The size of the message that starts here, with its prefix. `unknown` if the prefix is incomplete. */
-  #needed(bytes: Buffer, start: number, end: number): number | BodyFault {
+  /** The size of the message that starts here, with its prefix. `unknownSize` if the prefix is incomplete. */
+  #messageSize(bytes: Buffer, start: number, end: number): number | BodyFault {
     if (bytes[start]! > 1) return 'malformed';
-    if (end - start < prefixBytes) return unknown;
+    if (end - start < prefixBytes) return unknownSize;
     const length = bytes.readUInt32BE(start + 1);
     return length > this.#maxBytes ? 'too-large' : prefixBytes + length;
   }
 }
 
-const unknown: number = Number.POSITIVE_INFINITY;
+const unknownSize: number = Number.POSITIVE_INFINITY;
 
 function messageOf(bytes: Buffer): Message {
   return { bytes: bytes.subarray(prefixBytes), isCompressed: bytes[0] === 1 };

@@ -7,7 +7,7 @@ import type { Route } from './service.js';
 import { Status, type StatusError } from './status.js';
 
 /** A call whose connection another thread serves. */
-export interface RelayedCallOrigin extends Omit<Responder, 'wanted'> {
+export interface RelayedCallOrigin extends Omit<Responder, 'onAllRead'> {
   readonly headers: HeaderList;
   /** See `UnaryCall`. */
   readonly deadlineMs: number;
@@ -46,7 +46,7 @@ export class RelayedCall {
       end: (error) => this.#end(error),
       consume: (bytes) => origin.consume(bytes),
       admit: (bytes) => responseMemory && this.#admit(bytes, responseMemory),
-      wanted: () => {},
+      onAllRead: () => {},
       get progress() {
         return origin.progress;
       },

@@ -5,7 +5,7 @@ import { MessageReader } from './message-reader.js';
 const stepBytes = 65_536;
 
 /** Initial buffer for an incomplete message. It doubles as data arrives, because the stated length can be false. */
-const firstBytes = 4_096;
+const initialBytes = 4_096;
 
 /** Reads the messages of a request. The buffer of an incomplete one grows in the memory that all clients share. */
 export class RequestReader extends MessageReader {
@@ -30,9 +30,9 @@ export class RequestReader extends MessageReader {
   reserve(run: () => void): void {
     const share = this.#share!;
     const needed = this.neededBytes!;
-    const missing = needed - this.held.length;
+    const missing = needed - this.buffer.length;
     const grow = (): void => {
-      this.held = grown(this.held, this.heldBytes, needed);
+      this.buffer = grown(this.buffer, this.heldBytes, needed);
       run();
     };
     if (share.take(missing)) return grow();
@@ -62,10 +62,10 @@ export class RequestReader extends MessageReader {
   protected makeRoom(length: number, needed: number): void {
     this.#share ??= this.#budget.open(this.#evict);
     this.#share.moved();
-    if (length <= this.held.length) return;
-    const capacity = Math.max(length, Math.min(needed, Math.max(firstBytes, this.held.length * 2)));
-    this.#share.hold(capacity - this.held.length);
-    this.held = grown(this.held, this.heldBytes, capacity);
+    if (length <= this.buffer.length) return;
+    const capacity = Math.max(length, Math.min(needed, Math.max(initialBytes, this.buffer.length * 2)));
+    this.#share.hold(capacity - this.buffer.length);
+    this.buffer = grown(this.buffer, this.heldBytes, capacity);
   }
 }
 

@@ -5,7 +5,7 @@ export interface Postponed {
   /** Whether the client no longer waits for the response. */
   readonly isGone: boolean;
   /** Calls the handler. Calls `settled` when the response exists. */
-  again(settled: () => void): void;
+  retry(settled: () => void): void;
 }
 
 /**
@@ -25,7 +25,7 @@ export class ResponsePostponed extends Error {
 /** Smaller responses are always kept. The limit of calls on a connection bounds their number. */
 export const smallBytes = 16_384;
 /** The expected size of the first response. */
-const firstBytes = 1_048_576;
+const initialEstimateBytes = 1_048_576;
 
 /**
  * Limits the responses that wait for one client. If there is no room for a large response and the call is repeatable,
@@ -40,9 +40,9 @@ export class ResponseBudget {
   /** Reserved for responses that are being created. */
   #reservedBytes = 0;
   /** The expected size of a response, based on the largest recent ones. */
-  #answerBytes = firstBytes;
-  #isKnown = false;
-  #isTrying = false;
+  #expectedBytes = initialEstimateBytes;
+  #hasEstimate = false;
+  #isProbing = false;
   #isPolling = false;
   readonly #share: Share;
   #waitsForShare = false;
@@ -68,15 +68,15 @@ export class ResponseBudget {
    * Reserves room for a response before it is created. Returns the number of bytes, or undefined if there is no room.
    */
   reserve(): number | undefined {
-    if (this.#answerBytes <= smallBytes) return 0;
-    if (!this.has(this.#answerBytes)) {
+    if (this.#expectedBytes <= smallBytes) return 0;
+    if (!this.has(this.#expectedBytes)) {
       // Try the client's first call without a reservation. Its response is probably small, and is dropped if not.
-      if (this.#isKnown || this.#isTrying) return undefined;
-      this.#isTrying = true;
+      if (this.#hasEstimate || this.#isProbing) return undefined;
+      this.#isProbing = true;
       return 0;
     }
-    this.#reserve(this.#answerBytes);
-    return this.#answerBytes;
+    this.#reserve(this.#expectedBytes);
+    return this.#expectedBytes;
   }
 
   /** Reserves room for a response whose size is known. Returns false if there is none. */
@@ -99,14 +99,14 @@ export class ResponseBudget {
 
   /** Updates the size estimate. Call with the size of each response. */
   learn(bytes: number): void {
-    this.#answerBytes = this.#isKnown ? Math.max(bytes, this.#answerBytes - (this.#answerBytes >> 3)) : bytes;
-    this.#isKnown = true;
+    this.#expectedBytes = this.#hasEstimate ? Math.max(bytes, this.#expectedBytes - (this.#expectedBytes >> 3)) : bytes;
+    this.#hasEstimate = true;
   }
 
   /** Adds a call to the queue. `bytes` is the size of its response, if known. */
   postpone(call: Postponed, bytes?: number): void {
     this.#postponed.push({ call, bytes });
-    this.#waitForShare(bytes ?? this.#answerBytes);
+    this.#waitForShare(bytes ?? this.#expectedBytes);
   }
 
   /** Retries postponed calls that now fit. Call when the client has accepted data or cancelled calls. */
@@ -115,14 +115,14 @@ export class ResponseBudget {
     if (this.#isPolling || this.#postponed.length === 0) return;
     this.#isPolling = true;
     for (let next = this.#postponed[0]; next; next = this.#postponed[0]) {
-      const { call, bytes = this.#answerBytes } = next;
+      const { call, bytes = this.#expectedBytes } = next;
       if (!call.isGone && !this.has(bytes)) {
         this.#waitForShare(bytes);
         break;
       }
       this.#postponed.shift();
       this.#reserve(bytes);
-      call.again(() => this.#reserve(-bytes));
+      call.retry(() => this.#reserve(-bytes));
     }
     this.#isPolling = false;
   }
@@ -141,6 +141,6 @@ export class ResponseBudget {
 
   /** The client has disconnected: ends all postponed calls. */
   close(): void {
-    for (const { call } of this.#postponed.splice(0)) call.again(() => {});
+    for (const { call } of this.#postponed.splice(0)) call.retry(() => {});
   }
 }

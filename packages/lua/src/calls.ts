@@ -30,9 +30,9 @@ export class Calls {
   }
 
   /** Calls the host, replacing the arguments on the stack with its result. Returns whether that is an error. */
-  answer(L: State, isCommand: boolean): boolean {
+  callHost(L: State, isCommand: boolean): boolean {
     const vm = this.#vm;
-    const args = this.#arguments(L);
+    const args = this.#readArguments(L);
     if (typeof args === 'string') {
       setError(vm, L, args);
       return true;
@@ -51,7 +51,7 @@ export class Calls {
   }
 
   /** Copies the arguments from the Lua stack. Returns an error message if they are invalid. */
-  #arguments(L: State): Uint8Array[] | string {
+  #readArguments(L: State): Uint8Array[] | string {
     const vm = this.#vm;
     const count = vm.count(L);
     if (count === 0) return 'ERR Please specify at least one argument for this redis lib call';
@@ -103,7 +103,7 @@ export class Calls {
       this.#pushString(L);
       return c.lua_setfield(L, -2, kind === Kind.status ? this.#names.ok : this.#names.err);
     }
-    const count = this.#count();
+    const count = this.#readCount();
     const isList = kind === Kind.list;
     c.lua_createtable(L, isList ? count : 0, isList ? 0 : count);
     for (let position = 1; position <= count; position++) {
@@ -117,12 +117,12 @@ export class Calls {
   }
 
   #pushString(L: State): void {
-    const length = this.#count();
+    const length = this.#readCount();
     this.#at += length;
     this.#vm.c.lua_pushlstring(L, this.#at - length, length);
   }
 
-  #count(): number {
+  #readCount(): number {
     this.#at += 4;
     return this.#vm.view.getInt32(this.#at - 4, true);
   }

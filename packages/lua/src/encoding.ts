@@ -22,7 +22,7 @@ export function name(text: string): number[] {
   return sized([...Buffer.from(text)]);
 }
 
-/** A function of JavaScript whose parameters and result are integers of 32 bits. */
+/** A JavaScript function whose parameters and result are 32-bit integers. */
 export interface Callback {
   readonly run: (...args: never[]) => unknown;
   readonly parameters: number;

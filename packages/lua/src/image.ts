@@ -90,11 +90,11 @@ export class LuaImage {
     const parts: { at: number; bytes: Uint8Array }[] = [];
     let bytes = 0;
     for (let at = from, stop = from; at < end; at = stop) {
-      const isOwn = isChanged(at);
+      const isModified = isChanged(at);
       do stop = Math.min(stop + blockBytes, end);
-      while (stop < end && isChanged(stop) === isOwn);
-      parts.push({ at, bytes: isOwn ? memory.slice(at, stop) : baseOf(at, stop) });
-      if (isOwn) bytes += stop - at;
+      while (stop < end && isChanged(stop) === isModified);
+      parts.push({ at, bytes: isModified ? memory.slice(at, stop) : baseOf(at, stop) });
+      if (isModified) bytes += stop - at;
     }
     return { parts, bytes };
   }

@@ -23,7 +23,7 @@ export const layout = {
   heap: 4_224_576,
 } as const;
 
-/** Offsets in the structures of Lua 5.1 with pointers of 32 bits. */
+/** Field offsets in Lua 5.1's structures, with 32-bit pointers. */
 export const offsets = {
   state: { top: 8, base: 12, global: 16 },
   global: { strings: 4, stringSlots: 8, threshold: 64, totalBytes: 68 },

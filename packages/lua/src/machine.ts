@@ -30,7 +30,7 @@ const silentHost: LuaHost = {
 };
 
 /** The stack index of the error handler, which the prelude leaves on the stack. */
-const explain = 1;
+const errorHandlerIndex = 1;
 
 /**
  * Lua 5.1, the version of Redis. Before each script, the memory is restored to the same state. So no script sees data
@@ -56,10 +56,10 @@ export class LuaMachine<Typed> {
     const calls = this.#calls;
     vm.dataBytes = () => calls.host?.dataBytes?.() ?? 0;
     const hostCallback = (isCommand: boolean) => (L: State) => {
-      calls.answer(L, isCommand);
+      calls.callHost(L, isCommand);
       return 1;
     };
-    const call = (L: State): number => (calls.answer(L, true) ? vm.c.lua_error(L) : 1);
+    const call = (L: State): number => (calls.callHost(L, true) ? vm.c.lua_error(L) : 1);
     const host = library(vm, 'host', { call, pcall: hostCallback(true), ask: hostCallback(false) });
     const libraries = [bitLibrary(vm), jsonLibrary(vm), msgpackLibrary(vm), randomLibrary(vm, this.#random), host];
     const main = vm.addressOf((L) => this.#main(L));
@@ -84,7 +84,7 @@ export class LuaMachine<Typed> {
       this.#restore();
       this.#compiler.compile(this.#state, source, scriptName);
     } catch (error) {
-      throw this.#thrown(error);
+      throw this.#translateError(error);
     } finally {
       this.#end();
     }
@@ -107,20 +107,20 @@ export class LuaMachine<Typed> {
         this.#compiler.load(L, host.debugger.source, '=redis');
         this.#compiler.check(L, this.#hook.attach(L, this.#ask));
       }
-      const status = vm.c.lua_pcall(L, 1, 0, explain);
+      const status = vm.c.lua_pcall(L, 1, 0, errorHandlerIndex);
       if (status === Status.ok) return this.#result;
       if (status === Status.outOfMemory) throw tooMuchMemory();
       const { text, place = `${scriptName}:1` } = this.#parseError(status);
       return this.#options.typed.err(`${text} script: ${script.name}, on ${place}.`);
     } catch (error) {
-      throw this.#thrown(error);
+      throw this.#translateError(error);
     } finally {
       this.#end();
     }
   }
 
   /** Converts an overflow of the WebAssembly or Node.js stack to a memory error, unless it came from the host. */
-  #thrown(error: unknown): unknown {
+  #translateError(error: unknown): unknown {
     const isOverflow = error instanceof WebAssembly.RuntimeError || error instanceof RangeError;
     return isOverflow && !this.#calls.isInHost ? tooMuchMemory() : error;
   }
@@ -134,10 +134,10 @@ export class LuaMachine<Typed> {
   /** Restores the image with script `id` compiled. If that is not cached, restores the base image and returns false. */
   #restore(id?: string): boolean {
     const vm = this.#vm;
-    const isKnown = this.#image.restore(vm.bytes, id);
+    const isCached = this.#image.restore(vm.bytes, id);
     vm.restoreVariables();
     vm.begin();
-    return isKnown;
+    return isCached;
   }
 
   /** Restores or compiles a script, leaving its function on top of the stack. */
@@ -153,7 +153,7 @@ export class LuaMachine<Typed> {
       this.#calls.host = args.at(-1)!.length === 0 ? host : silentHost;
       vm.c.lua_getfield(L, Index.registry, vm.name('library'));
       vm.c.lua_pushlstring(L, vm.output.set(source), source.length);
-      const status = vm.c.lua_pcall(L, 1, 1, explain);
+      const status = vm.c.lua_pcall(L, 1, 1, errorHandlerIndex);
       if (status !== Status.ok) throw new LuaError('invalid', this.#parseError(status).text);
     } else {
       const bytecode = this.#compiler.compile(L, source, scriptName);
@@ -162,7 +162,7 @@ export class LuaMachine<Typed> {
     }
     seal(vm, L);
     // The state must fit into the memory of a new instance.
-    if (vm.heapEnd <= vm.firstBytes)
+    if (vm.heapEnd <= vm.initialBytes)
       this.#image.keep(vm.bytes, id, vm.heapEnd, this.#options.isGuest?.(script) ?? false);
   }
 

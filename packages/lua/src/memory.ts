@@ -14,8 +14,8 @@ export class Memory {
   doubles: Float64Array = new Float64Array();
   view: DataView = new DataView(new ArrayBuffer(0));
 
-  /** Call it whenever the memory has grown. */
-  protected see(buffer: ArrayBuffer): void {
+  /** Call this whenever the memory has grown. */
+  protected setViews(buffer: ArrayBuffer): void {
     this.bytes = new Uint8Array(buffer);
     this.words = new Int32Array(buffer);
     this.doubles = new Float64Array(buffer);

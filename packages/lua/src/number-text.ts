@@ -34,7 +34,7 @@ export function formatNumber(memory: Memory, text: number, format: number, value
   if (format !== layout.numberFormat || !isWrittenInFull(number, 14)) return 0;
   const { bytes } = memory;
   if (number < 0) bytes[text++] = minus;
-  // Two halves of seven digits, because integers of 32 bits divide faster.
+  // Two halves of seven digits, because 32-bit integers divide faster.
   const high = (Math.abs(number) / 1e7) | 0;
   let rest = (Math.abs(number) - high * 1e7) | 0;
   let count = high > 0 ? 8 : 1;

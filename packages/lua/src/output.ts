@@ -19,14 +19,14 @@ export class Output {
   start: number;
   length = 0;
   readonly #vm: OutputContext;
-  readonly #firstStart: number;
-  readonly #firstCapacity: number;
+  readonly #fixedStart: number;
+  readonly #fixedCapacity: number;
   #capacity: number;
 
   constructor(vm: OutputContext, start: number, capacity: number) {
     this.#vm = vm;
-    this.start = this.#firstStart = start;
-    this.#capacity = this.#firstCapacity = capacity;
+    this.start = this.#fixedStart = start;
+    this.#capacity = this.#fixedCapacity = capacity;
   }
 
   get end(): number {
@@ -35,14 +35,14 @@ export class Output {
 
   /** Returns to the fixed area without freeing anything. Call after the heap has been replaced. */
   reset(): void {
-    this.start = this.#firstStart;
-    this.#capacity = this.#firstCapacity;
+    this.start = this.#fixedStart;
+    this.#capacity = this.#fixedCapacity;
     this.length = 0;
   }
 
   /** Frees the memory in the heap, if there is any. */
   release(): void {
-    if (this.start !== this.#firstStart) this.#vm.c.free(this.start);
+    if (this.start !== this.#fixedStart) this.#vm.c.free(this.start);
     this.reset();
   }
 

@@ -18,7 +18,7 @@ local setfenv, setmetatable, getmetatable, rawset, registry = setfenv, setmetata
 local byte, gsub, find, lower, concat, floor, huge =
   string.byte, string.gsub, string.find, string.lower, table.concat, math.floor, math.huge
 
--- What reaches out of the script, or runs code that no compiler made.
+-- Remove everything that could escape the sandbox or run handcrafted bytecode.
 for _, name in pairs { 'host', 'debug', 'dofile', 'loadfile', 'print', 'getfenv', 'setfenv', 'newproxy' } do _G[name] = nil end
 string.dump = nil
 
@@ -37,7 +37,7 @@ function load(next, ...)
   return loadstring(concat(parts), ...)
 end
 
--- This library of C leaves the exponent of NaN and the infinities undefined.
+-- This C library leaves the exponent of NaN and the infinities undefined.
 local split = math.frexp
 function math.frexp(number)
   local fraction, exponent = split(number)
@@ -107,7 +107,7 @@ redis = {
 }
 
 ${structLibrary}
--- A fault that a script catches is a text, as in Redis.
+-- A script that catches an error receives a string, as in Redis.
 local function caught(ok, ...)
   local fault = ...
   if not ok and type(fault) == 'table' and fault.err then return false, fault.err end
@@ -116,7 +116,7 @@ end
 local try = pcall
 function pcall(...) return caught(try(...)) end
 ${functionPrelude}
--- A place, a line break and a text.
+-- The error handler. Returns the source location, a newline and the message.
 local function explain(fault)
   if type(fault) ~= 'table' then fault = { err = 'ERR ' .. tostring(fault) } end
   local text = tostring(fault.err or 'ERR unknown error')

@@ -72,8 +72,8 @@ export class ResultReader<Typed> {
     const fieldCount = vm.hasNodes(vm.slot(L, table)) ? fields.length : 0;
     for (let at = 0; at < fieldCount; at++) {
       const field = fields[at]!;
-      const isThere = this.#pushField(L, table, this.#names[at]!) === field[1];
-      const result = isThere ? this.#typedValue(L, field[0], depth) : undefined;
+      const hasField = this.#pushField(L, table, this.#names[at]!) === field[1];
+      const result = hasField ? this.#typedValue(L, field[0], depth) : undefined;
       vm.pop(L, vm.count(L) - table);
       if (result !== undefined) return result;
     }
@@ -117,14 +117,14 @@ export class ResultReader<Typed> {
     return typed[field](textOf(this.#value(L, depth) as Uint8Array));
   }
 
-  /** Maps the entries of the table on top of the stack. `take` receives each key and must pop its value. */
-  #entries<Entry>(L: State, depth: number, take: (key: LuaResult<Typed>) => Entry): Entry[] {
+  /** Maps the entries of the table on top of the stack. `convert` receives each key and must pop its value. */
+  #entries<Entry>(L: State, depth: number, convert: (key: LuaResult<Typed>) => Entry): Entry[] {
     const { c } = this.#vm;
     const table = this.#vm.count(L);
     const entries: Entry[] = [];
     for (c.lua_pushnil(L); c.lua_next(L, table); ) {
       c.lua_pushvalue(L, -2);
-      entries.push(take(this.#value(L, depth + 1)));
+      entries.push(convert(this.#value(L, depth + 1)));
     }
     return entries;
   }

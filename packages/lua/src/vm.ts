@@ -44,7 +44,7 @@ export class Vm extends Memory {
   /** Whether the memory has grown. WebAssembly memory cannot shrink, so only `renew` frees it. */
   hasGrown = false;
   /** The size of the memory of a new instance. */
-  readonly firstBytes: number;
+  readonly initialBytes: number;
   /** The address of `string.format`. */
   format = 0;
   readonly #names = new Map<string, number>();
@@ -56,7 +56,7 @@ export class Vm extends Memory {
   constructor() {
     super();
     this.c = this.#instantiate();
-    this.firstBytes = this.bytes.length;
+    this.initialBytes = this.bytes.length;
     this.#firstCallback = this.c.__indirect_function_table.length;
     this.begin();
   }
@@ -177,7 +177,7 @@ export class Vm extends Memory {
 
   #fillTable(): void {
     const table = this.c.__indirect_function_table;
-    for (const one of this.#wrapped) table.set(table.grow(1), one);
+    for (const callback of this.#wrapped) table.set(table.grow(1), callback);
   }
 
   #instantiate(): CApi {
@@ -225,7 +225,7 @@ export class Vm extends Memory {
     const { exports } = instanceOf(compiled, { host: Object.fromEntries(imports) });
     // The copy has faster properties.
     const c = { ...exports } as unknown as CApi;
-    this.see(c.memory.buffer);
+    this.setViews(c.memory.buffer);
     c.__wasm_call_ctors();
     return c;
   }
@@ -241,7 +241,7 @@ export class Vm extends Memory {
       ),
     );
     this.hasGrown = true;
-    this.see(memory.buffer);
+    this.setViews(memory.buffer);
     return true;
   }
 }

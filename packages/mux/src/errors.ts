@@ -1,6 +1,6 @@
 /**
  * - `address-in-use`: another process listens on the address
- * - `bind-failed`: it is impossible to listen on the address for another reason; see `cause`
+ * - `bind-failed`: listening failed for another reason; see `cause`
  */
 export type MuxErrorCode = 'address-in-use' | 'bind-failed';
 

@@ -65,7 +65,7 @@ const types: readonly string[] = [
   'application/x-www-form-urlencoded',
 ];
 
-const numbers: ReadonlyMap<string, number> = new Map(types.map((type, number) => [type, number]));
+const typeIndexes: ReadonlyMap<string, number> = new Map(types.map((type, number) => [type, number]));
 
 /** A flag: the type is stored before the value. */
 const typeInValue = 0x100;
@@ -82,7 +82,7 @@ export function typedValue(
   value: Uint8Array,
 ): { readonly value: Uint8Array; readonly flags: number } {
   if (contentType === undefined || contentType === '') return { value, flags: 0 };
-  const number = numbers.get(contentType);
+  const number = typeIndexes.get(contentType);
   if (number !== undefined) return { value, flags: number };
   const { length } = contentType;
   if (length > maxTypeBytes)
@@ -108,14 +108,14 @@ export function splitTyped(stored: Uint8Array): { readonly contentType: string; 
 }
 
 /** The last decoded type. Most values of an application have the same one. */
-let last = { bytes: new Uint8Array(0), text: types[0]! };
+let lastDecoded = { bytes: new Uint8Array(0), text: types[0]! };
 
 function decodeType(bytes: Uint8Array): string {
-  if (equalBytes(bytes, last.bytes)) return last.text;
+  if (equalBytes(bytes, lastDecoded.bytes)) return lastDecoded.text;
   const text = String.fromCharCode(...bytes);
   // A restored file can contain anything. An invalid type must not get into a header.
-  last = { bytes: new Uint8Array(bytes), text: headerText.test(text) ? text : types[0]! };
-  return last.text;
+  lastDecoded = { bytes: new Uint8Array(bytes), text: headerText.test(text) ? text : types[0]! };
+  return lastDecoded.text;
 }
 
 /**

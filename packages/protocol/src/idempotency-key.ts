@@ -12,7 +12,7 @@ export const maxIdempotencyKeyBytes = 255;
  */
 export function parseIdempotencyKey(header: string | readonly string[] | undefined): string | undefined {
   if (header === undefined) return undefined;
-  const key = typeof header === 'string' ? (quoted(header) ?? bare.exec(header)?.[0]) : undefined;
+  const key = typeof header === 'string' ? (parseQuoted(header) ?? unquotedKey.exec(header)?.[0]) : undefined;
   if (key === undefined || key.length > maxIdempotencyKeyBytes)
     throw new DcacheError(
       'bad-argument',
@@ -22,9 +22,9 @@ export function parseIdempotencyKey(header: string | readonly string[] | undefin
 }
 
 /** Visible ASCII without quotes, backslashes and commas. A comma would separate two headers. */
-const bare = /^[\x21\x23-\x2b\x2d-\x5b\x5d-\x7e]+$/;
+const unquotedKey = /^[\x21\x23-\x2b\x2d-\x5b\x5d-\x7e]+$/;
 const sfString = /^"((?:[\x20\x21\x23-\x5b\x5d-\x7e]|\\["\\])+)"$/;
 
-function quoted(header: string): string | undefined {
+function parseQuoted(header: string): string | undefined {
   return sfString.exec(header)?.[1]?.replace(/\\(.)/g, '$1');
 }

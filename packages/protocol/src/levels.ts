@@ -43,9 +43,9 @@ const nestedSetManyLevel = 14;
 /** The highest feature level that this version knows. */
 export const latestLevel: number = 14;
 
-/** Returns the feature level needed to write a key. `first` is the level needed in database 0. */
-function levelOfKey(key: Uint8Array, first: number): number {
-  if (databaseOf(key) === 0) return first;
+/** Returns the feature level needed to write a key. `baseLevel` is the level needed in database 0. */
+function levelOfKey(key: Uint8Array, baseLevel: number): number {
+  if (databaseOf(key) === 0) return baseLevel;
   return isLibrariesKey(key) ? collectionsLevel : databasesLevel;
 }
 

@@ -1,16 +1,16 @@
 /** The id of an entry in a stream: milliseconds and a sequence number, with 64 bits each. */
 export type StreamId = bigint;
 
-const half = 64n;
+const sequenceBits = 64n;
 const maxExact = BigInt(Number.MAX_SAFE_INTEGER);
-export const lastSequence: bigint = 2n ** half - 1n;
+export const lastSequence: bigint = 2n ** sequenceBits - 1n;
 
 export function idOf(ms: bigint, sequence: bigint): StreamId {
-  return (ms << half) | sequence;
+  return (ms << sequenceBits) | sequence;
 }
 
 export function msOf(id: StreamId): bigint {
-  return id >> half;
+  return id >> sequenceBits;
 }
 
 export function sequenceOf(id: StreamId): bigint {

@@ -27,7 +27,7 @@ export async function restoreState(
  * committed, so every log in the cluster records this node and its `context`.
  */
 export async function bootstrapCluster(storage: LogStorage, id: NodeId, context: Uint8Array = noBytes): Promise<void> {
-  if (hasBegun(storage)) return;
+  if (isInitialized(storage)) return;
   const data = encodeConfChange({ changes: [{ type: ConfChangeType.addNode, nodeId: id }], context });
   const entry = { index: 1, term: 1, type: EntryType.confChangeV2, data };
   await storage.append([entry], { term: 1, vote: noNode, commit: 1 });
@@ -43,7 +43,7 @@ export async function bootstrapWithState(
   id: NodeId,
   context: Uint8Array = noBytes,
 ): Promise<SnapshotMetadata | undefined> {
-  if (hasBegun(storage)) return undefined;
+  if (isInitialized(storage)) return undefined;
   const metadata = { index: 1, term: 1, confState: { ...emptyConfState, voters: [id] } };
   const change = { transition: Transition.auto, changes: [{ type: ConfChangeType.addNode, nodeId: id }], context };
   stateMachine.applyMembership(change, metadata.confState, metadata.index);
@@ -53,7 +53,7 @@ export async function bootstrapWithState(
   return metadata;
 }
 
-function hasBegun(storage: LogStorage): boolean {
+function isInitialized(storage: LogStorage): boolean {
   return storage.lastIndex() > 0 || storage.initialState().hardState.term > 0;
 }
 

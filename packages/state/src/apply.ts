@@ -125,7 +125,7 @@ function updateValue(keyspace: Keyspace, key: Uint8Array, update: ValueUpdate, n
     keyspace.tell('set', key, ++keyspace.revision, { by: eventOf(update), isTimed });
     // The expiry time has already passed, so the store did not keep the entry.
     if (hasExpired(expiresAtMs, stampMs)) keyspace.tell('expired', key, keyspace.revision);
-    return okWith(keyspace.revision, outcome.said);
+    return okWith(keyspace.revision, outcome.replyFields);
   }
   const { expiresAtMs } = outcome;
   entries.expire(key, { revision: ++keyspace.revision, expiresAtMs });

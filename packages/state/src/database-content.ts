@@ -24,7 +24,7 @@ interface DatabaseHost {
   readonly eviction: EvictionPolicy;
   revision: number;
   readonly onWarning: WarningListener;
-  tell(kind: ChangeKind, key: Uint8Array, revision: number, more?: Pick<Change, 'database'>): void;
+  tell(kind: ChangeKind, key: Uint8Array, revision: number, details?: Pick<Change, 'database'>): void;
 }
 
 const noKey = new Uint8Array();

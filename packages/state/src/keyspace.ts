@@ -21,7 +21,7 @@ export interface Keyspace {
   /** Returns the result of a long update if it was computed before. */
   prepared(key: Uint8Array, update: ItemsUpdate): Prepared | undefined;
   /** Reports a change. */
-  tell(kind: ChangeKind, key: Uint8Array, revision: number, more?: Pick<Change, 'by' | 'isTimed'>): void;
+  tell(kind: ChangeKind, key: Uint8Array, revision: number, details?: Pick<Change, 'by' | 'isTimed'>): void;
 }
 
 /** The methods of the store that create collections without a key. */

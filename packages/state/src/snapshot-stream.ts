@@ -28,28 +28,28 @@ export async function readSnapshotStream(
   onRest: (chunk: Uint8Array) => void,
 ): Promise<void> {
   let parts: Uint8Array[] | undefined = [];
-  let held = 0;
-  let wanted = preludeBytes;
+  let bufferedBytes = 0;
+  let neededBytes = preludeBytes;
   for await (const chunk of chunks) {
     if (parts === undefined) {
       onRest(chunk);
       continue;
     }
     parts.push(chunk);
-    held += chunk.length;
-    if (held < wanted) continue;
+    bufferedBytes += chunk.length;
+    if (bufferedBytes < neededBytes) continue;
     const bytes = concatBytes(parts);
     parts = [bytes];
-    wanted = preludeBytes + headerBytes(bytes);
-    if (held < wanted) continue;
-    const header = bytes.subarray(preludeBytes, wanted);
+    neededBytes = preludeBytes + headerBytes(bytes);
+    if (bufferedBytes < neededBytes) continue;
+    const header = bytes.subarray(preludeBytes, neededBytes);
     if (crc32(header) !== new DataView(bytes.buffer).getUint32(4))
       throw new BytesError(`the snapshot's header of ${header.length} bytes does not match its checksum`);
     onHeader(header);
-    if (held > wanted) onRest(bytes.subarray(wanted));
+    if (bufferedBytes > neededBytes) onRest(bytes.subarray(neededBytes));
     parts = undefined;
   }
-  if (parts !== undefined) throw new BytesError(`the snapshot ends inside its header, after ${held} bytes`);
+  if (parts !== undefined) throw new BytesError(`the snapshot ends inside its header, after ${bufferedBytes} bytes`);
 }
 
 function headerBytes(bytes: Uint8Array): number {

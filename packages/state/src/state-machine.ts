@@ -325,17 +325,17 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
 
   #applyOne(command: Command): Reply {
     const session = takesSession(command) ? command.session : undefined;
-    if (session) return this.#sessions.once(session, this.#content.stampMs, () => this.#applyKeyed(command));
-    return this.#applyKeyed(command);
+    if (session) return this.#sessions.once(session, this.#content.stampMs, () => this.#applyIdempotently(command));
+    return this.#applyIdempotently(command);
   }
 
-  #applyKeyed(command: Command): Reply {
+  #applyIdempotently(command: Command): Reply {
     const idempotency = 'idempotency' in command ? command.idempotency : undefined;
-    if (!idempotency) return this.#change(command);
-    return this.#idempotency.once(idempotency, this.#content.stampMs, () => this.#change(command));
+    if (!idempotency) return this.#execute(command);
+    return this.#idempotency.once(idempotency, this.#content.stampMs, () => this.#execute(command));
   }
 
-  #change(command: Command): Reply {
+  #execute(command: Command): Reply {
     const content = this.#content;
     switch (command.type) {
       case CommandType.touch:

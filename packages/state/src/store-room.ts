@@ -85,7 +85,7 @@ export class StoreRoom implements Room {
     if (timesFields(operation)) timed ??= finish(timedFields(store.get(key)?.collection, operation, stampMs));
     const timesBytes = timed ? store.growthOfTimes(key, timed) : 0;
     const bytes = timesBytes + (added.length === 0 ? 0 : store.growthOf(target, collection, added));
-    return bytes === 0 ? undefined : this.#make(bytes);
+    return bytes === 0 ? undefined : this.#makeRoom(bytes);
   }
 
   /** The replaced entry's memory counts as available. */
@@ -94,13 +94,13 @@ export class StoreRoom implements Room {
     const bytes = store.growthOfNew(key, collection);
     if (bytes > store.stats().maxBytes) return refused('too-large');
     const oldBytes = store.sizeOf(key);
-    const refusal = this.#make(Math.max(0, bytes - oldBytes));
+    const refusal = this.#makeRoom(Math.max(0, bytes - oldBytes));
     // If the old entry was evicted, its memory was counted twice, so make room for the full size.
-    return !refusal && oldBytes > 0 && !store.has(key) ? this.#make(bytes) : refusal;
+    return !refusal && oldBytes > 0 && !store.has(key) ? this.#makeRoom(bytes) : refusal;
   }
 
   forMove(key: Uint8Array, to: Uint8Array, keeps: boolean): Reply | undefined {
-    return this.#make(Math.max(0, to.length - key.length) + (keeps ? this.#host.store.sizeOf(key) : 0));
+    return this.#makeRoom(Math.max(0, to.length - key.length) + (keeps ? this.#host.store.sizeOf(key) : 0));
   }
 
   /** If the entries did not fit together, the last one would evict the first. */
@@ -126,7 +126,7 @@ export class StoreRoom implements Room {
   }
 
   /** Evicts entries until `growth` more bytes fit. */
-  #make(growth: number): Reply | undefined {
+  #makeRoom(growth: number): Reply | undefined {
     if (growth > 0 && this.#isFilled()) return refused('full');
     for (;;) {
       const result = this.#host.store.makeRoom(growth);
@@ -159,7 +159,7 @@ function addedBy(store: Store, key: Uint8Array, operation: ItemsOperation): read
     case ItemsOperationType.put:
       return (operation.rules & PutRule.add) === 0
         ? operation.items
-        : operation.items.map(({ member }) => item(member, longest));
+        : operation.items.map(({ member }) => item(member, longestInteger));
     case ItemsOperationType.putTimed:
       return operation.items;
     case ItemsOperationType.insert:
@@ -185,4 +185,4 @@ function addedBy(store: Store, key: Uint8Array, operation: ItemsOperation): read
 }
 
 /** A placeholder with the maximum length of a 64-bit decimal integer. */
-const longest = new Uint8Array(20);
+const longestInteger = new Uint8Array(20);

@@ -30,7 +30,7 @@ export type ValueUpdate = Exclude<Update, ItemsUpdate | MoveUpdate>;
  */
 export type Outcome =
   | { readonly refusal: Reply }
-  | { readonly write: Written; readonly said: ReplyFields }
+  | { readonly write: Written; readonly replyFields: ReplyFields }
   | { readonly expiresAtMs: number };
 
 const notInteger: Outcome = { refusal: { type: ReplyType.notInteger, revision: 0 } };
@@ -55,8 +55,9 @@ export function applyUpdate(
   newExpiresAtMs = 0,
 ): Outcome {
   const keptMs = entry?.expiresAtMs ?? newExpiresAtMs;
-  const isAny = update.type === UpdateType.expire || (update.type === UpdateType.replace && update.event !== undefined);
-  if (entry?.collection && !isAny) return wrongType;
+  const acceptsAnyType =
+    update.type === UpdateType.expire || (update.type === UpdateType.replace && update.event !== undefined);
+  if (entry?.collection && !acceptsAnyType) return wrongType;
   switch (update.type) {
     case UpdateType.add:
       return add(entry, update.amount, expiresAt(update.expiry, keptMs, stampMs));
@@ -68,7 +69,10 @@ export function applyUpdate(
       const { value, flags, expiry, event } = update;
       const replyFields = entry &&
         !event && { value: entry.large ? bareValue(entry) : new Uint8Array(bareValue(entry)) };
-      return { write: { value, flags, expiresAtMs: expiresAt(expiry, keptMs, stampMs) }, said: replyFields || {} };
+      return {
+        write: { value, flags, expiresAtMs: expiresAt(expiry, keptMs, stampMs) },
+        replyFields: replyFields || {},
+      };
     }
     case UpdateType.expire:
       return expire(entry, expiresAt(update.expiry, keptMs, stampMs), update.only);
@@ -81,7 +85,7 @@ function add(entry: Entry | undefined, amount: bigint, newExpiresAtMs: number): 
   const sum = value + amount;
   if (!isInteger64(sum)) return overflow;
   const text = utf8(String(sum));
-  return { write: rewritten(entry, text, newExpiresAtMs), said: { value: text } };
+  return { write: rewritten(entry, text, newExpiresAtMs), replyFields: { value: text } };
 }
 
 function writeAt(
@@ -100,13 +104,13 @@ function writeAt(
     const { flags, expiresAtMs } = entry;
     return {
       write: withLarge(new PatchedValue(entry, offset, bytes), { flags, expiresAtMs }),
-      said: { count: length },
+      replyFields: { count: length },
     };
   }
   const value = new Uint8Array(length);
   value.set(bareValue(entry));
   value.set(bytes, offset);
-  return { write: rewritten(entry, value, newExpiresAtMs), said: { count: length } };
+  return { write: rewritten(entry, value, newExpiresAtMs), replyFields: { count: length } };
 }
 
 function expire(entry: Entry | undefined, expiresAtMs: number, only: ExpireOnly): Outcome {
@@ -117,14 +121,14 @@ function expire(entry: Entry | undefined, expiresAtMs: number, only: ExpireOnly)
 
 /** Whether a condition allows a change of an expiry time. 0 means never. */
 export function mayExpire(only: ExpireOnly, oldMs: number, newMs: number): boolean {
-  const now = oldMs === 0 ? Number.POSITIVE_INFINITY : oldMs;
-  const then = newMs === 0 ? Number.POSITIVE_INFINITY : newMs;
+  const current = oldMs === 0 ? Number.POSITIVE_INFINITY : oldMs;
+  const proposed = newMs === 0 ? Number.POSITIVE_INFINITY : newMs;
   return (
     only === ExpireOnly.always ||
     (only === ExpireOnly.ifNone && oldMs === 0) ||
     (only === ExpireOnly.ifSome && oldMs !== 0) ||
-    (only === ExpireOnly.ifLater && then > now) ||
-    (only === ExpireOnly.ifEarlier && then < now)
+    (only === ExpireOnly.ifLater && proposed > current) ||
+    (only === ExpireOnly.ifEarlier && proposed < current)
   );
 }
 

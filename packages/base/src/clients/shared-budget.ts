@@ -126,7 +126,7 @@ export class SharedBudget {
       if (!share.next) this.#waiting.delete(share);
     }
     if (this.#waiting.size === 0 || this.#overLimit.size >= 2) return;
-    const eligible = [...this.#waiting].filter((share) => !this.#overLimit.has(share) && this.#isMoving(share));
+    const eligible = [...this.#waiting].filter((share) => !this.#overLimit.has(share) && this.#isMakingProgress(share));
     for (const share of new Set([eligible[0], eligible.at(-1)])) {
       if (!share || this.#overLimit.size >= 2) continue;
       this.#overLimit.add(share);
@@ -136,7 +136,7 @@ export class SharedBudget {
   }
 
   /** A client that does not use its memory must not get more. */
-  #isMoving(share: Share): boolean {
+  #isMakingProgress(share: Share): boolean {
     return this.pausesWaiting || share.bytes === 0 || this.ticks - share.movedAt <= 1;
   }
 

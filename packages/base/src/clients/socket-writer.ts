@@ -3,14 +3,14 @@ import type { Duplex } from 'node:stream';
 import { inParts, isLent, returnBuffer } from '../bytes/buffer-pool.js';
 
 /** Maximum number of bytes buffered in the socket. Small enough to see whether a slow client reads. */
-const maxGivenBytes = 262_144;
+const maxBufferedBytes = 262_144;
 
 /** Writes a connection's output with backpressure, and releases borrowed buffers once they are written. */
 export class SocketWriter {
   readonly #socket: Socket;
   #parts: Uint8Array[] = [];
   #partsBytes = 0;
-  #givenBytes = 0;
+  #writtenBytes = 0;
 
   constructor(socket: Socket) {
     this.#socket = socket;
@@ -23,15 +23,15 @@ export class SocketWriter {
 
   /** Bytes that the operating system has accepted since the beginning. */
   get takenBytes(): number {
-    return this.#givenBytes - this.#socket.writableLength;
+    return this.#writtenBytes - this.#socket.writableLength;
   }
 
   /** Returns whether there is room for more. */
   write(parts: readonly Uint8Array[]): boolean {
-    if (parts.length === 1 && this.#parts.length === 0 && parts[0]!.length <= maxGivenBytes)
+    if (parts.length === 1 && this.#parts.length === 0 && parts[0]!.length <= maxBufferedBytes)
       return this.#writePart(parts[0]!);
     for (const part of parts) {
-      if (part.length > maxGivenBytes) this.#parts.push(...inParts(part, maxGivenBytes));
+      if (part.length > maxBufferedBytes) this.#parts.push(...inParts(part, maxBufferedBytes));
       else if (part.length > 0) this.#parts.push(part);
       this.#partsBytes += part.length;
     }
@@ -39,7 +39,7 @@ export class SocketWriter {
   }
 
   /** Must be called when the socket has drained. Returns whether there is room for more. */
-  flush(maxBytes: number = maxGivenBytes): boolean {
+  flush(maxBytes: number = maxBufferedBytes): boolean {
     let canWrite = !this.#socket.writableNeedDrain;
     let at = 0;
     this.#socket.cork();
@@ -58,7 +58,7 @@ export class SocketWriter {
   }
 
   #writePart(part: Uint8Array): boolean {
-    this.#givenBytes += part.length;
+    this.#writtenBytes += part.length;
     return writeAndReturn(this.#socket, part);
   }
 }

@@ -3,8 +3,8 @@
  * all of them, if any. Otherwise, it is the name with the fewest typos.
  */
 export function similar(given: string, names: readonly string[]): string | undefined {
-  const beginning = names.filter((name) => given.length > 1 && name.startsWith(given));
-  if (beginning.length > 0) return beginning.find((name) => beginning.every((one) => one.startsWith(name)));
+  const completions = names.filter((name) => given.length > 1 && name.startsWith(given));
+  if (completions.length > 0) return completions.find((name) => completions.every((one) => one.startsWith(name)));
   const [nearest] = names
     .filter((name) => Math.abs(name.length - given.length) < name.length)
     .map((name) => ({ name, distance: editDistance(given, name) }))
@@ -20,8 +20,8 @@ function editDistance(a: string, b: string): number {
   for (let i = 1; i <= a.length; i++) {
     const row = [i];
     for (let j = 1; j <= b.length; j++) {
-      const same = a[i - 1] === b[j - 1] ? 0 : 1;
-      let min = Math.min(rows[i - 1]![j]! + 1, row[j - 1]! + 1, rows[i - 1]![j - 1]! + same);
+      const substitutionCost = a[i - 1] === b[j - 1] ? 0 : 1;
+      let min = Math.min(rows[i - 1]![j]! + 1, row[j - 1]! + 1, rows[i - 1]![j - 1]! + substitutionCost);
       if (i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1])
         min = Math.min(min, rows[i - 2]![j - 2]! + 1);
       row.push(min);

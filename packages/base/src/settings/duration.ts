@@ -2,7 +2,7 @@ import { ArgumentError, show } from './argument.js';
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
 /** Accepted names of the units. */
-const words: Readonly<Record<string, string>> = {
+const unitAliases: Readonly<Record<string, string>> = {
   millisecond: 'ms',
   milliseconds: 'ms',
   sec: 's',
@@ -36,7 +36,7 @@ export function durationMs(text: string): number | undefined {
   let sum = 0;
   while (part.lastIndex < parts.length) {
     const [, number, word = ''] = part.exec(parts) ?? [];
-    const unit = Object.hasOwn(words, word) ? words[word]! : word;
+    const unit = Object.hasOwn(unitAliases, word) ? unitAliases[word]! : word;
     if (!Object.hasOwn(unitMs, unit)) return undefined;
     sum += Number(number) * unitMs[unit]!;
   }

@@ -16,13 +16,13 @@ export function secretText(bytes: Uint8Array, name: string): string {
   return new TextDecoder().decode(bytes);
 }
 
-const right = '(?:read(?:er|[-_]?only)?|ro|write(?:r)?|read[-_]?write|rw)';
+const permission = '(?:read(?:er|[-_]?only)?|ro|write(?:r)?|read[-_]?write|rw)';
 /** Excludes the characters that random base64 and base64url tokens consist of, except for padding. */
 const separator = '[:=,;|#@>()[\\]{}]';
 
 const nearMisses: readonly (readonly [pattern: RegExp, fault: string])[] = [
-  [new RegExp(`^[[(<]?${right}${separator}+[^=]`, 'i'), 'has no space between the permission and the token'],
-  [new RegExp(`${separator}${right}[\\])>]?$`, 'i'), 'has a permission after the token'],
+  [new RegExp(`^[[(<]?${permission}${separator}+[^=]`, 'i'), 'has no space between the permission and the token'],
+  [new RegExp(`${separator}${permission}[\\])>]?$`, 'i'), 'has a permission after the token'],
   [/^[[{]?["'`]|["'`][\]},;]?$/, 'has quotes, which would become part of the token; remove them'],
   [/^(?:\$\{.*\}|\$\(.*\)|\{\{.*\}\}|<.*>|\$[A-Z]+_[A-Z_]+)$/, 'is a placeholder; replace it with the token'],
   [/^(?:[a-z]+[-_]){0,4}(?:token|bearer|secret|password)[:=][^=]/i, 'has a name before the token; remove the name'],

@@ -45,7 +45,7 @@ class SharedBeat implements Beat {
     // Wrap the callback, because the same function may be scheduled twice.
     const call = (): void => run();
     this.#calls.set(beat, calls.add(call));
-    if (beat < this.#next) this.#wait(beat);
+    if (beat < this.#next) this.#schedule(beat);
     return () => void calls.delete(call);
   }
 
@@ -53,7 +53,7 @@ class SharedBeat implements Beat {
     return this.#originMs + this.#clock.monotonicMs();
   }
 
-  #wait(beat: number): void {
+  #schedule(beat: number): void {
     this.#cancel?.();
     this.#next = beat;
     this.#cancel = this.#clock.after(Math.max(0, Math.ceil(beat * beatMs - this.#nowMs())), () => this.#run(beat));
@@ -72,7 +72,7 @@ class SharedBeat implements Beat {
     } finally {
       // If a callback threw, this reschedules the remaining callbacks immediately.
       this.#next = Math.min(...this.#calls.keys());
-      if (this.#calls.size > 0) this.#wait(this.#next);
+      if (this.#calls.size > 0) this.#schedule(this.#next);
     }
   }
 }
@@ -91,12 +91,12 @@ export function withBeat(clock: Clock, originMs: number): Clock {
     beat,
     every(intervalMs, run) {
       if (intervalMs % beatMs !== 0) return clock.every(intervalMs, run);
-      const again = (): void => {
+      const repeat = (): void => {
         // Reschedule first, so that the timer continues even if `run` throws.
-        cancel = beat.near(beat.align(intervalMs), again);
+        cancel = beat.near(beat.align(intervalMs), repeat);
         run();
       };
-      let cancel = beat.near(beat.align(intervalMs), again);
+      let cancel = beat.near(beat.align(intervalMs), repeat);
       return () => cancel();
     },
   };

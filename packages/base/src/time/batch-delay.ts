@@ -7,7 +7,7 @@ const sufficientFraction = 0.8;
 /** Factor by which the expected size decays after each smaller batch. */
 const decay = 0.95;
 /**
- * A small batch waits at most for so many turns of the event loop, and for this time in milliseconds. On an idle node,
+ * The longest that a small batch waits, in event loop turns and in milliseconds. On an idle node,
  * ten turns take about 50 µs.
  */
 const maxTurns = 10;
@@ -32,11 +32,11 @@ export class BatchSizeEstimate {
   }
 }
 
-/** Lets a batch wait for some turns of the event loop while it is much smaller than recent ones. */
+/** Lets a batch wait a few event loop turns while it is much smaller than recent ones. */
 export class BatchDelay {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #batchSize = new BatchSizeEstimate();
-  /** The number of turns for which the current batch has waited, and when it began to. */
+  /** How many turns the current batch has waited, and since when. */
   #turns = 0;
   #sinceMs = 0;
 

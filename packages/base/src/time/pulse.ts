@@ -27,7 +27,7 @@ export class Pulse {
   }
 
   start(): void {
-    this.#wait();
+    this.#schedule();
   }
 
   stop(): void {
@@ -38,20 +38,20 @@ export class Pulse {
   /** Reports activity, which restores the short interval. */
   hurry(): void {
     this.#quietCalls = 0;
-    if (this.#isSlow && this.#cancel) this.#wait();
+    if (this.#isSlow && this.#cancel) this.#schedule();
   }
 
-  #wait(): void {
+  #schedule(): void {
     const { clock, intervalMs, quietMs, quietAfter, run } = this.#options;
     this.stop();
     this.#isSlow = this.#quietCalls >= quietAfter;
-    const askedMs = this.#isSlow ? quietMs(this.#quietCalls) : intervalMs;
-    const beat = this.#isSlow && clock.beat && askedMs % clock.beat.intervalMs === 0 ? clock.beat : undefined;
-    const delayMs = beat?.align(askedMs) ?? askedMs;
+    const requestedMs = this.#isSlow ? quietMs(this.#quietCalls) : intervalMs;
+    const beat = this.#isSlow && clock.beat && requestedMs % clock.beat.intervalMs === 0 ? clock.beat : undefined;
+    const delayMs = beat?.align(requestedMs) ?? requestedMs;
     const call = (): void => {
       this.#quietCalls++;
       // Reschedule first, so that the duration of `run` does not add to the interval.
-      this.#wait();
+      this.#schedule();
       if (run(delayMs)) this.hurry();
     };
     this.#cancel = beat ? beat.near(delayMs, call) : clock.after(delayMs, call);

@@ -8,11 +8,11 @@ const minBytes = 65_536;
 export class ResponseReader extends MessageReader {
   /** Grows through fractions of the final size, so that the last resize copies only a sixteenth of the message. */
   protected makeRoom(length: number, needed: number): void {
-    if (length <= this.held.length) return;
+    if (length <= this.buffer.length) return;
     let capacity = Number.isFinite(needed) ? needed : length;
     while (capacity > minBytes && capacity >= length * growth) capacity = Math.ceil(capacity / growth);
     const larger = Buffer.allocUnsafe(capacity);
-    this.held.copy(larger, 0, 0, this.heldBytes);
-    this.held = larger;
+    this.buffer.copy(larger, 0, 0, this.heldBytes);
+    this.buffer = larger;
   }
 }

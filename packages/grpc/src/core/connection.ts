@@ -40,12 +40,12 @@ export class Connection<Owner> extends Endpoint<Owner> {
 
   /** Withholds `bytes` from the connection window until `release`, while the caller retains request data. */
   hold(bytes: number): void {
-    this.giveWindow(-bytes);
+    this.replenishWindow(-bytes);
   }
 
   release(bytes: number): void {
     if (this.isClosed) return;
-    this.giveWindow(bytes);
+    this.replenishWindow(bytes);
     this.noteOutput();
   }
 
@@ -119,7 +119,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
     stream.isLocalEnded = true;
     // The response ended before the request: tell the client not to send the rest (RFC 9113 §8.1).
     if (!stream.isRemoteEnded) this.sender.resetStream(stream.id, ErrorCode.noError);
-    this.giveUp(stream);
+    this.closeLocally(stream);
   }
 
   protected override onEarlyClose(id: number, by: 'local' | 'remote'): void {
@@ -127,6 +127,6 @@ export class Connection<Owner> extends Endpoint<Owner> {
   }
 
   protected override onPingAck(payload: Uint8Array): void {
-    this.#shutdown.answered(payload, this.lastStream);
+    this.#shutdown.onPingAck(payload, this.lastStream);
   }
 }

@@ -153,7 +153,7 @@ export abstract class Endpoint<Owner> {
   reset(stream: Stream<Owner>, code: ErrorCode): void {
     if (stream.isClosed) return;
     this.sender.resetStream(stream.id, code);
-    this.giveUp(stream);
+    this.closeLocally(stream);
     this.noteOutput();
   }
 
@@ -254,15 +254,15 @@ export abstract class Endpoint<Owner> {
     if (from > to || from > end) throw protocolError('the padding is longer than the frame');
     // Flow control includes padding (RFC 9113 §6.1).
     const length = end - start;
-    this.giveWindow(length);
+    this.replenishWindow(length);
     const isEnd = (flags & Flag.endStream) !== 0;
     if (!stream) return this.onLateFrame(id, isEnd);
     if (stream.isRemoteEnded)
-      return this.#breakStream(stream, ErrorCode.streamClosed, 'DATA after the end of the stream');
-    if (!stream.hasHeaders) return this.breakMessage(stream, 'DATA before the headers');
+      return this.#failStream(stream, ErrorCode.streamClosed, 'DATA after the end of the stream');
+    if (!stream.hasHeaders) return this.rejectMalformed(stream, 'DATA before the headers');
     stream.receiveWindow -= length;
     if (stream.receiveWindow < 0)
-      return this.#breakStream(stream, ErrorCode.flowControlError, 'DATA exceeds the flow control window');
+      return this.#failStream(stream, ErrorCode.flowControlError, 'DATA exceeds the flow control window');
     if (!this.#fitsLength(stream, to - from, isEnd)) return;
     if (to - from !== length) this.consume(stream, length - (to - from));
     stream.isRemoteEnded = isEnd;
@@ -271,7 +271,7 @@ export abstract class Endpoint<Owner> {
   }
 
   /** Replenishes the connection window on receipt. The per-stream windows limit unprocessed data. */
-  protected giveWindow(bytes: number): void {
+  protected replenishWindow(bytes: number): void {
     this.#consumed += bytes;
     if (this.#consumed * 2 < this.limits.connectionWindow) return;
     this.sender.windowUpdate(0, this.#consumed);
@@ -283,20 +283,20 @@ export abstract class Endpoint<Owner> {
     if (stream.missingBytes === undefined) return true;
     stream.missingBytes -= bytes;
     if (isEnd ? stream.missingBytes === 0 : stream.missingBytes >= 0) return true;
-    this.breakMessage(stream, 'the length of the body differs from its content-length');
+    this.rejectMalformed(stream, 'the length of the body differs from its content-length');
     return false;
   }
 
   /** Ends the peer's message with a second header block. Returns false if that is invalid; then the stream is reset. */
   protected endWithTrailers(stream: Stream<Owner>, headers: HeaderList, isEnd: boolean): boolean {
     if (stream.isRemoteEnded) {
-      this.#breakStream(stream, ErrorCode.streamClosed, 'HEADERS after the end of the stream');
+      this.#failStream(stream, ErrorCode.streamClosed, 'HEADERS after the end of the stream');
       return false;
     }
     if (!isEnd || headers !== this.#validTrailers) {
       const fault = isEnd ? trailersFault(headers) : 'a second header block must end the stream';
       if (fault !== undefined) {
-        this.breakMessage(stream, fault);
+        this.rejectMalformed(stream, fault);
         return false;
       }
       this.#validTrailers = headers;
@@ -318,20 +318,20 @@ export abstract class Endpoint<Owner> {
     const stream = this.streams.get(id);
     if (end - start !== 5) {
       if (!stream) throw wrongSize('PRIORITY', end - start);
-      return this.#breakStream(stream, ErrorCode.frameSizeError, `PRIORITY must be 5 bytes, got ${end - start}`);
+      return this.#failStream(stream, ErrorCode.frameSizeError, `PRIORITY must be 5 bytes, got ${end - start}`);
     }
     if ((u32(bytes, start) & maxStreamId) !== id) return;
-    if (stream) return this.breakMessage(stream, 'a stream must not depend on itself');
+    if (stream) return this.rejectMalformed(stream, 'a stream must not depend on itself');
     // An idle stream cannot be reset.
     if (this.isIdle(id)) throw protocolError(`stream ${id} depends on itself`);
   }
 
   #onWindowUpdate(id: number, bytes: Uint8Array, start: number, end: number): void {
     if (end - start !== 4) throw wrongSize('WINDOW_UPDATE', end - start);
-    const more = u32(bytes, start) & maxWindow;
+    const increment = u32(bytes, start) & maxWindow;
     if (id === 0) {
-      if (more === 0) throw protocolError('the WINDOW_UPDATE increment must not be 0');
-      this.sender.openWindow(more);
+      if (increment === 0) throw protocolError('the WINDOW_UPDATE increment must not be 0');
+      this.sender.openWindow(increment);
       return;
     }
     const stream = this.streams.get(id);
@@ -339,10 +339,10 @@ export abstract class Endpoint<Owner> {
       if (this.isIdle(id)) throw protocolError(`WINDOW_UPDATE on stream ${id}, which was never opened`);
       return;
     }
-    if (more === 0)
-      return this.#breakStream(stream, ErrorCode.protocolError, 'the WINDOW_UPDATE increment must not be 0');
-    if (!this.sender.openStreamWindow(stream, more))
-      this.#breakStream(stream, ErrorCode.flowControlError, 'the flow control window exceeds 2^31 - 1');
+    if (increment === 0)
+      return this.#failStream(stream, ErrorCode.protocolError, 'the WINDOW_UPDATE increment must not be 0');
+    if (!this.sender.openStreamWindow(stream, increment))
+      this.#failStream(stream, ErrorCode.flowControlError, 'the flow control window exceeds 2^31 - 1');
   }
 
   #onPing(flags: number, id: number, payload: Uint8Array): void {
@@ -363,19 +363,19 @@ export abstract class Endpoint<Owner> {
   }
 
   /** Handles a stream error (RFC 9113 §5.4.2). */
-  #breakStream(stream: Stream<Owner>, code: ErrorCode, fault: string): void {
+  #failStream(stream: Stream<Owner>, code: ErrorCode, fault: string): void {
     this.sender.resetStream(stream.id, code);
-    this.giveUp(stream);
+    this.closeLocally(stream);
     this.#events.reset(stream, code, fault);
   }
 
-  protected breakMessage(stream: Stream<Owner>, fault: string): void {
+  protected rejectMalformed(stream: Stream<Owner>, fault: string): void {
     this.#events.malformed?.(fault);
-    this.#breakStream(stream, ErrorCode.protocolError, fault);
+    this.#failStream(stream, ErrorCode.protocolError, fault);
   }
 
   /** Closes a stream from this side. The peer may continue to send until it learns of it. */
-  protected giveUp(stream: Stream<Owner>): void {
+  protected closeLocally(stream: Stream<Owner>): void {
     this.#forget(stream);
     if (!stream.isRemoteEnded) this.onEarlyClose(stream.id, 'local');
   }

@@ -16,7 +16,7 @@ export class Http2FrameReader {
   readonly #onFrame: OnFrame;
   #prefaceBytes: number;
   /** An incomplete frame, or an incomplete frame header. */
-  #part: { bytes: Uint8Array; length: number } | undefined;
+  #partial: { bytes: Uint8Array; length: number } | undefined;
 
   /** Only a server expects the preface. */
   constructor(expectsPreface: boolean, onFrame: OnFrame) {
@@ -31,15 +31,16 @@ export class Http2FrameReader {
       if (bytes[at] !== clientPreface[this.#prefaceBytes])
         throw protocolError('the connection does not start with the HTTP/2 preface');
     while (at < bytes.length) {
-      if (this.#part) {
-        const used = this.#gather(this.#part, bytes, at);
+      if (this.#partial) {
+        const used = this.#gather(this.#partial, bytes, at);
         if (used === undefined) return;
         at += used;
         continue;
       }
       const start = at + frameHeaderBytes;
       const length = start <= bytes.length ? frameLength(bytes, at) : 0;
-      if (start + length > bytes.length) this.#part = { bytes: new Uint8Array(frameHeaderBytes + length), length: 0 };
+      if (start + length > bytes.length)
+        this.#partial = { bytes: new Uint8Array(frameHeaderBytes + length), length: 0 };
       else if (!this.#onFrame(bytes, at, start, start + length)) return;
       else at = start + length;
     }
@@ -54,15 +55,15 @@ export class Http2FrameReader {
     part.bytes.set(bytes.subarray(from, from + length), part.length);
     part.length += length;
     if (part.length < part.bytes.length) return length;
-    const whole = frameHeaderBytes + frameLength(part.bytes, 0);
-    if (part.length < whole) {
-      const grown = new Uint8Array(whole);
+    const frameBytes = frameHeaderBytes + frameLength(part.bytes, 0);
+    if (part.length < frameBytes) {
+      const grown = new Uint8Array(frameBytes);
       grown.set(part.bytes);
       part.bytes = grown;
       return length;
     }
-    this.#part = undefined;
-    return this.#onFrame(part.bytes, 0, frameHeaderBytes, whole) ? length : undefined;
+    this.#partial = undefined;
+    return this.#onFrame(part.bytes, 0, frameHeaderBytes, frameBytes) ? length : undefined;
   }
 }
 

@@ -32,7 +32,7 @@ export class GracefulShutdown {
   }
 
   /** Handles a PING acknowledgment. `lastStream` is the last stream that the client has opened. */
-  answered(payload: Uint8Array, lastStream: number): void {
+  onPingAck(payload: Uint8Array, lastStream: number): void {
     if (!this.#hasBegun || this.#isOver || payload[0] !== shutdownPing[0]) return;
     this.#isOver = true;
     this.#sender.goAway(lastStream, ErrorCode.noError, '');

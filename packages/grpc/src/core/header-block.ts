@@ -13,7 +13,7 @@ export interface BlockHead {
 }
 
 /** Receives a complete block: the bytes from `start` to `end`. They are valid only during the call. */
-export type TakeBlock = (head: BlockHead, bytes: Uint8Array, start: number, end: number) => void;
+export type OnBlock = (head: BlockHead, bytes: Uint8Array, start: number, end: number) => void;
 
 /**
  * Collects header blocks: a HEADERS frame, followed by CONTINUATION frames if it does not end the block (RFC 9113 §6.2,
@@ -23,13 +23,13 @@ export type TakeBlock = (head: BlockHead, bytes: Uint8Array, start: number, end:
  */
 export class HeaderBlocks {
   readonly #maxBytes: number;
-  readonly #take: TakeBlock;
+  readonly #onBlock: OnBlock;
   /** The incomplete block, if there is one. */
   #open: { readonly head: BlockHead; readonly parts: Uint8Array[]; bytes: number } | undefined;
 
-  constructor(maxBytes: number, take: TakeBlock) {
+  constructor(maxBytes: number, onBlock: OnBlock) {
     this.#maxBytes = maxBytes;
-    this.#take = take;
+    this.#onBlock = onBlock;
   }
 
   /** The stream of the incomplete block, or 0. */
@@ -51,7 +51,7 @@ export class HeaderBlocks {
     }
     if (from > to) throw protocolError('the padding is longer than the frame');
     const head = { stream: id, isEnd: (flags & Flag.endStream) !== 0, dependsOn };
-    if ((flags & Flag.endHeaders) !== 0) this.#take(head, bytes, from, to);
+    if ((flags & Flag.endHeaders) !== 0) this.#onBlock(head, bytes, from, to);
     else this.#open = { head, parts: [new Uint8Array(bytes.subarray(from, to))], bytes: to - from };
   }
 
@@ -74,6 +74,6 @@ export class HeaderBlocks {
       joined.set(piece, at);
       at += piece.length;
     }
-    this.#take(open.head, joined, 0, joined.length);
+    this.#onBlock(open.head, joined, 0, joined.length);
   }
 }

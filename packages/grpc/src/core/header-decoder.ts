@@ -15,11 +15,11 @@ export const tooLong: HeaderList = [];
 const entryOverhead = 32;
 
 /** Blocks up to this size are cached, because the next one on a connection is usually the same. */
-const maxRemembered = 64;
+const maxCachedBytes = 64;
 
 /** A short block and its list. The length is 0 if there is none, or if the table has changed since. */
-class RememberedBlock {
-  readonly bytes = new Uint8Array(maxRemembered);
+class CachedBlock {
+  readonly bytes = new Uint8Array(maxCachedBytes);
   length = 0;
   list: HeaderList = [];
 
@@ -44,8 +44,8 @@ export class HeaderDecoder {
   #tableBytes = 0;
   #tableLimit: number;
   /** Two cached blocks, because response headers and trailers alternate. */
-  #newer = new RememberedBlock();
-  #older = new RememberedBlock();
+  #newer = new CachedBlock();
+  #older = new CachedBlock();
 
   /** The current block. */
   #bytes: Uint8Array = this.#newer.bytes;
@@ -67,11 +67,11 @@ export class HeaderDecoder {
     this.#at = start;
     this.#end = end;
     this.#changed = false;
-    const list = this.#list();
+    const list = this.#readList();
     if (this.#changed) {
       this.#newer.length = 0;
       this.#older.length = 0;
-    } else if (end - start <= maxRemembered && list !== tooLong) {
+    } else if (end - start <= maxCachedBytes && list !== tooLong) {
       const block = this.#older;
       for (let i = start; i < end; i++) block.bytes[i - start] = bytes[i]!;
       block.length = end - start;
@@ -82,23 +82,23 @@ export class HeaderDecoder {
     return list;
   }
 
-  #list(): HeaderList {
+  #readList(): HeaderList {
     let list: string[] | undefined = [];
     let listBytes = 0;
     while (this.#at < this.#end) {
       const first = this.#bytes[this.#at]!;
       let entry: readonly [string, string];
       if (first >= 0x80) {
-        entry = this.#entry(this.#integer(7));
+        entry = this.#entry(this.#readInteger(7));
       } else if (first >= 0x40) {
-        entry = this.#literal(6);
+        entry = this.#readLiteral(6);
         this.#insert(entry);
       } else if (first >= 0x20) {
         if (list?.length !== 0) throw invalidBlock('the table size changes in the middle of a block');
-        this.#resize(this.#integer(5));
+        this.#resize(this.#readInteger(5));
         continue;
       } else {
-        entry = this.#literal(4);
+        entry = this.#readLiteral(4);
       }
       listBytes += entry[0].length + entry[1].length + entryOverhead;
       if (listBytes > this.#maxListBytes) list = undefined;
@@ -107,10 +107,10 @@ export class HeaderDecoder {
     return list ?? tooLong;
   }
 
-  #literal(prefixBits: number): readonly [string, string] {
-    const index = this.#integer(prefixBits);
-    const name = index === 0 ? this.#string() : this.#entry(index)[0];
-    return [name, this.#string()];
+  #readLiteral(prefixBits: number): readonly [string, string] {
+    const index = this.#readInteger(prefixBits);
+    const name = index === 0 ? this.#readString() : this.#entry(index)[0];
+    return [name, this.#readString()];
   }
 
   #entry(index: number): readonly [string, string] {
@@ -123,7 +123,7 @@ export class HeaderDecoder {
   }
 
   /** Decodes an integer (RFC 7541 §5.1). Refuses values above 2^28, which exceed all limits here. */
-  #integer(prefixBits: number): number {
+  #readInteger(prefixBits: number): number {
     const mask = (1 << prefixBits) - 1;
     let value = this.#bytes[this.#at++]! & mask;
     if (value < mask) return value;
@@ -136,10 +136,10 @@ export class HeaderDecoder {
     throw invalidBlock('an integer exceeds 2^28');
   }
 
-  #string(): string {
+  #readString(): string {
     if (this.#at >= this.#end) throw invalidBlock('a string is truncated');
     const isHuffman = this.#bytes[this.#at]! >= 0x80;
-    const length = this.#integer(7);
+    const length = this.#readInteger(7);
     const start = this.#at;
     const end = start + length;
     if (end > this.#end) throw invalidBlock('a string is longer than its block');

@@ -19,7 +19,7 @@ const firstIndex = 62;
 const minTableBytes = 1_024;
 
 /** A cached block. Valid until the table changes. */
-interface KnownBlock {
+interface CachedBlock {
   readonly others: readonly string[];
   readonly status: number;
   readonly fixed: readonly FixedHeader[];
@@ -33,7 +33,7 @@ interface KnownBlock {
  */
 export class HeaderEncoder {
   /** The number of each entry in the peer's table, in the order of insertion. */
-  readonly #at = new Map<FixedHeader, number>();
+  readonly #positions = new Map<FixedHeader, number>();
   /** The same entries in order, oldest first. */
   readonly #entries: FixedHeader[] = [];
   #inserted = 0;
@@ -45,8 +45,8 @@ export class HeaderEncoder {
   /** The smallest limit since the last block, if the next block must contain it. */
   #smallest: number | undefined;
   /** The last blocks of response headers and of requests or trailers. The next ones are usually the same. */
-  #lastResponse: KnownBlock | undefined;
-  #lastTrailers: KnownBlock | undefined;
+  #lastResponse: CachedBlock | undefined;
+  #lastTrailers: CachedBlock | undefined;
 
   /**
    * Sets the peer's SETTINGS_HEADER_TABLE_SIZE. After a reduction, the next block must announce the table size (RFC
@@ -82,9 +82,9 @@ export class HeaderEncoder {
     const out: number[] = [];
     if (this.#smallest !== undefined) this.#resize(out, this.#smallest);
     if (status === 200) out.push(0x88);
-    else if (status !== 0) literal(out, ':status', String(status), 0);
-    for (const header of fixed) this.#fixed(out, header);
-    for (let i = 0; i < others.length; i += 2) literal(out, others[i]!, others[i + 1]!, 0);
+    else if (status !== 0) writeLiteral(out, ':status', String(status), 0);
+    for (const header of fixed) this.#writeFixed(out, header);
+    for (let i = 0; i < others.length; i += 2) writeLiteral(out, others[i]!, others[i + 1]!, 0);
     return out;
   }
 
@@ -93,23 +93,23 @@ export class HeaderEncoder {
     this.#lastResponse = undefined;
     this.#lastTrailers = undefined;
     this.#tableBytes = Math.min(this.#limit, defaultTableBytes);
-    if (smallest < this.#tableBytes) integer(out, 0x20, 5, smallest);
-    integer(out, 0x20, 5, this.#tableBytes);
+    if (smallest < this.#tableBytes) writeInteger(out, 0x20, 5, smallest);
+    writeInteger(out, 0x20, 5, this.#tableBytes);
     this.#shrinkTo(smallest);
   }
 
-  #fixed(out: number[], header: FixedHeader): void {
-    const at = this.#at.get(header);
+  #writeFixed(out: number[], header: FixedHeader): void {
+    const at = this.#positions.get(header);
     if (at !== undefined) {
-      integer(out, 0x80, 7, firstIndex + this.#inserted - 1 - at);
+      writeInteger(out, 0x80, 7, firstIndex + this.#inserted - 1 - at);
       return;
     }
     const bytes = sizeOf(header);
-    const isKept = this.#tableBytes >= minTableBytes && bytes <= this.#tableBytes;
-    literal(out, header.name, header.value, isKept ? 0x40 : 0);
-    if (!isKept) return;
+    const isIndexed = this.#tableBytes >= minTableBytes && bytes <= this.#tableBytes;
+    writeLiteral(out, header.name, header.value, isIndexed ? 0x40 : 0);
+    if (!isIndexed) return;
     this.#shrinkTo(this.#tableBytes - bytes);
-    this.#at.set(header, this.#inserted++);
+    this.#positions.set(header, this.#inserted++);
     this.#entries.push(header);
     this.#usedBytes += bytes;
   }
@@ -118,7 +118,7 @@ export class HeaderEncoder {
   #shrinkTo(bytes: number): void {
     while (this.#usedBytes > bytes) {
       const oldest = this.#entries.shift()!;
-      this.#at.delete(oldest);
+      this.#positions.delete(oldest);
       this.#usedBytes -= sizeOf(oldest);
     }
   }
@@ -128,19 +128,19 @@ function sizeOf({ name, value }: FixedHeader): number {
   return name.length + value.length + entryOverhead;
 }
 
-function literal(out: number[], name: string, value: string, kind: number): void {
+function writeLiteral(out: number[], name: string, value: string, kind: number): void {
   out.push(kind);
-  string(out, name);
-  string(out, value);
+  writeString(out, name);
+  writeString(out, value);
 }
 
-function string(out: number[], text: string): void {
-  integer(out, 0, 7, text.length);
+function writeString(out: number[], text: string): void {
+  writeInteger(out, 0, 7, text.length);
   for (let i = 0; i < text.length; i++) out.push(text.charCodeAt(i) & 255);
 }
 
 /** Encodes an integer (RFC 7541 §5.1). `first` contains the bits before the prefix. */
-function integer(out: number[], first: number, prefixBits: number, value: number): void {
+function writeInteger(out: number[], first: number, prefixBits: number, value: number): void {
   const max = (1 << prefixBits) - 1;
   if (value < max) {
     out.push(first | value);

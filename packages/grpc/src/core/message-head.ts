@@ -108,12 +108,12 @@ function pseudoFault(pseudo: ReadonlyMap<string, string>, host: string | undefin
   if (path === undefined || !(path.startsWith('/') || (path === '*' && verb === 'OPTIONS')))
     return ':path is missing or invalid';
   if (authority?.includes('@')) return ':authority must not contain user information';
-  if (host !== undefined && authority !== undefined && normal(host) !== normal(authority))
+  if (host !== undefined && authority !== undefined && normalizeAuthority(host) !== normalizeAuthority(authority))
     return 'host and :authority differ';
   return undefined;
 }
 
 /** Removes the default port. */
-function normal(authority: string): string {
+function normalizeAuthority(authority: string): string {
   return authority.toLowerCase().replace(/:(?:80|443)?$/, '');
 }

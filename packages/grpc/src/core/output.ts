@@ -54,7 +54,7 @@ export class Output {
   }
 
   /** Copies a few bytes. */
-  small(bytes: ArrayLike<number>): void {
+  copy(bytes: ArrayLike<number>): void {
     this.#reserve(bytes.length);
     const slab = this.#slab;
     let at = this.#at;
@@ -65,7 +65,7 @@ export class Output {
   /** Adds bytes. Large and lent ones are not copied, so the caller must not modify them afterwards. */
   bytes(bytes: Uint8Array): void {
     if (bytes.length >= largeBytes || isLent(bytes)) {
-      this.#cut();
+      this.#endPart();
       this.#parts.push(bytes);
       this.#partsBytes += bytes.length;
       return;
@@ -77,7 +77,7 @@ export class Output {
 
   /** Returns and removes all output, in order. */
   take(): readonly Uint8Array[] {
-    this.#cut();
+    this.#endPart();
     const parts = this.#parts;
     this.#parts = [];
     this.#partsBytes = 0;
@@ -86,13 +86,13 @@ export class Output {
 
   #reserve(length: number): void {
     if (this.#at + length <= this.#slab.length) return;
-    this.#cut();
+    this.#endPart();
     this.#slab = new Uint8Array(Math.max(slabBytes, length));
     this.#start = 0;
     this.#at = 0;
   }
 
-  #cut(): void {
+  #endPart(): void {
     if (this.#at > this.#start) this.#parts.push(this.#slab.subarray(this.#start, this.#at));
     this.#partsBytes += this.#at - this.#start;
     this.#start = this.#at;

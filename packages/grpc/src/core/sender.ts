@@ -64,7 +64,7 @@ export class Sender<Owner> {
   }
 
   preface(): void {
-    this.#out.small(clientPreface);
+    this.#out.copy(clientPreface);
   }
 
   settings(settings: readonly (readonly [setting: number, value: number])[]): void {
@@ -81,12 +81,12 @@ export class Sender<Owner> {
 
   ping(flags: number, payload: Uint8Array): void {
     this.#out.frame(8, FrameType.ping, flags, 0);
-    this.#out.small(payload);
+    this.#out.copy(payload);
   }
 
-  windowUpdate(id: number, more: number): void {
+  windowUpdate(id: number, increment: number): void {
     this.#out.frame(4, FrameType.windowUpdate, 0, id);
-    this.#out.u32(more);
+    this.#out.u32(increment);
   }
 
   resetStream(id: number, code: ErrorCode): void {
@@ -94,12 +94,12 @@ export class Sender<Owner> {
     this.#out.u32(code);
   }
 
-  goAway(lastStream: number, code: ErrorCode, why: string): void {
-    const text = Uint8Array.from(why, (char) => char.charCodeAt(0) & 127);
+  goAway(lastStream: number, code: ErrorCode, reason: string): void {
+    const text = Uint8Array.from(reason, (char) => char.charCodeAt(0) & 127);
     this.#out.frame(8 + text.length, FrameType.goAway, 0, 0);
     this.#out.u32(lastStream);
     this.#out.u32(code);
-    this.#out.small(text);
+    this.#out.copy(text);
   }
 
   /** Sets the size of the peer's header table. See `HeaderEncoder`. */
@@ -114,10 +114,10 @@ export class Sender<Owner> {
         ErrorCode.flowControlError,
         `SETTINGS_INITIAL_WINDOW_SIZE must be at most ${maxWindow}, got ${window}`,
       );
-    const more = window - this.#streamWindow;
+    const increment = window - this.#streamWindow;
     this.#streamWindow = window;
     for (const stream of open) {
-      stream.sendWindow += more;
+      stream.sendWindow += increment;
       if (stream.sendWindow > maxWindow) throw windowTooLarge();
       if (stream.waitingBytes > 0 && stream.sendWindow > 0) this.#blocked.add(stream);
     }
@@ -130,8 +130,8 @@ export class Sender<Owner> {
   }
 
   /** Increases the window of the connection. */
-  openWindow(more: number): void {
-    this.#window += more;
+  openWindow(increment: number): void {
+    this.#window += increment;
     if (this.#window > maxWindow) throw windowTooLarge();
     this.flushAll();
   }
@@ -145,8 +145,8 @@ export class Sender<Owner> {
   }
 
   /** Increases the window of a stream. Returns false if it would exceed the maximum. */
-  openStreamWindow(stream: Stream<Owner>, more: number): boolean {
-    stream.sendWindow += more;
+  openStreamWindow(stream: Stream<Owner>, increment: number): boolean {
+    stream.sendWindow += increment;
     if (stream.sendWindow > maxWindow) return false;
     if (stream.waitingBytes > 0) this.#flush(stream);
     return true;
@@ -173,7 +173,7 @@ export class Sender<Owner> {
     const ends = isEnd ? Flag.endStream : 0;
     if (block.length <= this.#frameBytes) {
       this.#out.frame(block.length, FrameType.headers, ends | Flag.endHeaders, stream.id);
-      this.#out.small(block);
+      this.#out.copy(block);
       return;
     }
     for (let at = 0; at < block.length; at += this.#frameBytes) {
@@ -181,7 +181,7 @@ export class Sender<Owner> {
       const last = at + part.length === block.length ? Flag.endHeaders : 0;
       if (at === 0) this.#out.frame(part.length, FrameType.headers, ends | last, stream.id);
       else this.#out.frame(part.length, FrameType.continuation, last, stream.id);
-      this.#out.small(part);
+      this.#out.copy(part);
     }
   }
 
@@ -209,7 +209,7 @@ export class Sender<Owner> {
     const length = prefix.length + bytes.length;
     if (stream.waitingBytes === 0 && length <= Math.min(this.#window, stream.sendWindow, this.#frameBytes)) {
       this.#dataHead(stream, length, isEnd ? Flag.endStream : 0);
-      this.#out.small(prefix);
+      this.#out.copy(prefix);
       this.#out.bytes(bytes);
       if (isEnd) this.#events.ended(stream);
       return;

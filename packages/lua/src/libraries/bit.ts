@@ -2,7 +2,7 @@ import { type LuaFunction, LuaType, type State } from '../c-api.js';
 import type { Vm } from '../vm.js';
 import { type Library, library } from './library.js';
 
-/** The library `bit` of Redis: operations on integers of 32 bits. All results are signed. */
+/** Redis's `bit` library of 32-bit integer operations. All results are signed. */
 export function bitLibrary(vm: Vm): Library {
   // Adding 2^52 + 2^51 rounds to an integer and leaves it in the low bits of the mantissa.
   const sum = new Float64Array(1);

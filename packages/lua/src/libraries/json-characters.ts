@@ -1,4 +1,4 @@
-/** The bytes of the syntax of JSON. */
+/** JSON's syntax characters, as bytes. */
 export const Char = {
   quote: 0x22,
   comma: 0x2c,

@@ -5,8 +5,8 @@ import { Char, escapedCharacters, escapeLetters } from './json-characters.js';
 import { Setting, settingsOf } from './json-settings.js';
 
 /** The token names used in Redis's error messages. */
-const signs = '{}[]:,\0';
-const signNames = ['T_OBJ_BEGIN', 'T_OBJ_END', 'T_ARR_BEGIN', 'T_ARR_END', 'T_COLON', 'T_COMMA', 'T_END'];
+const punctuation = '{}[]:,\0';
+const punctuationNames = ['T_OBJ_BEGIN', 'T_OBJ_END', 'T_ARR_BEGIN', 'T_ARR_END', 'T_COLON', 'T_COMMA', 'T_END'];
 /** The number syntax that `strtod` accepts. */
 const numeral = /^[-+]?(?:0x[\da-f]+\.?[\da-f]*(?:p[-+]?\d+)?|(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?|inf(?:inity)?|nan)/i;
 
@@ -51,7 +51,7 @@ export class JsonDecoder {
     if (first === Char.quote) this.#string(L, 'value');
     else if (isDigit(first)) this.#number(L, 'value');
     else if (first === Char.objectBegin || first === Char.arrayBegin) this.#table(L, first === Char.objectBegin, depth);
-    else if (this.#simple(L, 'value') === undefined) this.#unexpected(L, 'value');
+    else if (this.#scalar(L, 'value') === undefined) this.#unexpected(L, 'value');
   }
 
   #table(L: State, isObject: boolean, depth: number): void {
@@ -83,17 +83,17 @@ export class JsonDecoder {
   }
 
   /** Pushes a scalar value and returns its token name, or returns undefined if the next token is not a scalar. */
-  #simple(L: State, expected: string): string | undefined {
+  #scalar(L: State, expected: string): string | undefined {
     const vm = this.#vm;
     const first = vm.bytes[this.#at];
     if (first === Char.quote) return this.#string(L, expected);
     if (isDigit(first) || first === Char.minus) return this.#number(L, expected);
-    const isTrue = this.#word('true');
-    if (isTrue || this.#word('false')) {
+    const isTrue = this.#consumeWord('true');
+    if (isTrue || this.#consumeWord('false')) {
       vm.pushBoolean(L, isTrue);
       return 'T_BOOLEAN';
     }
-    if (this.#word('null')) {
+    if (this.#consumeWord('null')) {
       vm.c.lua_getfield(L, Index.registry, this.#nullName);
       return 'T_NULL';
     }
@@ -101,7 +101,7 @@ export class JsonDecoder {
     return isNumber ? this.#number(L, expected) : undefined;
   }
 
-  #word(word: string): boolean {
+  #consumeWord(word: string): boolean {
     const { bytes } = this.#vm;
     for (let i = 0; i < word.length; i++) if (bytes[this.#at + i] !== word.charCodeAt(i)) return false;
     this.#at += word.length;
@@ -119,7 +119,7 @@ export class JsonDecoder {
       while (byte !== Char.quote && byte !== Char.backslash && byte !== 0) byte = bytes[++end];
       this.#at = end;
       vm.spend(1 + ((end - plain) >> 4));
-      if (byte === 0) this.#refuse(L, expected, 'unexpected end of string');
+      if (byte === 0) this.#fail(L, expected, 'unexpected end of string');
       if (byte === Char.quote && plain === first) {
         vm.c.lua_pushlstring(L, plain, end - plain);
         break;
@@ -138,21 +138,21 @@ export class JsonDecoder {
   #escape(L: State, expected: string): void {
     const { bytes, output } = this.#vm;
     const letter = String.fromCharCode(bytes[this.#at + 1]!);
-    const known = escapeLetters.indexOf(letter);
-    if (known !== -1) {
+    const escapeIndex = escapeLetters.indexOf(letter);
+    if (escapeIndex !== -1) {
       this.#at += 2;
-      return output.addByte(escapedCharacters.charCodeAt(known));
+      return output.addByte(escapedCharacters.charCodeAt(escapeIndex));
     }
-    if (letter !== 'u') this.#refuse(L, expected, 'invalid escape code');
+    if (letter !== 'u') this.#fail(L, expected, 'invalid escape code');
     const unit = this.#unitAt(this.#at);
     const isPair = unit >> 10 === 0xd800 >> 10;
     const low = isPair ? this.#unitAt(this.#at + 6) : unit;
-    if (unit < 0 || (low >> 10 === 0xdc00 >> 10) !== isPair) this.#refuse(L, expected, 'invalid unicode escape code');
+    if (unit < 0 || (low >> 10 === 0xdc00 >> 10) !== isPair) this.#fail(L, expected, 'invalid unicode escape code');
     this.#at += isPair ? 12 : 6;
     const code = isPair ? 0x1_0000 + (((unit & 0x3ff) << 10) | (low & 0x3ff)) : unit;
-    let more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x1_0000 ? 2 : 3;
-    output.addByte(more === 0 ? code : (0xff80 >> more) | (code >> (6 * more)));
-    while (more-- > 0) output.addByte(0x80 | ((code >> (6 * more)) & 0x3f));
+    let continuationBytes = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x1_0000 ? 2 : 3;
+    output.addByte(continuationBytes === 0 ? code : (0xff80 >> continuationBytes) | (code >> (6 * continuationBytes)));
+    while (continuationBytes-- > 0) output.addByte(0x80 | ((code >> (6 * continuationBytes)) & 0x3f));
   }
 
   /** The value of `\uXXXX`, or -1. */
@@ -177,7 +177,7 @@ export class JsonDecoder {
     const second = bytes[digits + 1]!;
     const isInvalid =
       !isDigit(bytes[digits]) || (bytes[digits] === Char.zero && (isDigit(second) || (second | 0x20) === 0x78));
-    if (isInvalid && !this.#setting(Setting.decodesInvalid)) this.#refuse(L, expected, 'invalid number');
+    if (isInvalid && !this.#setting(Setting.decodesInvalid)) this.#fail(L, expected, 'invalid number');
     let end = digits;
     let whole = 0;
     for (; isDigit(bytes[end]) && end - digits < maxExactDigits; end++) whole = 10 * whole + bytes[end]! - Char.zero;
@@ -188,7 +188,7 @@ export class JsonDecoder {
     }
     while (!endsNumber(bytes[end]!)) end++;
     vm.spend(4 + ((end - start) >> 2));
-    const [text] = numeral.exec(vm.latin1(start, end - start)) ?? this.#refuse(L, expected, 'invalid number');
+    const [text] = numeral.exec(vm.latin1(start, end - start)) ?? this.#fail(L, expected, 'invalid number');
     this.#at += text.length;
     vm.pushNumber(L, /[xn]/i.test(text) ? this.#convertInC(L, start, text.length) : Number(text));
     return 'T_NUMBER';
@@ -205,12 +205,13 @@ export class JsonDecoder {
   /** Raises an error that names the next token. */
   #unexpected(L: State, expected: string): never {
     const at = this.#at;
-    const name = signNames[signs.indexOf(String.fromCharCode(this.#vm.bytes[at]!))] ?? this.#simple(L, expected);
+    const name =
+      punctuationNames[punctuation.indexOf(String.fromCharCode(this.#vm.bytes[at]!))] ?? this.#scalar(L, expected);
     this.#at = at;
-    return this.#refuse(L, expected, name ?? 'invalid token');
+    return this.#fail(L, expected, name ?? 'invalid token');
   }
 
-  #refuse(L: State, expected: string, found: string): never {
+  #fail(L: State, expected: string, found: string): never {
     return this.#vm.fail(L, `Expected ${expected} but found ${found} at character ${this.#at - this.#start + 1}`);
   }
 

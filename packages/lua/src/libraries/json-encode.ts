@@ -6,10 +6,10 @@ import { positionOfKey } from './library.js';
 
 const typeNames = ['nil', 'boolean', 'userdata', 'number', 'string', 'table', 'function', 'userdata', 'thread'];
 
-/** For each byte its escape, or an empty text. */
+/** The escape sequence for each byte, or an empty string if it needs none. */
 const escapes = Array.from({ length: 256 }, (_, byte) => {
-  const known = escapedCharacters.indexOf(String.fromCharCode(byte));
-  if (known !== -1) return `\\${escapeLetters[known]}`;
+  const escapeIndex = escapedCharacters.indexOf(String.fromCharCode(byte));
+  if (escapeIndex !== -1) return `\\${escapeLetters[escapeIndex]}`;
   return byte < 0x20 || byte === 0x7f ? `\\u${byte.toString(16).padStart(4, '0')}` : '';
 });
 const isPlain = Uint8Array.from(escapes, (text) => Number(text === ''));
@@ -46,7 +46,7 @@ export class JsonEncoder {
     else if (type === LuaType.table) this.#table(L, depth);
     // The only userdata that a script can see is `cjson.null`.
     else if (type === LuaType.nil || type === LuaType.userdata) vm.output.addText('null');
-    else this.#refuse(L, type, 'type not supported');
+    else this.#fail(L, type, 'type not supported');
     vm.pop(L, 1);
   }
 
@@ -75,7 +75,7 @@ export class JsonEncoder {
   #number(L: State, number: number): void {
     const vm = this.#vm;
     const invalid = Number.isFinite(number) ? Invalid.written : this.#setting(Setting.invalidNumbers);
-    if (invalid === Invalid.refused) this.#refuse(L, LuaType.number, 'must not be NaN or Infinity');
+    if (invalid === Invalid.refused) this.#fail(L, LuaType.number, 'must not be NaN or Infinity');
     vm.output.addText(invalid === Invalid.null ? 'null' : vm.numberText(L, number, this.#setting(Setting.digits)));
   }
 
@@ -109,7 +109,7 @@ export class JsonEncoder {
         output.addByte(Char.quote);
         this.#number(L, vm.numberAt(key));
         output.addByte(Char.quote);
-      } else this.#refuse(L, type, 'table key must be a number or string');
+      } else this.#fail(L, type, 'table key must be a number or string');
       output.addByte(Char.colon);
       this.#value(L, depth + 1);
     }
@@ -132,14 +132,14 @@ export class JsonEncoder {
     const ratio = this.#setting(Setting.sparseRatio);
     const isDense = ratio === 0 || last <= this.#setting(Setting.sparseSafe) || last <= ratio * count;
     if (isDense && last < 2 ** 31) return last;
-    return this.#setting(Setting.convertsSparse) ? 0 : this.#refuse(L, LuaType.table, 'excessively sparse array');
+    return this.#setting(Setting.convertsSparse) ? 0 : this.#fail(L, LuaType.table, 'excessively sparse array');
   }
 
   #setting(setting: Setting): number {
     return this.#vm.words[this.#settings + setting]!;
   }
 
-  #refuse(L: State, type: number, reason: string): never {
+  #fail(L: State, type: number, reason: string): never {
     return this.#vm.fail(L, `Cannot serialise ${typeNames[type]}: ${reason}`);
   }
 }

@@ -5,7 +5,7 @@ import { JsonEncoder } from './json-encode.js';
 import { defaultSettings, settingFunctions } from './json-settings.js';
 import type { Library } from './library.js';
 
-/** The library `cjson` of Redis (RFC 8259). `cjson.null` is a userdata, which is also in the registry. */
+/** Redis's `cjson` library (RFC 8259). `cjson.null` is a userdata, which is also in the registry. */
 export function jsonLibrary(vm: Vm): Library {
   const encoder = new JsonEncoder(vm);
   const decoder = new JsonDecoder(vm);

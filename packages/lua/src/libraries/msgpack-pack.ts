@@ -87,7 +87,7 @@ export class Packer {
     }
   }
 
-  /** Writes an array or map header: `few + count`, `wideTag` with a 16-bit count, or `many + 1` with a 32-bit count. */
+  /** Writes an array or map header: `fixTag + count`, `wideTag` and 16 bits, or `wideTag + 1` and 32 bits. */
   #count(count: number, fixTag: number, wideTag: number): void {
     if (count < 16) this.#vm.output.addByte(fixTag + count);
     else if (count < 0x1_0000) this.#integer(wideTag, count, 2);

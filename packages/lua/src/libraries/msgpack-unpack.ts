@@ -11,7 +11,7 @@ const tooMany = 'too many values at once; use unpack_one or unpack_limit';
 export class Unpacker {
   readonly #vm: Vm;
   readonly #tooMany: number;
-  /** The addresses of the input that is left. */
+  /** The address range of the unread input. */
   #at = 0;
   #end = 0;
 
@@ -29,7 +29,7 @@ export class Unpacker {
     const text = vm.c.luaL_checklstring(L, 1, 0);
     const length = vm.lengthAt(vm.slot(L, 1));
     const isAll = limit === 0 && offset === 0;
-    // The messages of Redis show the lowest 32 bits.
+    // Redis's messages show only the low 32 bits.
     if (offset < 0 || limit < 0)
       vm.fail(L, `Invalid request to unpack with offset of ${offset | 0} and limit of ${length}.`);
     if (offset > length) vm.fail(L, `Start offset ${offset | 0} greater than input length ${length}.`);
@@ -60,7 +60,7 @@ export class Unpacker {
     else if (head === 0xca) vm.pushNumber(L, vm.view.getFloat32(this.#take(L, 4)));
     else if (head === 0xcb) vm.pushNumber(L, vm.view.getFloat64(this.#take(L, 8)));
     else if (head >= 0xcc && head <= 0xce) vm.pushNumber(L, this.#unsigned(L, 1 << (head - 0xcc)));
-    // Redis reads an unsigned integer of 64 bits as a signed one.
+    // Redis reads unsigned 64-bit integers as signed.
     else if (head >= 0xcf && head <= 0xd3) vm.pushNumber(L, this.#signed(L, 1 << (head & 3)));
     else if (head >= 0xd9 && head <= 0xdb) this.#string(L, this.#unsigned(L, 1 << (head - 0xd9)));
     else if (head >= 0xdc) this.#table(L, this.#unsigned(L, 2 << (head & 1)), head >= 0xde, depth);

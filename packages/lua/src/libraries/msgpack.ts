@@ -5,7 +5,7 @@ import { type Library, library } from './library.js';
 import { Packer } from './msgpack-pack.js';
 import { Unpacker } from './msgpack-unpack.js';
 
-/** The library `cmsgpack` of Redis, after the specification of MessagePack. */
+/** Redis's `cmsgpack` library, written from the MessagePack specification. */
 export function msgpackLibrary(vm: Vm): Library {
   const packer = new Packer(vm);
   const unpacker = new Unpacker(vm);

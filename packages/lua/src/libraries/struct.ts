@@ -2,7 +2,7 @@
 export const structLibrary: string = String.raw`
 local char, sub, reverse, frexp, ldexp = string.char, string.sub, string.reverse, math.frexp, math.ldexp
 
--- Integers, the lowest byte first. They have 64 bits, as in C on x86, and further bytes are zero.
+-- Little-endian integers. They have 64 bits, as in C on x86, and further bytes are zero.
 local function integerBytes(value, size)
   local bytes = {}
   value = value < 0 and -floor(-value) or floor(value)
@@ -19,7 +19,7 @@ local function integerFrom(bytes, isSigned)
   return high * 2 ^ 32 + low
 end
 
--- Floating-point numbers of IEEE 754, the lowest byte first. 'fraction' is the number of bits behind the point.
+-- Little-endian IEEE 754 floats. 'fraction' is the number of mantissa bits.
 local function floatBytes(value, size, fraction)
   local max = 2 ^ (size * 8 - 1 - fraction) - 1
   local bias = (max - 1) / 2

@@ -187,7 +187,7 @@ export function v1SetResponse(reply: Reply): SetResponse {
 
 /** The keys have consecutive revisions, and the reply contains the last one. */
 export function v1SetManyResponse(reply: Reply, count: number): SetManyResponse {
-  if (reply.type !== ReplyType.ok && reply.count !== undefined) refuseMany(reply, reply.count);
+  if (reply.type !== ReplyType.ok && reply.count !== undefined) throwSetManyError(reply, reply.count);
   const last = checkStamped(reply);
   return create(SetManyResponseSchema, {
     revisions: Array.from({ length: count }, (_, at) => BigInt(last - count + 1 + at)),
@@ -227,7 +227,7 @@ export function checkStamped(reply: Reply): number {
 }
 
 /** Throws an error that names the failed set. */
-function refuseMany(reply: Reply, at: number): never {
+function throwSetManyError(reply: Reply, at: number): never {
   try {
     checkReply(reply);
   } catch (error) {

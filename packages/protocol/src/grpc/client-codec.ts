@@ -36,7 +36,11 @@ export function encodeGetRequest({ key, consistency, $unknown }: GetRequest): Bu
 
 export function encodeSetRequest(request: SetRequest): Buffer | undefined {
   const { key, value, ttlMs, condition, session } = request;
-  if (request.$unknown || !isNumber(ttlMs) || (condition.case === 'ifRevision' && !isNumber(condition.value)))
+  if (
+    request.$unknown ||
+    !isSafeUnsigned(ttlMs) ||
+    (condition.case === 'ifRevision' && !isSafeUnsigned(condition.value))
+  )
     return undefined;
   if (session && !isPlainStamp(session)) return undefined;
   writeBytes(1, key);
@@ -57,7 +61,8 @@ export function encodeIncrementRequest({
   $unknown,
 }: IncrementRequest): Buffer | undefined {
   const zigzag = amount < 0n ? -2n * amount - 1n : 2n * amount;
-  if ($unknown || !isNumber(zigzag) || !isNumber(ttlMs) || (session && !isPlainStamp(session))) return undefined;
+  if ($unknown || !isSafeUnsigned(zigzag) || !isSafeUnsigned(ttlMs) || (session && !isPlainStamp(session)))
+    return undefined;
   writeBytes(1, key);
   writeNumber(2, zigzag);
   writeNumber(3, ttlMs);
@@ -67,8 +72,9 @@ export function encodeIncrementRequest({
 }
 
 function isPlainStamp({ session, sequence, lowestUnanswered, ordered, $unknown }: SessionStamp): boolean {
-  if (ordered && (ordered.$unknown || !isNumber(ordered.sequence) || !isNumber(ordered.after))) return false;
-  return !$unknown && isNumber(session) && isNumber(sequence) && isNumber(lowestUnanswered);
+  if (ordered && (ordered.$unknown || !isSafeUnsigned(ordered.sequence) || !isSafeUnsigned(ordered.after)))
+    return false;
+  return !$unknown && isSafeUnsigned(session) && isSafeUnsigned(sequence) && isSafeUnsigned(lowestUnanswered);
 }
 
 function writeStamp(field: number, { session, sequence, lowestUnanswered, ordered }: SessionStamp): void {
@@ -175,7 +181,7 @@ export function decodeBatchResponse(bytes: Buffer, codecs: BatchCodecs): BatchRe
   });
 }
 
-function isNumber(value: bigint): boolean {
+function isSafeUnsigned(value: bigint): boolean {
   return value >= 0n && value <= maxNumber;
 }
 

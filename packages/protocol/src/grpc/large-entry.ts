@@ -25,7 +25,7 @@ export function encodeGetResponse(response: GetResponse): Buffer {
     const bytes = toBinary(GetResponseSchema, response);
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
-  const bytes = joined(partsOf(response));
+  const bytes = joinParts(partsOf(response));
   returnBuffer(entry.value);
   return bytes;
 }
@@ -46,7 +46,7 @@ export function encodeBatchResponse(batch: BatchResponse): Buffer {
     const gets = reads[at]!.flatMap((get) => field(firstField, partsOf(get)));
     return field(firstField, result.response.case === 'get' ? gets : field(secondField, gets));
   });
-  return joined(parts);
+  return joinParts(parts);
 }
 
 function partsOf({ entry }: GetResponse): Uint8Array[] {
@@ -64,7 +64,7 @@ function lengthOf(parts: readonly Uint8Array[]): number {
   return parts.reduce((sum, part) => sum + part.length, 0);
 }
 
-function joined(parts: readonly Uint8Array[]): Buffer {
+function joinParts(parts: readonly Uint8Array[]): Buffer {
   const bytes = lendBuffer(lengthOf(parts));
   let at = 0;
   for (const part of parts) {

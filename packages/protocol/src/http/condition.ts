@@ -53,7 +53,7 @@ export function judgeRead(
 }
 
 /** No value has this revision: with a million writes per second, that would take 285 years. */
-const neverRevision = Number.MAX_SAFE_INTEGER;
+const impossibleRevision = Number.MAX_SAFE_INTEGER;
 
 /**
  * The condition of a write, or undefined without one. If no ETag of the list can belong to a value, returns a condition
@@ -79,7 +79,7 @@ export function parseWriteCondition(match: Header, noneMatch: Header): Condition
       'bad-argument',
       'for a write, If-Match must be * or a single ETag from this server, such as "42"',
     );
-  const [revision = neverRevision] = revisions;
+  const [revision = impossibleRevision] = revisions;
   return { type: ConditionType.revision, revision };
 }
 
@@ -95,9 +95,9 @@ function revisionOf(etag: string): number | undefined {
 /**
  * An `entity-tag` of RFC 9110 §8.8.3 with the surrounding commas and spaces. A list may have empty elements (§5.6.1).
  */
-const element = /[\t ,]*((?:W\/)?"[!\x23-\x7e\x80-\xff]*")[\t ]*(?=,|$)/y;
+const etagPattern = /[\t ,]*((?:W\/)?"[!\x23-\x7e\x80-\xff]*")[\t ]*(?=,|$)/y;
 const listSyntax = '* or a comma-separated list of quoted ETags such as "42"';
-const nothing = /^[\t ,]*$/;
+const onlySeparators = /^[\t ,]*$/;
 
 function parseEtags(name: string, header: Header, expected = listSyntax): EtagList | undefined {
   if (header === undefined) return undefined;
@@ -106,13 +106,13 @@ function parseEtags(name: string, header: Header, expected = listSyntax): EtagLi
   const etags: string[] = [];
   let at = 0;
   for (;;) {
-    element.lastIndex = at;
-    const found = element.exec(text);
+    etagPattern.lastIndex = at;
+    const found = etagPattern.exec(text);
     if (!found) break;
     etags.push(found[1]!);
-    at = element.lastIndex;
+    at = etagPattern.lastIndex;
   }
-  if (etags.length === 0 || !nothing.test(text.slice(at)))
+  if (etags.length === 0 || !onlySeparators.test(text.slice(at)))
     // Show the header without additional quotes, because missing quotes are a common error.
     throw new DcacheError(
       'bad-argument',

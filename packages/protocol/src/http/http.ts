@@ -64,23 +64,23 @@ export type HttpRequest =
 
 /** Parses a request line and its headers. Throws a `DcacheError`. */
 export function parseHttpRequest(method: string, target: string, headers: HttpHeaders, limits: Limits): HttpRequest {
-  const cut = target.indexOf('?');
-  const path = cut === -1 ? target : target.slice(0, cut);
+  const queryStart = target.indexOf('?');
+  const path = queryStart === -1 ? target : target.slice(0, queryStart);
   if (isInternalPath(path)) {
-    const query = cut === -1 ? '' : target.slice(cut + 1);
+    const query = queryStart === -1 ? '' : target.slice(queryStart + 1);
     const keysRequest = parseKeysRequest(method, path, query, limits, textOf(headers['last-event-id']));
     if (keysRequest) return keysRequest;
     // For other methods, report the method as the error.
-    if (cut !== -1 && (method === 'GET' || method === 'HEAD')) checkNoParameters(path, target.slice(cut));
+    if (queryStart !== -1 && (method === 'GET' || method === 'HEAD')) checkNoParameters(path, target.slice(queryStart));
     return { kind: 'internal', path };
   }
   if (target === '*' && method === 'OPTIONS') throw methodNotAllowed(method);
   if (!path.startsWith('/'))
     throw new DcacheError('bad-argument', `the request target ${JSON.stringify(target.slice(0, 80))} is not a path`);
-  const named = path === '/' && cut !== -1 ? splitKey(target.slice(cut)) : undefined;
-  const text = named?.query ?? (cut === -1 ? '' : target.slice(cut));
+  const keyParameter = path === '/' && queryStart !== -1 ? splitKey(target.slice(queryStart)) : undefined;
+  const text = keyParameter?.query ?? (queryStart === -1 ? '' : target.slice(queryStart));
   const query = text === '' ? noParameters : parseQuery(method, text);
-  const key = decodeKey(named?.key ?? path.slice(1));
+  const key = decodeKey(keyParameter?.key ?? path.slice(1));
   if (key.length === 0 && method === 'GET')
     throw new DcacheError(
       'bad-argument',
@@ -99,7 +99,7 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
       };
     case 'POST':
     case 'PUT':
-      checkWhole(headers);
+      rejectPartialContent(headers);
       if (query.add !== undefined || query.touch !== undefined)
         return {
           kind: 'update',
@@ -164,7 +164,7 @@ function toExpiry(ttlMs: number): Expiry {
 }
 
 /** Refuses partial content, because it must not replace the whole value (RFC 9110 §14.5). */
-function checkWhole(headers: HttpHeaders): void {
+function rejectPartialContent(headers: HttpHeaders): void {
   const range = textOf(headers['content-range']);
   if (range === undefined) return;
   throw new DcacheError(

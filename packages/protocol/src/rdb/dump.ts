@@ -31,8 +31,8 @@ const templates = new Map<number, never>();
 export function opened(payload: Uint8Array): PayloadReader | undefined {
   if (payload.length < 11) return undefined;
   const bytes = new Uint8Array(payload.buffer, payload.byteOffset, payload.length);
-  const sum = new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(bytes.length - 8, true);
-  return sum === crc64(bytes.subarray(0, -8)) ? new PayloadReader(bytes.subarray(0, -10)) : undefined;
+  const checksum = new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(bytes.length - 8, true);
+  return checksum === crc64(bytes.subarray(0, -8)) ? new PayloadReader(bytes.subarray(0, -10)) : undefined;
 }
 
 /** Calls `visit` with each part of a dumped value. Returns false if the checksum is wrong. Throws a `PayloadError`. */

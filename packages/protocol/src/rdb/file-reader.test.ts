@@ -132,7 +132,7 @@ test('the error tells what a file is', () => {
   assert.deepEqual(read(Buffer.concat([empty, bytesOf('a'.repeat(40))]), 3), []);
   assert.throws(() => read(Buffer.concat([empty, bytesOf('*2\r\n$6\r\nSELECT\r\n')])), /append-only file/);
   assert.throws(() => read(bytesOf('*2\r\n$6\r\nSELECT\r\n')), /not an RDB file/);
-  assert.throws(() => read(fileOf('REDIS0099', `\x63${string('k')}`)), /type 99 are not supported/);
+  assert.throws(() => read(fileOf('REDIS0099', `\x63${string('k')}`)), /type 99 is not supported/);
   assert.throws(() => read(fileOf('VALKEY080', '\xf3')), /slot migration/);
   assert.throws(() => read(fileOf('REDIS0011', `\0${string('k')}\x80\xff\xff\xff\xff`)), /larger than 1 GiB/);
 });

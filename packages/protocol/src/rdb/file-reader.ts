@@ -55,7 +55,7 @@ const replicationMark = /^[0-9a-f]{0,40}$/;
 export class RdbFileReader {
   readonly #visitor: FileVisitor;
   readonly #context = { isValkey: false, templates: new Map<number, readonly Uint8Array[]>() };
-  readonly #run = this.#file();
+  readonly #parser = this.#readFile();
   #bytes: Uint8Array = new Uint8Array();
   #reader = new PayloadReader(this.#bytes);
   /** Chunks that wait until `#neededBytes` have arrived. */
@@ -98,7 +98,7 @@ export class RdbFileReader {
     this.#bytes = new Uint8Array(all.buffer, all.byteOffset, all.length);
     this.#reader = new PayloadReader(this.#bytes);
     this.#pendingChunks = [];
-    this.#run.next();
+    this.#parser.next();
   }
 
   /** Retries `read` until enough input has arrived. `read` must therefore finish reading before it has side effects. */
@@ -121,9 +121,9 @@ export class RdbFileReader {
     }
   }
 
-  *#file(): Generator<undefined, void> {
-    const version = yield* this.#step((reader) => this.#header(reader));
-    const record = (reader: PayloadReader): ValueSteps | boolean => this.#record(reader);
+  *#readFile(): Generator<undefined, void> {
+    const version = yield* this.#step((reader) => this.#readHeader(reader));
+    const record = (reader: PayloadReader): ValueSteps | boolean => this.#readRecord(reader);
     for (let steps = yield* this.#step(record); steps; steps = yield* this.#step(record)) {
       if (steps === true) continue;
       const { count, read } = steps;
@@ -139,7 +139,7 @@ export class RdbFileReader {
     throw new PayloadError(`unexpected data after the RDB end marker, as in an append-only file (AOF); ${aofAdvice}`);
   }
 
-  #header(reader: PayloadReader): number {
+  #readHeader(reader: PayloadReader): number {
     const [, redis, valkey] = /^(?:REDIS(\d{4})|VALKEY(\d{3}))$/.exec(fromLatin1(reader.take(9))) ?? [];
     if (redis === undefined && valkey === undefined) throw new PayloadError('not an RDB file');
     this.#context.isValkey = valkey !== undefined;
@@ -147,11 +147,11 @@ export class RdbFileReader {
   }
 
   /** Returns the steps of a key's value, true after another record, and false at the end. */
-  #record(reader: PayloadReader): ValueSteps | boolean {
+  #readRecord(reader: PayloadReader): ValueSteps | boolean {
     const type = reader.u8();
     if (type === FileMark.end) return false;
     if (type >= 0xf0) {
-      this.#mark(reader, type);
+      this.#readMark(reader, type);
       return true;
     }
     const key = reader.string();
@@ -168,7 +168,7 @@ export class RdbFileReader {
       );
   }
 
-  #mark(reader: PayloadReader, mark: number): void {
+  #readMark(reader: PayloadReader, mark: number): void {
     const { isValkey, templates } = this.#context;
     if (mark === FileMark.expiry) this.#expiresAtMs = expiryOf(reader.integer(8));
     else if (mark === FileMark.expirySeconds) this.#expiresAtMs = expiryOf(1_000 * reader.unsigned(4));

@@ -30,9 +30,9 @@ function skipFields(reader: PayloadReader): void {
 /** Skips the key metadata of modules (Redis 8.6): count | count x (class:4 bytes | fields) */
 export function skipKeyMetadata(reader: PayloadReader): void {
   reader.many(() => {
-reader.take(4);
-skipFields(reader);
-});
+    reader.take(4);
+    skipFields(reader);
+  });
 }
 
 /** Skips an array element (Redis 8.8): index | kind | 8 bytes for the kinds 1 and 2, else a string */

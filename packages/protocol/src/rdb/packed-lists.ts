@@ -6,7 +6,7 @@ import { counted, PayloadError, type PayloadReader } from './payload-reader.js';
  */
 
 /** The first byte after the last element. */
-const end = 0xff;
+const endMarker = 0xff;
 
 const decimal = (value: bigint | number): Uint8Array => utf8(String(value));
 
@@ -14,7 +14,7 @@ const decimal = (value: bigint | number): Uint8Array => utf8(String(value));
 export function listpack(reader: PayloadReader): Uint8Array[] {
   reader.take(6);
   const elements: Uint8Array[] = [];
-  for (let first = reader.u8(); first !== end; first = reader.u8()) {
+  for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
     const [element, bytes] = listpackElement(reader, first);
     elements.push(counted(element));
     // Skip the trailing length. A leading 0 means that it has one extra byte (see `sizeLength`).
@@ -46,11 +46,11 @@ function sizeBytes(size: number, hasShortSizes: boolean): Uint8Array {
  */
 export function packed(elements: readonly (Uint8Array | bigint)[], hasShortSizes = false): Uint8Array {
   const parts = elements.flatMap((element) => {
-    const own = typeof element === 'bigint' ? packedInteger(element) : packedString(element);
+    const encoded = typeof element === 'bigint' ? packedInteger(element) : packedString(element);
     return [
-      ...own,
+      ...encoded,
       sizeBytes(
-        own.reduce((sum, part) => sum + part.length, 0),
+        encoded.reduce((sum, part) => sum + part.length, 0),
         hasShortSizes,
       ),
     ];
@@ -64,7 +64,7 @@ export function packed(elements: readonly (Uint8Array | bigint)[], hasShortSizes
   );
   // A count of 65,535 tells Redis to count the elements itself.
   view.setUint16(4, Math.min(elements.length, 65_535), true);
-  return concatBytes([head, ...parts, Uint8Array.of(end)]);
+  return concatBytes([head, ...parts, Uint8Array.of(endMarker)]);
 }
 
 function packedInteger(value: bigint): readonly Uint8Array[] {
@@ -110,7 +110,7 @@ function listpackElement(reader: PayloadReader, first: number): readonly [Uint8A
 export function ziplist(reader: PayloadReader): Uint8Array[] {
   reader.take(10);
   const elements: Uint8Array[] = [];
-  for (let first = reader.u8(); first !== end; first = reader.u8()) {
+  for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
     if (first === 0xfe) reader.take(4);
     elements.push(counted(ziplistElement(reader, reader.u8())));
   }
@@ -136,7 +136,8 @@ function ziplistElement(reader: PayloadReader, first: number): Uint8Array {
 /** A set of integers: the size of each one:u32 | count:u32 | integers */
 export function intset(reader: PayloadReader): Uint8Array[] {
   const size = reader.unsigned(4);
-  if (size !== 2 && size !== 4 && size !== 8) throw new PayloadError(`intset elements must be 2, 4 or 8 bytes, got ${size}`);
+  if (size !== 2 && size !== 4 && size !== 8)
+    throw new PayloadError(`intset elements must be 2, 4 or 8 bytes, got ${size}`);
   const elements: Uint8Array[] = [];
   for (let left = reader.unsigned(4); left > 0; left--) elements.push(counted(decimal(reader.integer(size))));
   return elements;
@@ -147,7 +148,7 @@ export function zipmap(reader: PayloadReader): Uint8Array[] {
   reader.u8();
   const lengthOf = (first: number): number => (first < 254 ? first : reader.unsigned(4));
   const elements: Uint8Array[] = [];
-  for (let first = reader.u8(); first !== end; first = reader.u8()) {
+  for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
     const field = reader.take(lengthOf(first));
     const length = lengthOf(reader.u8());
     const unused = reader.u8();

@@ -118,7 +118,7 @@ export class PayloadReader {
   /** A length. Its first byte can also announce an encoded string, which is an error here. */
   length(): number {
     // Most lengths have one or two bytes.
-    return this.#bytes[this.#at]! < 0x80 ? this.#head().length : toSafeNumber(this.wideLength());
+    return this.#bytes[this.#at]! < 0x80 ? this.#readLengthPrefix().length : toSafeNumber(this.wideLength());
   }
 
   /** A length that can have 64 bits, such as a part of an id. */
@@ -127,13 +127,13 @@ export class PayloadReader {
       this.u8();
       return this.wide();
     }
-    const { length, encoding } = this.#head();
+    const { length, encoding } = this.#readLengthPrefix();
     if (encoding !== undefined) throw new PayloadError('expected a length, got an encoded string');
     return BigInt(length);
   }
 
   string(): Uint8Array {
-    const { length, encoding } = this.#head();
+    const { length, encoding } = this.#readLengthPrefix();
     if (encoding === undefined) return this.take(length);
     if (encoding < 3) return utf8(String(this.integer(2 ** encoding)));
     if (encoding > 3) throw new PayloadError(`unknown string encoding ${encoding}`);
@@ -142,14 +142,14 @@ export class PayloadReader {
     if (bytes > Math.min(packedBytes * maxExpansion, maxStringBytes)) throw truncatedError();
     const packed = this.take(packedBytes);
     spend(bytes);
-    return expand(packed, bytes);
+    return decompressLzf(packed, bytes);
   }
 
   /** Reads a count, and as many elements. */
   many<Element>(read: () => Element): Element[] {
-    const found: Element[] = [];
-    for (let left = this.length(); left > 0; left--) found.push(counted(read()));
-    return found;
+    const elements: Element[] = [];
+    for (let left = this.length(); left > 0; left--) elements.push(counted(read()));
+    return elements;
   }
 
   /** Reads a string that contains a structure of its own. */
@@ -167,7 +167,7 @@ export class PayloadReader {
     return this.#at - count;
   }
 
-  #head(): { readonly length: number; readonly encoding?: number } {
+  #readLengthPrefix(): { readonly length: number; readonly encoding?: number } {
     const first = this.u8();
     const rest = first & 0x3f;
     switch (first >> 6) {
@@ -184,7 +184,7 @@ export class PayloadReader {
 }
 
 /** Expands the LZF compression: literal bytes, and copies of earlier ones. */
-function expand(packed: Uint8Array, bytes: number): Uint8Array {
+function decompressLzf(packed: Uint8Array, bytes: number): Uint8Array {
   // Every byte is written below. Small results share a block, which costs the garbage collector far less.
   const block = Buffer.allocUnsafe(bytes);
   const result = new Uint8Array(block.buffer, block.byteOffset, bytes);

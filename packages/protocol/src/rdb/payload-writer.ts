@@ -34,9 +34,9 @@ export function timeBytes(timeMs: number): Uint8Array {
 export const stringParts = (value: Uint8Array): readonly Uint8Array[] => [lengthBytes(value.length), value];
 
 /** Adds the version of the format and the checksum. */
-export function sealed(parts: readonly Uint8Array[], of: number = version): Uint8Array {
-  const body = concatBytes([...parts, Uint8Array.of(of, 0)]);
-  const sum = new Uint8Array(8);
-  new DataView(sum.buffer).setBigUint64(0, crc64(body), true);
-  return concatBytes([body, sum]);
+export function sealed(parts: readonly Uint8Array[], formatVersion: number = version): Uint8Array {
+  const body = concatBytes([...parts, Uint8Array.of(formatVersion, 0)]);
+  const checksum = new Uint8Array(8);
+  new DataView(checksum.buffer).setBigUint64(0, crc64(body), true);
+  return concatBytes([body, checksum]);
 }

@@ -66,7 +66,7 @@ export class StreamReader {
   readonly #type: number;
   #length = 0;
   #firstId = 0n;
-  #topId = -1n;
+  #highestId = -1n;
 
   constructor(type: number) {
     this.#type = type;
@@ -79,9 +79,9 @@ export class StreamReader {
     const entries = orUnreadable(() => readNode(key, part));
     if ('fault' in entries) return entries;
     for (const { id } of entries) {
-      if (id <= this.#topId) return { fault: 'stream IDs are out of order' };
+      if (id <= this.#highestId) return { fault: 'stream IDs are out of order' };
       if (this.#length++ === 0) this.#firstId = id;
-      this.#topId = id;
+      this.#highestId = id;
     }
     return { entries, raw: reader.since(start) };
   }
@@ -93,17 +93,18 @@ export class StreamReader {
     const isOld = type === streamTypes.old;
     if (reader.length() !== this.#length) faults.push('the stream length does not match the number of entries');
     const lastId = readId(reader);
-    if (this.#topId > lastId) faults.push('an entry ID exceeds the last ID of the stream');
+    if (this.#highestId > lastId) faults.push('an entry ID exceeds the last ID of the stream');
     if (!isOld) readId(reader);
     const highestDeletedId = isOld ? 0n : readId(reader);
     const about = { lastId, highestDeletedId, added: isOld ? this.#length : reader.length() };
     const groups = reader.many((): DumpedGroup => {
       const name = reader.string();
       const last = readId(reader);
-      const read = isOld ? this.#estimated(lastId, last) : entriesReadOf(reader.wideLength());
+      const read = isOld ? this.#estimateEntriesRead(lastId, last) : entriesReadOf(reader.wideLength());
       return { name, lastId: last, read, ...readConsumers(reader, type, faults) };
     });
-    if (new TextSet(groups.map(({ name }) => fromLatin1(name))).size < groups.length) faults.push('duplicate consumer group');
+    if (new TextSet(groups.map(({ name }) => fromLatin1(name))).size < groups.length)
+      faults.push('duplicate consumer group');
     const hasProducers = type >= streamTypes.withProducers && countProducers(reader) > 0;
     if (faults.length > 0) return { fault: faults[0]! };
     return { end: { about, groups, hasProducers }, type, raw: reader.since(start) };
@@ -113,7 +114,7 @@ export class StreamReader {
    * Estimates the entries-read counter for a group whose last delivered ID is `start`. Entries may have been deleted,
    * so it is known only at the start or end of the stream, and otherwise undefined.
    */
-  #estimated(last: StreamId, start: StreamId): number | undefined {
+  #estimateEntriesRead(last: StreamId, start: StreamId): number | undefined {
     if (this.#length === 0 || start < this.#firstId) return 0;
     if (start === last) return this.#length;
     return start === this.#firstId ? 1 : undefined;

@@ -42,47 +42,47 @@ export const valkeyVersion = 80;
 type Read = (reader: PayloadReader) => ValuePart;
 
 const singleStep = (read: Read): ValueSteps => ({ count: 1, read });
-const aString = singleStep((reader) => ({ value: reader.string() }));
+const stringSteps = singleStep((reader) => ({ value: reader.string() }));
 
 /** Reads a string that contains a structure of its own. */
-const inner =
+const nested =
   (read: Read): Read =>
   (reader) => {
     const part = reader.part();
     return orUnreadable(() => read(part));
   };
-const listNode = inner((part) => listOf(listpack(part)));
+const listNode = nested((part) => listOf(listpack(part)));
 
 /** Readers for the RDB types that start with an element count. Each element is one step. */
-const repeated: Readonly<Record<number, Read>> = {
+const elementReaders: Readonly<Record<number, Read>> = {
   [ValueType.list]: (reader) => listOf([reader.string()]),
   [ValueType.set]: (reader) => setOf([reader.string()]),
-  3: (reader) => sortedSetOf([item(reader.string(), undefined, oldScore(reader))]),
+  3: (reader) => sortedSetOf([item(reader.string(), undefined, readTextScore(reader))]),
   [ValueType.hash]: (reader) => hashOf([item(reader.string(), reader.string())]),
   [ValueType.sortedSet]: (reader) => sortedSetOf([item(reader.string(), undefined, reader.double())]),
-  14: inner((part) => listOf(ziplist(part))),
+  14: nested((part) => listOf(ziplist(part))),
   // Each node is one long element, or several that are packed.
   18: (reader) => (reader.length() === 1 ? listOf([reader.string()]) : listNode(reader)),
 };
 
 /** Readers for the RDB types that are decoded in a single step. */
-const whole: Readonly<Record<number, Read>> = {
+const singleStepReaders: Readonly<Record<number, Read>> = {
   7: (reader) => ({ foreign: `a value of the module type ${skipModule(reader)}` }),
-  9: inner((part) => hashOf(pairItems(zipmap(part)))),
-  10: inner((part) => listOf(ziplist(part))),
-  11: inner((part) => setOf(intset(part))),
-  12: inner((part) => sortedSetOf(scored(ziplist(part)))),
-  13: inner((part) => hashOf(pairItems(ziplist(part)))),
-  16: inner((part) => hashOf(pairItems(listpack(part)))),
-  17: inner((part) => sortedSetOf(scored(listpack(part)))),
-  20: inner((part) => setOf(listpack(part))),
+  9: nested((part) => hashOf(pairItems(zipmap(part)))),
+  10: nested((part) => listOf(ziplist(part))),
+  11: nested((part) => setOf(intset(part))),
+  12: nested((part) => sortedSetOf(itemsWithScores(ziplist(part)))),
+  13: nested((part) => hashOf(pairItems(ziplist(part)))),
+  16: nested((part) => hashOf(pairItems(listpack(part)))),
+  17: nested((part) => sortedSetOf(itemsWithScores(listpack(part)))),
+  20: nested((part) => setOf(listpack(part))),
 };
 
 /** Reads the beginning of a value of this type. Throws a `PayloadError`. */
 export function openValue(reader: PayloadReader, type: number, context: ValueContext): ValueSteps {
-  if (type === ValueType.string) return aString;
-  if (repeated[type]) return { count: reader.length(), read: repeated[type] };
-  if (whole[type]) return singleStep(whole[type]);
+  if (type === ValueType.string) return stringSteps;
+  if (elementReaders[type]) return { count: reader.length(), read: elementReaders[type] };
+  if (singleStepReaders[type]) return singleStep(singleStepReaders[type]);
   const steps = context.isValkey && type >= 22 ? openValkeyValue(reader, type) : openRedisValue(reader, type, context);
   if (!steps) throw new PayloadError(`value type ${type} is not supported and cannot be skipped`);
   return steps;
@@ -127,7 +127,7 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
     case 23:
     case 25:
       if (type === 25) header.take(8);
-      return singleStep(inner((part) => hashOf(timed(listpack(part)))));
+      return singleStep(nested((part) => hashOf(itemsWithExpiry(listpack(part)))));
     case 28: {
       const count = header.length();
       // The next insertion index.
@@ -142,11 +142,11 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
     // id.
     case 29:
     case 30: {
-      const own = type === 29 ? ownTemplate(header) : undefined;
+      const inlineFields = type === 29 ? readInlineTemplate(header) : undefined;
       return singleStep(
-        inner((part) => {
+        nested((part) => {
           const [id, ...values] = listpack(part);
-          const fields = own ?? template(integerOf(id));
+          const fields = inlineFields ?? template(integerOf(id));
           if (values.length !== fields.length) throw new PayloadError('a hash does not match its template');
           return hashOf(fields.map((field, at) => item(field, values[at]!)));
         }),
@@ -154,7 +154,7 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
     }
     case 31:
     case 32: {
-      const fields = type === 31 ? ownTemplate(header) : template(header.length());
+      const fields = type === 31 ? readInlineTemplate(header) : template(header.length());
       return { count: fields.length, read: (reader, step) => hashOf([item(fields[step]!, reader.string())]) };
     }
     default:
@@ -162,7 +162,7 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
   }
 }
 
-function ownTemplate(reader: PayloadReader): readonly Uint8Array[] {
+function readInlineTemplate(reader: PayloadReader): readonly Uint8Array[] {
   return reader.length() === 0 ? listpack(reader.part()) : reader.many(() => reader.string());
 }
 
@@ -194,7 +194,7 @@ function pairItems(elements: readonly Uint8Array[]): readonly Item[] {
 }
 
 /** Decodes (field, value, expiry) triples. An expiry of 0 means none. */
-function timed(elements: readonly Uint8Array[]): readonly Item[] {
+function itemsWithExpiry(elements: readonly Uint8Array[]): readonly Item[] {
   if (elements.length % 3 !== 0) throw new PayloadError('a field has no expiry time');
   return Array.from({ length: elements.length / 3 }, (_, at) =>
     item(elements[3 * at]!, elements[3 * at + 1]!, integerOf(elements[3 * at + 2])),
@@ -207,7 +207,7 @@ function integerOf(element: Uint8Array | undefined): number {
   return Number(text);
 }
 
-function scored(elements: readonly Uint8Array[]): readonly Item[] {
+function itemsWithScores(elements: readonly Uint8Array[]): readonly Item[] {
   return pairItems(elements).map(({ member, value }) => item(member, undefined, scoreOf(value)));
 }
 
@@ -216,7 +216,7 @@ function scoreOf(text: Uint8Array): number {
 }
 
 /** Reads a score from Redis 3 or earlier: length-prefixed text, where lengths 253 to 255 mean NaN, +inf and -inf. */
-function oldScore(reader: PayloadReader): number {
+function readTextScore(reader: PayloadReader): number {
   const length = reader.u8();
   if (length === 253) return Number.NaN;
   if (length > 253) return length === 254 ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;

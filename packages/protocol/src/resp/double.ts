@@ -67,9 +67,9 @@ function fromHexadecimal(text: string, power: number): number {
 function scaled(value: number, exponent: number): number {
   // `**` is not exact in all versions of V8.
   const half = Math.trunc(Math.abs(exponent) / 2);
-  const one = Number(1n << BigInt(half));
-  const other = Number(1n << BigInt(Math.abs(exponent) - half));
-  return exponent < 0 ? value / one / other : value * one * other;
+  const firstFactor = Number(1n << BigInt(half));
+  const secondFactor = Number(1n << BigInt(Math.abs(exponent) - half));
+  return exponent < 0 ? value / firstFactor / secondFactor : value * firstFactor * secondFactor;
 }
 
 /** Removes the zeros at the end of a fraction, and the decimal point if nothing follows it. */

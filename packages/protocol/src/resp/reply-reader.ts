@@ -6,7 +6,7 @@ const lineFeed = 0x0a;
 const noBytes = Buffer.alloc(0);
 
 /** An array whose elements have not all arrived. */
-interface Open {
+interface PartialAggregate {
   readonly kind: number;
   readonly items: ServerReply[];
   missing: number;
@@ -23,10 +23,10 @@ export class ReplyReader {
   #bytes: Buffer = noBytes;
   #at = 0;
   /** Chunks of an element that is incomplete, and the size at which it can be complete. */
-  #held: Buffer[] = [];
-  #heldBytes = 0;
+  #pendingChunks: Buffer[] = [];
+  #pendingBytes = 0;
   #neededBytes = 0;
-  readonly #open: Open[] = [];
+  readonly #open: PartialAggregate[] = [];
   readonly #maxBytes: number;
   /** The memory that the current reply needs so far. */
   #replyBytes = 0;
@@ -38,24 +38,24 @@ export class ReplyReader {
   }
 
   push(chunk: Buffer): void {
-    if (this.#heldBytes === 0) {
+    if (this.#pendingBytes === 0) {
       this.#bytes = chunk;
       this.#at = 0;
       return;
     }
-    this.#held.push(chunk);
-    this.#heldBytes += chunk.length;
-    if (this.#heldBytes < this.#neededBytes) return;
-    this.#bytes = Buffer.concat(this.#held, this.#heldBytes);
+    this.#pendingChunks.push(chunk);
+    this.#pendingBytes += chunk.length;
+    if (this.#pendingBytes < this.#neededBytes) return;
+    this.#bytes = Buffer.concat(this.#pendingChunks, this.#pendingBytes);
     this.#at = 0;
-    this.#held = [];
-    this.#heldBytes = 0;
+    this.#pendingChunks = [];
+    this.#pendingBytes = 0;
   }
 
   /** Returns the next complete reply, or undefined if more input is needed. Throws on invalid input. */
   next(): ServerReply | undefined {
     for (;;) {
-      const item = this.#element();
+      const item = this.#readElement();
       if (item === undefined) return undefined;
       const isTooLarge = this.#count(item instanceof Uint8Array ? item.length : 0);
       let value = item;
@@ -96,7 +96,7 @@ export class ReplyReader {
     return this.#skippedBytes === 0 ? null : this.#wait(0);
   }
 
-  #element(): ServerReply | undefined {
+  #readElement(): ServerReply | undefined {
     if (this.#skippedBytes > 0) return this.#skip();
     const bytes = this.#bytes;
     const at = this.#at;
@@ -134,7 +134,7 @@ export class ReplyReader {
       case Kind.set: {
         const missing = integerOf(bytes, at + 1, end - 1) * (kind === Kind.map ? 2 : 1);
         if (missing < 0) return nullArray;
-        const open: Open = { kind, items: [], missing };
+        const open: PartialAggregate = { kind, items: [], missing };
         if (missing === 0) return compound(open);
         this.#open.push(open);
         return open.items;
@@ -158,8 +158,8 @@ export class ReplyReader {
   /** Keeps the rest of the chunk until the element can be complete. */
   #wait(neededBytes: number): undefined {
     if (this.#at < this.#bytes.length) {
-      this.#held = [this.#bytes.subarray(this.#at)];
-      this.#heldBytes = this.#bytes.length - this.#at;
+      this.#pendingChunks = [this.#bytes.subarray(this.#at)];
+      this.#pendingBytes = this.#bytes.length - this.#at;
       this.#neededBytes = neededBytes;
     }
     this.#bytes = noBytes;
@@ -169,7 +169,7 @@ export class ReplyReader {
 }
 
 /** Builds an array, set or map once all its elements have arrived. */
-function compound({ kind, items }: Open): ServerReply {
+function compound({ kind, items }: PartialAggregate): ServerReply {
   if (kind === Kind.set) return new RespSet(items.map(toReply));
   if (kind !== Kind.map) return items;
   const replies = items.map(toReply);

@@ -44,7 +44,7 @@ const argumentOverheadBytes = 100;
 const maxAllocatedArguments = 16;
 /** Limits for a client that is not authenticated. Sufficient for AUTH and HELLO. */
 const maxUnauthenticatedArguments = 10;
-const strangerBytes = 16_384;
+const maxUnauthenticatedBytes = 16_384;
 
 /** Up to this many bytes around a large argument are copied, so that their chunks can go back to the buffer pool. */
 const maxCopiedBytes = 1_024;
@@ -75,7 +75,7 @@ export class RespRequestReader {
   #at = 0;
   /** Received chunks that wait until there are `#wantedBytes`. */
   #pendingChunks: Uint8Array[] = [];
-  #laterBytes = 0;
+  #pendingBytes = 0;
   #wantedBytes = 0;
   /** The incomplete argument's length. If it is large, `#joined` holds it once it has fully arrived. */
   #wantedLength = 0;
@@ -83,7 +83,7 @@ export class RespRequestReader {
   /**
    * Whether the current command began at the start of `#bytes`. `#large` is its large argument in that chunk, if any.
    */
-  #isAlone = false;
+  #startsChunk = false;
   #large: Uint8Array | undefined;
   /** Whether the next line is incomplete. */
   #waitsForLine = false;
@@ -93,8 +93,8 @@ export class RespRequestReader {
   #missing = -1;
   #argumentBytes = 0;
   /** Number of bytes to skip for an argument, and the length of the longest skipped argument of this command. */
-  #skipsBytes = 0;
-  #skippedBytes = 0;
+  #bytesToSkip = 0;
+  #longestSkippedBytes = 0;
   #hasTooManyArguments = false;
 
   constructor(limits: RespRequestLimits) {
@@ -104,38 +104,38 @@ export class RespRequestReader {
   /** The approximate memory of the bytes and arguments that `next` has not returned. */
   get heldBytes(): number {
     const argumentBytes = this.#argumentBytes + (this.#joined?.length ?? 0) + this.#count * argumentOverheadBytes;
-    return this.#bytes.length - this.#at + this.#laterBytes + argumentBytes;
+    return this.#bytes.length - this.#at + this.#pendingBytes + argumentBytes;
   }
 
   /** Number of bytes that the current argument still needs, as far as its length is known. */
   get missingBytes(): number {
-    return Math.max(0, this.#wantedBytes - (this.#bytes.length - this.#at) - this.#laterBytes);
+    return Math.max(0, this.#wantedBytes - (this.#bytes.length - this.#at) - this.#pendingBytes);
   }
 
   /** Adds received bytes. A lent chunk goes back to the buffer pool once it has been copied. */
   push(bytes: Uint8Array): void {
-    const skipped = Math.min(this.#skipsBytes, bytes.length);
-    this.#skipsBytes -= skipped;
+    const skipped = Math.min(this.#bytesToSkip, bytes.length);
+    this.#bytesToSkip -= skipped;
     const chunk = skipped === 0 ? bytes : bytes.subarray(skipped);
     if (chunk.length === 0) return;
     const left = this.#bytes.length - this.#at;
-    if (left === 0 && this.#laterBytes === 0) return this.#use(chunk);
+    if (left === 0 && this.#pendingBytes === 0) return this.#setInput(chunk);
     this.#pendingChunks.push(chunk);
-    this.#laterBytes += chunk.length;
-    if (left + this.#laterBytes < this.#wantedBytes) return;
+    this.#pendingBytes += chunk.length;
+    if (left + this.#pendingBytes < this.#wantedBytes) return;
     if (this.#wantedLength > maxEagerBytes) return this.#join(left);
-    if (this.#waitsForLine && left + this.#laterBytes <= maxLineBytes && !chunk.includes(lineFeed)) return;
-    this.#use(concatBytes([this.#bytes.subarray(this.#at), ...this.#pendingChunks]));
+    if (this.#waitsForLine && left + this.#pendingBytes <= maxLineBytes && !chunk.includes(lineFeed)) return;
+    this.#setInput(concatBytes([this.#bytes.subarray(this.#at), ...this.#pendingChunks]));
     for (const one of this.#pendingChunks) returnBuffer(one);
     this.#pendingChunks = [];
-    this.#laterBytes = 0;
+    this.#pendingBytes = 0;
   }
 
   /** Assembles a large argument from its chunks, then continues with the rest of the last chunk. */
   #join(left: number): void {
     const joined = lendBuffer(this.#wantedBytes);
     joined.set(this.#bytes.subarray(this.#at));
-    if (this.#isAlone && this.#at <= maxCopiedBytes) {
+    if (this.#startsChunk && this.#at <= maxCopiedBytes) {
       for (let i = 0; i < this.#count; i++) this.#arguments[i] = this.#arguments[i]!.slice();
       returnBuffer(this.#bytes);
     }
@@ -151,18 +151,18 @@ export class RespRequestReader {
     this.#joined = new Uint8Array(joined.buffer, joined.length - 2 - this.#wantedLength, this.#wantedLength);
     tie(this.#joined, joined);
     this.#pendingChunks = [];
-    this.#laterBytes = 0;
+    this.#pendingBytes = 0;
     const isKept = last.length - usedBytes > maxCopiedBytes;
-    this.#use(isKept ? last.subarray(usedBytes) : new Uint8Array(last.subarray(usedBytes)));
+    this.#setInput(isKept ? last.subarray(usedBytes) : new Uint8Array(last.subarray(usedBytes)));
     if (!isKept) returnBuffer(last);
   }
 
-  #use(bytes: Uint8Array): void {
+  #setInput(bytes: Uint8Array): void {
     this.#bytes = bytes;
     this.#buffer = bytes.buffer;
     this.#offset = bytes.byteOffset;
     this.#at = 0;
-    this.#isAlone = false;
+    this.#startsChunk = false;
     this.#large = undefined;
     this.#wantedBytes = 0;
     this.#wantedLength = 0;
@@ -177,12 +177,12 @@ export class RespRequestReader {
     while (this.#missing === -1) {
       if (this.#at >= this.#bytes.length) return undefined;
       if (this.#bytes[this.#at] !== star) {
-        const inline = this.#inline();
+        const inline = this.#readInline();
         if (inline === undefined || inline.length > 0) return inline;
         continue;
       }
-      this.#isAlone = this.#at === 0;
-      const count = this.#number('too big mbulk count string', 'invalid multibulk length');
+      this.#startsChunk = this.#at === 0;
+      const count = this.#readNumber('too big mbulk count string', 'invalid multibulk length');
       if (count === undefined) return undefined;
       if (count > maxArguments) throw new RespProtocolError('invalid multibulk length');
       if (this.isStranger && count > maxUnauthenticatedArguments)
@@ -192,23 +192,23 @@ export class RespRequestReader {
       this.#hasTooManyArguments = count > (this.#limits.maxArguments ?? maxArguments);
       this.#arguments = new Array<Uint8Array>(Math.min(count, maxAllocatedArguments));
     }
-    while (this.#missing > 0 || this.#skipsBytes > 0) {
-      if (this.#skipsBytes > 0) return undefined;
-      const argument = this.#argument();
+    while (this.#missing > 0 || this.#bytesToSkip > 0) {
+      if (this.#bytesToSkip > 0) return undefined;
+      const argument = this.#readArgument();
       if (argument === undefined) return undefined;
       if (!this.#hasTooManyArguments) this.#arguments[this.#count++] = argument;
       this.#missing--;
     }
-    const whole = this.#arguments;
-    if (this.#large && this.#isAlone && this.#at === this.#bytes.length) this.#tieToChunk(this.#large);
+    const args = this.#arguments;
+    if (this.#large && this.#startsChunk && this.#at === this.#bytes.length) this.#tieToChunk(this.#large);
     this.#large = undefined;
     this.#arguments = noArguments;
     this.#count = 0;
     this.#argumentBytes = 0;
     this.#missing = -1;
-    if (this.#skippedBytes === 0 && !this.#hasTooManyArguments) return whole;
-    const skippedBytes = this.#skippedBytes;
-    this.#skippedBytes = 0;
+    if (this.#longestSkippedBytes === 0 && !this.#hasTooManyArguments) return args;
+    const skippedBytes = this.#longestSkippedBytes;
+    this.#longestSkippedBytes = 0;
     throw new RespTooLargeError(skippedBytes);
   }
 
@@ -222,7 +222,7 @@ export class RespRequestReader {
     tie(large, this.#bytes);
   }
 
-  #argument(): Uint8Array | undefined {
+  #readArgument(): Uint8Array | undefined {
     const start = this.#at;
     const joined = this.#joined;
     if (joined) {
@@ -233,11 +233,11 @@ export class RespRequestReader {
     if (start >= this.#bytes.length) return undefined;
     if (this.#bytes[start] !== dollar)
       throw new RespProtocolError(`expected '$', got '${printable(this.#bytes[start]!)}'`);
-    const length = this.#number('too big bulk count string', 'invalid bulk length');
+    const length = this.#readNumber('too big bulk count string', 'invalid bulk length');
     if (length === undefined) return undefined;
     const { maxArgumentBytes, maxCommandBytes } = this.#limits;
     if (length < 0 || length > maxSkippedBytes) throw new RespProtocolError('invalid bulk length');
-    if (this.isStranger && length > strangerBytes) throw new RespProtocolError('unauthenticated bulk length');
+    if (this.isStranger && length > maxUnauthenticatedBytes) throw new RespProtocolError('unauthenticated bulk length');
     if (length > maxArgumentBytes || this.#argumentBytes + length > maxCommandBytes) return this.#skip(length);
     const end = this.#at + length;
     if (end + 2 > this.#bytes.length) {
@@ -257,13 +257,13 @@ export class RespRequestReader {
   #skip(length: number): Uint8Array {
     const available = Math.min(length + 2, this.#bytes.length - this.#at);
     this.#at += available;
-    this.#skipsBytes = length + 2 - available;
-    this.#skippedBytes = Math.max(this.#skippedBytes, length);
+    this.#bytesToSkip = length + 2 - available;
+    this.#longestSkippedBytes = Math.max(this.#longestSkippedBytes, length);
     return new Uint8Array();
   }
 
   /** Reads the number after `*` or `$`. Undefined while its line is incomplete; then nothing is consumed. */
-  #number(tooLongMessage: string, invalidMessage: string): number | undefined {
+  #readNumber(tooLongMessage: string, invalidMessage: string): number | undefined {
     const end = lineEndIn(this.#bytes, this.#at + 1);
     if (end === -1 || end + 1 >= this.#bytes.length) {
       if (this.#bytes.length - this.#at > maxLineBytes) throw new RespProtocolError(tooLongMessage);
@@ -276,7 +276,7 @@ export class RespRequestReader {
     return value;
   }
 
-  #inline(): readonly Uint8Array[] | undefined {
+  #readInline(): readonly Uint8Array[] | undefined {
     const end = this.#bytes.indexOf(lineFeed, this.#at);
     if (end === -1) {
       if (this.#bytes.length - this.#at > maxLineBytes) throw new RespProtocolError('too big inline request');
@@ -341,7 +341,7 @@ export function splitLine(line: Uint8Array): readonly Uint8Array[] | undefined {
         at++;
         continue;
       }
-      at = quoted(line, at + 1, quote, word);
+      at = readQuoted(line, at + 1, quote, word);
       // A space must follow a closing quote.
       if (at === -1 || (at < line.length && !isBlank(line[at]!))) return undefined;
     }
@@ -350,7 +350,7 @@ export function splitLine(line: Uint8Array): readonly Uint8Array[] | undefined {
 }
 
 /** Adds the text between quotes to the word. Returns the position after it, or -1 if the quote is not closed. */
-function quoted(line: Uint8Array, from: number, quote: number, word: number[]): number {
+function readQuoted(line: Uint8Array, from: number, quote: number, word: number[]): number {
   for (let at = from; at < line.length; at++) {
     const byte = line[at]!;
     if (byte === quote) return at + 1;

@@ -149,10 +149,10 @@ class Draft {
   }
 
   #remove(id: NodeId): void {
-    const known = this.voters.delete(id) || this.learners.has(id);
+    const wasMember = this.voters.delete(id) || this.learners.has(id);
     this.learners.delete(id);
     this.learnersNext.delete(id);
-    if (known && !this.outgoing.has(id)) this.left.add(id);
+    if (wasMember && !this.outgoing.has(id)) this.left.add(id);
   }
 }
 

@@ -86,12 +86,12 @@ export class RaftLog {
   tryAppend(prevIndex: number, prevTerm: number, entries: readonly Entry[], commit: number): number | undefined {
     if (!this.hasEntry(prevIndex, prevTerm)) return undefined;
     const lastNew = prevIndex + entries.length;
-    const fresh = this.#firstConflict(entries);
-    if (fresh < entries.length) {
-      const index = entries[fresh]!.index;
+    const conflictAt = this.#firstConflict(entries);
+    if (conflictAt < entries.length) {
+      const index = entries[conflictAt]!.index;
       if (index <= this.committed)
         invariantViolated(`entry ${index} conflicts with a committed one (committed to ${this.committed})`);
-      this.unstable.replaceFrom(fresh === 0 ? entries : entries.slice(fresh));
+      this.unstable.replaceFrom(conflictAt === 0 ? entries : entries.slice(conflictAt));
     }
     this.commitTo(Math.min(commit, lastNew));
     return lastNew;
@@ -146,15 +146,15 @@ export class RaftLog {
       const count = countWithin(this.unstable.peek(), lo - offset, hi - offset, maxBytes);
       return this.unstable.slice(lo, lo + count);
     }
-    const cut = Math.min(hi, offset);
-    const stored = this.#storage.entries(lo, cut, maxBytes);
+    const storedEnd = Math.min(hi, offset);
+    const stored = this.#storage.entries(lo, storedEnd, maxBytes);
     // If storage returned fewer entries, the next one would exceed the limit.
-    if (stored === undefined || hi <= offset || stored.length < cut - lo) return stored;
-    const left = maxBytes - entriesSize(stored);
-    if (left <= 0) return stored;
+    if (stored === undefined || hi <= offset || stored.length < storedEnd - lo) return stored;
+    const remainingBytes = maxBytes - entriesSize(stored);
+    if (remainingBytes <= 0) return stored;
     const unstable = this.unstable.peek();
-    const count = countWithin(unstable, 0, hi - offset, left);
-    if (count === 1 && entriesSize(unstable.slice(0, 1)) > left) return stored;
+    const count = countWithin(unstable, 0, hi - offset, remainingBytes);
+    if (count === 1 && entriesSize(unstable.slice(0, 1)) > remainingBytes) return stored;
     return stored.concat(this.unstable.slice(offset, offset + count));
   }
 

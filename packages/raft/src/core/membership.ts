@@ -19,7 +19,7 @@ import type { RaftState } from './state.js';
 // overwritten change needs no rollback. Old and new majorities overlap because only one change can be pending.
 
 /** The configuration after a change. Throws a `ConfChangeError` if the change is not possible. */
-function changed(from: ConfState, change: ConfChange): ChangedConfiguration {
+function configurationAfter(from: ConfState, change: ConfChange): ChangedConfiguration {
   const asV2 = asConfChangeV2(change);
   if (leavesJoint(asV2)) return leaveJoint(from);
   const joint = entersJoint(asV2);
@@ -37,7 +37,7 @@ export function refusalOf(state: RaftState, change: ConfChange | undefined): Con
   try {
     // No other change is pending, so this configuration will still be the current one. An impossible change must not be
     // committed: every node would fail on it, again after each restart.
-    changed(state.tracker.configuration, change);
+    configurationAfter(state.tracker.configuration, change);
   } catch (error) {
     if (error instanceof ConfChangeError) return 'invalid';
     throw error;
@@ -48,7 +48,7 @@ export function refusalOf(state: RaftState, change: ConfChange | undefined): Con
 /** Applies the change in the committed entry at `index`. Returns the members as of that index. */
 export function applyConfChange(state: RaftState, change: ConfChange, index: number): ConfState {
   if (index <= state.log.applied) return state.appliedMembers;
-  const next = changed(state.appliedMembers, change);
+  const next = configurationAfter(state.appliedMembers, change);
   state.appliedMembers = next.configuration;
   state.appliedChangeIndex = index;
   // If a snapshot arrived after this entry was returned, its members already include this change and later ones.
@@ -149,15 +149,15 @@ export function forsake(
 /** Returns the configuration that results from each unapplied membership change in the log. */
 export function pendingMembers(state: RaftState): readonly ConfState[] {
   const { log } = state;
-  const all: ConfState[] = [];
+  const configurations: ConfState[] = [];
   const includedIndex = Math.max(log.applied, state.appliedChangeIndex, state.restoredIndex);
   for (const { type, data, index } of log.slice(includedIndex + 1, log.lastIndex + 1, Number.POSITIVE_INFINITY) ?? []) {
     if (type === EntryType.normal) continue;
     const change = decodeConfChange(type, data);
     assertReadable(change, index);
-    all.push(changed(all.at(-1) ?? state.tracker.configuration, change).configuration);
+    configurations.push(configurationAfter(configurations.at(-1) ?? state.tracker.configuration, change).configuration);
   }
-  return all;
+  return configurations;
 }
 
 /** Fails if a committed change cannot be decoded. The leader checked that before it appended the entry. */

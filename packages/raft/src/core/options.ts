@@ -95,16 +95,16 @@ export function resolveOptions(options: RawNodeOptions): ResolvedOptions {
     stepDownOnRemoval: options.stepDownOnRemoval ?? true,
     trace: options.trace,
   };
-  wholeNumber('id', resolved.id, 1, 2 ** 52 - 1);
-  wholeNumber('applied', resolved.applied, 0);
-  wholeNumber('heartbeatTicks', resolved.heartbeatTicks, 1);
-  wholeNumber('electionTicks', resolved.electionTicks, resolved.heartbeatTicks + 1);
-  wholeNumber('maxPendingReads', resolved.maxPendingReads, 1);
-  wholeNumber('maxInflightMessages', resolved.maxInflightMessages, 1);
-  size('maxSizePerMessage', resolved.maxSizePerMessage, 0);
-  size('maxCommittedSizePerReady', resolved.maxCommittedSizePerReady, 1);
-  size('maxUncommittedSize', resolved.maxUncommittedSize, 1);
-  size('maxInflightBytes', resolved.maxInflightBytes, 1);
+  checkInteger('id', resolved.id, 1, 2 ** 52 - 1);
+  checkInteger('applied', resolved.applied, 0);
+  checkInteger('heartbeatTicks', resolved.heartbeatTicks, 1);
+  checkInteger('electionTicks', resolved.electionTicks, resolved.heartbeatTicks + 1);
+  checkInteger('maxPendingReads', resolved.maxPendingReads, 1);
+  checkInteger('maxInflightMessages', resolved.maxInflightMessages, 1);
+  checkSize('maxSizePerMessage', resolved.maxSizePerMessage, 0);
+  checkSize('maxCommittedSizePerReady', resolved.maxCommittedSizePerReady, 1);
+  checkSize('maxUncommittedSize', resolved.maxUncommittedSize, 1);
+  checkSize('maxInflightBytes', resolved.maxInflightBytes, 1);
   if (resolved.readOnly !== 'safe' && resolved.readOnly !== 'lease')
     throw new TypeError(`readOnly must be 'safe' or 'lease', got ${String(resolved.readOnly)}`);
   if (resolved.readOnly === 'lease' && !resolved.checkQuorum)
@@ -112,11 +112,11 @@ export function resolveOptions(options: RawNodeOptions): ResolvedOptions {
   return resolved;
 }
 
-function wholeNumber(name: string, value: number, min: number, max: number = Number.MAX_SAFE_INTEGER): void {
+function checkInteger(name: string, value: number, min: number, max: number = Number.MAX_SAFE_INTEGER): void {
   if (!Number.isSafeInteger(value) || value < min || value > max)
     throw new TypeError(`${name} must be an integer from ${min} to ${max}, got ${value}`);
 }
 
-function size(name: string, value: number, min: number): void {
-  if (value !== Number.POSITIVE_INFINITY) wholeNumber(name, value, min);
+function checkSize(name: string, value: number, min: number): void {
+  if (value !== Number.POSITIVE_INFINITY) checkInteger(name, value, min);
 }

@@ -51,14 +51,14 @@ export function majorityVote(voters: readonly NodeId[], votes: ReadonlyMap<NodeI
   if (voters.length === 0) return 'won';
   const quorum = Math.floor(voters.length / 2) + 1;
   let granted = 0;
-  let open = 0;
+  let undecided = 0;
   for (const id of voters) {
     const vote = votes.get(id);
-    if (vote === undefined) open++;
+    if (vote === undefined) undecided++;
     else if (vote) granted++;
   }
   if (granted >= quorum) return 'won';
-  return granted + open >= quorum ? 'pending' : 'lost';
+  return granted + undecided >= quorum ? 'pending' : 'lost';
 }
 
 /** Won if both halves are won, lost if one is lost. */

@@ -9,7 +9,7 @@ import { isAlive, type Owner, ownerWith, readOwner } from './lock-owner.js';
 import { listenIn, removeSocket } from './lock-socket.js';
 
 /** Interval between checks for a lost lock, in milliseconds. Each write is checked anyway. */
-const checkMs = 3_000;
+const checkIntervalMs = 3_000;
 
 /** The locks that this thread holds, keyed by absolute directory path. */
 const marks = new Map<string, LockMark>();
@@ -39,12 +39,12 @@ export async function lockDirectory(
   let stale = await staleOwner(directory, path);
   const token = randomBytes(8).toString('hex');
   const stopListening = await listenIn(directory, token);
-  const own = `${path}.${token}`;
+  const ownPath = `${path}.${token}`;
   try {
-    await writeWhole(own, `${JSON.stringify(ownerWith(token, stopListening !== undefined))}\n`);
+    await createFile(ownPath, `${JSON.stringify(ownerWith(token, stopListening !== undefined))}\n`);
     for (let attempt = 0; attempt < 8; attempt++) {
-      if (stale) await removeStale(directory, path, stale, own);
-      if (await tryLink(own, path)) return hold(directory, path, onLost, stopListening);
+      if (stale) await removeStale(directory, path, stale, ownPath);
+      if (await tryLink(ownPath, path)) return hold(directory, path, onLost, stopListening);
       stale = await staleOwner(directory, path);
     }
     throw new RaftError(
@@ -56,7 +56,7 @@ export async function lockDirectory(
     await stopListening?.();
     throw error;
   } finally {
-    await unlink(own).catch(() => {});
+    await unlink(ownPath).catch(() => {});
   }
 }
 
@@ -90,7 +90,7 @@ function hold(
     if (loss) onLost(new RaftError('foreign', loss));
     else timer.refresh();
   };
-  const timer = setTimeout(() => void check(), checkMs).unref();
+  const timer = setTimeout(() => void check(), checkIntervalMs).unref();
   const release = async (): Promise<void> => {
     clearTimeout(timer);
     if (marks.get(key) === mark) marks.delete(key);
@@ -106,7 +106,7 @@ function hold(
   };
 }
 
-async function writeWhole(path: string, text: string): Promise<void> {
+async function createFile(path: string, text: string): Promise<void> {
   const file = await open(path, 'wx', 0o600);
   try {
     await file.writeFile(text);
@@ -131,11 +131,12 @@ async function tryLink(from: string, to: string): Promise<boolean> {
  * then reads the file again. Only the holder of this takeover file removes the file, so it cannot belong to another
  * process by then. A takeover file whose own holder is dead is removed in the same way.
  */
-async function removeStale(directory: string, path: string, stale: Owner, own: string): Promise<void> {
+async function removeStale(directory: string, path: string, stale: Owner, ownPath: string): Promise<void> {
   const guard = resolve(directory, `lock.takeover.${stale.token}`);
-  if (!(await tryLink(own, guard))) {
+  if (!(await tryLink(ownPath, guard))) {
     const holder = await readOwner(guard);
-    if (holder !== undefined && !(await isAlive(directory, holder))) await removeStale(directory, guard, holder, own);
+    if (holder !== undefined && !(await isAlive(directory, holder)))
+      await removeStale(directory, guard, holder, ownPath);
     return;
   }
   try {

@@ -9,7 +9,7 @@ import type { DiskFile, FileSystem } from './file-system.js';
  * Error codes of directories that cannot be synced, because of permissions or because the file system does not support
  * it.
  */
-const withoutSync = new Set(['EACCES', 'EPERM', 'ENOENT', 'EINVAL', 'ENOTSUP', 'EROFS']);
+const unsyncableCodes = new Set(['EACCES', 'EPERM', 'ENOENT', 'EINVAL', 'ENOTSUP', 'EROFS']);
 
 /**
  * Makes the names in `directory` durable, and also its own name and those of its parents. It is unknown which of them
@@ -22,7 +22,7 @@ export async function syncDirectories(fileSystem: FileSystem, directory: string)
     try {
       await fileSystem.syncDirectory(ancestor);
     } catch (error) {
-      if (!withoutSync.has((error as { code?: string }).code ?? '')) throw cannotSync(ancestor, error);
+      if (!unsyncableCodes.has((error as { code?: string }).code ?? '')) throw cannotSync(ancestor, error);
     }
   }
 }

@@ -12,7 +12,7 @@ const reserveFiles = 8;
  * open its next segment. A temporary shortage must not look like a disk failure.
  */
 export class FileReserve {
-  readonly #held: number[] = [];
+  readonly #descriptors: number[] = [];
 
   /** Calls `open`. If too many files are open, closes a reserved descriptor and tries again. */
   async open<T>(open: () => Promise<T>): Promise<T> {
@@ -21,16 +21,16 @@ export class FileReserve {
       try {
         return await open();
       } catch (error) {
-        const held = isShortOfFiles(error) ? this.#held.pop() : undefined;
-        if (held === undefined) throw error;
-        closeSync(held);
+        const descriptor = isShortOfFiles(error) ? this.#descriptors.pop() : undefined;
+        if (descriptor === undefined) throw error;
+        closeSync(descriptor);
       }
     }
   }
 
   #fill(): void {
     try {
-      while (this.#held.length < reserveFiles) this.#held.push(openSync(devNull, 'r'));
+      while (this.#descriptors.length < reserveFiles) this.#descriptors.push(openSync(devNull, 'r'));
     } catch (error) {
       if (!isShortOfFiles(error)) throw error;
     }

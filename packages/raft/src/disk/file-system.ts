@@ -84,10 +84,10 @@ const sharesDescriptors = process.versions['deno'] === undefined;
  * The errors of file systems that cannot sync a directory, such as the shared folders of virtual machines.
  * (docs/design/log.md#durability)
  */
-const noDirectorySync = new Set(['EINVAL', 'ENOTSUP', ...(isWindows ? ['EPERM', 'EACCES', 'EISDIR'] : [])]);
+const noDirectorySyncCodes = new Set(['EINVAL', 'ENOTSUP', ...(isWindows ? ['EPERM', 'EACCES', 'EISDIR'] : [])]);
 
 /** The errors of Windows while another program, such as a virus scanner, has a file open. */
-const inUse = new Set(isWindows ? ['EPERM', 'EACCES', 'EBUSY'] : []);
+const inUseCodes = new Set(isWindows ? ['EPERM', 'EACCES', 'EBUSY'] : []);
 const inUsePausesMs = [10, 20, 50, 100, 200, 500, 1_000, 2_000];
 
 /**
@@ -129,7 +129,7 @@ export const nodeFileSystem: FileSystem = {
       const directory = await reserve.open(() => open(path, readFlags));
       await syncFile(directory).finally(() => directory.close());
     } catch (error) {
-      if (!noDirectorySync.has((error as NodeJS.ErrnoException).code ?? '')) throw error;
+      if (!noDirectorySyncCodes.has((error as NodeJS.ErrnoException).code ?? '')) throw error;
     }
   },
   lock: lockDirectory,
@@ -140,7 +140,7 @@ async function retryWhileInUse(change: () => Promise<void>): Promise<void> {
     try {
       return await change();
     } catch (error) {
-      if (!inUse.has((error as NodeJS.ErrnoException).code ?? '')) throw error;
+      if (!inUseCodes.has((error as NodeJS.ErrnoException).code ?? '')) throw error;
     }
     await pause(pauseMs);
   }

@@ -11,7 +11,7 @@ export interface LockMark {
 /**
  * Errors that prove that the lock file is gone. After other errors, such as too many open files, it may still exist.
  */
-const gone = new Set(['ENOENT', 'ENOTDIR', 'ESTALE']);
+const missingFileCodes = new Set(['ENOENT', 'ENOTDIR', 'ESTALE']);
 
 export function fileOf({ dev, ino }: BigIntStats): string {
   return `${dev}:${ino}`;
@@ -30,7 +30,7 @@ export function lockLossSync(mark: LockMark): string | undefined {
       closeSync(fd);
     }
   } catch (error) {
-    return lossByError(mark, error);
+    return lockLossFromError(mark, error);
   }
 }
 
@@ -40,7 +40,7 @@ export async function lockLoss(mark: LockMark): Promise<string | undefined> {
     const file = await open(mark.path, 'r');
     return lockLossFromStats(mark, await file.stat({ bigint: true }).finally(() => file.close()));
   } catch (error) {
-    return lossByError(mark, error);
+    return lockLossFromError(mark, error);
   }
 }
 
@@ -49,7 +49,7 @@ function lockLossFromStats({ path, file }: LockMark, found: BigIntStats): string
   return `this process no longer holds the lock ${path}: the directory was replaced, or another process took it over; give each node its own directory, and restart this node`;
 }
 
-function lossByError({ path }: LockMark, error: unknown): string | undefined {
-  if (!gone.has((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+function lockLossFromError({ path }: LockMark, error: unknown): string | undefined {
+  if (!missingFileCodes.has((error as NodeJS.ErrnoException).code ?? '')) return undefined;
   return `${path} is gone: the directory was deleted, moved or unmounted; restore it or provide an empty directory, and restart the node`;
 }

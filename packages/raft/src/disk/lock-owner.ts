@@ -27,7 +27,7 @@ export interface Owner {
 const watchMs = 3_000;
 
 export function ownerWith(token: string, hasSocket: boolean): Owner {
-  return { pid: process.pid, started: startOf(process.pid), boot: bootId(), token, host: hostname(), hasSocket };
+  return { pid: process.pid, started: startTimeOf(process.pid), boot: bootId(), token, host: hostname(), hasSocket };
 }
 
 /**
@@ -62,29 +62,29 @@ function emptyToken(path: string): string {
 export async function isAlive(directory: string, owner: Owner): Promise<boolean> {
   if (owner.hasSocket) return isListening(directory, owner.token);
   if (owner.boot !== bootId()) return false;
-  return isRunning(owner) || (isOfAnotherContainer(owner) && (await isWritten(directory)));
+  return isRunning(owner) || (isFromAnotherContainer(owner) && (await isBeingModified(directory)));
 }
 
 /** Whether the process still runs. A killed process keeps its id until its parent reads the exit status. */
 function isRunning({ pid, started }: Owner): boolean {
-  if (pid === process.pid) return started === startOf(pid);
+  if (pid === process.pid) return started === startTimeOf(pid);
   try {
     process.kill(pid, 0);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
   }
-  return (started === '' || started === startOf(pid)) && !isZombie(pid);
+  return (started === '' || started === startTimeOf(pid)) && !isZombie(pid);
 }
 
 /**
  * Whether the owner started before this container's first process. If so, its process ID belongs to another container.
  */
-function isOfAnotherContainer({ started }: Owner): boolean {
-  return started !== '' && Number(started) < Number(startOf(1));
+function isFromAnotherContainer({ started }: Owner): boolean {
+  return started !== '' && Number(started) < Number(startTimeOf(1));
 }
 
 /** Whether a file in the directory or in one below it changes within `watchMs`. */
-async function isWritten(directory: string): Promise<boolean> {
+async function isBeingModified(directory: string): Promise<boolean> {
   const poll = async (): Promise<string> => {
     const names = (await readdir(directory, { recursive: true })).filter((name) => !/(^|\/)lock\./.test(name));
     const all = await Promise.all(names.map((name) => stat(`${directory}/${name}`).catch(() => undefined)));
@@ -109,7 +109,7 @@ function isZombie(pid: number): boolean {
 }
 
 /** Start time of a process from `/proc`. Empty on systems without it. (proc(5): field 22 of `stat`) */
-function startOf(pid: number): string {
+function startTimeOf(pid: number): string {
   try {
     return statFields(`/proc/${pid}/stat`)[19] ?? '';
   } catch {

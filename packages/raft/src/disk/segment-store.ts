@@ -52,7 +52,7 @@ interface Spare {
 
 /** Interval of the attempts to write to a full disk, in milliseconds. */
 const retryMs = 500;
-const notRemoved = 'failed to remove a log segment';
+const removalFailedMessage = 'failed to remove a log segment';
 const zeros = new Uint8Array(1024 * 1024);
 
 /**
@@ -67,7 +67,7 @@ export class SegmentStore {
   /** The numbers of the segments before a gap. */
   #leftovers: readonly number[] = [];
   #position = 0;
-  #number = 1;
+  #frameNumber = 1;
   #unsynced = 0;
   #spare: Promise<Spare> | undefined;
   #spareCount = 0;
@@ -159,7 +159,7 @@ export class SegmentStore {
     if (this.#leftovers.length > 0 && !areObsolete) throw this.#missing(this.#segments[0]!.sequence - 1);
     for (const sequence of this.#leftovers) {
       const path = `${directory}/${segmentName(sequence)}`;
-      await fileSystem.remove(path).catch((err: unknown) => logger.warn({ path, err }, notRemoved));
+      await fileSystem.remove(path).catch((err: unknown) => logger.warn({ path, err }, removalFailedMessage));
     }
   }
 
@@ -178,7 +178,13 @@ export class SegmentStore {
     assert(segment !== undefined && payload.length <= this.room, 'the current segment has no room for this frame');
     assert(isDeferred || this.#unsynced === 0, 'a synced frame must not follow frames that are not yet durable');
     const position = this.#position;
-    const frame = encodeCommitFrame(payload, this.#number, segment.salt, position, isDeferred ? this.#unsynced + 1 : 0);
+    const frame = encodeCommitFrame(
+      payload,
+      this.#frameNumber,
+      segment.salt,
+      position,
+      isDeferred ? this.#unsynced + 1 : 0,
+    );
     const complete = (): PayloadPlace => this.#advance(segment, frame.length, maxIndex, isDeferred);
     if (!isDeferred) return this.#retryUntilSpace(() => segment.file.writeDurably(frame, position)).then(complete);
     if (segment.file.tryWrite(frame, position)) return complete();
@@ -188,7 +194,7 @@ export class SegmentStore {
   #advance(segment: Segment, bytes: number, maxIndex: number, isDeferred: boolean): PayloadPlace {
     const position = this.#position;
     this.#position += bytes;
-    this.#number++;
+    this.#frameNumber++;
     if (isDeferred) this.#unsynced++;
     segment.maxIndex = Math.max(segment.maxIndex, maxIndex);
     segment.hasFrame = true;
@@ -222,7 +228,7 @@ export class SegmentStore {
     const { file, size, salt } = spare;
     this.#segments.push({ sequence, path, file, size, salt, maxIndex: 0, hasFrame: false });
     this.#position = segmentHeaderBytes;
-    this.#number = 1;
+    this.#frameNumber = 1;
     await this.#newest.advance(sequence);
     if (this.#mayWaitForSpace) this.#prepareSpare();
   }
@@ -239,7 +245,7 @@ export class SegmentStore {
           await fileSystem.remove(path);
         })
         // A file that remains only costs space, and is removed after the next start.
-        .catch((error: unknown) => logger.warn({ path, err: error }, notRemoved))
+        .catch((error: unknown) => logger.warn({ path, err: error }, removalFailedMessage))
         .finally(() => {
           this.#removingBytes -= size;
         });
@@ -289,7 +295,7 @@ export class SegmentStore {
       );
       segment.hasFrame = end.number > 1;
       this.#position = end.position;
-      this.#number = end.number;
+      this.#frameNumber = end.number;
       if (end.tornBytes > 0) {
         this.#options.logger.warn(
           { path, offset: end.position, bytes: end.tornBytes },
@@ -349,10 +355,13 @@ export class SegmentStore {
           return result;
         } catch (error) {
           const { code } = error as { code?: string };
-          const isShort = isShortOfFiles(error);
-          if ((code !== 'ENOSPC' && code !== 'EDQUOT' && !isShort) || !this.#mayWaitForSpace) throw error;
+          const isOutOfDescriptors = isShortOfFiles(error);
+          if ((code !== 'ENOSPC' && code !== 'EDQUOT' && !isOutOfDescriptors) || !this.#mayWaitForSpace) throw error;
           if (this.#starved === 0)
-            logger.error({ directory }, isShort ? 'no more files can be opened for the log' : 'the disk is full');
+            logger.error(
+              { directory },
+              isOutOfDescriptors ? 'no more files can be opened for the log' : 'the disk is full',
+            );
           if (!isStarved) this.#starved++;
           isStarved = true;
           await this.#wait();

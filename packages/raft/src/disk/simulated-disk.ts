@@ -43,23 +43,23 @@ export class SimulatedDisk {
   /** The file system for a new process. */
   mount(): FileSystem {
     const generation = this.#generation;
-    const alive = async <T>(run: () => T): Promise<T> => {
+    const ifAlive = async <T>(run: () => T): Promise<T> => {
       if (generation !== this.#generation) throw systemError('EIO', 'the process has exited');
       return run();
     };
     return {
-      makeDirectory: (path) => alive(() => this.makeDirectory(path)),
-      list: (path) => alive(() => this.list(path)),
-      open: (path, mode) => alive(() => this.open(path, mode)),
-      rename: (from, to) => alive(() => this.rename(from, to)),
-      remove: (path) => alive(() => this.remove(path)),
-      syncDirectory: (path) => alive(() => this.syncDirectory(path)),
-      lock: (path) => alive(() => this.lock(path)),
+      makeDirectory: (path) => ifAlive(() => this.makeDirectory(path)),
+      list: (path) => ifAlive(() => this.list(path)),
+      open: (path, mode) => ifAlive(() => this.open(path, mode)),
+      rename: (from, to) => ifAlive(() => this.rename(from, to)),
+      remove: (path) => ifAlive(() => this.remove(path)),
+      syncDirectory: (path) => ifAlive(() => this.syncDirectory(path)),
+      lock: (path) => ifAlive(() => this.lock(path)),
     };
   }
 
   makeDirectory(path: string): void {
-    if (this.#directories.has(path) || isTop(path)) return;
+    if (this.#directories.has(path) || isRoot(path)) return;
     this.makeDirectory(dirname(path));
     this.#directories.set(path, {
       names: new Map(),
@@ -107,8 +107,8 @@ export class SimulatedDisk {
   }
 
   syncDirectory(path: string): void {
-    for (const [below, directory] of this.#directories) if (dirname(below) === path) directory.isNamed = true;
-    if (isTop(path)) return;
+    for (const [child, directory] of this.#directories) if (dirname(child) === path) directory.isNamed = true;
+    if (isRoot(path)) return;
     const directory = this.#directoryAt(path);
     directory.durable = new Map(directory.names);
     directory.changes = [];
@@ -137,8 +137,8 @@ export class SimulatedDisk {
     this.endProcess();
     for (const [path, { isNamed }] of [...this.#directories]) {
       if (isNamed || this.#random.below(2) === 0) continue;
-      for (const below of [...this.#directories.keys()])
-        if (below === path || below.startsWith(`${path}/`)) this.#directories.delete(below);
+      for (const child of [...this.#directories.keys()])
+        if (child === path || child.startsWith(`${path}/`)) this.#directories.delete(child);
     }
     for (const directory of this.#directories.values()) {
       for (const change of directory.changes.slice(0, this.#random.below(directory.changes.length + 1)))
@@ -206,9 +206,9 @@ export class SimulatedDisk {
 
   /** @internal */
   grow(inode: Inode, size: number, path: string): void {
-    const more = size - inode.bytes.length;
-    if (more <= 0) return;
-    if (this.usedBytes + more > this.capacityBytes) throw systemError('ENOSPC', path);
+    const extraBytes = size - inode.bytes.length;
+    if (extraBytes <= 0) return;
+    if (this.usedBytes + extraBytes > this.capacityBytes) throw systemError('ENOSPC', path);
     const bytes = new Uint8Array(size);
     bytes.set(inode.bytes);
     inode.bytes = bytes;
@@ -369,7 +369,7 @@ class SimulatedFile implements DiskFile {
 }
 
 /** The root directory. It always exists and contains only directories. */
-function isTop(path: string): boolean {
+function isRoot(path: string): boolean {
   return dirname(path) === path;
 }
 

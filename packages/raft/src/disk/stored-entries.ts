@@ -65,7 +65,7 @@ export class StoredEntries {
       this.#places.assertFits(entry.index);
       this.#places.append(entry.index, entry.term, entryWeight(entry));
     }
-    this.#keep(entries);
+    this.#addToCache(entries);
   }
 
   /**
@@ -149,7 +149,7 @@ export class StoredEntries {
     }
     this.#places.append(index, term, entryWeight(entry));
     // A view would keep the whole segment in memory.
-    this.#keep([{ ...entry, data: new Uint8Array(entry.data) }]);
+    this.#addToCache([{ ...entry, data: new Uint8Array(entry.data) }]);
   }
 
   /** Reads from disk. Returns at least one entry. */
@@ -191,7 +191,7 @@ export class StoredEntries {
     return entries;
   }
 
-  #keep(entries: readonly Entry[]): void {
+  #addToCache(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
     // If they replace entries that are only on disk, all entries in memory are obsolete.

@@ -141,13 +141,13 @@ async function write(to: Writer, { fd, bytes, position, options }: QueuedWrite):
   fields[Field.isTrusted] = isTrusted ? 1 : 0;
   for (let at = 0; at === 0 || at < bytes.length; at += mailboxBytes) {
     const part = bytes.subarray(at, at + mailboxBytes);
-    const failure = await ask(to, fd, part, position + at, syncs && at + part.length === bytes.length);
+    const failure = await sendRequest(to, fd, part, position + at, syncs && at + part.length === bytes.length);
     if (failure !== undefined) throw failure;
   }
 }
 
 /** Sends one request to the worker and waits for the result. */
-async function ask(
+async function sendRequest(
   to: Writer,
   fd: number,
   part: Uint8Array,
@@ -220,7 +220,7 @@ function serve(mailbox: Mailbox): never {
     if (requested === seen) continue;
     seen = requested;
     if (fields[Field.lockLength] !== sameLock) mark = readMark(mailbox);
-    Atomics.store(fields, Field.outcome, work(mailbox, mark));
+    Atomics.store(fields, Field.outcome, handleRequest(mailbox, mark));
     Atomics.store(fields, Field.done, seen);
     Atomics.notify(fields, Field.done);
   }
@@ -231,19 +231,19 @@ function readMark({ fields, lock }: Mailbox): LockMark | undefined {
   return text === '' ? undefined : (JSON.parse(text) as LockMark);
 }
 
-function work({ fields, bytes }: Mailbox, mark: LockMark | undefined): number {
+function handleRequest({ fields, bytes }: Mailbox, mark: LockMark | undefined): number {
   const fd = fields[Field.fd]!;
   const length = fields[Field.length]!;
   const position = fields[Field.positionHigh]! * 2 ** 31 + fields[Field.positionLow]!;
-  let failed: number = Outcome.writeFailed;
+  let failureOutcome: number = Outcome.writeFailed;
   try {
     // Check the lock before writing, to avoid corrupting a new owner's log.
     if (fields[Field.isTrusted] === 0) checkOwned(fd, mark);
     writeAll(fd, bytes.subarray(0, length), position);
-    failed = Outcome.syncFailed;
+    failureOutcome = Outcome.syncFailed;
     if (fields[Field.syncs] === 1) fdatasyncSync(fd);
     // Check again afterwards, because a new owner may have read the log during the write.
-    failed = Outcome.writeFailed;
+    failureOutcome = Outcome.writeFailed;
     checkOwned(fd, mark);
     return Outcome.ok;
   } catch (error) {
@@ -251,7 +251,7 @@ function work({ fields, bytes }: Mailbox, mark: LockMark | undefined): number {
     const text = new TextEncoder().encode(`${code} ${message}`);
     bytes.set(text);
     fields[Field.length] = text.length;
-    return failed;
+    return failureOutcome;
   }
 }
 

@@ -11,7 +11,7 @@ export abstract class LogWindow<Item> {
   protected items: Item[] = [];
   readonly #stride: number;
   /** Replaces the items of removed entries, to release their memory. */
-  readonly #removed: Item;
+  readonly #placeholder: Item;
   #head = 0;
   #beforeIndex = 0;
   #beforeTerm = 0;
@@ -19,7 +19,7 @@ export abstract class LogWindow<Item> {
 
   constructor(stride: number, removed: Item) {
     this.#stride = stride;
-    this.#removed = removed;
+    this.#placeholder = removed;
   }
 
   /** The term of the entry whose items begin at `at`. */
@@ -62,7 +62,7 @@ export abstract class LogWindow<Item> {
     this.#beforeTerm = this.term(last)!;
     const end = this.position(last + 1);
     for (let at = this.#head; at < end; at += this.#stride) this.#sizeBytes -= this.weightAt(at);
-    this.items.fill(this.#removed, this.#head, end);
+    this.items.fill(this.#placeholder, this.#head, end);
     this.#head = end;
     this.#beforeIndex = last;
     if (end > 1024 * this.#stride && end * 2 > this.items.length) {

@@ -7,9 +7,9 @@ import type { StateMachine } from '../state-machine.js';
 import { largeEntryBytes } from './busy.js';
 
 /**
- * Entries of at least `notableEntryBytes` are timed. They count as long if applying them takes at least `longEntryMs`.
+ * Entries of at least `timedEntryBytes` are timed. They count as long if applying them takes at least `longEntryMs`.
  */
-const notableEntryBytes = 65_536;
+const timedEntryBytes = 65_536;
 const longEntryMs = 100;
 /**
  * An entry of this size waits for the next turn of the event loop, because building or receiving it may already have
@@ -48,7 +48,7 @@ export class Applier<Reply> {
   /** Position in the first message of `#queue`. */
   #at = 0;
   /** Index of the last large entry that was postponed to the next event loop turn. */
-  #waitedIndex = 0;
+  #postponedIndex = 0;
   #index = 0;
   #term = 0;
   #confState: ConfState = emptyConfState;
@@ -99,8 +99,8 @@ export class Applier<Reply> {
       const { entries } = message;
       while (this.#at < entries.length) {
         const entry = entries[this.#at]!;
-        if (entry.data.length >= ownTurnBytes && entry.index > this.#waitedIndex) {
-          this.#waitedIndex = entry.index;
+        if (entry.data.length >= ownTurnBytes && entry.index > this.#postponedIndex) {
+          this.#postponedIndex = entry.index;
           return { done, bytes };
         }
         this.#at++;
@@ -127,7 +127,7 @@ export class Applier<Reply> {
       this.#applyMembership(entry, confState);
       reply = confState;
     } else if (isNew && entry.data.length > 0) {
-      reply = entry.data.length < notableEntryBytes ? this.#applyData(entry) : this.#applyLarge(entry);
+      reply = entry.data.length < timedEntryBytes ? this.#applyData(entry) : this.#applyLarge(entry);
     }
     if (!isNew) return;
     this.#index = entry.index;

@@ -29,7 +29,7 @@ export type MonotonicClock = Pick<Clock, 'monotonicMs'>;
  * Returns a grace period for the garbage collection that often follows long work. It equals the work's duration, up to
  * two election timeouts.
  */
-export function aftermathMs(workMs: number, electionTimeoutMs: number): number {
+export function gracePeriodMs(workMs: number, electionTimeoutMs: number): number {
   return Math.min(workMs, 2 * electionTimeoutMs);
 }
 
@@ -66,6 +66,6 @@ export class LeaderWork {
     if (number < this.#number || this.#hasEnded) return;
     this.#hasEnded = !reject;
     const timeoutMs = this.#timeoutMs;
-    this.#untilMs = nowMs + (reject ? announcedTimeouts * timeoutMs : aftermathMs(nowMs - this.#startMs, timeoutMs));
+    this.#untilMs = nowMs + (reject ? announcedTimeouts * timeoutMs : gracePeriodMs(nowMs - this.#startMs, timeoutMs));
   }
 }

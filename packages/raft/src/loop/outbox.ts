@@ -100,13 +100,13 @@ export class Outbox {
         this.#delayLearners();
         continue;
       }
-      const fewer = coalesce(messages, this.#options.maxMessageBytes);
-      if (fewer.length === 1 && this.#mayWait(fewer[0]!)) {
-        messages.splice(0, messages.length, fewer[0]!);
+      const coalesced = coalesce(messages, this.#options.maxMessageBytes);
+      if (coalesced.length === 1 && this.#mayWait(coalesced[0]!)) {
+        messages.splice(0, messages.length, coalesced[0]!);
         this.#delayCommit();
         continue;
       }
-      this.#sendTo(to, fewer);
+      this.#sendTo(to, coalesced);
     }
     this.#isCommitDue = false;
     this.#areLearnersDue = false;

@@ -1,9 +1,9 @@
 import { type Message, MessageType, makeMessage, Role } from '../core/message.js';
 import type { RawNode } from '../core/raw-node.js';
-import { aftermathMs, announcedTimeouts, type MonotonicClock } from './busy.js';
+import { announcedTimeouts, gracePeriodMs, type MonotonicClock } from './busy.js';
 
 /** The leader waits for followers that take this many times as long as itself to apply an entry. */
-const slowerFollowers = 3;
+const followerSlowdownFactor = 3;
 
 interface Work {
   readonly term: number;
@@ -45,7 +45,7 @@ export class OwnWork {
    * still be applying a large entry. Merely waiting for a commit does not qualify, because a follower may have failed.
    */
   get excusesSilence(): boolean {
-    return this.#leads && (this.#isBlockedInTime || this.#clock.monotonicMs() < this.#excusedUntilMs);
+    return this.#isLeader && (this.#isBlockedInTime || this.#clock.monotonicMs() < this.#excusedUntilMs);
   }
 
   /**
@@ -58,7 +58,7 @@ export class OwnWork {
     return this.#clock.monotonicMs() - work.announcedMs < announcedTimeouts * this.#timeoutMs;
   }
 
-  get #leads(): boolean {
+  get #isLeader(): boolean {
     return this.#core.role === Role.leader && this.#core.term === this.#term;
   }
 
@@ -88,7 +88,9 @@ export class OwnWork {
    * Gives followers time to apply an entry that took this leader `durationMs`. They are only now starting to apply it.
    */
   onLongEntry(durationMs: number): void {
-    this.#excuseFor(Math.min(this.#timeoutMs + slowerFollowers * durationMs, announcedTimeouts * this.#timeoutMs));
+    this.#excuseFor(
+      Math.min(this.#timeoutMs + followerSlowdownFactor * durationMs, announcedTimeouts * this.#timeoutMs),
+    );
   }
 
   /**
@@ -101,13 +103,13 @@ export class OwnWork {
     if (work.blockedSinceMs !== undefined) {
       // The responses that have arrived meanwhile are still unread.
       const blockedMs = this.#clock.monotonicMs() - work.blockedSinceMs;
-      if (this.#isBlockedInTime) this.#excuseFor(this.#timeoutMs + aftermathMs(blockedMs, this.#timeoutMs));
+      if (this.#isBlockedInTime) this.#excuseFor(this.#timeoutMs + gracePeriodMs(blockedMs, this.#timeoutMs));
       work.blockedSinceMs = undefined;
       work.lastIndex = this.#core.basicStatus().lastIndex;
     }
-    if (this.#leads && (this.#holds > 0 || appliedIndex < work.lastIndex)) return;
+    if (this.#isLeader && (this.#holds > 0 || appliedIndex < work.lastIndex)) return;
     this.#work = undefined;
-    if (this.#leads) this.#broadcast(false);
+    if (this.#isLeader) this.#broadcast(false);
   }
 
   /**

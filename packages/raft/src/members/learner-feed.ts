@@ -9,7 +9,7 @@ export type FeedMessage = Message | 'none' | undefined;
 interface Request {
   readonly to: NodeId;
   readonly position: LogPosition;
-  readonly resolve: (supply: FeedMessage) => void;
+  readonly resolve: (message: FeedMessage) => void;
   readonly deadlineMs: number;
 }
 
@@ -34,8 +34,8 @@ export class LearnerFeed {
   }
 
   ask(to: NodeId, position: LogPosition): Promise<FeedMessage> {
-    const supply = this.#core().entriesAfter(to, position, this.#maxBytes);
-    if (supply !== 'none') return Promise.resolve(supply);
+    const message = this.#core().entriesAfter(to, position, this.#maxBytes);
+    if (message !== 'none') return Promise.resolve(message);
     this.#waiting.get(to)?.resolve('none');
     return new Promise((resolve) => {
       this.#waiting.set(to, { to, position, resolve, deadlineMs: this.#clock.monotonicMs() + waitMs });
@@ -45,10 +45,10 @@ export class LearnerFeed {
   /** Call it when entries were applied. */
   onApplied(): void {
     for (const { to, position, resolve } of this.#waiting.values()) {
-      const supply = this.#core().entriesAfter(to, position, this.#maxBytes);
-      if (supply === 'none') continue;
+      const message = this.#core().entriesAfter(to, position, this.#maxBytes);
+      if (message === 'none') continue;
       this.#waiting.delete(to);
-      resolve(supply);
+      resolve(message);
     }
   }
 

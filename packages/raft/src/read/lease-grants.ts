@@ -71,19 +71,19 @@ export class LeaseGrants {
   /** Grants or denies the lease requested in a ReadIndex message. Returns the message to pass to the core. */
   decide(request: Message): Message {
     const { clock, core, promise, maxMs } = this.#options;
-    const { from, logTerm: term, index: askedMs } = request;
+    const { from, logTerm: term, index: requestedMs } = request;
     const refused = { ...request, index: 0 };
     if (core.role !== Role.leader || term !== core.term || term === this.#renouncedTerm) return refused;
-    if (askedMs > maxMs || core.voterMatch(from) === undefined) return refused;
+    if (requestedMs > maxMs || core.voterMatch(from) === undefined) return refused;
     const nowMs = clock.monotonicMs();
     const requester = this.#requesters.get(from) ?? this.#add(from, nowMs);
-    requester.untilMs = nowMs + leaseMargin * askedMs;
-    this.#follow(from, requester, nowMs);
+    requester.untilMs = nowMs + leaseMargin * requestedMs;
+    this.#trackProgress(from, requester, nowMs);
     const isGranted = nowMs - requester.currentMs <= maxLagMs && !this.#isBackingOff(from, nowMs);
     if (isGranted) {
       requester.heldUntilMs = Math.max(requester.heldUntilMs, requester.untilMs);
       core.holdCommits(from, true);
-      promise.lend(leaseMargin * askedMs);
+      promise.lend(leaseMargin * requestedMs);
     }
     this.#expire(from, requester);
     return isGranted ? request : refused;
@@ -93,7 +93,7 @@ export class LeaseGrants {
   poll(): void {
     if (this.#requesters.size === 0) return;
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [id, requester] of this.#requesters) this.#follow(id, requester, nowMs);
+    for (const [id, requester] of this.#requesters) this.#trackProgress(id, requester, nowMs);
   }
 
   renounce(term: number): void {
@@ -120,7 +120,7 @@ export class LeaseGrants {
     return requester;
   }
 
-  #follow(id: NodeId, requester: Requester, nowMs: number): void {
+  #trackProgress(id: NodeId, requester: Requester, nowMs: number): void {
     const { core } = this.#options;
     const match = core.voterMatch(id) ?? -1;
     if (requester.state === 'behind' && nowMs - requester.goal.atMs > maxLagMs) {

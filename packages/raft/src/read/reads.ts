@@ -45,7 +45,7 @@ const maxRounds = 64;
  */
 export class ReadBarriers {
   readonly #options: ReadBarriersOptions;
-  #gathered: Waiter[] = [];
+  #queued: Waiter[] = [];
   /** The reads of the current turn, if there are any. */
   #currentWaiter: Waiter | undefined;
   #wantsRound = false;
@@ -83,8 +83,8 @@ export class ReadBarriers {
       this.#currentWaiter.reads++;
       return this.#currentWaiter.promise;
     }
-    this.#currentWaiter = this.#waiter();
-    this.#gathered.push(this.#currentWaiter);
+    this.#currentWaiter = this.#createWaiter();
+    this.#queued.push(this.#currentWaiter);
     this.#options.schedule();
     return this.#currentWaiter.promise;
   }
@@ -94,7 +94,7 @@ export class ReadBarriers {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
     this.#pending++;
-    const waiter = this.#waiter();
+    const waiter = this.#createWaiter();
     this.#applying.push({ index, waiters: [waiter] });
     return waiter.promise;
   }
@@ -113,9 +113,9 @@ export class ReadBarriers {
   /** Starts a round for the reads of this turn. */
   flush(): void {
     this.#currentWaiter = undefined;
-    if ((this.#gathered.length === 0 && !this.#wantsRound) || this.#rounds.size >= maxRounds) return;
-    const waiters = this.#gathered;
-    this.#gathered = [];
+    if ((this.#queued.length === 0 && !this.#wantsRound) || this.#rounds.size >= maxRounds) return;
+    const waiters = this.#queued;
+    this.#queued = [];
     this.#wantsRound = false;
     const context = this.#nextContext;
     this.#nextContext = context >= 2 ** 52 ? 1 : context + 1;
@@ -140,7 +140,7 @@ export class ReadBarriers {
     this.#rounds.delete(context);
     this.#options.onConfirmed(round.term, round.sent);
     if (round.waiters.length > 0) this.#applying.push({ index, waiters: round.waiters });
-    if (this.#gathered.length > 0) this.#options.schedule();
+    if (this.#queued.length > 0) this.#options.schedule();
   }
 
   /** All entries up to `index` are applied, so their reads can continue. */
@@ -164,22 +164,22 @@ export class ReadBarriers {
     for (const [context, round] of this.#rounds) {
       if (nowMs - round.sent.monotonicMs < this.#options.retryMs) continue;
       this.#rounds.delete(context);
-      this.#gathered = this.#gathered.concat(round.waiters);
+      this.#queued = this.#queued.concat(round.waiters);
     }
-    this.#gathered = this.#expire(this.#gathered, nowMs);
+    this.#queued = this.#expire(this.#queued, nowMs);
     for (const waiting of this.#applying) {
       waiting.waiters = this.#expire(waiting.waiters, nowMs);
     }
     this.#applying = this.#applying.filter((waiting) => waiting.waiters.length > 0);
-    if (this.#gathered.length > 0) this.#options.schedule();
+    if (this.#queued.length > 0) this.#options.schedule();
   }
 
   /** Rejects all reads. */
   failAll(error: RaftError): void {
     for (const round of this.#rounds.values()) this.#reject(round.waiters, error);
     this.#rounds.clear();
-    this.#reject(this.#gathered, error);
-    this.#gathered = [];
+    this.#reject(this.#queued, error);
+    this.#queued = [];
     for (const waiting of this.#applying) this.#reject(waiting.waiters, error);
     this.#applying = [];
   }
@@ -189,7 +189,7 @@ export class ReadBarriers {
     return new RaftError('busy', `${this.#pending} reads are pending; the limit is ${this.#options.maxPending}`);
   }
 
-  #waiter(): Waiter {
+  #createWaiter(): Waiter {
     let settle: Pick<Waiter, 'resolve' | 'reject'> | undefined;
     const promise = new Promise<number>((resolve, reject) => {
       settle = { resolve, reject };

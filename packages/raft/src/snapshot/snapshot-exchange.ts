@@ -66,7 +66,7 @@ export class SnapshotExchange {
   #state: 'whole' | 'restoring' | 'lost' = 'whole';
   #lostAtMs = 0;
   #lossCause: unknown;
-  #askedAtMs = Number.NEGATIVE_INFINITY;
+  #requestedAtMs = Number.NEGATIVE_INFINITY;
   #stopped = false;
 
   constructor(options: SnapshotExchangeOptions) {
@@ -172,7 +172,7 @@ export class SnapshotExchange {
   tick(): void {
     for (const sender of this.#senders.values()) sender.tick();
     this.#receiver.tick();
-    if (this.#state === 'lost') this.#ask();
+    if (this.#state === 'lost') this.#requestSnapshot();
   }
 
   /** Cancels all transfers to other nodes. */
@@ -201,7 +201,7 @@ export class SnapshotExchange {
     const { metadata, term, requested } = begin;
     try {
       const file = this.#options.storage.writeSnapshot(metadata);
-      const stored = file === undefined ? undefined : await this.#keep(await file, chunks);
+      const stored = file === undefined ? undefined : await this.#saveToDisk(await file, chunks);
       // While the file was being received, the log may have advanced the state beyond the snapshot.
       if (this.#state === 'lost' || this.#options.state().index < metadata.index) {
         // A failed installation can leave a newer snapshot on the disk. It is committed, so the sender will reach it.
@@ -220,7 +220,7 @@ export class SnapshotExchange {
     }
   }
 
-  async #keep(
+  async #saveToDisk(
     file: Awaited<NonNullable<ReturnType<LogStorage['writeSnapshot']>>>,
     chunks: AsyncIterable<Uint8Array>,
   ): Promise<StoredSnapshot> {
@@ -252,7 +252,7 @@ export class SnapshotExchange {
     }
   }
 
-  #ask(): void {
+  #requestSnapshot(): void {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#lostAtMs > 2 * this.#options.timeoutMs) {
       const why = `the state was lost while installing a snapshot (${messageOf(this.#lossCause)}), and no new snapshot arrived within ${2 * this.#options.timeoutMs} ms`;
@@ -262,8 +262,8 @@ export class SnapshotExchange {
       return;
     }
     const leader = this.#options.leader();
-    if (leader === undefined || nowMs - this.#askedAtMs < this.#options.resendMs) return;
-    this.#askedAtMs = nowMs;
+    if (leader === undefined || nowMs - this.#requestedAtMs < this.#options.resendMs) return;
+    this.#requestedAtMs = nowMs;
     this.#options.transport.sendSnapshotAck(leader, { transfer: 0, next: 0, status: 'wanted' });
   }
 }

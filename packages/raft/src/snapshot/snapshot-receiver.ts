@@ -30,7 +30,7 @@ const maxHeldPieces = 1024;
  */
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
-  #incoming: Incoming | undefined;
+  #incoming: IncomingTransfer | undefined;
   /** Kept to reply to a sender that did not receive the last acknowledgement. */
   #finished: { readonly from: NodeId; readonly ack: SnapshotAck } | undefined;
   /** Sender and time of the last installed snapshot. */
@@ -83,7 +83,7 @@ export class SnapshotReceiver {
     return this.#options.clock.monotonicMs() - last.atMs < this.#options.silenceMs;
   }
 
-  #silentMs(incoming: Incoming): number {
+  #silentMs(incoming: IncomingTransfer): number {
     return this.#options.clock.monotonicMs() - incoming.heardMs;
   }
 
@@ -101,7 +101,7 @@ export class SnapshotReceiver {
   }
 
   #begin(from: NodeId, begin: Begin): void {
-    const incoming = new Incoming(from, begin, this.#options.clock, (taken) =>
+    const incoming = new IncomingTransfer(from, begin, this.#options.clock, (taken) =>
       this.#ack(from, begin.transfer, taken, 'progress'),
     );
     this.#incoming = incoming;
@@ -113,7 +113,7 @@ export class SnapshotReceiver {
     this.#ack(from, begin.transfer, 1, 'progress');
   }
 
-  #finish(incoming: Incoming, status: 'done' | 'refused'): void {
+  #finish(incoming: IncomingTransfer, status: 'done' | 'refused'): void {
     if (this.#incoming === incoming) this.#incoming = undefined;
     if (status === 'done' && !incoming.begin.requested)
       this.#installed = { from: incoming.from, atMs: this.#options.clock.monotonicMs() };
@@ -128,7 +128,7 @@ export class SnapshotReceiver {
 }
 
 /** The pieces of one transfer, as an async iterable of chunks. */
-class Incoming implements AsyncIterable<Uint8Array> {
+class IncomingTransfer implements AsyncIterable<Uint8Array> {
   readonly from: NodeId;
   readonly begin: Begin;
   /** The first sequence number that is not processed yet. */
@@ -136,7 +136,7 @@ class Incoming implements AsyncIterable<Uint8Array> {
   heardMs: number;
   readonly #clock: Clock;
   readonly #onTaken: (taken: number) => void;
-  readonly #held: SnapshotPiece[] = [];
+  readonly #queue: SnapshotPiece[] = [];
   #next = 1;
   #stateBytes = 0;
   #error: RaftError | undefined;
@@ -155,9 +155,9 @@ class Incoming implements AsyncIterable<Uint8Array> {
    */
   take(piece: SnapshotPiece): boolean {
     this.heardMs = this.#clock.monotonicMs();
-    if (piece.sequence !== this.#next || this.#held.length >= maxHeldPieces) return false;
+    if (piece.sequence !== this.#next || this.#queue.length >= maxHeldPieces) return false;
     this.#next++;
-    this.#held.push(piece);
+    this.#queue.push(piece);
     this.#wake?.();
     return true;
   }
@@ -171,7 +171,7 @@ class Incoming implements AsyncIterable<Uint8Array> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     for (;;) {
       if (this.#error !== undefined) throw this.#error;
-      const piece = this.#held.shift();
+      const piece = this.#queue.shift();
       if (piece === undefined) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;

@@ -87,11 +87,11 @@ export class SnapshotSender {
       default: {
         // The last piece is sent again until the receiver reports the result.
         const max = this.#unacked.length - (this.#isFullyProduced ? 1 : 0);
-        const taken = Math.min(ack.next - this.#base, max);
-        if (taken <= 0) return;
-        this.#unacked.splice(0, taken);
-        this.#base += taken;
-        this.#sent = Math.max(0, this.#sent - taken);
+        const acknowledged = Math.min(ack.next - this.#base, max);
+        if (acknowledged <= 0) return;
+        this.#unacked.splice(0, acknowledged);
+        this.#base += acknowledged;
+        this.#sent = Math.max(0, this.#sent - acknowledged);
         this.#sentMs = this.#heardMs;
         this.#schedule();
       }
@@ -133,7 +133,7 @@ export class SnapshotSender {
     const { clock, window, send } = this.#options;
     const startMs = clock.monotonicMs();
     const endMs = startMs + sliceMs;
-    while (this.#sent < this.#unacked.length || (this.#unacked.length < window && this.#make(endMs))) {
+    while (this.#sent < this.#unacked.length || (this.#unacked.length < window && this.#producePiece(endMs))) {
       if (!send(this.#unacked[this.#sent]!)) return;
       this.#sent++;
       this.#sentMs = startMs;
@@ -145,7 +145,7 @@ export class SnapshotSender {
   }
 
   /** Creates the next piece. It ends at the maximum size or at the time `endMs`. Returns false if there is none. */
-  #make(endMs: number): boolean {
+  #producePiece(endMs: number): boolean {
     if (this.#isFullyProduced || this.#base === 0) return false;
     const { transfer, chunkBytes, clock } = this.#options;
     const sequence = this.#base + this.#unacked.length;

@@ -76,11 +76,11 @@ export function writeMessages(writer: ByteWriter, messages: readonly Message[]):
 }
 
 /** This buffer is reused for all small batches. */
-const small = new ByteWriter(1_024);
+const scratchWriter = new ByteWriter(1_024);
 
 export function encodeMessages(messages: readonly Message[]): Uint8Array {
   const bytes = messages.reduce((sum, message) => sum + messageSize(message), 0);
-  const writer = bytes > 1_024 ? new ByteWriter(bytes) : small;
+  const writer = bytes > 1_024 ? new ByteWriter(bytes) : scratchWriter;
   writer.reset();
   writeMessages(writer, messages);
   return writer.copy();
@@ -93,8 +93,8 @@ export function encodeMessages(messages: readonly Message[]): Uint8Array {
 export function decodeMessages(bytes: Uint8Array): Message[] {
   return decoding('batch of messages', () => {
     const reader = new ByteReader(bytes);
-    const got = reader.u8();
-    if (got !== version) throw new BytesError(`unsupported version ${got}; expected ${version}`);
+    const actualVersion = reader.u8();
+    if (actualVersion !== version) throw new BytesError(`unsupported version ${actualVersion}; expected ${version}`);
     const count = readCount(reader, 5, 'messages');
     const messages: Message[] = [];
     for (let i = 0; i < count; i++) messages.push(readMessage(reader));

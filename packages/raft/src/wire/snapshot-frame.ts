@@ -127,7 +127,7 @@ export function decodeSnapshotAck(bytes: Uint8Array): SnapshotAck {
 
 function openFrame(bytes: Uint8Array): ByteReader {
   const reader = new ByteReader(bytes);
-  const got = reader.u8();
-  if (got !== version) throw new BytesError(`unsupported version ${got}; expected ${version}`);
+  const actualVersion = reader.u8();
+  if (actualVersion !== version) throw new BytesError(`unsupported version ${actualVersion}; expected ${version}`);
   return reader;
 }

@@ -101,8 +101,8 @@ export class Proposals<Reply> {
    */
   leadershipEnded(handedOverTerm?: number): void {
     const { clock, outcomeTimeoutMs } = this.#options;
-    const isKept = handedOverTerm === this.#term;
-    this.#pending.leadershipEnded(isKept ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);
+    const wasTransferred = handedOverTerm === this.#term;
+    this.#pending.leadershipEnded(wasTransferred ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);
   }
 
   /** Called when a snapshot up to `index` was installed. */
@@ -113,9 +113,9 @@ export class Proposals<Reply> {
   /** Rejects expired proposals. */
   tick(): void {
     if (this.#pending.size === 0) return;
-    const late = (index: number): RaftError =>
+    const timeoutError = (index: number): RaftError =>
       new RaftError('unknown-outcome', `index ${index} was not applied in time`);
-    this.#pending.expire(this.#options.clock.monotonicMs(), late);
+    this.#pending.expire(this.#options.clock.monotonicMs(), timeoutError);
   }
 
   /** Rejects all proposals with the reason `why`. */

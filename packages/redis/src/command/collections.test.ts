@@ -19,7 +19,10 @@ test('random items are different unless the count is negative, and their number 
     assert.equal(new Set(found).size, found.length);
   }
   assert.equal(pick(-1_000).length, 1_000);
-  assert.throws(() => pick(-100_001), /^RespError: ERR transactions and scripts can request at most 100000 random items/);
+  assert.throws(
+    () => pick(-100_001),
+    /^RespError: ERR transactions and scripts can request at most 100000 random items/,
+  );
   assert.throws(
     () => pick(-10_000_000_000),
     /^RespError: ERR value is out of range: the reply would exceed 134217728 bytes/,

@@ -22,7 +22,7 @@ export class IsolationMonitor {
   #failedChecks = 0;
   #availability: Availability = { kind: 'normal' };
   readonly #dismiss: () => void;
-  readonly #held = new Set<() => void>();
+  readonly #retries = new Set<() => void>();
 
   /** Calls `dismiss` at each check while the node is isolated. Without `canServe`, no checks run. */
   constructor(
@@ -62,12 +62,12 @@ export class IsolationMonitor {
 
   #apply(): void {
     if (this.#isIsolated) this.#dismiss();
-    for (const retry of this.#held) retry();
-    this.#held.clear();
+    for (const retry of this.#retries) retry();
+    this.#retries.clear();
   }
 
   /** Calls `retry` once, when the availability changes or at the next check. */
   hold(retry: () => void): void {
-    this.#held.add(retry);
+    this.#retries.add(retry);
   }
 }

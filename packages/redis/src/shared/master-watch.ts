@@ -15,9 +15,9 @@ const pollIntervalMs = 400;
 const maxNames = 1_000;
 const maxNameLength = 1_024;
 /** Minimum interval between broadcasts of a name. It is repeated because other nodes may have restarted. */
-const shareMs = 5_000;
+const broadcastIntervalMs = 5_000;
 
-interface Watched extends Topology {
+interface WatchedServer extends Topology {
   readonly subscriptions: Subscriptions;
   readonly relay: Pick<RespRelay, 'send'>;
 }
@@ -30,12 +30,12 @@ export class MasterWatch {
   readonly role: 'mixed' | 'sentinel';
   /** The master names that clients use, and when this node last sent them to the others. */
   readonly #names = new Map<string, number>([[defaultMasterName, Number.NEGATIVE_INFINITY]]);
-  readonly #server: () => Watched;
+  readonly #server: () => WatchedServer;
   readonly #clock: Clock;
   #master: Endpoint | undefined;
   #stop: (() => void) | undefined;
 
-  constructor(server: () => Watched, role: RespRole, clock: Clock) {
+  constructor(server: () => WatchedServer, role: RespRole, clock: Clock) {
     this.#server = server;
     this.role = role === 'sentinel' ? role : 'mixed';
     this.#clock = clock;
@@ -49,7 +49,7 @@ export class MasterWatch {
   learn(name: string): void {
     this.receive(name);
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - (this.#names.get(name) ?? nowMs) < shareMs) return;
+    if (nowMs - (this.#names.get(name) ?? nowMs) < broadcastIntervalMs) return;
     this.#names.set(name, nowMs);
     this.#server().relay.send({ topic: RelayTopic.masterName, parts: [Buffer.from(this.role), Buffer.from(name)] });
   }

@@ -36,7 +36,7 @@ interface Notification {
 }
 
 /** Maximum notifications per turn. One write can change 50,000 keys, each with many subscribers. */
-const maxInTurn = 5_000;
+const maxPerTurn = 5_000;
 const maxWaitingBytes = hostLimits().queues.notificationBytes;
 const waitingOverheadBytes = 160;
 
@@ -51,7 +51,7 @@ export class Notifications {
   readonly #onGap: (() => void) | undefined;
   /** Caches the latest texts for each event, because one write can cause thousands of notifications. */
   readonly #texts = new Map<string, EventTexts>();
-  readonly #deliveries = new PacedQueue<Notification>((one) => this.#deliver(one), maxInTurn, maxWaitingBytes);
+  readonly #deliveries = new PacedQueue<Notification>((one) => this.#deliver(one), maxPerTurn, maxWaitingBytes);
   #flags: ReadonlySet<string> = new Set();
   #stop: () => void = () => {};
 
@@ -78,14 +78,14 @@ export class Notifications {
     this.#flags = new Set(parseFlags(text));
     this.#stop();
     // Listen only while notifications are enabled, so that changes otherwise cost nothing.
-    this.#stop = this.isOn ? this.#listen((change) => this.#changed(change)) : () => {};
+    this.#stop = this.isOn ? this.#listen((change) => this.#onChange(change)) : () => {};
   }
 
   get isOn(): boolean {
     return this.#flags.has('K') || this.#flags.has('E');
   }
 
-  #changed(change: Change): void {
+  #onChange(change: Change): void {
     if (this.#subscriptions.isEmpty) return;
     // Deferred, because a listener must not use the cache.
     if (hidesWrites(change) && this.#onGap) queueMicrotask(this.#onGap);

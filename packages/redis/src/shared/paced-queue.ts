@@ -1,33 +1,33 @@
 /**
- * Handles items in order, up to `maxInTurn` per event loop turn, and defers the rest. If deferred items exceed
+ * Handles items in order, up to `maxPerTurn` per event loop turn, and defers the rest. If deferred items exceed
  * `maxBytes`, the oldest are handled immediately, so none is lost.
  */
 export class PacedQueue<Item> {
   readonly #handle: (item: Item) => void;
-  readonly #maxInTurn: number;
+  readonly #maxPerTurn: number;
   readonly #maxBytes: number;
-  /** The first `#done` are handled. Invariant: items only wait if `#inTurn` has reached its limit. */
+  /** The first `#done` are handled. Invariant: items only wait if `#handledThisTurn` has reached its limit. */
   #waiting: { readonly item: Item; readonly bytes: number }[] = [];
   #done = 0;
   #bytes = 0;
-  #inTurn = 0;
+  #handledThisTurn = 0;
 
-  constructor(handle: (item: Item) => void, maxInTurn: number, maxBytes: number) {
+  constructor(handle: (item: Item) => void, maxPerTurn: number, maxBytes: number) {
     this.#handle = handle;
-    this.#maxInTurn = maxInTurn;
+    this.#maxPerTurn = maxPerTurn;
     this.#maxBytes = maxBytes;
   }
 
   /** `bytes` is the memory of the item while it waits. */
   add(item: Item, bytes: number): void {
-    if (this.#inTurn < this.#maxInTurn) return this.#run(item);
+    if (this.#handledThisTurn < this.#maxPerTurn) return this.#run(item);
     this.#waiting.push({ item, bytes });
     this.#bytes += bytes;
     while (this.#bytes > this.#maxBytes) this.#runOldest();
   }
 
   #run(item: Item): void {
-    if (this.#inTurn++ === 0) setImmediate(() => this.#nextTurn());
+    if (this.#handledThisTurn++ === 0) setImmediate(() => this.#nextTurn());
     this.#handle(item);
   }
 
@@ -42,7 +42,7 @@ export class PacedQueue<Item> {
   }
 
   #nextTurn(): void {
-    this.#inTurn = 0;
-    while (this.#inTurn < this.#maxInTurn && this.#done < this.#waiting.length) this.#runOldest();
+    this.#handledThisTurn = 0;
+    while (this.#handledThisTurn < this.#maxPerTurn && this.#done < this.#waiting.length) this.#runOldest();
   }
 }

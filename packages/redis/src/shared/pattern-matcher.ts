@@ -28,13 +28,13 @@ export class PatternMatcher extends PatternIndex {
     const steps = own + Math.max(0, Math.min(messageSteps, turnSteps - this.#usedSteps));
     const work: Work = { left: steps };
     const candidates = this.candidates(name, work);
-    const first = this.#matchInTime(candidates, channel, work);
-    this.#use(steps - work.left - own);
+    const first = this.#matchWithinBudget(candidates, channel, work);
+    this.#charge(steps - work.left - own);
     if (first.untested.length === 0) return first;
-    return this.#matchInTime(rank(candidates), channel, { left: steps });
+    return this.#matchWithinBudget(rank(candidates), channel, { left: steps });
   }
 
-  #matchInTime(patterns: readonly string[], channel: Uint8Array, work: Work): Matched {
+  #matchWithinBudget(patterns: readonly string[], channel: Uint8Array, work: Work): Matched {
     const matching: string[] = [];
     for (const [at, pattern] of patterns.entries()) {
       work.left -= patternSteps + (pattern.length >> 2);
@@ -55,7 +55,7 @@ export class PatternMatcher extends PatternIndex {
     return bytes;
   }
 
-  #use(steps: number): void {
+  #charge(steps: number): void {
     if (steps <= 0) return;
     if (this.#usedSteps === 0) setImmediate(() => (this.#usedSteps = 0));
     this.#usedSteps += steps;

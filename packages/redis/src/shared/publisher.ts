@@ -64,7 +64,7 @@ export class Publisher {
     if (!context.stream) return;
     context.stream.listener = {
       count: (body) => this.#countAll(body),
-      deliver: (body, counts) => this.#takeBatch(body, counts),
+      deliver: (body, counts) => this.#onBatch(body, counts),
       fail: (failure) => this.#failSent(failure),
       gap: context.onGap,
     };
@@ -222,7 +222,7 @@ export class Publisher {
     return counts.finish();
   }
 
-  #takeBatch(body: Uint8Array, ownCounts: Uint8Array | undefined): void {
+  #onBatch(body: Uint8Array, ownCounts: Uint8Array | undefined): void {
     for (const message of decodeBatch(body)) this.deliver(message);
     if (!ownCounts) return;
     const counts = new ByteReader(ownCounts);

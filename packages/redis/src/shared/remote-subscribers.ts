@@ -10,7 +10,7 @@ const feedQuery = Buffer.from('subscribers');
 /** Interval at which nodes without a feed are asked again, in milliseconds. */
 const retryMs = 250;
 /** The retry interval after a timeout. It is longer, because the request itself may be keeping that node busy. */
-const silentMs = 2_000;
+const retryAfterTimeoutMs = 2_000;
 
 /** The cached subscriber counts of a peer. */
 interface Peer {
@@ -126,7 +126,7 @@ export class RemoteSubscribers {
     const end = (isSilent: boolean) => (): void => {
       peer.isSilent = isSilent;
       peer.pendingQuery = undefined;
-      if (isSilent && !hasFeed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + silentMs;
+      if (isSilent && !hasFeed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + retryAfterTimeoutMs;
     };
     peer.pendingQuery ??= this.#fetch(id, peer).then(end(false), end(true));
     return peer.pendingQuery;
@@ -162,12 +162,12 @@ export class RemoteSubscribers {
   }
 
   #set({ counts }: Peer, [kind, name, count]: SubscriptionCount): void {
-    const isPattern = (): boolean => kind === 'pattern' && this.count(kind, name) > 0;
-    const wasPattern = isPattern();
+    const isActivePattern = (): boolean => kind === 'pattern' && this.count(kind, name) > 0;
+    const wasActivePattern = isActivePattern();
     if (count === 0) counts[kind].delete(name);
     else counts[kind].set(name, count);
-    if (wasPattern === isPattern()) return;
-    if (wasPattern) this.#patterns.delete(name);
+    if (wasActivePattern === isActivePattern()) return;
+    if (wasActivePattern) this.#patterns.delete(name);
     else this.#patterns.add(name);
   }
 }

@@ -10,9 +10,9 @@ const itemMs = 0.005;
 /** Delay before the first CPU time reading, which costs as much as a short script. */
 const shortScriptMs = 1;
 /** Interval of the later readings. */
-const readingMs = 5;
+const readingIntervalMs = 5;
 /** Interval at which other nodes learn that this one is busy. */
-const announcementMs = 100;
+const announcementIntervalMs = 100;
 
 export interface TimeLimitOptions {
   readonly monotonicMs: () => number;
@@ -38,16 +38,16 @@ export function timeLimit(
   const { monotonicMs, cpuMs = monotonicMs, timeoutMs = defaultScriptTimeoutMs, announceBusy } = options;
   const startMs = monotonicMs();
   let nextReadingMs = startMs + shortScriptMs;
-  let nextAnnouncementMs = startMs + announcementMs;
+  let nextAnnouncementMs = startMs + announcementIntervalMs;
   let firstCpuMs: number | undefined;
   let keys = 0;
   let uncountedMs = 0;
   return () => {
     const nowMs = monotonicMs();
     if (nowMs < nextReadingMs) return;
-    nextReadingMs = nowMs + readingMs;
+    nextReadingMs = nowMs + readingIntervalMs;
     if (nowMs >= nextAnnouncementMs) {
-      nextAnnouncementMs = nowMs + announcementMs;
+      nextAnnouncementMs = nowMs + announcementIntervalMs;
       announceBusy?.();
     }
     firstCpuMs ??= cpuMs();

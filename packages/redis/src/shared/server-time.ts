@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
 
 /** Log time counts as equal to the wall clock if they differ by less, in milliseconds. */
-const closeMs = 5;
+const toleranceMs = 5;
 /** A larger backward jump means that the clock was set deliberately, which only the test server allows. */
 const setBackUs = 1_000_000;
 
@@ -22,7 +22,7 @@ export class ServerTime {
 
   nextUs(logMs: number): number {
     const wallMs = this.#exactWallMs();
-    const nowUs = Math.floor(1_000 * (Math.abs(wallMs - logMs) < closeMs ? wallMs : logMs));
+    const nowUs = Math.floor(1_000 * (Math.abs(wallMs - logMs) < toleranceMs ? wallMs : logMs));
     this.#lastUs = nowUs > this.#lastUs || nowUs < this.#lastUs - setBackUs ? nowUs : this.#lastUs + 1;
     return this.#lastUs;
   }

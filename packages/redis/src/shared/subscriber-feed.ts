@@ -39,7 +39,7 @@ export function decodeCounts(bytes: Uint8Array): {
 
 /** Tells the other nodes how many subscribers each name has here: first a copy of all names, then the changes. */
 export class SubscriberFeed {
-  readonly #own: Subscriptions;
+  readonly #subscriptions: Subscriptions;
   readonly #links: RelayLinks;
   /** The peers whose feed is unbroken, each with the unsent remainder of its initial copy. */
   readonly #feeds = new Map<number, Iterator<Subscription>>();
@@ -48,12 +48,12 @@ export class SubscriberFeed {
   #sent = 0;
   /** False until the first subscription, so that a node without subscribers opens no connections for the feed. */
   #isUsed = false;
-  #isDue = false;
+  #isScheduled = false;
 
-  constructor(own: Subscriptions, links: RelayLinks) {
-    this.#own = own;
+  constructor(subscriptions: Subscriptions, links: RelayLinks) {
+    this.#subscriptions = subscriptions;
     this.#links = links;
-    own.onCount = (kind, name) => {
+    subscriptions.onCount = (kind, name) => {
       this.#isUsed = true;
       if (this.#feeds.size > 0) this.#changed.push([kind, name]);
       this.#sendSoon();
@@ -73,7 +73,7 @@ export class SubscriberFeed {
 
   /** Begins a new copy for a node. */
   copyTo(id: number): void {
-    const rest = this.#own.all();
+    const rest = this.#subscriptions.all();
     this.#feeds.set(id, rest);
     this.#sendTo(id, this.#encode(rest, true).bytes);
   }
@@ -100,10 +100,10 @@ export class SubscriberFeed {
   }
 
   #sendSoon(): void {
-    if (this.#isDue) return;
-    this.#isDue = true;
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
     setImmediate(() => {
-      this.#isDue = false;
+      this.#isScheduled = false;
       this.send();
     });
   }
@@ -115,7 +115,10 @@ export class SubscriberFeed {
       const { done, value } = names.next();
       if (done) break;
       const [kind, name] = value;
-      writer.u8(subscriptionKinds.indexOf(kind)).bytes(Buffer.from(name, 'latin1')).varint(this.#own.count(kind, name));
+      writer
+        .u8(subscriptionKinds.indexOf(kind))
+        .bytes(Buffer.from(name, 'latin1'))
+        .varint(this.#subscriptions.count(kind, name));
     }
     return { bytes: writer.finish(), count };
   }

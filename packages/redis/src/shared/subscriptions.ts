@@ -106,9 +106,9 @@ export class Subscriptions {
   }
 
   #add(kind: SubscriptionKind, name: string, client: Subscriber): Promise<void> | undefined {
-    const held = client.subscriptions[kind];
-    if (held.has(name)) return undefined;
-    held.add(name);
+    const subscribed = client.subscriptions[kind];
+    if (subscribed.has(name)) return undefined;
+    subscribed.add(name);
     this.onCount?.(kind, name);
     const clients = this.#clients[kind].get(name);
     if (clients) {
@@ -119,11 +119,11 @@ export class Subscriptions {
     if (kind === 'pattern') this.#patterns.add(name);
     const confirmation = this.onInterest?.(kind, name, true);
     if (!confirmation) return undefined;
-    const what = `${kind} ${name}`;
+    const pendingKey = `${kind} ${name}`;
     const waiting = confirmation.finally(() => {
-      if (this.#pending.get(what) === waiting) this.#pending.delete(what);
+      if (this.#pending.get(pendingKey) === waiting) this.#pending.delete(pendingKey);
     });
-    this.#pending.set(what, waiting);
+    this.#pending.set(pendingKey, waiting);
     return waiting;
   }
 

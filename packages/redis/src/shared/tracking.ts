@@ -17,7 +17,7 @@ import type { Subscriber } from './subscriptions.js';
 const maxTableBytes = hostLimits().tables.trackingBytes;
 const keyOverheadBytes = 250;
 /** Maximum number of a client's own writes whose changes have not arrived here yet. */
-const maxOwn = 10_000;
+const maxOwnRevisions = 10_000;
 /** The channel on which RESP2 clients receive invalidations. */
 const channel = '__redis__:invalidate';
 
@@ -121,7 +121,7 @@ export class Tracking {
     // Changes cost nothing if no client uses tracking.
     if (this.#trackers.size > 1) return;
     this.#stopListening();
-    this.#stopListening = this.#cache.listen((change) => this.#changed(change));
+    this.#stopListening = this.#cache.listen((change) => this.#onChange(change));
   }
 
   stop(client: TrackedClient): void {
@@ -142,11 +142,11 @@ export class Tracking {
    * Undefined if they are not tracked.
    */
   reader({ id, tracking }: TrackedClient): ((names: readonly string[]) => void) | undefined {
-    const counts =
+    const isTracked =
       tracking &&
       !tracking.isBroadcast &&
       (tracking.reads === 'all' || tracking.caching === 'yes' || (tracking.reads === 'optout' && !tracking.caching));
-    return counts ? (names) => this.#remember(id, names) : undefined;
+    return isTracked ? (names) => this.#remember(id, names) : undefined;
   }
 
   /**
@@ -159,7 +159,7 @@ export class Tracking {
     tracking.writing++;
     return (revisions) => {
       for (const revision of revisions) tracking.own.add(revision);
-      tracking.own.trim(maxOwn);
+      tracking.own.trim(maxOwnRevisions);
       if (--tracking.writing > 0) return;
       const { held } = tracking;
       tracking.held = [];
@@ -193,9 +193,9 @@ export class Tracking {
     }
   }
 
-  #changed({ kind, key, revision: number }: Change): void {
+  #onChange({ kind, key, revision: changeRevision }: Change): void {
     // Expiry and eviction are not writes of a client.
-    const revision = kind === 'expired' || kind === 'evicted' ? 0 : number;
+    const revision = kind === 'expired' || kind === 'evicted' ? 0 : changeRevision;
     if (kind === 'clear' || kind === 'replaced') {
       this.#forget();
       for (const client of this.#trackers) this.#notify(client, { name: undefined, revision });

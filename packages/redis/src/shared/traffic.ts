@@ -12,7 +12,7 @@ interface Sample extends TrafficBytes {
 }
 
 /** Rates are averages over at least this time, in milliseconds. */
-const shortestMs = 1_000;
+const minWindowMs = 1_000;
 
 /** What the Redis clients of this node have sent and received, for INFO. */
 export class Traffic {
@@ -20,13 +20,13 @@ export class Traffic {
   /** Totals for closed connections. */
   #past: TrafficBytes = { received: 0, sent: 0 };
   /** An earlier reading, since which rates are calculated. */
-  #from: Sample;
+  #windowStart: Sample;
   #last: Sample;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock;
     this.#last = { received: 0, sent: 0, commands: 0, atMs: clock.monotonicMs() };
-    this.#from = this.#last;
+    this.#windowStart = this.#last;
   }
 
   /** Adds a closed connection's traffic to the totals. */
@@ -45,12 +45,12 @@ export class Traffic {
       sent += one.sent;
     }
     const now = { received, sent, commands, atMs: this.#clock.monotonicMs() };
-    if (now.atMs - this.#last.atMs >= shortestMs) {
-      this.#from = this.#last;
+    if (now.atMs - this.#last.atMs >= minWindowMs) {
+      this.#windowStart = this.#last;
       this.#last = now;
     }
-    const seconds = Math.max(shortestMs, now.atMs - this.#from.atMs) / 1_000;
-    const rate = (name: 'received' | 'sent' | 'commands'): number => (now[name] - this.#from[name]) / seconds;
+    const seconds = Math.max(minWindowMs, now.atMs - this.#windowStart.atMs) / 1_000;
+    const rate = (name: 'received' | 'sent' | 'commands'): number => (now[name] - this.#windowStart[name]) / seconds;
     return {
       received,
       sent,

@@ -28,9 +28,10 @@ export function addDecimals(one: string, other: string): string {
   if (a === 'infinite' || b === 'infinite') throw notFinite();
   const exponent = Math.min(a.exponent, b.exponent);
   const digits = (a.digits << BigInt(a.exponent - exponent)) + (b.digits << BigInt(b.exponent - exponent));
-  const sum = exponent < 0 ? rounded(digits, 1n << BigInt(-exponent)) : rounded(digits << BigInt(exponent), 1n);
+  const sum =
+    exponent < 0 ? nearestFloat(digits, 1n << BigInt(-exponent)) : nearestFloat(digits << BigInt(exponent), 1n);
   if (isTooLarge(sum)) throw notFinite();
-  return print(sum);
+  return formatFloat(sum);
 }
 
 /** Returns whether a number is finite. Throws a `RespError` with `message` if the text is not a number. */
@@ -55,15 +56,15 @@ function parse(text: string): Float | 'infinite' {
   if (/^[+-]?inf(?:inity)?$/i.test(text)) return 'infinite';
   if (text.length > maxTextBytes) throw notNumber();
   const decimal = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(text);
-  const [, sign, whole = '', behind = '', power = '0'] =
+  const [, sign, whole = '', fraction = '', power = '0'] =
     decimal ?? /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(text) ?? [];
-  if (whole.length + behind.length === 0 || sign === undefined) throw notNumber();
-  const digits = BigInt(`${decimal ? '' : '0x'}${whole}${behind}`);
+  if (whole.length + fraction.length === 0 || sign === undefined) throw notNumber();
+  const digits = BigInt(`${decimal ? '' : '0x'}${whole}${fraction}`);
   if (digits === 0n) return { digits, exponent: 0 };
-  const scale = Number(power) - behind.length * (decimal ? 1 : 4);
+  const scale = Number(power) - fraction.length * (decimal ? 1 : 4);
   if (Math.abs(scale) > maxPower) throw notNumber();
   const factor = (decimal ? 10n : 2n) ** BigInt(Math.abs(scale));
-  const value = scale < 0 ? rounded(digits, factor) : rounded(digits * factor, 1n);
+  const value = scale < 0 ? nearestFloat(digits, factor) : nearestFloat(digits * factor, 1n);
   if (isTooLarge(value) || bitsOf(value.digits) + value.exponent <= minExponent) throw notNumber();
   return sign === '-' ? { digits: -value.digits, exponent: value.exponent } : value;
 }
@@ -77,24 +78,24 @@ function bitsOf(value: bigint): number {
 }
 
 /** The nearest float to a fraction. */
-function rounded(numerator: bigint, denominator: bigint): Float {
+function nearestFloat(numerator: bigint, denominator: bigint): Float {
   const shift = Math.max(0, significandBits + 1 + bitsOf(denominator) - bitsOf(numerator));
   const scaled = numerator << BigInt(shift);
   const surplus = Math.max(0, bitsOf(scaled / denominator) - significandBits);
-  return { digits: divided(scaled, denominator << BigInt(surplus)), exponent: surplus - shift };
+  return { digits: divideToEven(scaled, denominator << BigInt(surplus)), exponent: surplus - shift };
 }
 
 /** Divides, rounding half to even. */
-function divided(numerator: bigint, denominator: bigint): bigint {
-  if (numerator < 0n) return -divided(-numerator, denominator);
+function divideToEven(numerator: bigint, denominator: bigint): bigint {
+  if (numerator < 0n) return -divideToEven(-numerator, denominator);
   const quotient = numerator / denominator;
   const twice = 2n * (numerator % denominator);
   return twice > denominator || (twice === denominator && quotient % 2n === 1n) ? quotient + 1n : quotient;
 }
 
-function print({ digits, exponent }: Float): string {
+function formatFloat({ digits, exponent }: Float): string {
   const scaled = digits * 10n ** BigInt(maxFraction);
-  const units = exponent < 0 ? divided(scaled, 1n << BigInt(-exponent)) : scaled << BigInt(exponent);
+  const units = exponent < 0 ? divideToEven(scaled, 1n << BigInt(-exponent)) : scaled << BigInt(exponent);
   if (units === 0n) return '0';
   const text = String(units < 0n ? -units : units).padStart(maxFraction + 1, '0');
   const cut = text.length - maxFraction;

@@ -33,14 +33,14 @@ interface ListForm {
   readonly unknown: (text: string, isAfter: boolean) => RespError;
 }
 
-const names: ListForm = {
+const namesForm: ListForm = {
   width: 1,
   badCount: notPositive,
   tooFew: mismatch,
   unknown: (_, isAfter) => (isAfter ? new RespError(mismatch) : noFields()),
 };
 
-const pairs: ListForm = {
+const pairsForm: ListForm = {
   width: 2,
   badCount: 'ERR invalid number of fields',
   tooFew: 'ERR wrong number of arguments',
@@ -49,10 +49,15 @@ const pairs: ListForm = {
 };
 
 /**
- * Parses and returns the FIELDS list, which options may precede or follow. `take` parses the option at a position and
- * returns how many arguments it consumed, or 0 if it is unknown.
+ * Parses and returns the FIELDS list, which options may precede or follow. `parseOption` parses the option at a
+ * position and returns how many arguments it consumed, or 0 if it is unknown.
  */
-function listOf(args: Arguments, from: number, form: ListForm, take: (at: number) => number = () => 0): Arguments {
+function listOf(
+  args: Arguments,
+  from: number,
+  form: ListForm,
+  parseOption: (at: number) => number = () => 0,
+): Arguments {
   let list: Arguments | undefined;
   for (let at = from; at < args.length; ) {
     if (!list && word(args[at]) === 'FIELDS') {
@@ -64,9 +69,9 @@ function listOf(args: Arguments, from: number, form: ListForm, take: (at: number
       at = end;
       continue;
     }
-    const taken = take(at);
-    if (taken === 0) throw form.unknown(textOf(args[at]!.subarray(0, 128)), list !== undefined);
-    at += taken;
+    const consumed = parseOption(at);
+    if (consumed === 0) throw form.unknown(textOf(args[at]!.subarray(0, 128)), list !== undefined);
+    at += consumed;
   }
   if (!list) throw noFields();
   return list;
@@ -74,7 +79,7 @@ function listOf(args: Arguments, from: number, form: ListForm, take: (at: number
 
 /** The fields of a command without options, such as HTTL. */
 export function fieldsOf(args: Arguments): Arguments {
-  return listOf(args, 2, names);
+  return listOf(args, 2, namesForm);
 }
 
 /** Parses a field expiry such as `EX 10`. The time may be in the past. */
@@ -90,7 +95,7 @@ export function fieldExpiry(command: string, unit: string, time: Uint8Array | un
 /** Parses the arguments after the time in HEXPIRE and related commands. */
 export function expireOptions(args: Arguments): { readonly fields: Arguments; readonly only: ExpireOnly } {
   let only: ExpireOnly = ExpireOnly.always;
-  const form = { ...names, badCount: 'ERR Parameter `numFields` should be greater than 0' };
+  const form = { ...namesForm, badCount: 'ERR Parameter `numFields` should be greater than 0' };
   const fields = listOf(args, 3, form, (at) => {
     const given = expireConditions.get(word(args[at]));
     if (given === undefined) return 0;
@@ -116,7 +121,7 @@ export function fieldOptions(command: 'hgetex' | 'hsetex', args: Arguments, nowM
   const noExpiryOption = isSet ? 'KEEPTTL' : 'PERSIST';
   let expiry: Expiry | undefined;
   let rules = 0;
-  const fields = listOf(args, 2, isSet ? pairs : names, (at) => {
+  const fields = listOf(args, 2, isSet ? pairsForm : namesForm, (at) => {
     const option = word(args[at]);
     if (isSet && (option === 'FNX' || option === 'FXX')) {
       if (rules !== 0) throw new RespError('ERR Only one of FXX or FNX arguments can be specified');

@@ -47,7 +47,7 @@ export function matches(
   bytes: Uint8Array,
   work: Work = { left: Number.POSITIVE_INFINITY },
 ): boolean {
-  if (pattern.length * bytes.length <= simpleSteps) return matchesSimply(pattern, bytes, work);
+  if (pattern.length * bytes.length <= simpleSteps) return matchesByBacktracking(pattern, bytes, work);
   let automaton = automata.get(pattern);
   if (!automaton) {
     automaton = new Automaton(pattern);
@@ -62,14 +62,14 @@ export function literalsOf(pattern: Uint8Array): readonly (readonly [from: numbe
   const runs: [number, number][] = [];
   let from = 0;
   for (let at = 0; at < pattern.length; ) {
-    const sign = pattern[at]!;
-    if (sign !== star && sign !== question && sign !== open && sign !== backslash) {
+    const char = pattern[at]!;
+    if (char !== star && char !== question && char !== open && char !== backslash) {
       at++;
       continue;
     }
     if (at > from) runs.push([from, at]);
     const end = Math.abs(matchOne(pattern, at, 0));
-    from = sign === backslash ? end - 1 : end;
+    from = char === backslash ? end - 1 : end;
     at = end;
   }
   if (pattern.length > from) runs.push([from, pattern.length]);
@@ -77,7 +77,7 @@ export function literalsOf(pattern: Uint8Array): readonly (readonly [from: numbe
 }
 
 /** Costs at most the product of both lengths, because it only retries the last star. */
-function matchesSimply(pattern: Uint8Array, bytes: Uint8Array, work: Work): boolean {
+function matchesByBacktracking(pattern: Uint8Array, bytes: Uint8Array, work: Work): boolean {
   let at = 0;
   let position = 0;
   let steps = 0;
@@ -118,17 +118,17 @@ class Automaton {
   /** For each byte, the states that advance. */
   readonly #accepts: Int32Array;
   /** The states with a star, which stay active on any byte. */
-  readonly #keeps: Int32Array;
+  readonly #starStates: Int32Array;
 
   constructor(pattern: Uint8Array) {
     this.#words = (pattern.length >> 5) + 1;
     this.#accepts = new Int32Array(256 * this.#words);
-    this.#keeps = new Int32Array(this.#words);
+    this.#starStates = new Int32Array(this.#words);
     let state = 0;
     for (let at = 0; at < pattern.length; ) {
       const bit = 1 << (state & 31);
       if (pattern[at] === star) {
-        this.#keeps[state >> 5]! |= bit;
+        this.#starStates[state >> 5]! |= bit;
         at++;
         continue;
       }
@@ -153,13 +153,13 @@ class Automaton {
   matches(bytes: Uint8Array, work: Work): boolean {
     const words = this.#words;
     const accepts = this.#accepts;
-    const keeps = this.#keeps;
+    const starStates = this.#starStates;
     const states = new Int32Array(words);
     states[0] = 1;
     const lastWord = this.#last >> 5;
     const lastBit = 1 << (this.#last & 31);
     // If the pattern ends with a star, the rest of the text does not matter.
-    const finalBit = keeps[lastWord]! & lastBit;
+    const finalBit = starStates[lastWord]! & lastBit;
     const end = Math.min(bytes.length, Math.max(0, Math.floor(work.left / (words + 1))) + 1);
     let position = 0;
     while (position < end && (states[lastWord]! & finalBit) === 0) {
@@ -169,7 +169,7 @@ class Automaton {
       for (let word = 0, at = byte * words; word < words; word++, at++) {
         const before = states[word]!;
         const moved = before & accepts[at]!;
-        states[word] = (moved << 1) | carry | (before & keeps[word]!);
+        states[word] = (moved << 1) | carry | (before & starStates[word]!);
         carry = moved >>> 31;
         isAlive |= states[word]!;
       }
@@ -182,11 +182,11 @@ class Automaton {
 
 /** Matches one pattern element against a byte. Returns the position after the element, negated on a mismatch. */
 function matchOne(pattern: Uint8Array, at: number, byte: number): number {
-  const sign = pattern[at]!;
-  if (sign === question) return at + 1;
-  if (sign === open) return matchClass(pattern, at + 1, byte);
-  if (sign === backslash && at + 1 < pattern.length) return pattern[at + 1] === byte ? at + 2 : -at - 2;
-  return sign === byte ? at + 1 : -at - 1;
+  const char = pattern[at]!;
+  if (char === question) return at + 1;
+  if (char === open) return matchClass(pattern, at + 1, byte);
+  if (char === backslash && at + 1 < pattern.length) return pattern[at + 1] === byte ? at + 2 : -at - 2;
+  return char === byte ? at + 1 : -at - 1;
 }
 
 function matchClass(pattern: Uint8Array, from: number, byte: number): number {

@@ -140,7 +140,7 @@ function positionsOf({ first, find }: KeySpec, args: Arguments): readonly number
 }
 
 /** Commands whose use of the key depends on the arguments. */
-const variable: Readonly<Record<string, (args: Arguments) => string>> = {
+const variableFlags: Readonly<Record<string, (args: Arguments) => string>> = {
   set: (args) => (args.slice(3).some((arg) => word(arg) === 'GET') ? changes : writes),
   delex: (args) => (args.length > 2 ? removes : 'RM delete'),
   bitfield: (args) => {
@@ -165,7 +165,7 @@ export function keyUses(
   for (const spec of specs.get(name)?.filter(isKey) ?? []) {
     const positions = positionsOf(spec, args);
     if (!positions) return undefined;
-    for (const at of positions) uses.push([args[at]!, variable[name]?.(args) ?? spec.flags]);
+    for (const at of positions) uses.push([args[at]!, variableFlags[name]?.(args) ?? spec.flags]);
   }
   return uses;
 }

@@ -25,7 +25,7 @@ export function cursorOf(argument: Uint8Array): number {
 }
 
 /** The options of SCAN and its relatives from the argument `from` on. */
-export function scanOptions(args: Arguments, from: number, own?: 'TYPE' | 'NOVALUES'): ScanOptions {
+export function scanOptions(args: Arguments, from: number, extraOption?: 'TYPE' | 'NOVALUES'): ScanOptions {
   let pattern: Uint8Array | undefined;
   let count = 10;
   let type: string | undefined;
@@ -33,7 +33,7 @@ export function scanOptions(args: Arguments, from: number, own?: 'TYPE' | 'NOVAL
   for (let at = from; at < args.length; at++) {
     const option = word(args[at]);
     if (option === 'NOVALUES') {
-      if (own !== option) throw new RespError('ERR NOVALUES option can only be used in HSCAN');
+      if (extraOption !== option) throw new RespError('ERR NOVALUES option can only be used in HSCAN');
       omitsValues = true;
       continue;
     }
@@ -42,7 +42,7 @@ export function scanOptions(args: Arguments, from: number, own?: 'TYPE' | 'NOVAL
     if (option === 'MATCH') {
       checkPattern(value);
       pattern = value;
-    } else if (option === 'TYPE' && own === option) type = textOf(value).toLowerCase();
+    } else if (option === 'TYPE' && extraOption === option) type = textOf(value).toLowerCase();
     else if (option !== 'COUNT') throw syntaxError();
     else {
       count = Number(integer(value));

@@ -82,23 +82,27 @@ function undoPop(
   return changeOf(key, type, isReverse ? 'rpush' : 'lpush', operation);
 }
 
-/** A command that waits until one of its keys has items. In a transaction, it returns `nothing` instead. */
+/** A command that waits until one of its keys has items. In a transaction, it returns `emptyReply` instead. */
 function defineBlocking(
   spec: Pick<Definition, 'syntax' | 'flags' | 'summary' | 'group'>,
-  nothing: RespReply,
+  emptyReply: RespReply,
   toPlan: (args: Arguments) => WaitPlan,
 ): Definition {
   return {
     ...spec,
     toPlan,
-    change: (args, entries) => takeNow(toPlan(args), entries, nothing),
+    change: (args, entries) => takeNow(toPlan(args), entries, emptyReply),
   };
 }
 
 /** Takes from the first key that has items. */
-function takeNow({ type, keys, serve }: Omit<WaitPlan, 'timeoutMs'>, entries: Entries, nothing: RespReply): RespReply {
+function takeNow(
+  { type, keys, serve }: Omit<WaitPlan, 'timeoutMs'>,
+  entries: Entries,
+  emptyReply: RespReply,
+): RespReply {
   const key = keys.find((one) => collectionOf(entries, one, type));
-  return key ? serve(entries, key) : nothing;
+  return key ? serve(entries, key) : emptyReply;
 }
 
 /** BLPOP, BRPOP, BZPOPMIN and BZPOPMAX: `key ... timeout`. */
@@ -109,13 +113,13 @@ function definePop(
   isReverse: boolean,
 ): Definition {
   const isList = type === list;
-  const take = planPop(type, { maxCount: 1, isReverse }, (key, [one]) =>
+  const planner = planPop(type, { maxCount: 1, isReverse }, (key, [one]) =>
     isList ? [key, one!.value] : [key, one!.member, new RespDouble(one!.score)],
   );
   const flags = `write noscript blocking${isList ? '' : ' fast'}`;
   const group = isList ? 'list' : 'sorted-set';
   return defineBlocking({ syntax: `${name} key ... timeout`, flags, summary, group }, nullArray, (args) => ({
-    ...take(args.slice(1, -1)),
+    ...planner(args.slice(1, -1)),
     timeoutMs: timeoutOf(args.at(-1)),
   }));
 }
@@ -135,11 +139,11 @@ function defineMultiPop(
   const syntax = `numkeys key ... (${Object.keys(sides).join(' | ')}) [COUNT count]`;
   const planOf = (args: Arguments, at: number, timeoutMs: number): WaitPlan => {
     const request = popArguments(args, at, sides);
-    const take = planPop(type, request, (key, items) => [
+    const planner = planPop(type, request, (key, items) => [
       key,
       items.map((one) => (isList ? one.value : [one.member, new RespDouble(one.score)])),
     ]);
-    return { ...take(request.keys), timeoutMs };
+    return { ...planner(request.keys), timeoutMs };
   };
   const spec = {
     syntax: `b${name} timeout ${syntax}`,

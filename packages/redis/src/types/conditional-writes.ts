@@ -13,7 +13,7 @@ import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { ifValid, word, wrongArity, wrongType } from '../syntax/arguments.js';
 import { holdsFor, type SetOptions, setOptions } from '../syntax/set-arguments.js';
-import { replaceAny, setMany, withWrite } from './strings.js';
+import { okIfWritten, replaceAny, setMany } from './strings.js';
 
 function deleteIf(entries: Entries, key: Uint8Array, isWanted: boolean): RespReply {
   if (isWanted) entries.apply({ type: CommandType.delete, key });
@@ -32,7 +32,7 @@ function deleteCompared(args: Arguments, entries: Entries): RespReply {
 }
 
 /** Parses MSETEX. `pairs` has MSET's layout: one ignored argument, followed by keys and values. */
-function manyOptions(args: Arguments, nowMs: number): SetOptions & { readonly pairs: Arguments } {
+function parseMsetex(args: Arguments, nowMs: number): SetOptions & { readonly pairs: Arguments } {
   const count = parseInteger(args[1]!) ?? 0n;
   if (count < 1n || count >= 2n ** 31n) throw new RespError('ERR invalid numkeys value');
   const end = 2 + 2 * Number(count);
@@ -42,13 +42,13 @@ function manyOptions(args: Arguments, nowMs: number): SetOptions & { readonly pa
 
 /** Whether MSETEX fits in one log command, which requires a relative TTL or none. Huge TTLs become absolute times. */
 function isOneCommand(args: Arguments): boolean {
-  const type = ifValid(() => manyOptions(args, Number.MAX_SAFE_INTEGER / 2))?.expiry.type;
+  const type = ifValid(() => parseMsetex(args, Number.MAX_SAFE_INTEGER / 2))?.expiry.type;
   return type === ExpiryType.after || type === ExpiryType.never;
 }
 
 /** Runs MSETEX key by key, when `isOneCommand` is false. */
 function setEach(args: Arguments, entries: Entries): RespReply {
-  const { pairs, expiry, condition } = manyOptions(args, entries.nowMs);
+  const { pairs, expiry, condition } = parseMsetex(args, entries.nowMs);
   for (let at = 1; condition && at < pairs.length; at += 2)
     if ((entries.find(pairs[at]!) === undefined) !== (condition === ifAbsent)) return 0;
   for (let at = 1; at < pairs.length; at += 2) replaceAny(entries, pairs[at]!, pairs[at + 1]!, expiry);
@@ -78,10 +78,10 @@ export const conditionalCommands: readonly RespCommand[] = define('string', [
     flags: 'write denyoom movablekeys',
     summary: 'Sets several keys atomically, with one expiry.',
     toCommand: (args, { nowMs }) => {
-      const { pairs, expiry, condition } = manyOptions(args, nowMs);
+      const { pairs, expiry, condition } = parseMsetex(args, nowMs);
       return setMany(pairs, condition, expiry.ms);
     },
-    toReply: (reply) => Number(withWrite(reply) === ok),
+    toReply: (reply) => Number(okIfWritten(reply) === ok),
     insteadFor: (args) => (isOneCommand(args) ? undefined : setEach),
   },
 ]);

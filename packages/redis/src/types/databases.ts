@@ -49,7 +49,7 @@ function select([, index]: Arguments, { engine }: Pick<RespServer, 'engine'>): n
   return database;
 }
 
-function invalidIndex(which: 'first' | 'second', argument: Uint8Array | undefined): bigint {
+function parseSwapIndex(which: 'first' | 'second', argument: Uint8Array | undefined): bigint {
   const message = `ERR invalid ${which} DB index`;
   const index = integer(argument, message);
   if (index !== BigInt.asIntN(32, index)) throw new RespError(message);
@@ -123,7 +123,7 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     categories: ['@keyspace', '@dangerous'],
     summary: 'Swaps two databases.',
     toCommand: (args) => {
-      const databases = [invalidIndex('first', args[1]), invalidIndex('second', args[2])] as const;
+      const databases = [parseSwapIndex('first', args[1]), parseSwapIndex('second', args[2])] as const;
       if (databases.some((one) => one < 0n || one >= BigInt(databaseCount))) throw outOfRange();
       const [one, other] = databases;
       return one === other

@@ -16,9 +16,9 @@ export function unitOf(argument: Uint8Array | undefined): number {
 
 /** Parses and validates coordinates. Throws a `RespError`. */
 export function parseCoordinates(longitude: Uint8Array, latitude: Uint8Array): Coordinates {
-  const place = { longitude: scoreOf(longitude), latitude: scoreOf(latitude) };
-  if (isValidLocation(place)) return place;
-  const pair = `${place.longitude.toFixed(6)},${place.latitude.toFixed(6)}`;
+  const location = { longitude: scoreOf(longitude), latitude: scoreOf(latitude) };
+  if (isValidLocation(location)) return location;
+  const pair = `${location.longitude.toFixed(6)},${location.latitude.toFixed(6)}`;
   throw new RespError(`ERR invalid longitude,latitude pair ${pair}`);
 }
 
@@ -31,7 +31,7 @@ export interface Search {
   count: number;
   isAny: boolean;
   order: 'ASC' | 'DESC' | undefined;
-  readonly shown: Set<string>;
+  readonly replyOptions: Set<string>;
   target: Uint8Array | undefined;
   storesDistance: boolean;
 }
@@ -45,7 +45,7 @@ export function newSearch(): Search {
     count: 0,
     isAny: false,
     order: undefined,
-    shown: new Set(),
+    replyOptions: new Set(),
     target: undefined,
     storesDistance: false,
   };
@@ -91,7 +91,7 @@ export function readOptions(
     const option = word(args[at]);
     seen.add(option);
     const left = args.length - at - 1;
-    if (option === 'WITHDIST' || option === 'WITHHASH' || option === 'WITHCOORD') search.shown.add(option);
+    if (option === 'WITHDIST' || option === 'WITHHASH' || option === 'WITHCOORD') search.replyOptions.add(option);
     else if (option === 'ANY') search.isAny = true;
     else if (option === 'ASC' || option === 'DESC') search.order = option;
     else if (option === 'COUNT' && left >= 1) {
@@ -119,7 +119,7 @@ export function readOptions(
     } else throw syntaxError();
   }
   const name = textOf(args[0]!);
-  if (search.shown.size > 0 && (isStoring || search.target))
+  if (search.replyOptions.size > 0 && (isStoring || search.target))
     throw new RespError(
       `ERR ${isStoring ? 'GEOSEARCHSTORE' : 'STORE option in GEORADIUS'} is not compatible with WITHDIST, WITHHASH and WITHCOORD options`,
     );
@@ -130,25 +130,25 @@ export function readOptions(
   if (search.isAny && search.count === 0) throw new RespError('ERR the ANY argument requires COUNT argument');
 }
 
-export interface Found {
+export interface GeoMatch {
   readonly member: Uint8Array;
   readonly hash: number;
-  readonly place: Coordinates;
+  readonly location: Coordinates;
   /** In meters. */
   readonly distance: number;
 }
 
 /** The number of items read per step. */
-const partItems = 1_000;
+const itemsPerStep = 1_000;
 
 /** The distance of a location from the center. Undefined if it is outside of the area. */
-function distanceIn({ center, radius, box }: Search, place: Coordinates): number | undefined {
+function distanceIn({ center, radius, box }: Search, location: Coordinates): number | undefined {
   if (box) {
     const [width, height] = box;
-    if (distanceOf(center!, { ...center!, latitude: place.latitude }) > height / 2) return undefined;
-    if (distanceOf({ ...place, longitude: center!.longitude }, place) > width / 2) return undefined;
+    if (distanceOf(center!, { ...center!, latitude: location.latitude }) > height / 2) return undefined;
+    if (distanceOf({ ...location, longitude: center!.longitude }, location) > width / 2) return undefined;
   }
-  const distance = distanceOf(center!, place);
+  const distance = distanceOf(center!, location);
   return radius !== undefined && distance > radius ? undefined : distance;
 }
 
@@ -172,16 +172,16 @@ export function sizeOf(collection: Collection | undefined, search: Search): numb
 }
 
 /** Finds the locations in the area, in the requested order. Yields when other clients may be served. */
-export function* find(collection: Collection | undefined, search: Search): Generator<undefined, readonly Found[]> {
+export function* find(collection: Collection | undefined, search: Search): Generator<undefined, readonly GeoMatch[]> {
   const { count, isAny } = search;
-  const found: Found[] = [];
+  const found: GeoMatch[] = [];
   const isFull = (): boolean => isAny && found.length === count;
   for (const [from, end] of candidates(collection, search))
-    for (let at = from; at < end && !isFull(); at += partItems) {
-      for (const { member, score } of collection!.range(at, Math.min(partItems, end - at))) {
-        const place = decodeGeohash(score);
-        const distance = distanceIn(search, place);
-        if (distance !== undefined && !isFull()) found.push({ member, hash: score, place, distance });
+    for (let at = from; at < end && !isFull(); at += itemsPerStep) {
+      for (const { member, score } of collection!.range(at, Math.min(itemsPerStep, end - at))) {
+        const location = decodeGeohash(score);
+        const distance = distanceIn(search, location);
+        if (distance !== undefined && !isFull()) found.push({ member, hash: score, location, distance });
       }
       yield;
     }

@@ -14,8 +14,8 @@ import { memberLookup } from '../execution/look-ups.js';
 import { checkRefused, syntaxError, word } from '../syntax/arguments.js';
 import {
   coordinatesOfMember,
-  type Found,
   find,
+  type GeoMatch,
   newSearch,
   parseCoordinates,
   readOptions,
@@ -30,12 +30,12 @@ const { sortedSet } = CollectionType;
 
 const unit = '(M | KM | FT | MI)';
 const searchOptions = '[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC | DESC]';
-const stored = '[STORE key | STOREDIST key]';
+const storeOptions = '[STORE key | STOREDIST key]';
 const area = `(FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius ${unit} | BYBOX width height ${unit})`;
 
 const rules: Readonly<Record<string, number>> = { NX: PutRule.absent, XX: PutRule.present, CH: PutRule.countsChanged };
 
-function additions(args: Arguments): ReturnType<typeof put> {
+function parseGeoadd(args: Arguments): ReturnType<typeof put> {
   let allowed = 0;
   let at = 2;
   for (; at < args.length && Object.hasOwn(rules, word(args[at])); at++) allowed |= rules[word(args[at])]!;
@@ -53,13 +53,13 @@ function coordinates({ longitude, latitude }: Coordinates): RespReply {
   return [longitude, latitude].map((one) => new RespDouble(one, withoutZeros(one.toFixed(17))));
 }
 
-function reply(found: readonly Found[], { shown, unit: meters }: Search): RespReply {
-  if (shown.size === 0) return found.map(({ member }) => member);
-  return found.map(({ member, distance, hash, place }) => {
+function reply(found: readonly GeoMatch[], { replyOptions, unit: meters }: Search): RespReply {
+  if (replyOptions.size === 0) return found.map(({ member }) => member);
+  return found.map(({ member, distance, hash, location }) => {
     const parts: RespReply[] = [member];
-    if (shown.has('WITHDIST')) parts.push((distance / meters).toFixed(4));
-    if (shown.has('WITHHASH')) parts.push(Math.floor(hash));
-    if (shown.has('WITHCOORD')) parts.push(coordinates(place));
+    if (replyOptions.has('WITHDIST')) parts.push((distance / meters).toFixed(4));
+    if (replyOptions.has('WITHHASH')) parts.push(Math.floor(hash));
+    if (replyOptions.has('WITHCOORD')) parts.push(coordinates(location));
     return parts;
   });
 }
@@ -67,7 +67,7 @@ function reply(found: readonly Found[], { shown, unit: meters }: Search): RespRe
 function store(
   entries: Entries,
   target: Uint8Array,
-  found: readonly Found[],
+  found: readonly GeoMatch[],
   search: Search,
   event: ItemsEvent,
 ): number {
@@ -81,7 +81,12 @@ function store(
 type SearchRequest = readonly [collection: Collection | undefined, search: Search];
 
 /** Parses GEORADIUS or GEORADIUSBYMEMBER. `at` is the index of the radius argument. */
-function around(args: Arguments, entries: Pick<Entries, 'find'>, at: number, canStore: boolean): SearchRequest {
+function parseRadiusSearch(
+  args: Arguments,
+  entries: Pick<Entries, 'find'>,
+  at: number,
+  canStore: boolean,
+): SearchRequest {
   const collection = collectionOf(entries, args[1]!, sortedSet);
   const search = newSearch();
   search.center = at === 4 ? parseCoordinates(args[2]!, args[3]!) : coordinatesOfMember(collection, args[2]!);
@@ -92,7 +97,7 @@ function around(args: Arguments, entries: Pick<Entries, 'find'>, at: number, can
 }
 
 /** A search that stores nothing. If the area has many locations, it runs in steps. */
-function reading(parseRequest: (args: Arguments, entries: Pick<Entries, 'find'>) => SearchRequest): Reading {
+function readOnlySearch(parseRequest: (args: Arguments, entries: Pick<Entries, 'find'>) => SearchRequest): Reading {
   return {
     read: (args, entries) => {
       const [collection, search] = parseRequest(args, entries);
@@ -112,7 +117,7 @@ function reading(parseRequest: (args: Arguments, entries: Pick<Entries, 'find'>)
 }
 
 /** Returns the positions of GEORADIUS's source key and its STORE key, if any. */
-function storedAt(args: Arguments): readonly number[] {
+function keyPositions(args: Arguments): readonly number[] {
   const positions = [1];
   for (let at = 5; at + 1 < args.length; at++) if (/^STORE(DIST)?$/.test(word(args[at]))) positions[1] = ++at;
   return positions;
@@ -121,21 +126,24 @@ function storedAt(args: Arguments): readonly number[] {
 function defineSearch(name: string, syntax: string, summary: string, at: number): readonly Definition[] {
   return [
     {
-      syntax: `${name} ${syntax} ${searchOptions} ${stored}`,
+      syntax: `${name} ${syntax} ${searchOptions} ${storeOptions}`,
       flags: 'write denyoom movablekeys',
       summary,
-      keysAt: storedAt,
+      keysAt: keyPositions,
       change: (args, entries) => {
-        const [collection, search] = around(args, entries, at, true);
+        const [collection, search] = parseRadiusSearch(args, entries, at, true);
         const found = finish(find(collection, search));
         return search.target ? store(entries, search.target, found, search, 'georadiusstore') : reply(found, search);
       },
-      asRead: (args) => (storedAt(args).length === 1 ? reading((...input) => around(...input, at, true)) : undefined),
+      asRead: (args) =>
+        keyPositions(args).length === 1
+          ? readOnlySearch((...input) => parseRadiusSearch(...input, at, true))
+          : undefined,
     },
     {
       syntax: `${name}_ro ${syntax} ${searchOptions}`,
       summary,
-      ...reading((...input) => around(...input, at, false)),
+      ...readOnlySearch((...input) => parseRadiusSearch(...input, at, false)),
     },
   ];
 }
@@ -144,7 +152,7 @@ function defineSearch(name: string, syntax: string, summary: string, at: number)
 function defineLookup(
   name: string,
   summary: string,
-  toReply: (place: Coordinates | undefined) => RespReply,
+  toReply: (location: Coordinates | undefined) => RespReply,
 ): Definition {
   return {
     syntax: `${name} key [member ...]`,
@@ -161,14 +169,14 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
     syntax: 'geoadd key [NX | XX] [CH] (longitude latitude member) ...',
     flags: 'write denyoom',
     summary: 'Adds locations to a geospatial index.',
-    toCommand: (args) => changeOf(args[1]!, sortedSet, 'zadd', additions(args)),
+    toCommand: (args) => changeOf(args[1]!, sortedSet, 'zadd', parseGeoadd(args)),
   },
   {
     syntax: 'geodist key member1 member2 [M | KM | FT | MI]',
     summary: 'Returns the distance between two locations.',
-    read: ([, key, from, to, unit, ...more], entries) => {
+    read: ([, key, from, to, unit, ...extra], entries) => {
       const meters = unit ? unitOf(unit) : 1;
-      if (more.length > 0) throw syntaxError();
+      if (extra.length > 0) throw syntaxError();
       const collection = collectionOf(entries, key!, sortedSet);
       const one = collection?.find(from!);
       const other = collection?.find(to!);
@@ -176,8 +184,10 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
       return (distanceOf(decodeGeohash(one.score), decodeGeohash(other.score)) / meters).toFixed(4);
     },
   },
-  defineLookup('geohash', 'Returns locations as geohashes.', (place) => place && geohashOf(place)),
-  defineLookup('geopos', 'Returns the coordinates of locations.', (place) => (place ? coordinates(place) : nullArray)),
+  defineLookup('geohash', 'Returns locations as geohashes.', (location) => location && geohashOf(location)),
+  defineLookup('geopos', 'Returns the coordinates of locations.', (location) =>
+    location ? coordinates(location) : nullArray,
+  ),
   ...defineSearch(
     'georadius',
     `key longitude latitude radius ${unit}`,
@@ -193,7 +203,7 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
   {
     syntax: `geosearch key ${area} ${searchOptions}`,
     summary: 'Returns the locations in an area.',
-    ...reading((args, entries) => {
+    ...readOnlySearch((args, entries) => {
       const collection = collectionOf(entries, args[1]!, sortedSet);
       const search = newSearch();
       readOptions(search, args, 2, collection, { isSearch: true });

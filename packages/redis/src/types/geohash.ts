@@ -6,8 +6,8 @@ export interface Coordinates {
   readonly latitude: number;
 }
 
-const partBits = 26;
-const parts = 2 ** partBits;
+const axisBits = 26;
+const cellsPerAxis = 2 ** axisBits;
 /** The limit of the Mercator projection. */
 const maxLatitude = 85.05112878;
 const earthRadiusMeters = 6_372_797.560856;
@@ -22,15 +22,15 @@ export function isValidLocation({ longitude, latitude }: Coordinates): boolean {
 /** Alternates the bits of two numbers below 2^26, beginning with the highest one of `odd`. */
 function interleave(odd: number, even: number): number {
   let result = 0;
-  for (let bit = partBits - 1; bit >= 0; bit--) result = result * 4 + ((odd >>> bit) & 1) * 2 + ((even >>> bit) & 1);
+  for (let bit = axisBits - 1; bit >= 0; bit--) result = result * 4 + ((odd >>> bit) & 1) * 2 + ((even >>> bit) & 1);
   return result;
 }
 
 /** The two numbers that `interleave` has joined. */
-function separate(hash: number): readonly [odd: number, even: number] {
+function deinterleave(hash: number): readonly [odd: number, even: number] {
   let odd = 0;
   let even = 0;
-  for (let rest = hash, bit = 1; bit < parts; bit *= 2) {
+  for (let rest = hash, bit = 1; bit < cellsPerAxis; bit *= 2) {
     even += (rest % 2) * bit;
     rest = Math.floor(rest / 2);
     odd += (rest % 2) * bit;
@@ -40,27 +40,28 @@ function separate(hash: number): readonly [odd: number, even: number] {
 }
 
 /** Decodes an out-of-range score, which ZADD can set. Mimics Redis's conversion to uint64 on x86-64. */
-function separateAny(score: number): readonly [odd: number, even: number] {
+function deinterleaveOutOfRange(score: number): readonly [odd: number, even: number] {
   const bits = score >= 2 ** 64 ? 0n : BigInt.asUintN(64, BigInt(Math.trunc(Math.max(score, -(2 ** 63)))));
-  const low = separate(Number(BigInt.asUintN(52, bits)));
-  const high = separate(Number(bits >> 52n));
-  return [low[0] + high[0] * parts, low[1] + high[1] * parts];
+  const low = deinterleave(Number(BigInt.asUintN(52, bits)));
+  const high = deinterleave(Number(bits >> 52n));
+  return [low[0] + high[0] * cellsPerAxis, low[1] + high[1] * cellsPerAxis];
 }
 
-function partOf(value: number, max: number): number {
-  return Math.min(parts - 1, Math.floor(((value + max) / (2 * max)) * parts));
+function quantize(value: number, max: number): number {
+  return Math.min(cellsPerAxis - 1, Math.floor(((value + max) / (2 * max)) * cellsPerAxis));
 }
 
 export function hashOf({ longitude, latitude }: Coordinates, max: number = maxLatitude): number {
-  return interleave(partOf(longitude, 180), partOf(latitude, max));
+  return interleave(quantize(longitude, 180), quantize(latitude, max));
 }
 
 /** Decodes a geohash score to the center of its cell. */
 export function decodeGeohash(score: number): Coordinates {
-  const [x, y] = score >= 0 && score < parts * parts ? separate(Math.floor(score)) : separateAny(score);
+  const [x, y] =
+    score >= 0 && score < cellsPerAxis * cellsPerAxis ? deinterleave(Math.floor(score)) : deinterleaveOutOfRange(score);
   const middle = (part: number, max: number): number => {
-    const from = -max + (part / parts) * 2 * max;
-    const to = -max + ((part + 1) / parts) * 2 * max;
+    const from = -max + (part / cellsPerAxis) * 2 * max;
+    const to = -max + ((part + 1) / cellsPerAxis) * 2 * max;
     return Math.max(-max, Math.min((from + to) / 2, max));
   };
   return { longitude: middle(x, 180), latitude: middle(y, maxLatitude) };
@@ -105,8 +106,8 @@ export function rangesAround(
   const isAtPole = Math.abs(latitude) + height >= 90;
   const width = isAtPole ? 180 : (Math.asin(Math.sin(angle) / Math.cos(radians(latitude))) * 180) / Math.PI;
   // Add a margin for rounding errors. If the area crosses the date line, search all longitudes.
-  const isAround = isAtPole || Math.abs(longitude) + width >= 180;
-  const [left, right] = isAround ? [-180, 180] : [longitude - width - 1e-6, longitude + width + 1e-6];
+  const spansAllLongitudes = isAtPole || Math.abs(longitude) + width >= 180;
+  const [left, right] = spansAllLongitudes ? [-180, 180] : [longitude - width - 1e-6, longitude + width + 1e-6];
   const bottom = latitude - height - 1e-6;
   const top = latitude + height + 1e-6;
   const isOutside = ({ x, y, depth }: Square): boolean => {
@@ -116,7 +117,7 @@ export function rangesAround(
     return west > right || west + 360 * size < left || south > top || south + 2 * maxLatitude * size < bottom;
   };
   let squares: readonly Square[] = [{ x: 0, y: 0, depth: 0 }];
-  while (squares[0] !== undefined && squares[0].depth < partBits) {
+  while (squares[0] !== undefined && squares[0].depth < axisBits) {
     const next = squares.flatMap(({ x, y, depth }) =>
       [0, 1, 2, 3].map((at) => ({ x: 2 * x + (at >> 1), y: 2 * y + (at & 1), depth: depth + 1 })),
     );
@@ -125,7 +126,7 @@ export function rangesAround(
     squares = inside;
   }
   return squares.map(({ x, y, depth }) => {
-    const scale = 2 ** (partBits - depth);
+    const scale = 2 ** (axisBits - depth);
     const from = interleave(x * scale, y * scale);
     return [from, from + scale * scale];
   });

@@ -11,11 +11,11 @@ const greater = 0x3e;
 /** Names and weights are not charged up to this length. The reply size already limits their number. */
 const freeBytes = 64;
 /** Cost per additional byte, in copies. A `write` retains and encodes its names in one turn; a `number` is parsed. */
-const copies = { read: 8, write: 128, number: 128 };
+const costPerByte = { read: 8, write: 128, number: 128 };
 
 /** Charges the allowance for the work on a name or a weight. Throws at its limit. */
-export function charge({ length }: Uint8Array, use: keyof typeof copies): void {
-  if (length > freeBytes) Allowance.current?.copy(copies[use] * (length - freeBytes));
+export function charge({ length }: Uint8Array, use: keyof typeof costPerByte): void {
+  if (length > freeBytes) Allowance.current?.copy(costPerByte[use] * (length - freeBytes));
 }
 
 /** Where a command looks up its patterns. */

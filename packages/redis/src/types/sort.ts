@@ -22,7 +22,7 @@ type EntryLookup = Pick<Entries, 'find'>;
 interface SortOptions {
   readonly by: SortPattern | undefined;
   /** Patterns of GET. `#` is the element itself. */
-  readonly shown: readonly SortPattern[];
+  readonly getPatterns: readonly SortPattern[];
   readonly offset: number;
   readonly maxCount: number;
   readonly isDescending: boolean;
@@ -31,7 +31,7 @@ interface SortOptions {
 }
 
 /** Returns the positions of SORT's source key and its STORE key, if any. */
-function sortedAt(args: Arguments): readonly number[] {
+function keyPositions(args: Arguments): readonly number[] {
   let positions = [1];
   for (let at = 2; at + 1 < args.length; at++) {
     const option = word(args[at]);
@@ -50,7 +50,7 @@ function optionsOf(args: Arguments, canStore: boolean): SortOptions {
   let maxCount = -1;
   let isDescending = false;
   let isText = false;
-  const shown: SortPattern[] = [];
+  const getPatterns: SortPattern[] = [];
   for (let at = 2; at < args.length; at++) {
     const option = word(args[at]);
     const value = args[at + 1];
@@ -64,10 +64,10 @@ function optionsOf(args: Arguments, canStore: boolean): SortOptions {
     } else if (!value) throw syntaxError();
     else if (option === 'STORE' && canStore) target = args[++at];
     else if (option === 'BY') by = new SortPattern(args[++at]!);
-    else if (option === 'GET') shown.push(new SortPattern(args[++at]!));
+    else if (option === 'GET') getPatterns.push(new SortPattern(args[++at]!));
     else throw syntaxError();
   }
-  return { by, shown, offset, maxCount, isDescending, isText, target };
+  return { by, getPatterns, offset, maxCount, isDescending, isText, target };
 }
 
 /** A list, set or sorted set. Throws a `RespError` for another type. */
@@ -105,7 +105,7 @@ function* sort(
   entries: EntryLookup,
   database: number,
 ): Generator<undefined, readonly (Uint8Array | undefined)[]> {
-  const { by, shown, target } = options;
+  const { by, getPatterns, target } = options;
   const source: Source = { entries, database, use: target ? 'write' : 'read' };
   const weightOf = (one: Uint8Array): Uint8Array | undefined => {
     const weight = by!.lookUp(one, source);
@@ -115,11 +115,11 @@ function* sort(
   const weigh = by?.hasStar ? weightOf : undefined;
   const selected = yield* sortingElements(collection, sortingOf(options), redisSortRules, weigh);
   if (!selected) throw notDouble();
-  if (shown.length === 0) return selected;
+  if (getPatterns.length === 0) return selected;
   const found: (Uint8Array | undefined)[] = [];
   let cost = 0;
   for (const one of selected)
-    for (const pattern of shown) {
+    for (const pattern of getPatterns) {
       const value = withTemporaryMemory(() => pattern.lookUp(one, source));
       // Charge even for missing values and for `#`, which no copy has counted.
       spend((value?.length ?? 0) + overheadBytes);
@@ -145,9 +145,9 @@ function sortNow(
 
 function sortAndStore(args: Arguments, entries: Entries, database: number): RespReply {
   const options = optionsOf(args, true);
-  const { target, shown } = options;
+  const { target, getPatterns } = options;
   // SORT can produce a huge write from only a few arguments (docs/design/commands.md#large-commands).
-  if ((sortable(entries, args[1]!)?.size ?? 0) * Math.max(1, shown.length) >= manyItems)
+  if ((sortable(entries, args[1]!)?.size ?? 0) * Math.max(1, getPatterns.length) >= manyItems)
     entries.server.cache.announceBusy?.();
   const found = sortNow(args, entries, options, database);
   if (!target) return found;
@@ -164,9 +164,9 @@ function sortAndStore(args: Arguments, entries: Entries, database: number): Resp
 function storeAsWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
   const options = ifValid(() => optionsOf(args, true));
   if (!options) return undefined;
-  const { target, shown, by, isDescending } = options;
+  const { target, getPatterns, by, isDescending } = options;
   // The log does not reverse a list or a set that keeps its order: see `logSortRules`.
-  if (!target || shown.length > 0 || (by && (by.hasStar || isDescending))) return undefined;
+  if (!target || getPatterns.length > 0 || (by && (by.hasStar || isDescending))) return undefined;
   const operation = { type: ItemsOperationType.sort, from: args[1]!, ...sortingOf(options) } as const;
   return {
     toCommand: () => changeOf(target, CollectionType.list, 'sortstore', operation, { replaces: true }),
@@ -177,7 +177,7 @@ function storeAsWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toRepl
 const syntax = 'key [BY pattern] [LIMIT (offset count)] [GET pattern ...] [ASC | DESC] [ALPHA]';
 const spec = {
   summary: 'Sorts the items of a list, set or sorted set.',
-  keysAt: sortedAt,
+  keysAt: keyPositions,
   categories: ['@set', '@sortedset', '@dangerous'],
 };
 
@@ -187,7 +187,7 @@ function combine(args: Arguments, entries: EntryLookup): Combination {
   const database = databaseOf(args[1]!);
   const sorted = sortable(entries, args[1]!);
   const { size = 0, bytes = 0 } = sorted ?? {};
-  const patterns = options.by?.hasStar ? [options.by, ...options.shown] : options.shown;
+  const patterns = options.by?.hasStar ? [options.by, ...options.getPatterns] : options.getPatterns;
   const lookUps = patterns.reduce((sum, one) => sum + one.costOf(bytes / (size || 1)), 0);
   return {
     collections: [sorted],
@@ -207,7 +207,7 @@ export const sortCommands: readonly Definition[] = [
     syntax: `sort ${syntax} [STORE destination]`,
     flags: 'write denyoom movablekeys',
     change: sortAndStore,
-    asRead: (args) => (sortedAt(args).length === 1 ? reading : undefined),
+    asRead: (args) => (keyPositions(args).length === 1 ? reading : undefined),
     asWrite: storeAsWrite,
   },
   { ...spec, ...reading, syntax: `sort_ro ${syntax}`, flags: 'readonly movablekeys' },

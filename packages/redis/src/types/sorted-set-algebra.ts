@@ -62,7 +62,7 @@ function inputOf(entries: Pick<Entries, 'find'>, key: Uint8Array): Collection | 
 }
 
 /** An empty keyspace, for parsing arguments without reading data. */
-const nothing: Pick<Entries, 'find'> = { find: () => undefined };
+const emptyKeyspace: Pick<Entries, 'find'> = { find: () => undefined };
 
 /** Reads `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. ZDIFF has neither of the first two. */
 function parseRequest(
@@ -73,8 +73,8 @@ function parseRequest(
 ): CombineRequest {
   const hasOptions = how !== 'difference';
   const keys = keysFrom(args, at);
-  const read = hasOptions ? checkRepetitions(keys) : neededKeys(how, keys);
-  const found = read.map((key) => inputOf(entries, key));
+  const inputKeys = hasOptions ? checkRepetitions(keys) : neededKeys(how, keys);
+  const found = inputKeys.map((key) => inputOf(entries, key));
   let weights: readonly number[] = [];
   let aggregate: AggregateName = 'sum';
   let withScores = false;
@@ -89,7 +89,7 @@ function parseRequest(
     else if (option === 'WITHSCORES' && at === 1) withScores = true;
     else throw syntaxError();
   }
-  return { keys: read, collections: found, combining: { how, weights, aggregate }, withScores };
+  return { keys: inputKeys, collections: found, combining: { how, weights, aggregate }, withScores };
 }
 
 function sorted(items: readonly Item[]): readonly Item[] {
@@ -123,14 +123,14 @@ function defineSetOperation(
       flags: 'write denyoom movablekeys',
       summary: `Stores the result of ${name.toUpperCase()}.`,
       toCommand: (args) => {
-        const { keys, combining } = parseRequest(args, 2, nothing, how);
+        const { keys, combining } = parseRequest(args, 2, emptyKeyspace, how);
 
         const operation = { type: ItemsOperationType.combine, keys, combining } as const;
         return changeOf(args[1]!, CollectionType.sortedSet, `${name}store`, operation, { replaces: true });
       },
       // As in Redis, a key of a wrong type is reported before wrong options.
       insteadFor: (args) => {
-        if (ifValid(() => parseRequest(args, 2, nothing, how))) return undefined;
+        if (ifValid(() => parseRequest(args, 2, emptyKeyspace, how))) return undefined;
         return (_, entries) => {
           parseRequest(args, 2, entries, how);
           throw syntaxError();

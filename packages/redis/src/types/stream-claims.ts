@@ -24,7 +24,7 @@ function afterClaim(old: Pending, consumer: Uint8Array, claim: Claim): Pending {
 }
 
 /** Whether a pending entry was delivered too recently to be claimed. Always false for a deleted entry. */
-function isKept(stream: Stream, { id, deliveredMs }: Pending, sinceMs: number): boolean {
+function isTooRecent(stream: Stream, { id, deliveredMs }: Pending, sinceMs: number): boolean {
   return deliveredMs > sinceMs && stream.hasEntry(id);
 }
 
@@ -88,7 +88,7 @@ function claim(args: Arguments, entries: Entries): RespReply {
   for (const id of ids) {
     const old = claimed.get(id) ?? stream.pendingEntry(group, id);
     if (!old && !claimOptions.isForced) continue;
-    if (old && isKept(stream, old, nowMs - minIdleMs)) continue;
+    if (old && isTooRecent(stream, old, nowMs - minIdleMs)) continue;
     if (!old && !stream.entry(id)) continue;
     const pending = old ?? { id, consumer: consumer!, deliveredMs: nowMs, deliveries: 1 };
     const reply = claimOne(stream, group, pending, consumer!, claimOptions, !old);
@@ -101,7 +101,7 @@ function claim(args: Arguments, entries: Entries): RespReply {
 }
 
 /** Minimum interval between updates of an idle consumer's last-seen time, because each update is a write. */
-const seenMs = 1_000;
+const seenIntervalMs = 1_000;
 
 /**
  * Saves a stream's changes and records the consumer's activity, creating the consumer if needed. `outcome` is `served`
@@ -120,7 +120,7 @@ export function saveConsumer(
   const { nowMs } = entries;
   if (entries.exceed && entries.written.bytes === 0 && isAlmostFull(entries)) entries.exceed();
   const old = stream.consumer(group, name);
-  const isSeen = outcome !== 'empty' || old === undefined || nowMs - old.seenMs >= seenMs;
+  const isSeen = outcome !== 'empty' || old === undefined || nowMs - old.seenMs >= seenIntervalMs;
   if (isSeen)
     stream.putConsumer(group, { name, seenMs: nowMs, activeMs: outcome === 'served' ? nowMs : old?.activeMs });
   stream.save(entries, key, old ? 'quiet' : 'xgroup-createconsumer');
@@ -175,7 +175,7 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
       next = old.id;
       break;
     }
-    if (isKept(stream, old, nowMs - minIdleMs)) continue;
+    if (isTooRecent(stream, old, nowMs - minIdleMs)) continue;
     const reply = claimOne(stream, group, old, consumer!, claimOptions);
     if (reply === undefined) deleted.push(utf8(idText(old.id)));
     else found.push(reply);

@@ -48,10 +48,10 @@ function divideIds(first: number): Divide {
 function remove(key: Uint8Array, name: Uint8Array | undefined, options: Arguments, entries: Entries): RespReply {
   const stream = Stream.find(entries, key);
   const { mode, ids } = parse(options);
-  const own = name && stream?.group(name);
-  if (!stream || (name && !own)) return ids.map(() => Outcome.missing);
+  const ackGroup = name && stream?.group(name);
+  if (!stream || (name && !ackGroup)) return ids.map(() => Outcome.missing);
   const groups = mode === 'KEEPREF' ? [] : stream.groups;
-  const others = groups.filter(({ number }) => number !== own?.number);
+  const others = groups.filter(({ number }) => number !== ackGroup?.number);
   const pendingIn = (id: StreamId): readonly (readonly [Group, Pending])[] =>
     others.flatMap((group) => {
       const pending = stream.pendingEntry(group, id);
@@ -59,15 +59,15 @@ function remove(key: Uint8Array, name: Uint8Array | undefined, options: Argument
     });
   const deleted: StreamId[] = [];
   const removeOne = (id: StreamId): number => {
-    const pending = own && stream.pendingEntry(own, id);
-    if (own && !pending) return Outcome.missing;
-    if (own && pending) stream.removePending(own, pending);
+    const pending = ackGroup && stream.pendingEntry(ackGroup, id);
+    if (ackGroup && !pending) return Outcome.missing;
+    if (ackGroup && pending) stream.removePending(ackGroup, pending);
     if (mode === 'ACKED' && (groups.some(({ lastId }) => lastId < id) || pendingIn(id).length > 0))
       return Outcome.needed;
     if (mode === 'DELREF') for (const [group, one] of pendingIn(id)) stream.removePending(group, one);
     const exists = stream.hasEntry(id);
     if (exists) deleted.push(id);
-    return exists || own ? Outcome.deleted : Outcome.missing;
+    return exists || ackGroup ? Outcome.deleted : Outcome.missing;
   };
   // The stream does not show changes before it is saved, and an id can occur twice.
   const first = new IdMap<number>();
@@ -75,7 +75,7 @@ function remove(key: Uint8Array, name: Uint8Array | undefined, options: Argument
     .map((one) => parseId(one))
     .map((id) => {
       const earlier = first.get(id);
-      if (earlier !== undefined) return !own && earlier === Outcome.needed ? Outcome.needed : Outcome.missing;
+      if (earlier !== undefined) return !ackGroup && earlier === Outcome.needed ? Outcome.needed : Outcome.missing;
       const outcome = removeOne(id);
       first.set(id, outcome);
       return outcome;

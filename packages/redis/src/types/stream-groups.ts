@@ -17,8 +17,8 @@ function nameOfKey(key: Uint8Array): string {
   return textOf(keyWithoutDatabase(key));
 }
 
-function noGroup(key: Uint8Array, group: Uint8Array, more = ''): RespError {
-  return new RespError(`NOGROUP No such key '${nameOfKey(key)}' or consumer group '${textOf(group)}'${more}`);
+function noGroup(key: Uint8Array, group: Uint8Array, suffix = ''): RespError {
+  return new RespError(`NOGROUP No such key '${nameOfKey(key)}' or consumer group '${textOf(group)}'${suffix}`);
 }
 
 export function noGroupIn(key: Uint8Array, group: Uint8Array): RespError {
@@ -30,11 +30,11 @@ export function groupIn(
   entries: Pick<Entries, 'find'>,
   key: Uint8Array,
   name: Uint8Array,
-  more?: string,
+  suffix?: string,
 ): readonly [Stream, Group] {
   const stream = Stream.find(entries, key);
   const group = stream?.group(name);
-  if (!stream || !group) throw noGroup(key, name, more);
+  if (!stream || !group) throw noGroup(key, name, suffix);
   return [stream, group];
 }
 

@@ -82,7 +82,7 @@ export function replaceAny(entries: Entries, key: Uint8Array, value: Uint8Array,
     entries.apply(updateCommand(key, { type: UpdateType.expire, expiry: time, only: ExpireOnly.always }));
 }
 
-export function withWrite(reply: Reply | undefined): RespReply {
+export function okIfWritten(reply: Reply | undefined): RespReply {
   return !reply || accepted(reply).type === ReplyType.ok ? ok : undefined;
 }
 
@@ -128,14 +128,14 @@ function defineSetWithTtl(name: string, summary: string, unit: 'EX' | 'PX'): Def
     flags: 'write denyoom',
     summary,
     toCommand: ([, key, time, value], { nowMs }) => setCommand(key!, value!, expiryOf(name, unit, time!, nowMs)),
-    toReply: withWrite,
+    toReply: okIfWritten,
     replaceCollection: ([first, key, time, value], entries) =>
       setAfterRead([first!, key!, value!, utf8(unit), time!], entries),
   };
 }
 
 /** Returns the part of a value from `start` to `end`. Negative positions count from the end. */
-function range(name: string): Definition {
+function defineGetRange(name: string): Definition {
   return {
     syntax: `${name} key start end`,
     summary: 'Returns a substring of a value.',
@@ -203,7 +203,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
       if (!wantsOld) return setCommand(key!, value!, expiry, condition);
       return updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry }, condition);
     },
-    toReply: (reply, args) => (hasOption(args, 'GET') ? accepted(reply).value : withWrite(reply)),
+    toReply: (reply, args) => (hasOption(args, 'GET') ? accepted(reply).value : okIfWritten(reply)),
     // These options need a read: the log cannot compare values, or return the old value when a condition fails.
     insteadFor: (args) =>
       hasOption(args, 'IFEQ', 'IFNE') || (hasOption(args, 'GET') && hasOption(args, 'NX')) ? setAfterRead : undefined,
@@ -214,7 +214,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     flags: 'write denyoom fast',
     summary: 'Sets a key if it does not exist.',
     toCommand: ([, key, value]) => setCommand(key!, value!, never, ifAbsent),
-    toReply: (reply) => Number(withWrite(reply) === ok),
+    toReply: (reply) => Number(okIfWritten(reply) === ok),
   },
   defineSetWithTtl('setex', 'Sets the value of a key and its TTL in seconds.', 'EX'),
   defineSetWithTtl('psetex', 'Sets the value of a key and its TTL in milliseconds.', 'PX'),
@@ -271,14 +271,14 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     flags: 'write denyoom',
     summary: 'Sets several keys atomically.',
     toCommand: (args) => setMany(args),
-    toReply: withWrite,
+    toReply: okIfWritten,
   },
   {
     syntax: 'msetnx (key value) ...',
     flags: 'write denyoom',
     summary: 'Sets several keys if none of them exists.',
     toCommand: (args) => setMany(args, ifAbsent),
-    toReply: (reply) => Number(withWrite(reply) === ok),
+    toReply: (reply) => Number(okIfWritten(reply) === ok),
   },
   {
     syntax: 'append key value',
@@ -294,8 +294,8 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     summary: 'Returns the length of a value.',
     read: ([, key], { find }) => valueLength(find(key!)),
   },
-  range('getrange'),
-  range('substr'),
+  defineGetRange('getrange'),
+  defineGetRange('substr'),
   {
     syntax: 'setrange key offset value',
     flags: 'write denyoom',

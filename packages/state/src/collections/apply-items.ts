@@ -49,7 +49,7 @@ export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUp
   const isUsable = prepared && !refusal && entries.peekMeta(key)?.revision === revision;
   if (prepared?.collection && !isUsable) entries.discard(prepared.collection);
   if (refusal) return refusal;
-  const isGone = replaces && entries.delete(key);
+  const wasDeleted = replaces && entries.delete(key);
   const outcome = isUsable
     ? applyPrepared(keyspace, key, update, prepared)
     : operation.type === ItemsOperationType.transfer
@@ -60,12 +60,12 @@ export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUp
             : applyItems(draft, operation),
         );
   if ('refusal' in outcome) return outcome.refusal;
-  const { isChanged, isTargetChanged, said, events } = outcome;
+  const { isChanged, isTargetChanged, replyFields, events } = outcome;
   if (isChanged && events) reportItemEvents(keyspace, key, ++keyspace.revision, ...events);
   else if (isChanged) reportUpdate(keyspace, key, update, isTargetChanged);
-  else if (isGone) keyspace.tell('delete', key, ++keyspace.revision);
-  else return okWith(entries.peekMeta(key)?.revision ?? 0, said);
-  return okWith(keyspace.revision, said);
+  else if (wasDeleted) keyspace.tell('delete', key, ++keyspace.revision);
+  else return okWith(entries.peekMeta(key)?.revision ?? 0, replyFields);
+  return okWith(keyspace.revision, replyFields);
 }
 
 function hasOtherType(entries: EntryTable, key: Uint8Array, type: CollectionType): boolean {
@@ -88,8 +88,8 @@ function applyPrepared(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate,
 /** Stores a collection that is derived from other keys. */
 function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, operation: Derivation): Reply {
   const { entries } = keyspace;
-  const read = (one: Uint8Array): Collection | null | undefined => {
-    const found = entries.borrow(one);
+  const read = (sourceKey: Uint8Array): Collection | null | undefined => {
+    const found = entries.borrow(sourceKey);
     return found && (found.collection ?? null);
   };
   const prepared = keyspace.prepared(key, update);
@@ -102,31 +102,37 @@ function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, 
     entries.discard(derived);
     return refusal;
   }
-  const isGone = entries.delete(key);
+  const wasDeleted = entries.delete(key);
   entries.assign(key, derived, { revision: keyspace.revision + 1, expiresAtMs: expiresAt(keyspace, update) });
   if (count > 0) reportUpdate(keyspace, key, update);
-  else if (isGone) keyspace.tell('delete', key, ++keyspace.revision);
-  return { type: ReplyType.ok, revision: count > 0 || isGone ? keyspace.revision : 0, count };
+  else if (wasDeleted) keyspace.tell('delete', key, ++keyspace.revision);
+  return { type: ReplyType.ok, revision: count > 0 || wasDeleted ? keyspace.revision : 0, count };
 }
 
 function expiresAt({ stampMs }: Keyspace, { newTtlMs }: ItemsUpdate): number {
   return newTtlMs === undefined ? 0 : expiresAfter(stampMs, newTtlMs);
 }
 
-/** Edits a key's collection. `writes` is the revision offset: 2 for the destination of a transfer, otherwise 1. */
+/** Edits a key's collection. `revisionOffset` is 2 for the destination of a transfer, otherwise 1. */
 function edit(
   keyspace: Keyspace,
   key: Uint8Array,
   update: ItemsUpdate,
   change: (draft: CollectionDraft) => ItemsOutcome,
-  writes: 1 | 2 = 1,
+  revisionOffset: 1 | 2 = 1,
 ): ItemsOutcome {
   let outcome: ItemsOutcome | undefined;
   const hasChanged = (draft: CollectionDraft): boolean => {
     outcome = change(draft);
-    return 'isChanged' in outcome && (writes === 1 ? outcome.isChanged : outcome.isTargetChanged === true);
+    return 'isChanged' in outcome && (revisionOffset === 1 ? outcome.isChanged : outcome.isTargetChanged === true);
   };
-  keyspace.entries.edit(key, update.collection, keyspace.revision + writes, hasChanged, expiresAt(keyspace, update));
+  keyspace.entries.edit(
+    key,
+    update.collection,
+    keyspace.revision + revisionOffset,
+    hasChanged,
+    expiresAt(keyspace, update),
+  );
   return outcome!;
 }
 

@@ -31,15 +31,15 @@ export function* derivingItems(
   operation: Derivation,
   read: Read,
 ): Steps<CollectionDraft | Refusal> {
-  const isCombined = operation.type === ItemsOperationType.combine;
-  const sources = (isCombined ? operation.keys : [operation.from]).map(read);
-  const isSorted = operation.type === ItemsOperationType.sort;
-  const allowed = isSorted ? sortableTypes : isCombined && type === Type.sortedSet ? [Type.set, type] : [type];
+  const isCombine = operation.type === ItemsOperationType.combine;
+  const sources = (isCombine ? operation.keys : [operation.from]).map(read);
+  const isSort = operation.type === ItemsOperationType.sort;
+  const allowed = isSort ? sortableTypes : isCombine && type === Type.sortedSet ? [Type.set, type] : [type];
   if (!sources.every((one) => one === undefined || allowed.includes(one?.type))) return wrongType;
   const collections = sources as readonly (Collection | undefined)[];
-  if (isCombined) return yield* store.combining(type, collections, operation.combining);
+  if (isCombine) return yield* store.combining(type, collections, operation.combining);
   const source = collections[0];
-  if (isSorted) {
+  if (isSort) {
     const elements = yield* sortingElements(source, operation, logSortRules);
     return elements ? yield* listOf(store, elements) : notNumber;
   }

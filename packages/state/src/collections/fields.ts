@@ -14,7 +14,7 @@ import { hasExpired } from '@dcache/store';
 import { nameOf } from '../key-name.js';
 import { expiresAfter } from '../keyspace.js';
 import { expiresAt, mayExpire } from '../updates.js';
-import { type FieldsOperation, type ItemsOutcome, partItems } from './items.js';
+import { type FieldsOperation, type ItemsOutcome, itemsPerStep } from './items.js';
 
 type Expire = Extract<FieldsOperation, { readonly type: typeof ItemsOperationType.expire }>;
 type PutTimed = Exclude<FieldsOperation, Expire>;
@@ -33,8 +33,8 @@ export function* applyingFields(
   if (operation.type === ItemsOperationType.expire) return yield* expire(draft, operation, stampMs);
   const effect = effectOf(operation, stampMs);
   const events = operation.expiry && effect !== 'hpersist' ? [event, effect] : [event];
-  const isSet = yield* putTimed(draft, operation, stampMs);
-  return { isChanged: isSet && operation.items.length > 0, said: { count: Number(isSet) }, events };
+  const wasWritten = yield* putTimed(draft, operation, stampMs);
+  return { isChanged: wasWritten && operation.items.length > 0, replyFields: { count: Number(wasWritten) }, events };
 }
 
 /** Returns the Redis event name for an operation's effect on field expiry times. */
@@ -81,16 +81,16 @@ export function* timedFields(
   return fields;
 }
 
-function* visitInSteps<One>(all: readonly One[], visit: (one: One, at: number) => unknown): Steps<void> {
+function* visitInSteps<T>(all: readonly T[], visit: (one: T, at: number) => unknown): Steps<void> {
   for (let at = 0; at < all.length; at++) {
-    if (at > 0 && at % partItems === 0) yield;
+    if (at > 0 && at % itemsPerStep === 0) yield;
     visit(all[at]!, at);
   }
 }
 
 function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): Steps<ItemsOutcome> {
   const { members, expiry, only, isReturned } = operation;
-  const found = isReturned ? yield* reading(draft, members) : undefined;
+  const found = isReturned ? yield* encodeFields(draft, members) : undefined;
   const outcomeOf = (member: Uint8Array): FieldOutcome => {
     if (!draft.has(member)) return FieldOutcome.missing;
     const oldMs = draft.expiryOf(member);
@@ -102,13 +102,13 @@ function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): St
   yield* visitInSteps(members, (member, at) => (outcomes[at] = outcomeOf(member)));
   return {
     isChanged: outcomes.includes(FieldOutcome.changed) || outcomes.includes(FieldOutcome.deleted),
-    said: { value: found ?? outcomes },
+    replyFields: { value: found ?? outcomes },
     events: [effectOf(operation, stampMs)],
   };
 }
 
 /** Encodes the requested fields, skipping missing fields and duplicates. */
-function* reading(hash: Collection, fields: readonly Uint8Array[]): Steps<Uint8Array> {
+function* encodeFields(hash: Collection, fields: readonly Uint8Array[]): Steps<Uint8Array> {
   const writer = new ByteWriter(64);
   const seen = new TextSet();
   yield* visitInSteps(fields, (field) => {

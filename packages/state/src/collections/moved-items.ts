@@ -6,40 +6,40 @@ import { ranksOf } from './items.js';
 /** The leader prepares updates that move more items than this. Moving this many takes a few milliseconds. */
 export const fewItems = 4_000;
 /** The threshold for items passed as arguments. It is higher because preparing writes them to the log twice. */
-const manyNamed = 25_000;
-/** Like `manyNamed`, for list elements, which are cheaper because they need no lookup. */
-const manyElements = 200_000;
+const memberThreshold = 25_000;
+/** Like `memberThreshold`, for list elements, which are cheaper because they need no lookup. */
+const elementThreshold = 200_000;
 /** Moving an item costs as much as comparing this number of elements. */
 const comparisonsPerMove = 16;
 /** Sorting an element costs as much as moving this number of items. */
 const movesPerSorted = 4;
 
-const named = ({ length }: readonly unknown[], min: number): number => (length < min ? 0 : length);
+const lengthIfAtLeast = ({ length }: readonly unknown[], min: number): number => (length < min ? 0 : length);
 
 /**
  * Estimates the cost of a collection update, in items moved. Returns 0 without reading the collection if the operation
- * itself limits the cost to `few`, as almost all updates do.
+ * itself limits the cost to `threshold`, as almost all updates do.
  */
 export function movedItems(
   store: Pick<Store, 'get' | 'peekMeta'>,
   key: Uint8Array,
   { operation }: ItemsUpdate,
-  few: number,
+  threshold: number,
 ): number {
-  if ('items' in operation) return named(operation.items, manyNamed);
-  if ('members' in operation) return named(operation.members, manyNamed);
-  if ('elements' in operation) return named(operation.elements, manyElements);
-  const find = (one: Uint8Array): Collection | undefined => {
-    const meta = store.peekMeta(one);
-    return meta && collectionTypeOf(meta.flags) !== undefined ? store.get(one)?.collection : undefined;
+  if ('items' in operation) return lengthIfAtLeast(operation.items, memberThreshold);
+  if ('members' in operation) return lengthIfAtLeast(operation.members, memberThreshold);
+  if ('elements' in operation) return lengthIfAtLeast(operation.elements, elementThreshold);
+  const find = (sourceKey: Uint8Array): Collection | undefined => {
+    const meta = store.peekMeta(sourceKey);
+    return meta && collectionTypeOf(meta.flags) !== undefined ? store.get(sourceKey)?.collection : undefined;
   };
-  const sizeOf = (one: Uint8Array): number => find(one)?.size ?? 0;
+  const sizeOf = (sourceKey: Uint8Array): number => find(sourceKey)?.size ?? 0;
   switch (operation.type) {
     case ItemsOperationType.cut: {
       const { range, most, isOutside } = operation;
-      if (most <= few || (range.by === 'random' && range.count <= few)) return 0;
+      if (most <= threshold || (range.by === 'random' && range.count <= threshold)) return 0;
       const found = find(key);
-      if (!found || found.size <= few) return 0;
+      if (!found || found.size <= threshold) return 0;
       if (range.by === 'random') return Math.min(range.count, found.size);
       const [from, to] = ranksOf(found, range);
       return Math.min(most, isOutside ? found.size - (to - from) : to - from);

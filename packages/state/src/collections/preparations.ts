@@ -24,33 +24,33 @@ import { applyingItems, isGradual, type Prepared } from './items.js';
 const maxPrepared = 8;
 
 /** An unused result is discarded after this many calls to `tidy`. */
-const maxTidied = 300;
+const maxAge = 300;
 
 /** The result of one update, computed from the collections as they were at the first step. */
 class Preparation {
   readonly key: Uint8Array;
   /** The encoded command. */
-  readonly name: Uint8Array;
+  readonly encodedCommand: Uint8Array;
   readonly #store: Store;
   /** The keys that were read, with their revisions at that time. */
-  readonly #seen: (readonly [key: Uint8Array, revision: number | undefined])[] = [];
+  readonly #readRevisions: (readonly [key: Uint8Array, revision: number | undefined])[] = [];
   readonly #kept: KeptCollection[] = [];
   readonly #steps: Steps<Prepared | undefined>;
   /** The collection that the steps change. */
   #draft: CollectionDraft | undefined;
   /** From this log time on, the result is outdated, because a field has expired. */
-  #endMs = Number.POSITIVE_INFINITY;
+  #validUntilMs = Number.POSITIVE_INFINITY;
   #result: Prepared | undefined;
   /** Whether the first step has run. `isCurrent` is meaningful only after that. */
   hasBegun = false;
   isDone = false;
-  isUseless = false;
-  tidied = 0;
+  isStale = false;
+  age = 0;
 
   constructor(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number) {
     // The command is a view of its log entry, so the steps use a copy.
     this.key = Uint8Array.from(key);
-    this.name = nameOf(key, update).slice();
+    this.encodedCommand = encodePrepareCommand(key, update).slice();
     this.#store = store;
     this.#steps = this.#prepare(stampMs);
   }
@@ -70,9 +70,9 @@ class Preparation {
   isCurrent(store: Store, stampMs: number): boolean {
     return (
       this.#store === store &&
-      stampMs < this.#endMs &&
+      stampMs < this.#validUntilMs &&
       !(this.#draft && store.hasLost(this.#draft)) &&
-      this.#seen.every(([key, revision]) => store.peekMeta(key)?.revision === revision) &&
+      this.#readRevisions.every(([key, revision]) => store.peekMeta(key)?.revision === revision) &&
       !this.#kept.some((one) => store.hasLost(one))
     );
   }
@@ -93,7 +93,7 @@ class Preparation {
   }
 
   *#prepare(stampMs: number): Steps<Prepared | undefined> {
-    const { key, update } = readCommand(new ByteReader(this.name)) as PrepareCommand;
+    const { key, update } = readCommand(new ByteReader(this.encodedCommand)) as PrepareCommand;
     const { collection: type, operation, replaces } = update;
     const keep = (one: Uint8Array): KeptCollection | null | undefined => this.#keep(one);
     if (isDerivation(operation)) {
@@ -105,9 +105,9 @@ class Preparation {
     if (!isGradual(operation) && !timesFields(operation)) return undefined;
     const collection = this.#store.twin(source ?? this.#store.newDraft(type));
     this.#draft = collection;
-    if (source?.expiring) this.#endMs = source.firstExpiryMs;
+    if (source?.expiring) this.#validUntilMs = source.firstExpiryMs;
     if (!timesFields(operation)) return { collection, outcome: yield* applyingItems(collection, operation) };
-    this.#endMs = Math.min(this.#endMs, nextEffectMs(operation, stampMs));
+    this.#validUntilMs = Math.min(this.#validUntilMs, nextEffectMs(operation, stampMs));
     // `Room.forItems` inspects the old entry, so a replacing update cannot precompute this from the new one.
     const timed = replaces ? undefined : yield* timedFields(collection, operation, stampMs);
     return { collection, timed, outcome: yield* applyingFields(collection, operation, update.event, stampMs) };
@@ -115,7 +115,7 @@ class Preparation {
 
   #keep(key: Uint8Array): KeptCollection | null | undefined {
     const found = this.#store.borrow(key);
-    this.#seen.push([key, found?.revision]);
+    this.#readRevisions.push([key, found?.revision]);
     if (!found?.collection) return found && null;
     const kept = found.collection.keep();
     this.#kept.push(kept);
@@ -129,59 +129,60 @@ class Preparation {
  * what is prepared.
  */
 export class Preparations {
-  readonly #all: Preparation[] = [];
+  readonly #preparations: Preparation[] = [];
   /** Called when a preparation is added, so that the owner can start calling `step`. */
   onBegin: () => void = () => {};
 
   begin(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): void {
-    if (this.#all.length >= maxPrepared) {
+    if (this.#preparations.length >= maxPrepared) {
       // Rejected updates, such as those with a wrong type, leave unused results behind.
-      const oldest = this.#all.find(({ isDone }) => isDone);
+      const oldest = this.#preparations.find(({ isDone }) => isDone);
       if (!oldest) return;
       this.#drop(oldest);
     }
-    this.#all.push(new Preparation(store, key, update, stampMs));
+    this.#preparations.push(new Preparation(store, key, update, stampMs));
     this.onBegin();
   }
 
   /** Does a small part of the work. Returns whether there is more. */
   step(): boolean {
-    const one = this.#all.find(({ isDone }) => !isDone);
+    const one = this.#preparations.find(({ isDone }) => !isDone);
     if (!one) return false;
     one.step();
-    if (one.isDone && one.isUseless) this.#drop(one);
+    if (one.isDone && one.isStale) this.#drop(one);
     return true;
   }
 
   /** Finishes and removes an update's preparation. Returns its result, or undefined if it is missing or stale. */
   take(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): Prepared | undefined {
-    if (this.#all.length === 0 || !this.#all.some((one) => equalBytes(one.key, key))) return undefined;
-    const name = nameOf(key, update);
-    const one = this.#all.findLast((other) => !other.isUseless && equalBytes(other.name, name));
+    if (this.#preparations.length === 0 || !this.#preparations.some((one) => equalBytes(one.key, key)))
+      return undefined;
+    const encoded = encodePrepareCommand(key, update);
+    const one = this.#preparations.findLast((other) => !other.isStale && equalBytes(other.encodedCommand, encoded));
     if (!one) return undefined;
     if (!one.hasBegun) one.step();
     if (one.isCurrent(store, stampMs)) {
-      this.#all.splice(this.#all.indexOf(one), 1);
+      this.#preparations.splice(this.#preparations.indexOf(one), 1);
       return one.finish();
     }
     // An unfinished preparation must run to completion to free its allocations.
-    one.isUseless = true;
+    one.isStale = true;
     if (one.isDone) this.#drop(one);
     return undefined;
   }
 
   /** Call periodically to discard results whose updates never arrived because the leader failed. */
   tidy(): void {
-    for (const one of [...this.#all]) if (one.isDone && one.tidied++ >= maxTidied) this.#drop(one);
+    for (const one of [...this.#preparations]) if (one.isDone && one.age++ >= maxAge) this.#drop(one);
   }
 
   #drop(one: Preparation): void {
-    this.#all.splice(this.#all.indexOf(one), 1);
+    this.#preparations.splice(this.#preparations.indexOf(one), 1);
     one.discard();
   }
 }
 
-function nameOf(key: Uint8Array, update: ItemsUpdate): Uint8Array {
+function encodePrepareCommand(key: Uint8Array, update: ItemsUpdate): Uint8Array {
   const command = { type: CommandType.prepare, key, update } as const;
   const writer = new ByteWriter(commandBytes(command));
   writeCommand(writer, command);

@@ -3,7 +3,7 @@ import { finish, type Steps } from '@dcache/base';
 /** Numbers that are visited in one step. */
 const stepRanks = 16_384;
 /** Below this fraction of the ranks, drawing random ranks is cheaper than scanning all of them. */
-const visitedShare = 1 / 32;
+const minScanFraction = 1 / 32;
 
 /**
  * Returns up to `count` distinct random ranks below `size`, in ascending order. The result depends only on the
@@ -16,9 +16,9 @@ export function randomRanks(size: number, count: number, seed: number): Float64A
 /** Incremental version of `randomRanks`. */
 export function* drawingRanks(size: number, count: number, seed: number): Steps<Float64Array> {
   if (count >= size) return Float64Array.from({ length: size }, (_, at) => at);
-  const next = generator(seed);
+  const next = mulberry32(seed);
   const ranks = new Float64Array(count);
-  if (count > size * visitedShare) {
+  if (count > size * minScanFraction) {
     // Selection sampling: Knuth, The Art of Computer Programming, 3.4.2, algorithm S.
     for (let rank = 0, found = 0; found < count; rank++) {
       if (next() * (size - rank) < count - found) ranks[found++] = rank;
@@ -39,7 +39,7 @@ export function* drawingRanks(size: number, count: number, seed: number): Steps<
  * The Mulberry32 generator, returning numbers in [0, 1). Like the algorithms above, it is part of the log format:
  * changing it would make replicas diverge.
  */
-function generator(seed: number): () => number {
+function mulberry32(seed: number): () => number {
   let state = seed | 0;
   return () => {
     state = (state + 0x6d2b79f5) | 0;

@@ -13,7 +13,7 @@ export interface Sorting {
 }
 
 /** Returns an element's sort key, or undefined if it has none. */
-type Weigh = (element: Uint8Array) => Uint8Array | undefined;
+type WeightOf = (element: Uint8Array) => Uint8Array | undefined;
 
 /** The behavior that differs between the log's `sort` operation and Redis's SORT. */
 export interface SortRules {
@@ -40,7 +40,7 @@ export function* sortingElements(
   collection: Collection | undefined,
   sorting: Sorting,
   { toNumber, reversedTypes }: SortRules,
-  weigh?: Weigh,
+  weigh?: WeightOf,
 ): Steps<readonly Uint8Array[] | undefined> {
   const { order, isDescending, offset, most } = sorting;
   const isReverse = order === 'none' && isDescending && reversedTypes.includes(collection?.type);
@@ -71,18 +71,18 @@ function* ordering(
   elements: readonly Uint8Array[],
   { order, isDescending }: Sorting,
   toNumber: SortRules['toNumber'],
-  weigh: Weigh | undefined,
+  weigh: WeightOf | undefined,
 ): Steps<readonly Uint8Array[] | undefined> {
   const direction = isDescending ? -1 : 1;
   if (order === 'text') {
     if (!weigh) return yield* mergeSort(elements, (one, other) => direction * compareBytes(one, other));
-    const weighed: (readonly [element: Uint8Array, weight: Uint8Array])[] = [];
+    const weighted: (readonly [element: Uint8Array, weight: Uint8Array])[] = [];
     for (const one of elements) {
-      weighed.push([one, weigh(one) ?? noBytes]);
-      if (weighed.length % stepItems === 0) yield;
+      weighted.push([one, weigh(one) ?? noBytes]);
+      if (weighted.length % stepItems === 0) yield;
     }
     // As in Redis, the order of elements with equal weights is unspecified.
-    return (yield* mergeSort(weighed, ([, one], [, other]) => direction * compareBytes(one, other))).map(
+    return (yield* mergeSort(weighted, ([, one], [, other]) => direction * compareBytes(one, other))).map(
       ([one]) => one,
     );
   }

@@ -13,8 +13,8 @@ const allRanks = { by: 'rank', from: 0, to: -1 } as const;
  * updates. This speeds up job queues, because each logged write reads and stores its whole entry.
  */
 export function mergedAtEnd(first: Update, next: Update): ItemsUpdate | undefined {
-  if (!isOfList(first) || !isOfList(next) || first.event !== next.event) return undefined;
-  const operation = added(first, next) ?? removed(first, next);
+  if (!isPlainListUpdate(first) || !isPlainListUpdate(next) || first.event !== next.event) return undefined;
+  const operation = mergePushes(first, next) ?? mergePops(first, next);
   return (
     operation && { type: first.type, collection: first.collection, event: first.event, operation, replaces: false }
   );
@@ -30,7 +30,7 @@ export function popAndPush(
   element: Uint8Array,
 ): readonly (readonly [key: Uint8Array, update: ItemsUpdate])[] | undefined {
   const { type, collection, operation } = update;
-  if (operation.type !== ItemsOperationType.transfer || !isOfList(update) || equalBytes(key, operation.to))
+  if (operation.type !== ItemsOperationType.transfer || !isPlainListUpdate(update) || equalBytes(key, operation.to))
     return undefined;
   const { to, from, at } = operation;
   const push = { type: ItemsOperationType.insert, at, elements: [element] };
@@ -38,21 +38,27 @@ export function popAndPush(
     [to, { type, collection, event: at === 0 ? 'lpush' : 'rpush', operation: push, replaces: false }],
     [
       key,
-      { type, collection, event: from === 0 ? 'lpop' : 'rpop', operation: popping(1, from !== 0), replaces: false },
+      {
+        type,
+        collection,
+        event: from === 0 ? 'lpop' : 'rpop',
+        operation: popOperation(1, from !== 0),
+        replaces: false,
+      },
     ],
   ];
 }
 
-function popping(most: number, isReverse: boolean): Cut {
+function popOperation(most: number, isReverse: boolean): Cut {
   return { type: ItemsOperationType.cut, range: allRanks, most, isReverse, isOutside: false, isReturned: false };
 }
 
-function isOfList(update: Update): update is ItemsUpdate {
+function isPlainListUpdate(update: Update): update is ItemsUpdate {
   if (update.type !== UpdateType.items) return false;
   return update.collection === CollectionType.list && !update.replaces && update.newTtlMs === undefined;
 }
 
-function added(
+function mergePushes(
   { operation: first }: ItemsUpdate,
   { operation: next }: ItemsUpdate,
 ): ItemsUpdate['operation'] | undefined {
@@ -65,12 +71,12 @@ function added(
   return { type, at, elements: at === 0 ? next.elements.concat(first.elements) : first.elements.concat(next.elements) };
 }
 
-function removed(first: ItemsUpdate, next: ItemsUpdate): ItemsUpdate['operation'] | undefined {
+function mergePops(first: ItemsUpdate, next: ItemsUpdate): ItemsUpdate['operation'] | undefined {
   const before = popOf(first);
   const after = popOf(next);
   if (!before || !after || before.isReverse !== after.isReverse) return undefined;
   const most = before.most + after.most;
-  return most > maxRemoved ? undefined : popping(most, before.isReverse);
+  return most > maxRemoved ? undefined : popOperation(most, before.isReverse);
 }
 
 /** Returns the update's operation if it pops from one end of a list. */

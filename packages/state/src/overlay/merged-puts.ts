@@ -9,7 +9,7 @@ const maxBytes = 8_192;
  * and job queues add several events to the same stream for each job.
  */
 export class MergedPuts {
-  /** The merged update. `takes` modifies it in place. */
+  /** The merged update. `tryMerge` modifies it in place. */
   readonly update: ItemsUpdate;
   readonly #items: Item[];
   #bytes: number;
@@ -34,7 +34,7 @@ export class MergedPuts {
   }
 
   /** Tries to merge the key's next update. Returns whether it succeeded. */
-  takes(next: Update): boolean {
+  tryMerge(next: Update): boolean {
     const items = plainItemsOf(next);
     if (!items || (next as ItemsUpdate).event !== this.update.event) return false;
     const bytes = this.#bytes + bytesOf(items);

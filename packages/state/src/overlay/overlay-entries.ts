@@ -22,10 +22,10 @@ export interface KeyState {
   readonly key: Uint8Array;
   readonly name: string;
   /** Whether the key existed when it was first read. */
-  readonly wasThere: boolean;
+  readonly existed: boolean;
   /** Undefined if the key does not exist. */
-  held: Stored | undefined;
-  /** The collection of `held`, if it is a private copy. */
+  entry: Stored | undefined;
+  /** The collection of `entry`, if it is a private copy. */
   draft: CollectionDraft | undefined;
   isWritten: boolean;
   /** Whether the key exists in the store, and no read of it has counted for eviction yet. */
@@ -70,7 +70,7 @@ const maxRecent = 256;
 const maxAbsentNameBytes = 128;
 
 /** The revision of an entry that is not in the log yet. */
-const pending = -1;
+const pendingRevision = -1;
 
 /**
  * A copy-on-write view of the entries from `find`. The first read of a key may add a revision check. Collections are
@@ -114,14 +114,15 @@ export class OverlayEntries implements EntryTable {
 
   /** The state of a key if it was written. Does not count as a use of the key. */
   writtenState(name: string): KeyState | undefined {
-    const state = this.#known(name);
+    const state = this.#cachedState(name);
     if (state) return state.isWritten ? state : undefined;
     return this.#shrunk?.get(name) === 'deleted' ? deletedState(name) : undefined;
   }
 
   *writtenStates(): Iterable<KeyState> {
     for (const state of this.#states()) if (state.isWritten) yield state;
-    for (const [name, use] of this.#shrunk ?? []) if (use === 'deleted' && !this.#known(name)) yield deletedState(name);
+    for (const [name, use] of this.#shrunk ?? [])
+      if (use === 'deleted' && !this.#cachedState(name)) yield deletedState(name);
   }
 
   /**
@@ -134,17 +135,17 @@ export class OverlayEntries implements EntryTable {
     this.#shrunk ??= new Map();
     this.#kept ??= new Map();
     for (const state of this.#recent.values()) {
-      const { name, held, wasThere, isWritten, isRemembered } = state;
-      if (isWritten && !wasThere && this.#forgotten > 0) {
+      const { name, entry, existed, isWritten, isRemembered } = state;
+      if (isWritten && !existed && this.#forgotten > 0) {
         // This may be a forgotten key that was already counted.
         this.#forgotten--;
         this.usedKeys.count--;
       }
-      if ((isWritten && (held || !wasThere)) || name.length > maxHashedBytes) this.#kept.set(name, state);
+      if ((isWritten && (entry || !existed)) || name.length > maxHashedBytes) this.#kept.set(name, state);
       else {
         if (isRemembered) this.#shrunk.set(name, isWritten ? 'deleted' : 'read');
         else this.#forget(name);
-        this.#meter?.keep(-valueLength(held) - (isRemembered ? 0 : name.length));
+        this.#meter?.keep(-valueLength(entry) - (isRemembered ? 0 : name.length));
       }
     }
     this.#recent = new Map();
@@ -165,30 +166,30 @@ export class OverlayEntries implements EntryTable {
   }
 
   borrow(key: Uint8Array): Stored | undefined {
-    return this.stateOf(key).held;
+    return this.stateOf(key).entry;
   }
 
   peekMeta(key: Uint8Array): Stored | undefined {
-    return this.stateOf(key).held;
+    return this.stateOf(key).entry;
   }
 
   put(key: Uint8Array, written: Written): void {
     this.#meter?.copy(eagerBytes(written));
-    this.#hold(this.stateOf(key), written);
+    this.#setEntry(this.stateOf(key), written);
   }
 
   delete(key: Uint8Array): boolean {
     const state = this.stateOf(key);
-    if (!state.held) return false;
-    this.#hold(state, undefined);
+    if (!state.entry) return false;
+    this.#setEntry(state, undefined);
     return true;
   }
 
   expire(key: Uint8Array, { expiresAtMs = 0 }: SetMeta): boolean {
     const state = this.stateOf(key);
-    const { held, draft } = state;
-    if (held) this.#hold(state, held, held.collection, draft, expiresAtMs);
-    return held !== undefined;
+    const { entry, draft } = state;
+    if (entry) this.#setEntry(state, entry, entry.collection, draft, expiresAtMs);
+    return entry !== undefined;
   }
 
   edit(
@@ -199,13 +200,13 @@ export class OverlayEntries implements EntryTable {
     newExpiresAtMs = 0,
   ): void {
     const state = this.stateOf(key);
-    const draft = state.draft ?? state.held?.collection?.draft() ?? this.newDraft(type);
-    if (change(draft)) this.#holdDraft(state, draft, state.held?.expiresAtMs ?? newExpiresAtMs);
+    const draft = state.draft ?? state.entry?.collection?.draft() ?? this.newDraft(type);
+    if (change(draft)) this.#setDraft(state, draft, state.entry?.expiresAtMs ?? newExpiresAtMs);
   }
 
   assign(key: Uint8Array, draft: CollectionDraft, { expiresAtMs = 0 }: SetMeta): void {
     this.#meter?.keep(draft.bytes + draft.size * objectBytes);
-    if (draft.size > 0) this.#holdDraft(this.stateOf(key), draft, expiresAtMs);
+    if (draft.size > 0) this.#setDraft(this.stateOf(key), draft, expiresAtMs);
   }
 
   /** Does nothing, because `Store.attempt` frees the collection when it finishes. */
@@ -213,16 +214,16 @@ export class OverlayEntries implements EntryTable {
 
   move(key: Uint8Array, to: Uint8Array): void {
     const source = this.stateOf(key);
-    const { held, draft } = source;
-    this.#hold(source, undefined);
-    this.#hold(this.stateOf(to), held, held?.collection, draft);
+    const { entry, draft } = source;
+    this.#setEntry(source, undefined);
+    this.#setEntry(this.stateOf(to), entry, entry?.collection, draft);
   }
 
   copy(key: Uint8Array, to: Uint8Array): void {
-    const { held } = this.stateOf(key);
+    const { entry } = this.stateOf(key);
     // Later changes of one copy must not change the other one.
-    const draft = held?.collection?.draft();
-    this.#hold(this.stateOf(to), held, draft, draft);
+    const draft = entry?.collection?.draft();
+    this.#setEntry(this.stateOf(to), entry, draft, draft);
   }
 
   newDraft(type: CollectionType): CollectionDraft {
@@ -242,7 +243,7 @@ export class OverlayEntries implements EntryTable {
     this.cleared.add(database);
     for (const state of this.#states()) {
       if (databaseOf(state.key) !== database) continue;
-      state.held = undefined;
+      state.entry = undefined;
       state.draft = undefined;
       state.isWritten = false;
     }
@@ -254,7 +255,7 @@ export class OverlayEntries implements EntryTable {
     else this.#forgotten++;
   }
 
-  #known(name: string): KeyState | undefined {
+  #cachedState(name: string): KeyState | undefined {
     return this.#recent.get(name) ?? this.#kept?.get(name);
   }
 
@@ -293,7 +294,7 @@ export class OverlayEntries implements EntryTable {
   /** Returns a key's state, loading it on first use. Keys in a cleared database need no revision check. */
   #read(key: Uint8Array): KeyState {
     const name = nameOf(key);
-    const known = this.#known(name);
+    const known = this.#cachedState(name);
     if (known) return known;
     const earlier = this.#shrunk?.get(name);
     const isWritten = earlier === 'deleted';
@@ -306,36 +307,37 @@ export class OverlayEntries implements EntryTable {
         key,
         condition: found ? { type: ConditionType.revision, revision: found.revision } : ifAbsent,
       });
-    const held = found && storedOf(found);
-    this.#meter?.keep((earlier ? 0 : key.length) + valueLength(held));
-    const wasThere = isWritten || held !== undefined;
-    const isRemembered = wasThere || hasCheck || earlier !== undefined;
+    const entry = found && storedOf(found);
+    this.#meter?.keep((earlier ? 0 : key.length) + valueLength(entry));
+    const existed = isWritten || entry !== undefined;
+    const isRemembered = existed || hasCheck || earlier !== undefined;
     const needsTouch = found !== undefined && !this.#store.notesTouches;
-    const state = { key, name, wasThere, held, draft: undefined, isWritten, needsTouch, isRemembered };
+    const state = { key, name, existed, entry, draft: undefined, isWritten, needsTouch, isRemembered };
     this.#recent.set(name, state);
     return state;
   }
 
-  #holdDraft(state: KeyState, draft: CollectionDraft, expiresAtMs: number): void {
+  #setDraft(state: KeyState, draft: CollectionDraft, expiresAtMs: number): void {
     const written = draft.size === 0 ? undefined : { value: noBytes, flags: collectionFlags(draft.type), expiresAtMs };
-    this.#hold(state, written, draft, draft);
+    this.#setEntry(state, written, draft, draft);
   }
 
   /** Records a key's new content, or its deletion, for later commands to read. */
-  #hold(
+  #setEntry(
     state: KeyState,
     written: Written | undefined,
     collection?: Stored['collection'],
     draft?: CollectionDraft,
     expiresAtMs = written?.expiresAtMs ?? 0,
   ): void {
-    const isThere = written !== undefined && !hasExpired(expiresAtMs, this.#nowMs);
-    this.#meter?.keep((isThere ? valueLength(written) : 0) - valueLength(state.held));
-    if (!isThere) state.held = undefined;
+    const exists = written !== undefined && !hasExpired(expiresAtMs, this.#nowMs);
+    this.#meter?.keep((exists ? valueLength(written) : 0) - valueLength(state.entry));
+    if (!exists) state.entry = undefined;
     else if (written.large)
-      state.held = withLarge(written.large, { flags: written.flags, expiresAtMs, revision: pending });
-    else state.held = { value: written.value, flags: written.flags, expiresAtMs, revision: pending, collection };
-    state.draft = isThere ? draft : undefined;
+      state.entry = withLarge(written.large, { flags: written.flags, expiresAtMs, revision: pendingRevision });
+    else
+      state.entry = { value: written.value, flags: written.flags, expiresAtMs, revision: pendingRevision, collection };
+    state.draft = exists ? draft : undefined;
     state.isWritten = true;
     this.changes++;
     this.changedNames.push(state.name);
@@ -347,8 +349,8 @@ function deletedState(name: string): KeyState {
   return {
     key,
     name,
-    wasThere: true,
-    held: undefined,
+    existed: true,
+    entry: undefined,
     draft: undefined,
     isWritten: true,
     needsTouch: false,

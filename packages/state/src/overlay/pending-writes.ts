@@ -26,11 +26,11 @@ const maxParts = 16;
 /** Applying a partial change costs about as much as writing this many bytes of a value. */
 const partBytes = 1_024;
 /** Maximum total size of superseded writes that are kept for keyspace notifications, in bytes. */
-const maxTold = 65_536;
+const maxSupersededBytes = 65_536;
 
 /** The writes of one key. A later write of the whole key makes them superfluous. */
 interface KeyWrites {
-  places: number[];
+  positions: number[];
   /** Whether the writes contain the whole value, or a deletion, and not only changes of the stored value. */
   isWhole: boolean;
   /** The last write, if later puts can be merged into it. */
@@ -43,15 +43,15 @@ interface KeyWrites {
  */
 export class PendingWrites {
   readonly #writes: (TransactionWrite | undefined)[] = [];
-  readonly #own = new Map<string, KeyWrites>();
+  readonly #byKey = new Map<string, KeyWrites>();
   readonly #reportsEachWrite: boolean;
-  /** The remaining part of the `maxTold` budget. */
-  #toldBytes: number;
+  /** The remaining part of the `maxSupersededBytes` budget. */
+  #supersededBudget: number;
 
-  /** Set `tellsEach` to keep writes separate, so that each produces a keyspace notification. */
-  constructor(tellsEach = false) {
-    this.#reportsEachWrite = tellsEach;
-    this.#toldBytes = tellsEach ? maxTold : 0;
+  /** Set `reportsEachWrite` to keep writes separate, so that each produces a keyspace notification. */
+  constructor(reportsEachWrite = false) {
+    this.#reportsEachWrite = reportsEachWrite;
+    this.#supersededBudget = reportsEachWrite ? maxSupersededBytes : 0;
   }
 
   get all(): readonly TransactionWrite[] {
@@ -59,70 +59,71 @@ export class PendingWrites {
   }
 
   delete(name: string, key: Uint8Array): void {
-    // Compact deletes are not tracked in `#own`, so a later write does not replace them. This happens once per key.
-    if (this.#writes.length >= manyWrites && !this.#own.has(name)) this.#writes.push(new CompactDelete(name));
-    else this.#add(this.#renewed(name), { type: CommandType.delete, key });
+    // Compact deletes are not tracked in `#byKey`, so a later write does not replace them. This happens once per key.
+    if (this.#writes.length >= manyWrites && !this.#byKey.has(name)) this.#writes.push(new CompactDelete(name));
+    else this.#add(this.#supersede(name), { type: CommandType.delete, key });
   }
 
   /** Adds a write of a whole value. `event` names the command that computed it, unless that was SET. */
   set(name: string, key: Uint8Array, { value, flags, expiresAtMs }: Written, event?: ValueEvent): void {
     if (event) {
       const update = { type: UpdateType.replace, value, flags, expiry: atTime(expiresAtMs), event };
-      return this.#add(this.#renewed(name), { type: CommandType.update, key, update });
+      return this.#add(this.#supersede(name), { type: CommandType.update, key, update });
     }
-    const own = this.#renewed(name);
-    this.#add(own, { type: CommandType.set, key, value, ttlMs: noTtl, flags });
-    if (expiresAtMs !== 0) this.#add(own, { type: CommandType.update, key, update: expiring(expiresAtMs) });
+    const keyWrites = this.#supersede(name);
+    this.#add(keyWrites, { type: CommandType.set, key, value, ttlMs: noTtl, flags });
+    if (expiresAtMs !== 0) this.#add(keyWrites, { type: CommandType.update, key, update: expireUpdate(expiresAtMs) });
   }
 
   /** `result` is the entry with its new expiry time. */
   expire(name: string, key: Uint8Array, result: Stored): void {
-    if (result.collection) this.update(name, key, expiring(result.expiresAtMs));
-    else this.change(name, key, expiring(result.expiresAtMs), result);
+    if (result.collection) this.update(name, key, expireUpdate(result.expiresAtMs));
+    else this.change(name, key, expireUpdate(result.expiresAtMs), result);
   }
 
   /** Adds a partial change, or writes the whole new value (`result`) if that is cheaper. */
   change(name: string, key: Uint8Array, update: ValueUpdate, result: Written): void {
-    const { places, isWhole } = this.#ownOf(name);
+    const { positions, isWhole } = this.#writesOf(name);
     // A large value is replaced only if its changes are about as large.
-    const isShorter = result.large
-      ? places.length >= Math.max(maxParts, result.large.length / partBytes)
-      : (isWhole && !this.#reportsEachWrite) || places.length >= maxParts;
-    if (isShorter) this.set(name, key, result, eventOf(update));
+    const isCheaperToReplace = result.large
+      ? positions.length >= Math.max(maxParts, result.large.length / partBytes)
+      : (isWhole && !this.#reportsEachWrite) || positions.length >= maxParts;
+    if (isCheaperToReplace) this.set(name, key, result, eventOf(update));
     else this.update(name, key, update);
   }
 
   /** Adds an update, merging it with the key's previous write if possible. */
   update(name: string, key: Uint8Array, update: Update): void {
-    const own = this.#ownOf(name);
-    if (own.puts?.takes(update) || (!this.#reportsEachWrite && this.#mergesWithLast(own, update))) return;
-    own.puts = this.#reportsEachWrite ? undefined : MergedPuts.of(update);
-    this.#add(own, { type: CommandType.update, key, update: own.puts?.update ?? update });
+    const keyWrites = this.#writesOf(name);
+    if (keyWrites.puts?.tryMerge(update) || (!this.#reportsEachWrite && this.#mergesWithLast(keyWrites, update)))
+      return;
+    keyWrites.puts = this.#reportsEachWrite ? undefined : MergedPuts.of(update);
+    this.#add(keyWrites, { type: CommandType.update, key, update: keyWrites.puts?.update ?? update });
   }
 
   /** Adds a change that does not depend on the old content of the key. */
   renew(name: string, key: Uint8Array, update: Update): void {
-    this.#add(this.#renewed(name), { type: CommandType.update, key, update });
+    this.#add(this.#supersede(name), { type: CommandType.update, key, update });
   }
 
   /** Adds a multi-key update. It depends on earlier writes to those keys, so they must no longer be replaced. */
   updateSeveral(names: readonly string[], key: Uint8Array, update: Update): void {
     this.#writes.push({ type: CommandType.update, key, update });
-    for (const name of names) this.#own.delete(name);
+    for (const name of names) this.#byKey.delete(name);
   }
 
   /** Deletes all keys of a database, or of all databases. */
   clear(database: number | undefined): void {
-    for (const name of this.#own.keys()) {
+    for (const name of this.#byKey.keys()) {
       const key = Buffer.from(name, 'latin1');
-      if (database === undefined ? !isLibrariesKey(key) : databaseOf(key) === database) this.#renewed(name);
+      if (database === undefined ? !isLibrariesKey(key) : databaseOf(key) === database) this.#supersede(name);
     }
     this.#writes.push(database === undefined ? { type: CommandType.clear } : { type: CommandType.flush, database });
   }
 
   /** Tries to merge a list update into the key's last write. Returns whether it succeeded. */
-  #mergesWithLast({ places }: KeyWrites, next: Update): boolean {
-    const position = places.at(-1);
+  #mergesWithLast({ positions }: KeyWrites, next: Update): boolean {
+    const position = positions.at(-1);
     const last = position === undefined ? undefined : this.#writes[position];
     if (last?.type !== CommandType.update) return false;
     const update = mergedAtEnd(last.update, next);
@@ -130,38 +131,38 @@ export class PendingWrites {
     return update !== undefined;
   }
 
-  #add(own: KeyWrites, write: TransactionWrite): void {
+  #add(keyWrites: KeyWrites, write: TransactionWrite): void {
     const position = this.#writes.push(write) - 1;
     // Pushing to an empty array allocates 17 slots, but most keys have only one write.
-    if (own.places.length === 0) own.places = [position];
-    else own.places.push(position);
+    if (keyWrites.positions.length === 0) keyWrites.positions = [position];
+    else keyWrites.positions.push(position);
   }
 
   /** Drops a key's pending writes, because the next write replaces the whole key. */
-  #renewed(name: string): KeyWrites {
-    const own = this.#ownOf(name);
-    for (const position of own.places) {
+  #supersede(name: string): KeyWrites {
+    const keyWrites = this.#writesOf(name);
+    for (const position of keyWrites.positions) {
       assert(this.#writes[position] !== undefined, 'a key refers to a write that was already replaced');
-      const bytes = this.#toldBytes === 0 ? 0 : commandBytes(this.#writes[position]!);
-      if (bytes < this.#toldBytes) this.#toldBytes -= bytes;
+      const bytes = this.#supersededBudget === 0 ? 0 : commandBytes(this.#writes[position]!);
+      if (bytes < this.#supersededBudget) this.#supersededBudget -= bytes;
       else this.#writes[position] = undefined;
     }
-    own.places = [];
-    own.isWhole = true;
-    own.puts = undefined;
-    return own;
+    keyWrites.positions = [];
+    keyWrites.isWhole = true;
+    keyWrites.puts = undefined;
+    return keyWrites;
   }
 
-  #ownOf(name: string): KeyWrites {
-    let own = this.#own.get(name);
-    if (!own) {
-      own = { places: [], isWhole: false, puts: undefined };
-      this.#own.set(name, own);
+  #writesOf(name: string): KeyWrites {
+    let keyWrites = this.#byKey.get(name);
+    if (!keyWrites) {
+      keyWrites = { positions: [], isWhole: false, puts: undefined };
+      this.#byKey.set(name, keyWrites);
     }
-    return own;
+    return keyWrites;
   }
 }
 
-function expiring(expiresAtMs: number): ValueUpdate {
+function expireUpdate(expiresAtMs: number): ValueUpdate {
   return { type: UpdateType.expire, expiry: atTime(expiresAtMs), only: ExpireOnly.always };
 }

@@ -20,7 +20,7 @@ export const idempotencyWindowMs = 300_000;
  */
 export const idempotencyLeastMs = 60_000;
 
-interface Kept {
+interface StoredReply {
   /** The hash of the request that used the key, as a Latin-1 string. */
   readonly fingerprint: string;
   readonly reply: Reply;
@@ -34,7 +34,7 @@ interface Kept {
  */
 export class IdempotencyTable {
   /** Indexed by the key's hash as a Latin-1 string, in order of first use. Retries do not refresh a key's time. */
-  readonly #keys = new QueueMap<string, Kept>();
+  readonly #keys = new QueueMap<string, StoredReply>();
 
   get size(): number {
     return this.#keys.size;

@@ -1,9 +1,9 @@
 import { type Reply, ReplyType } from '@dcache/protocol/commands';
 
 /** Each slot holds three numbers: the write's sequence number, its revision, and its insertion position. */
-const width = 3;
+const slotWidth = 3;
 
-const firstSlots = 16;
+const initialSlots = 16;
 
 export interface StoredReply {
   readonly sequence: number;
@@ -22,16 +22,16 @@ export class SessionReplies {
   #slots = 0;
   /** Number of used slots. */
   #used = 0;
-  readonly #others = new Map<number, StoredReply>();
+  readonly #overflow = new Map<number, StoredReply>();
   #lastPosition = 0;
 
   get size(): number {
-    return this.#used + this.#others.size;
+    return this.#used + this.#overflow.size;
   }
 
   get(sequence: number): Reply | undefined {
     const at = this.#find(sequence);
-    if (at === -1) return this.#others.get(sequence)?.reply;
+    if (at === -1) return this.#overflow.get(sequence)?.reply;
     return { type: ReplyType.ok, revision: this.#ring[at + 1]! };
   }
 
@@ -43,19 +43,19 @@ export class SessionReplies {
   delete(sequence: number): void {
     const at = this.#find(sequence);
     if (at === -1) {
-      this.#others.delete(sequence);
+      this.#overflow.delete(sequence);
       return;
     }
     this.#ring[at + 2] = 0;
     this.#used--;
-    if (this.#slots > firstSlots && this.#used * 16 < this.#slots) this.#resize(this.#slots / 4);
+    if (this.#slots > initialSlots && this.#used * 16 < this.#slots) this.#resize(this.#slots / 4);
   }
 
   /** Returns all replies in the order in which they were added. */
   all(): StoredReply[] {
-    const all = [...this.#others.values()];
+    const all = [...this.#overflow.values()];
     const ring = this.#ring;
-    for (let at = 0; at < ring.length; at += width) {
+    for (let at = 0; at < ring.length; at += slotWidth) {
       const position = ring[at + 2]!;
       if (position > 0)
         all.push({ sequence: ring[at]!, reply: { type: ReplyType.ok, revision: ring[at + 1]! }, position });
@@ -70,21 +70,21 @@ export class SessionReplies {
   }
 
   #slotOf(sequence: number): number {
-    return (sequence % this.#slots) * width;
+    return (sequence % this.#slots) * slotWidth;
   }
 
   #put(sequence: number, reply: Reply, position: number): void {
     if (!isPlain(reply)) {
-      this.#others.set(sequence, { sequence, reply, position });
+      this.#overflow.set(sequence, { sequence, reply, position });
       return;
     }
     // Grow the ring on a collision, unless it is mostly empty: growing does not help with sparse sequence numbers.
     while (this.#ring[this.#slotOf(sequence) + 2] !== 0) {
       if (this.#used * 4 < this.#slots) {
-        this.#others.set(sequence, { sequence, reply, position });
+        this.#overflow.set(sequence, { sequence, reply, position });
         return;
       }
-      this.#resize(Math.max(firstSlots, this.#slots * 2));
+      this.#resize(Math.max(initialSlots, this.#slots * 2));
     }
     const at = this.#slotOf(sequence);
     this.#ring[at] = sequence;
@@ -95,10 +95,10 @@ export class SessionReplies {
 
   #resize(slots: number): void {
     const old = this.#ring;
-    this.#ring = new Float64Array(slots * width);
+    this.#ring = new Float64Array(slots * slotWidth);
     this.#slots = slots;
     this.#used = 0;
-    for (let at = 0; at < old.length; at += width)
+    for (let at = 0; at < old.length; at += slotWidth)
       if (old[at + 2]! > 0) this.#put(old[at]!, { type: ReplyType.ok, revision: old[at + 1]! }, old[at + 2]!);
   }
 }

@@ -31,9 +31,9 @@ import { Tree } from './tree.js';
 import { type Roots, TreeItems } from './tree-items.js';
 
 /** Number of bytes that are freed for each byte written. */
-const FREED_FOR_WRITTEN = 4;
+const FREED_BYTES_PER_BYTE = 4;
 /** Maximum number of pages that one write frees. */
-const MAX_FREED = 500;
+const MAX_FREED_PAGES = 500;
 
 /** A part that is smaller than this share of its collection is copied item by item. */
 const COPIED_SHARE = 1 / 8;
@@ -229,9 +229,9 @@ export class Collections implements TreeMemory {
    */
   owe(bytes: number): void {
     if (!this.memory.hasGarbage) return;
-    this.#owedBytes += FREED_FOR_WRITTEN * bytes;
+    this.#owedBytes += FREED_BYTES_PER_BYTE * bytes;
     if (this.#owedBytes < this.memory.pageBytes) return;
-    this.memory.compact(Math.min(MAX_FREED, Math.floor(this.#owedBytes / this.memory.pageBytes)));
+    this.memory.compact(Math.min(MAX_FREED_PAGES, Math.floor(this.#owedBytes / this.memory.pageBytes)));
     this.#owedBytes = 0;
   }
 

@@ -25,7 +25,7 @@ class Source {
   readonly at: number;
   readonly #root: number;
   readonly #weight: number;
-  #left: number;
+  #remaining: number;
 
   constructor({ memory }: TreeMemory, { type, size, roots }: TreeItems, at: number, weight: number) {
     this.tree = new Tree(memory);
@@ -33,17 +33,17 @@ class Source {
     this.at = at;
     this.#weight = weight;
     this.#root = type === CollectionType.sortedSet ? roots.scores : roots.ordered;
-    this.#left = size;
+    this.#remaining = size;
     if (size > 0) this.tree.seekRank(this.#root, 0);
   }
 
-  get isOver(): boolean {
-    return this.#left === 0;
+  get isDone(): boolean {
+    return this.#remaining === 0;
   }
 
   /** Selects the next member. */
   step(): void {
-    if (--this.#left > 0) this.tree.step(1);
+    if (--this.#remaining > 0) this.tree.step(1);
   }
 
   /** Selects the same member as another source. Returns false if there is none. */
@@ -133,7 +133,7 @@ class Result {
     const { memory } = this.#trees;
     const scores = this.#scores.subarray(0, this.#count);
     const one = new Tree(memory);
-    const select = (at: number): Tree => one.show(this.#pages[at]!, this.#positions[at]!);
+    const select = (at: number): Tree => one.selectAt(this.#pages[at]!, this.#positions[at]!);
     const order = yield* orderingScores(scores, (at, view) => {
       const { bytes, keyAt, keyBytes } = select(at);
       view.bytes = bytes;
@@ -183,22 +183,22 @@ export function* combiningItems(
 }
 
 function* subtract([first, ...others]: readonly Source[], result: Result): Steps<void> {
-  for (let count = 1; !first!.isOver; first!.step(), count++) {
+  for (let count = 1; !first!.isDone; first!.step(), count++) {
     if (!others.some((other) => other.seek(first!.tree))) result.add(first!, first!.score);
     if (count % STEP_ITEMS === 0) yield;
   }
 }
 
 function* intersect(
-  [least, ...others]: readonly Source[],
+  [smallest, ...others]: readonly Source[],
   result: Result,
   aggregate: (one: number, other: number) => number,
 ): Steps<void> {
-  for (let count = 1; !least!.isOver; least!.step(), count++) {
-    if (others.every((other) => other.seek(least!.tree)))
+  for (let count = 1; !smallest!.isDone; smallest!.step(), count++) {
+    if (others.every((other) => other.seek(smallest!.tree)))
       result.add(
-        least!,
-        others.reduce((score, other) => aggregate(score, other.score), least!.score),
+        smallest!,
+        others.reduce((score, other) => aggregate(score, other.score), smallest!.score),
       );
     if (count % STEP_ITEMS === 0) yield;
   }
@@ -210,7 +210,7 @@ function* unite(
   aggregate: (one: number, other: number) => number,
 ): Steps<void> {
   const heap = new Heap();
-  for (const source of sources) if (!source.isOver) heap.push(source);
+  for (const source of sources) if (!source.isDone) heap.push(source);
   for (let first = heap.pop(), count = 1; first; first = heap.pop(), count++) {
     if (count % STEP_ITEMS === 0) yield;
     let { score } = first;
@@ -223,7 +223,7 @@ function* unite(
     result.add(first, score);
     for (const source of same) {
       source.step();
-      if (!source.isOver) heap.push(source);
+      if (!source.isDone) heap.push(source);
     }
   }
 }
@@ -239,9 +239,9 @@ class Heap {
   push(source: Source): void {
     const sources = this.#sources;
     let at = sources.push(source) - 1;
-    for (let above = (at - 1) >> 1; at > 0 && isBefore(source, sources[above]!); above = (at - 1) >> 1) {
-      sources[at] = sources[above]!;
-      at = above;
+    for (let parent = (at - 1) >> 1; at > 0 && isBefore(source, sources[parent]!); parent = (at - 1) >> 1) {
+      sources[at] = sources[parent]!;
+      at = parent;
     }
     sources[at] = source;
   }
@@ -252,11 +252,11 @@ class Heap {
     const last = sources.pop();
     if (!last || last === first) return first;
     let at = 0;
-    for (let below = 1; below < sources.length; below = 2 * at + 1) {
-      if (below + 1 < sources.length && isBefore(sources[below + 1]!, sources[below]!)) below++;
-      if (!isBefore(sources[below]!, last)) break;
-      sources[at] = sources[below]!;
-      at = below;
+    for (let child = 1; child < sources.length; child = 2 * at + 1) {
+      if (child + 1 < sources.length && isBefore(sources[child + 1]!, sources[child]!)) child++;
+      if (!isBefore(sources[child]!, last)) break;
+      sources[at] = sources[child]!;
+      at = child;
     }
     sources[at] = last;
     return first;

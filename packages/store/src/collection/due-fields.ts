@@ -34,7 +34,7 @@ export class DueFields {
   }
 
   /** Like `Items.range`, but skips expired fields. */
-  othersFrom(rank: number, count: number, step: 1 | -1): Item[] {
+  liveRange(rank: number, count: number, step: 1 | -1): Item[] {
     const items: Item[] = [];
     const size = this.#fields.size - this.count;
     for (let at = rank; items.length < count && at >= 0 && at < size; at += step)

@@ -45,7 +45,7 @@ export class PageCursor {
   }
 
   /** Selects a page. */
-  protected use(id: number): void {
+  protected selectPage(id: number): void {
     const { memory } = this;
     const segment = memory.segmentOf(id);
     this.bytes = memory.bytes[segment]!;
@@ -70,12 +70,12 @@ export class PageCursor {
   }
 
   /** The free bytes of the page. */
-  protected get room(): number {
+  protected get freeBytes(): number {
     return this.memory.pageBytes - this.halves[this.#page + USED]! - 2 * SLOT_WORDS * this.count;
   }
 
   /** Selects an item. */
-  protected item(index: number): void {
+  protected selectItem(index: number): void {
     const { bytes, halves } = this;
     const slot = this.#slot(index);
     this.#head = (halves[slot]! << 16) | halves[slot + 1]!;
@@ -102,15 +102,15 @@ export class PageCursor {
     let low = isLeaf ? 0 : 1;
     let high = this.count;
     // Stream keys have no head and are usually appended, so try the last item first.
-    for (let middle = head === 0 ? high - 1 : (low + high) >>> 1; low < high; middle = (low + high) >>> 1) {
-      const slot = first - middle * SLOT_WORDS;
+    for (let splitPoint = head === 0 ? high - 1 : (low + high) >>> 1; low < high; splitPoint = (low + high) >>> 1) {
+      const slot = first - splitPoint * SLOT_WORDS;
       let order = halves[slot]! * 65_536 + halves[slot + 1]! - head;
       if (order === 0) {
-        this.item(middle);
+        this.selectItem(splitPoint);
         order = this.compare(key, keyBytes);
       }
-      if (order < 0 || (order === 0 && !isLeaf)) low = middle + 1;
-      else high = middle;
+      if (order < 0 || (order === 0 && !isLeaf)) low = splitPoint + 1;
+      else high = splitPoint;
     }
     return isLeaf ? low : low - 1;
   }
@@ -159,12 +159,12 @@ export class PageCursor {
   }
 
   /** Removes an item and closes the gap. */
-  protected cut(index: number): void {
+  protected removeItem(index: number): void {
     const { halves, base } = this;
     const page = this.#page;
     const used = halves[page + USED]!;
     const count = halves[page + ITEMS]!;
-    this.item(index);
+    this.selectItem(index);
     const slot = this.#slot(index);
     const position = halves[slot + 2]!;
     const length = itemBytes(this.keyBytes, this.valueBytes) - 2 * SLOT_WORDS;
@@ -182,7 +182,7 @@ export class PageCursor {
   /** Removes the items from `index` on. */
   protected truncate(index: number): void {
     if (index > 0) {
-      for (let last = this.count - 1; last >= index; last--) this.cut(last);
+      for (let last = this.count - 1; last >= index; last--) this.removeItem(last);
       return;
     }
     this.halves[this.#page + USED] = HEAD_BYTES;
@@ -194,22 +194,22 @@ export class PageCursor {
    * stay, and whether the new item goes to the right page. The halves are about equal, so each has room for an item of
    * half a page.
    */
-  protected middle(index: number, bytes: number): readonly [cut: number, isRight: boolean] {
-    const half = (this.memory.pageBytes - HEAD_BYTES - this.room + bytes) / 2;
+  protected splitPoint(index: number, bytes: number): readonly [cut: number, isRight: boolean] {
+    const half = (this.memory.pageBytes - HEAD_BYTES - this.freeBytes + bytes) / 2;
     let isRight = true;
-    let cut = 0;
+    let removeItem = 0;
     for (let left = 0; ; ) {
-      const isNew = isRight && cut === index;
-      if (!isNew) this.item(cut);
+      const isNew = isRight && removeItem === index;
+      if (!isNew) this.selectItem(removeItem);
       const size = isNew ? bytes : itemBytes(this.keyBytes, this.valueBytes);
-      if (left + size / 2 >= half) return [cut, isRight];
+      if (left + size / 2 >= half) return [removeItem, isRight];
       left += size;
       if (isNew) isRight = false;
-      else cut++;
+      else removeItem++;
     }
   }
 
-  protected number(at: number): number {
+  protected readNumber(at: number): number {
     return numberAt(this.bytes, at);
   }
 

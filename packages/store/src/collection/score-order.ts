@@ -4,7 +4,7 @@ import { ScoreKey } from './score-key.js';
 const DIGIT_BITS = 16;
 const DIGITS = 1 << DIGIT_BITS;
 /** Below this count, use a comparison sort, because radix sort has a fixed overhead. */
-const MIN_COUNTED = 4_096;
+const MIN_RADIX_SORTED = 4_096;
 
 /** Scores that are visited in one step. */
 const STEP_SCORES = 16_384;
@@ -22,29 +22,32 @@ export interface TextView {
 }
 
 /**
- * Returns the indexes of `scores` in ascending order. Ties are ordered by their texts, which `show` provides through a
- * view. Uses an LSD radix sort, so a million scores take tens of milliseconds.
+ * Returns the indexes of `scores` in ascending order. Ties are ordered by their texts, which `loadText` provides
+ * through a view. Uses an LSD radix sort, so a million scores take tens of milliseconds.
  */
-export function* orderingScores(scores: Float64Array, show: (at: number, view: TextView) => void): Steps<Uint32Array> {
+export function* orderingScores(
+  scores: Float64Array,
+  loadText: (at: number, view: TextView) => void,
+): Steps<Uint32Array> {
   const one = emptyView();
-const other = emptyView();
+  const other = emptyView();
   const compare = (a: number, b: number): number => {
-    show(a, one);
-    show(b, other);
+    loadText(a, one);
+    loadText(b, other);
     return compareTexts(one, other);
   };
-  return yield* orderingBy(scores, compare, (equal) => orderingTexts(equal, show, compare));
+  return yield* orderingBy(scores, compare, (equal) => orderingTexts(equal, loadText, compare));
 }
 
-/** `tie` orders many positions with equal scores. */
+/** `breakTies` orders many positions with equal scores. */
 function* orderingBy(
   scores: Float64Array,
   compare: (one: number, other: number) => number,
-  tie: (equal: Uint32Array) => Steps<ArrayLike<number>>,
+  breakTies: (equal: Uint32Array) => Steps<ArrayLike<number>>,
 ): Steps<Uint32Array> {
   let order = new Uint32Array(scores.length);
   for (let at = 0; at < order.length; at++) order[at] = at;
-  if (scores.length < MIN_COUNTED)
+  if (scores.length < MIN_RADIX_SORTED)
     return order.sort((one, other) => scores[one]! - scores[other]! || compare(one, other));
   const heads = new Uint32Array(scores.length);
   const rests = new Uint32Array(scores.length);
@@ -62,7 +65,7 @@ function* orderingBy(
   for (let from = 0, to = 1, stepAt = 0; from < order.length; from = to++) {
     while (to < order.length && scores[order[to]!] === scores[order[from]!]) to++;
     const equal = order.subarray(from, to);
-    if (equal.length > MANY_EQUAL) equal.set(yield* tie(equal));
+    if (equal.length > MANY_EQUAL) equal.set(yield* breakTies(equal));
     else if (equal.length > 1) equal.sort(compare);
     if (to - stepAt < MANY_EQUAL) continue;
     yield;
@@ -77,21 +80,21 @@ function* orderingBy(
  */
 function* orderingTexts(
   equal: Uint32Array,
-  show: (at: number, view: TextView) => void,
+  loadText: (at: number, view: TextView) => void,
   compare: (one: number, other: number) => number,
 ): Steps<ArrayLike<number>> {
   const first = emptyView();
-const text = emptyView();
-  show(equal[0]!, first);
+  const text = emptyView();
+  loadText(equal[0]!, first);
   let common = first.end - first.start;
   for (let i = 1; i < equal.length; i++) {
-    show(equal[i]!, text);
+    loadText(equal[i]!, text);
     common = commonBytes(first, text, common);
     if (i % MANY_EQUAL === 0) yield;
   }
   const numbers = new Float64Array(equal.length);
   for (let i = 0; i < equal.length; i++) {
-    show(equal[i]!, text);
+    loadText(equal[i]!, text);
     numbers[i] = numberAt(text, common);
     if (i % MANY_EQUAL === 0) yield;
   }
@@ -101,7 +104,7 @@ const text = emptyView();
 }
 
 function emptyView(): TextView {
-return { bytes: noBytes, start: 0, end: 0 };
+  return { bytes: noBytes, start: 0, end: 0 };
 }
 
 function compareTexts(one: TextView, other: TextView): number {

@@ -8,7 +8,7 @@ import { SPARE_BYTES, TreeBuilder } from './tree-builder.js';
 const STEP_ITEMS = 256;
 
 /** A position in a sorted set. `key` represents the member. */
-interface Order {
+interface SortKey {
   readonly score: number;
   readonly key: Uint8Array;
 }
@@ -24,13 +24,13 @@ export function* scoresWithout(
   rank: number,
   end: number,
 ): Steps<number> {
-  const orderAt = (at: number): Order => {
+  const sortKeyAt = (at: number): SortKey => {
     tree.seekRank(ordered, at);
     const { head, bytes, keyAt, valueAt } = tree;
     return { score: scoreOf(head, bytes, keyAt), key: bytes.slice(keyAt + SCORE_REST_BYTES, valueAt) };
   };
-  const first = orderAt(rank);
-  const next = end === size ? undefined : orderAt(end);
+  const first = sortKeyAt(rank);
+  const next = end === size ? undefined : sortKeyAt(end);
   const builder = new TreeBuilder(tree.memory, SPARE_BYTES);
   tree.seekRank(scores, 0);
   for (let left = size; left > 0; left--) {
@@ -43,7 +43,7 @@ export function* scoresWithout(
 }
 
 /** Whether the selected member sorts before the given position. */
-function isBefore(tree: Tree, { score, key }: Order): boolean {
-  const own = scoreIn(tree);
-  return own === score ? tree.isBelow(key) : own < score;
+function isBefore(tree: Tree, { score, key }: SortKey): boolean {
+  const selectedScore = scoreIn(tree);
+  return selectedScore === score ? tree.isBelow(key) : selectedScore < score;
 }

@@ -59,7 +59,7 @@ export class TreeBuilder extends PageCursor {
 
   /** Selects the last leaf page, and returns the position of its last item. */
   selectLastPosition(): number {
-    this.use(this.#pages[0]!);
+    this.selectPage(this.#pages[0]!);
     return this.count - 1;
   }
 
@@ -84,12 +84,12 @@ export class TreeBuilder extends PageCursor {
     total: number,
   ): void {
     const page = this.#pages[level];
-    if (page !== undefined) this.use(page);
-    if (page === undefined || this.room < itemBytes(keyBytes, valueBytes) + (level === 0 ? this.#spareBytes : 0)) {
+    if (page !== undefined) this.selectPage(page);
+    if (page === undefined || this.freeBytes < itemBytes(keyBytes, valueBytes) + (level === 0 ? this.#spareBytes : 0)) {
       if (page !== undefined) this.#close(level);
       this.#pages[level] = this.memory.take(level);
       this.#totals[level] = 0;
-      this.use(this.#pages[level]!);
+      this.selectPage(this.#pages[level]!);
     }
     this.put(this.count, head, key, keyBytes, value, valueBytes, isLong, keyAt, valueAt);
     this.#totals[level]! += total;
@@ -99,8 +99,8 @@ export class TreeBuilder extends PageCursor {
   #close(level: number): void {
     const page = this.#pages[level]!;
     const total = this.#totals[level]!;
-    this.use(page);
-    this.item(0);
+    this.selectPage(page);
+    this.selectItem(0);
     const { head, bytes, keyAt, keyBytes } = this;
     // Use a new buffer, because this method recurses if the level above is also full.
     const child = new Uint8Array(CHILD_BYTES);

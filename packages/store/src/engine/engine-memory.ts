@@ -6,10 +6,10 @@ const IDLE_PAGES = 2_000;
 /** Number of segments that `tidy` moves to another slab. Each takes about 0.1 ms. */
 const MOVED_SEGMENTS = 8;
 /** A rebuild must free at least this much. */
-const MIN_SPARED_BYTES = 1 << 20;
+const MIN_SAVED_BYTES = 1 << 20;
 /** Copying this many entries, or pages of collections, causes no noticeable pause. */
-const FEW = 1_000;
-/** Limits for a longer rebuild, which must free `sparedBytes` for each entry that it copies. */
+const MAX_QUICK_COPIES = 1_000;
+/** Limits for a longer rebuild, which must free `savedBytes` for each entry that it copies. */
 const LONG_REBUILD = { entries: 20_000, liveBytes: 8 << 20, savedBytes: 1_024 };
 /** For this many `tidy` calls after a rebuild (about a minute), only a sparse index justifies a long rebuild. */
 const COOLDOWN_CALLS = 600;
@@ -49,15 +49,15 @@ export function tidy(engine: Engine): void {
  */
 export function isWorthRebuilding(engine: Engine, callsSinceRebuild: number): boolean {
   const { entries, ghosts, liveBytes, local, collections } = engine;
-  if (collections.memory.usedPages > FEW) return false;
+  if (collections.memory.usedPages > MAX_QUICK_COPIES) return false;
   const emptyIndexBytes = local.sharing ? MIN_INDEX_BYTES : 0;
   const neededBytes = emptyIndexBytes + 4 * local.segmentBytes + 2 * liveBytes + 1.5 * ghosts.allocatedBytes;
-  const sparedBytes = allocatedBytesOf(engine) - neededBytes;
-  if (sparedBytes <= MIN_SPARED_BYTES) return false;
-  if (entries.count <= FEW) return true;
+  const savedBytes = allocatedBytesOf(engine) - neededBytes;
+  if (savedBytes <= MIN_SAVED_BYTES) return false;
+  if (entries.count <= MAX_QUICK_COPIES) return true;
   const copied = entries.count + ghosts.size;
   const isShort = copied <= LONG_REBUILD.entries && liveBytes <= LONG_REBUILD.liveBytes;
   // Without the cooldown, each burst of large values would cause a pause.
-  const countedBytes = callsSinceRebuild < COOLDOWN_CALLS ? indexBytesOf(engine) - emptyIndexBytes : sparedBytes;
-  return isShort && Math.min(sparedBytes, countedBytes) >= copied * LONG_REBUILD.savedBytes;
+  const countedBytes = callsSinceRebuild < COOLDOWN_CALLS ? indexBytesOf(engine) - emptyIndexBytes : savedBytes;
+  return isShort && Math.min(savedBytes, countedBytes) >= copied * LONG_REBUILD.savedBytes;
 }

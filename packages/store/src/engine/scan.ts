@@ -8,12 +8,12 @@ import type { Engine } from './engine.js';
 /** Maximum number of entries that one page of a scan visits, matching or not. This takes a few milliseconds. */
 const MAX_SCANNED = 10_000;
 
-/** See `Store.scan`. `engines` is the number of engines that the store has had. */
-export function scan(engine: Engine, options: ScanOptions, engines: number): ScanPage {
+/** See `Store.scan`. `generation` is the number of engines that the store has had. */
+export function scan(engine: Engine, options: ScanOptions, generation: number): ScanPage {
   const limit = integer('limit', options.limit, 1, Number.MAX_SAFE_INTEGER);
   const prefix = options.prefix ?? new Uint8Array(0);
   const entries: ScanEntry[] = [];
-  let [hash, from] = readCursor(engine, options.cursor, engines);
+  let [hash, from] = readCursor(engine, options.cursor, generation);
   let examined = 0;
   let last = 0;
   const visit = (_: number, id: number): boolean => {
@@ -31,7 +31,7 @@ export function scan(engine: Engine, options: ScanOptions, engines: number): Sca
   };
   while (hash < 2 ** 32) {
     hash = engine.table.walkShard(hash, from, visit);
-    if (last !== 0) return { entries, cursor: cursorOf(engine, hash, last, engines) };
+    if (last !== 0) return { entries, cursor: cursorOf(engine, hash, last, generation) };
     from = 0;
   }
   return { entries, cursor: undefined };
@@ -83,18 +83,20 @@ export function scanFrom(
 /**
  * A cursor identifies this store, its engine, and a position: the hash of a key, and the id among keys with this hash.
  */
-function cursorOf(engine: Engine, hash: number, id: number, engines: number): string {
+function cursorOf(engine: Engine, hash: number, id: number, generation: number): string {
   const tag = engine.local.hash(new Uint8Array(0), 0, 0);
-  return [tag, hash, id, engines].map((part) => part.toString(36)).join('-');
+  return [tag, hash, id, generation].map((part) => part.toString(36)).join('-');
 }
 
-function readCursor(engine: Engine, cursor: string | undefined, present: number): [hash: number, id: number] {
+function readCursor(engine: Engine, cursor: string | undefined, currentGeneration: number): [hash: number, id: number] {
   if (cursor === undefined) return [0, 0];
-  const [, hash = Number.NaN, id = Number.NaN, engines] = cursor.split('-', 4).map((part) => Number.parseInt(part, 36));
-  if (engines === undefined || cursor !== cursorOf(engine, hash, id, engines) || hash >= 2 ** 32 || id >= 2 ** 32)
+  const [, hash = Number.NaN, id = Number.NaN, generation] = cursor
+    .split('-', 4)
+    .map((part) => Number.parseInt(part, 36));
+  if (generation === undefined || cursor !== cursorOf(engine, hash, id, generation) || hash >= 2 ** 32 || id >= 2 ** 32)
     throw new StoreError('bad-cursor', `the scan cursor '${cursor.slice(0, 64)}' was not issued by this store`);
   // Ids differ between engines. Repeat all keys with this hash: returning one twice is better than missing it.
-  return [hash, engines === present ? id : 0];
+  return [hash, generation === currentGeneration ? id : 0];
 }
 
 /** An entry without its value. */

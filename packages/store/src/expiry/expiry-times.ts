@@ -48,9 +48,9 @@ export class ExpiryTimes {
 
   /** Sets an expiry time and returns the previous one. Infinity means none. */
   write(id: number, timeMs: number): number {
-    const number = id >>> PAGE_SHIFT;
+    const pageIndex = id >>> PAGE_SHIFT;
     const at = id & (PAGE_IDS - 1);
-    const page = this.#own(number, timeMs);
+    const page = this.#writablePage(pageIndex, timeMs);
     const before = timeOf(page, at);
     if (page.offsets !== undefined && timeMs !== Number.POSITIVE_INFINITY) {
       const offset = timeMs - page.baseMs;
@@ -65,7 +65,7 @@ export class ExpiryTimes {
     page.count += Number(before === Number.POSITIVE_INFINITY) - Number(timeMs === Number.POSITIVE_INFINITY);
     // Without times, the page can become compact again.
     if (page.count === 0 && page.whole !== undefined) {
-      this.#pages[number] = undefined;
+      this.#pages[pageIndex] = undefined;
       this.#pool.give(asBlock(page.whole));
       this.#allocatedBytes -= page.whole.byteLength;
     }
@@ -78,10 +78,10 @@ export class ExpiryTimes {
     return (id) => timeOf(pages[id >>> PAGE_SHIFT], id & (PAGE_IDS - 1));
   }
 
-  #own(number: number, timeMs: number): Page {
-    const page = this.#pages[number];
+  #writablePage(pageIndex: number, timeMs: number): Page {
+    const page = this.#pages[pageIndex];
     if (page !== undefined && page.birth > this.#epochs.newestView) return page;
-    while (this.#pages.length < number) this.#pages.push(undefined);
+    while (this.#pages.length < pageIndex) this.#pages.push(undefined);
     const birth = this.#epochs.current;
     const owned: Page = page
       ? { ...page, birth }
@@ -90,7 +90,7 @@ export class ExpiryTimes {
     else if (page) owned.offsets = this.#pool.replace(page.offsets!, page.birth);
     else owned.offsets = this.#pool.take(PAGE_IDS).fill(NO_OFFSET);
     if (page === undefined) this.#allocatedBytes += PAGE_IDS * 4;
-    this.#pages[number] = owned;
+    this.#pages[pageIndex] = owned;
     return owned;
   }
 

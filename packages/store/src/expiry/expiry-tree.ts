@@ -12,7 +12,7 @@ class Level {
   readonly times: Float64Array[] = [];
   readonly winners: Uint32Array[] = [];
 
-  reach(node: number): void {
+  growTo(node: number): void {
     while (this.times.length <= node >>> CHUNK_SHIFT) {
       this.times.push(new Float64Array(CHUNK_NODES).fill(NEVER));
       this.winners.push(new Uint32Array(CHUNK_NODES));
@@ -46,13 +46,13 @@ export class ExpiryTree {
   readonly #levels: Level[] = [new Level()];
   #size = 0;
   /** The root covers the ids below this one. */
-  #reached = 0;
+  #capacity = 0;
 
   /** `isBefore` orders two entries with the same time. The order must be total. */
   constructor(pool: IndexPool, isBefore: (a: number, b: number) => boolean) {
     this.#times = new ExpiryTimes(pool);
     this.#isBefore = isBefore;
-    this.#levels[0]!.reach(0);
+    this.#levels[0]!.growTo(0);
   }
 
   /** The number of entries with an expiry time. */
@@ -88,7 +88,7 @@ export class ExpiryTree {
     const before = this.#times.write(id, timeMs);
     if (before === NEVER && timeMs === NEVER) return;
     this.#size += Number(before === NEVER) - Number(timeMs === NEVER);
-    if (id >= this.#reached) this.#reach(id);
+    if (id >= this.#capacity) this.#growTo(id);
     this.#updateAncestors(id, before, timeMs);
   }
 
@@ -98,21 +98,21 @@ export class ExpiryTree {
   }
 
   /** Adds nodes and levels for all ids up to this one. Nodes are allocated in chunks. */
-  #reach(id: number): void {
+  #growTo(id: number): void {
     const last = (id | (FAN * CHUNK_NODES - 1)) >>> 0;
     let node = last >>> FAN_SHIFT;
     for (let height = 0; ; height++, node >>>= FAN_SHIFT) {
       if (height === this.#levels.length) {
         const level = new Level();
-        level.reach(0);
+        level.growTo(0);
         level.winners[0]![0] = this.first;
         level.times[0]![0] = this.firstMs;
         this.#levels.push(level);
       }
-      this.#levels[height]!.reach(node);
+      this.#levels[height]!.growTo(node);
       if (node === 0 && height === this.#levels.length - 1) break;
     }
-    this.#reached = last + 1;
+    this.#capacity = last + 1;
   }
 
   /** Updates the nodes above an id whose time has changed, up to the first one that stays the same. */

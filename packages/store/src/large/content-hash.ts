@@ -6,7 +6,7 @@ import type { Entries } from '../records/entries.js';
 import { RecordView } from '../records/record.js';
 
 /** From this size on, keeping the hash of a record costs less than computing it again. */
-const MIN_KEPT_BYTES = 2_048;
+const MIN_CACHED_BYTES = 2_048;
 /**
  * Maximum total size of the records waiting to be hashed, unless there is only one record. Hashing this much takes
  * about 15 ms.
@@ -32,7 +32,7 @@ export class ContentHash {
   readonly #source: Source;
   readonly #sum = new Digest();
   /** Cached hashes of large records. Views never read them. */
-  readonly #kept = new Pages(2, new IndexPool());
+  readonly #cachedHashes = new Pages(2, new IndexPool());
   /** The large entries that are not included in `#sum` yet, ordered by their last write. */
   readonly #waiting = new Set<number>();
   #waitingBytes = 0;
@@ -48,12 +48,12 @@ export class ContentHash {
   }
 
   get allocatedBytes(): number {
-    return this.#kept.allocatedBytes;
+    return this.#cachedHashes.allocatedBytes;
   }
 
   /** Call it after the record of an entry was written. `length` is the record's length. */
   add(id: number, length: number): void {
-    if (length < MIN_KEPT_BYTES) return this.#term(id, length).add();
+    if (length < MIN_CACHED_BYTES) return this.#term(id, length).add();
     this.#waiting.add(id);
     this.#waitingBytes += length;
     while (this.#waitingBytes > MAX_WAITING_BYTES && this.#waiting.size > 1) this.#hashOldest();
@@ -61,7 +61,7 @@ export class ContentHash {
 
   /** Call it before the record of an entry is changed or freed. */
   remove(id: number, length: number): void {
-    if (length >= MIN_KEPT_BYTES && this.#waiting.delete(id)) this.#waitingBytes -= length;
+    if (length >= MIN_CACHED_BYTES && this.#waiting.delete(id)) this.#waitingBytes -= length;
     else this.#term(id, length).subtract();
   }
 
@@ -70,7 +70,7 @@ export class ContentHash {
    * after it.
    */
   retime(id: number, length: number, sign: 1 | -1): void {
-    if (length >= MIN_KEPT_BYTES && this.#waiting.has(id)) return;
+    if (length >= MIN_CACHED_BYTES && this.#waiting.has(id)) return;
     if (sign === 1) this.#term(id, length).add();
     else this.#term(id, length).subtract();
   }
@@ -90,7 +90,7 @@ export class ContentHash {
     const length = this.#record.end - at;
     this.#waiting.delete(id);
     this.#waitingBytes -= length;
-    this.#kept.write(id).set(Digest.begin(bytes, at, length), this.#kept.at(id));
+    this.#cachedHashes.write(id).set(Digest.begin(bytes, at, length), this.#cachedHashes.at(id));
     this.#term(id, length).add();
   }
 
@@ -98,10 +98,10 @@ export class ContentHash {
     const { arena, entries } = this.#source;
     const revision = entries.revision(id);
     const expiresAtMs = this.#source.expiresAtMs(id);
-    if (length < MIN_KEPT_BYTES)
+    if (length < MIN_CACHED_BYTES)
       return this.#sum.ofBytes(arena.views[entries.segment(id)]!, entries.offset(id), length, revision, expiresAtMs);
-    const page = this.#kept.read(id);
-    const at = this.#kept.at(id);
+    const page = this.#cachedHashes.read(id);
+    const at = this.#cachedHashes.at(id);
     return this.#sum.ofBegun(page[at]!, page[at + 1]!, revision, expiresAtMs);
   }
 }

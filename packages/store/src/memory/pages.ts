@@ -41,10 +41,10 @@ export class Pages {
 
   /** The page of `id`, for writing. It is allocated or copied if necessary. Valid until the next `write` or view. */
   write(id: number): Uint32Array {
-    const number = id >>> PAGE_SHIFT;
-    const page = this.#pages[number];
-    if (page !== undefined && this.#births[number]! > this.#epochs.newestView) return page;
-    return this.#own(number, page);
+    const pageIndex = id >>> PAGE_SHIFT;
+    const page = this.#pages[pageIndex];
+    if (page !== undefined && this.#births[pageIndex]! > this.#epochs.newestView) return page;
+    return this.#makeWritable(pageIndex, page);
   }
 
   /** References to all current pages. Later writes do not change them. */
@@ -52,15 +52,17 @@ export class Pages {
     return this.#pages.slice();
   }
 
-  #own(number: number, seen: Uint32Array | undefined): Uint32Array {
-    while (this.#pages.length < number) {
+  #makeWritable(pageIndex: number, existing: Uint32Array | undefined): Uint32Array {
+    while (this.#pages.length < pageIndex) {
       this.#pages.push(undefined);
       this.#births.push(0);
     }
-    const page = seen ? this.#pool.replace(seen, this.#births[number]!) : this.#pool.take(PAGE_ROWS * this.#stride);
-    if (seen === undefined) this.#count++;
-    this.#pages[number] = page;
-    this.#births[number] = this.#epochs.current;
+    const page = existing
+      ? this.#pool.replace(existing, this.#births[pageIndex]!)
+      : this.#pool.take(PAGE_ROWS * this.#stride);
+    if (existing === undefined) this.#count++;
+    this.#pages[pageIndex] = page;
+    this.#births[pageIndex] = this.#epochs.current;
     return page;
   }
 }

@@ -78,8 +78,8 @@ export class SegmentPool {
   compact(count: number): void {
     while (this.#freeSegments > 0) {
       const slab = [...this.#slabs.values()].reduce((one, other) => (other.used.size < one.used.size ? other : one));
-      const roomBytes = (this.#freeSegments - slab.free.length - slab.used.size) * this.segmentBytes;
-      if (slab.used.size > 0 && roomBytes < MARGIN_BYTES) return;
+      const spareBytes = (this.#freeSegments - slab.free.length - slab.used.size) * this.segmentBytes;
+      if (slab.used.size > 0 && spareBytes < MARGIN_BYTES) return;
       for (const [bytes, [owner, segment]] of slab.used) {
         if (!owner.canMove || count-- <= 0) return;
         const moved = this.#takeFrom(this.#fullest(slab)!, owner, segment);

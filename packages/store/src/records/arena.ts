@@ -53,8 +53,8 @@ export class Arena implements SegmentOwner {
   /** The numbers of the segments in `#index`. Empty without one. */
   readonly sharedIds: number[] = [];
   /** Number of standard-size segments that contain records. */
-  #shared = 0;
-  #sharedLiveBytes = 0;
+  #standardSegments = 0;
+  #standardLiveBytes = 0;
   #ownBytes = 0;
   #ownCount = 0;
   /** The sum of `used` for the buffers of single records. */
@@ -73,20 +73,20 @@ export class Arena implements SegmentOwner {
   }
 
   get liveBytes(): number {
-    return this.#sharedLiveBytes + this.#ownBytes;
+    return this.#standardLiveBytes + this.#ownBytes;
   }
 
   get allocatedBytes(): number {
-    return (this.#shared + this.#spare.length) * this.segmentBytes + this.#ownUsedBytes;
+    return (this.#standardSegments + this.#spare.length) * this.segmentBytes + this.#ownUsedBytes;
   }
 
   /**
    * The fragmentation ratio: the size of the standard segments divided by their live bytes. 1 if there are too few
    * segments to matter.
    */
-  get spread(): number {
-    const bytes = (this.#shared - 3) * this.segmentBytes;
-    return bytes <= this.#sharedLiveBytes ? 1 : bytes / this.#sharedLiveBytes;
+  get fragmentation(): number {
+    const bytes = (this.#standardSegments - 3) * this.segmentBytes;
+    return bytes <= this.#standardLiveBytes ? 1 : bytes / this.#standardLiveBytes;
   }
 
   /** Whether the buffer contains a single record. */
@@ -113,14 +113,14 @@ export class Arena implements SegmentOwner {
       const { bytes, touchedBytes } = this.#ownBuffers.take(HEAD_ROOM_BYTES + length, this.#ownCount);
       this.segment = this.#open(bytes, true);
       this.offset = HEAD_ROOM_BYTES;
-      this.#fill(this.segment, length, Math.max(touchedBytes, HEAD_ROOM_BYTES + length));
+      this.#setDedicatedSize(this.segment, length, Math.max(touchedBytes, HEAD_ROOM_BYTES + length));
       this.#ownCount++;
       return;
     }
     let active = this.#active[stream];
     if (active === NONE || this.#used[active]! + length > this.segmentBytes) {
       const opened = this.#open(this.#allocate(), false);
-      this.#shared++;
+      this.#standardSegments++;
       this.#active[stream] = opened;
       if (active !== NONE && this.#live[active] === 0) this.#release(active);
       active = opened;
@@ -129,19 +129,19 @@ export class Arena implements SegmentOwner {
     this.offset = this.#used[active]!;
     this.#used[active] = this.offset + length;
     this.#live[active]! += length;
-    this.#sharedLiveBytes += length;
+    this.#standardLiveBytes += length;
   }
 
   /** Changes the offset and length of a record within its dedicated buffer. Returns false if that is not possible. */
   resize(segment: number, offset: number, length: number): boolean {
     const fits = offset >= 0 && offset < this.segmentBytes && offset + length <= this.bytes[segment]!.length;
     if (!fits || !this.#isOwn[segment] || this.isSeen(segment)) return false;
-    this.#fill(segment, length, Math.max(this.#used[segment]!, offset + length));
+    this.#setDedicatedSize(segment, length, Math.max(this.#used[segment]!, offset + length));
     return true;
   }
 
   /** Updates the size counters for a dedicated buffer. */
-  #fill(segment: number, liveBytes: number, usedBytes: number): void {
+  #setDedicatedSize(segment: number, liveBytes: number, usedBytes: number): void {
     this.#ownBytes += liveBytes - this.#live[segment]!;
     this.#ownUsedBytes += usedBytes - this.#used[segment]!;
     this.#live[segment] = liveBytes;
@@ -154,14 +154,14 @@ export class Arena implements SegmentOwner {
     if (this.#isOwn[segment]) {
       if (!this.isSeen(segment))
         this.#ownBuffers.give({ bytes: this.bytes[segment]!, touchedBytes: this.#used[segment]! });
-      this.#fill(segment, 0, 0);
+      this.#setDedicatedSize(segment, 0, 0);
       this.#ownCount--;
       this.#drop(segment);
       return;
     }
     const live = this.#live[segment]! - length;
     this.#live[segment] = live;
-    this.#sharedLiveBytes -= length;
+    this.#standardLiveBytes -= length;
     if (live > 0) return;
     if (segment !== this.#active[0] && segment !== this.#active[1]) this.#release(segment);
     else if (!this.isSeen(segment)) this.#used[segment] = 0;
@@ -249,12 +249,12 @@ export class Arena implements SegmentOwner {
   #release(segment: number): void {
     const bytes = this.bytes[segment]!;
     const isSeen = this.isSeen(segment);
-    this.#shared--;
+    this.#standardSegments--;
     this.#drop(segment);
     if (!this.#index) {
       if (isSeen) this.#retired.push([bytes, this.#births[segment]!, this.#epochs.current]);
       else this.#pool.give(bytes);
-    } else if (!isSeen && this.#spare.length < 2 + this.#shared / 32) {
+    } else if (!isSeen && this.#spare.length < 2 + this.#standardSegments / 32) {
       markReusable(bytes);
       this.#spare.push(bytes);
     } else this.#index.dropSegment(bytes);

@@ -7,9 +7,9 @@ import type { RecordView } from './record.js';
 import type { Table } from './table.js';
 
 /** Compaction begins at this ratio of segment size to live bytes. */
-const BEGIN = 1.15;
+const START_RATIO = 1.15;
 /** Compaction runs at full speed from this ratio on. */
-const FULL = 1.5;
+const FULL_PACE_RATIO = 1.5;
 /** Number of bytes that are visited or moved for each byte written or freed, at full speed. */
 const FULL_PACE = 32;
 /** Maximum size of one step, in bytes. It limits the pause after a large write. */
@@ -42,7 +42,7 @@ export class Compactor {
   readonly #index: SharedIndex | undefined;
   #debtBytes = 0;
   /** Bytes that must be written or freed before the next search for a segment. */
-  #restBytes = 0;
+  #cooldownBytes = 0;
   #isIdle = false;
   #victim = -1;
   #serial = 0;
@@ -68,7 +68,7 @@ export class Compactor {
   owe(length: number): void {
     this.#isIdle = false;
     this.#debtBytes += length;
-    this.#restBytes -= length;
+    this.#cooldownBytes -= length;
   }
 
   /**
@@ -79,14 +79,17 @@ export class Compactor {
     const isIdle = this.#isIdle;
     this.#isIdle = true;
     if (!isIdle) return;
-    this.#restBytes = 0;
+    this.#cooldownBytes = 0;
     this.#debtBytes = Math.max(this.#debtBytes, IDLE_BYTES);
     this.run();
   }
 
   /** Does the pending work, up to the size of one step. */
   run(): void {
-    const urgency = Math.min(1, Math.max(0, (this.#arena.spread - BEGIN) / (FULL - BEGIN)));
+    const urgency = Math.min(
+      1,
+      Math.max(0, (this.#arena.fragmentation - START_RATIO) / (FULL_PACE_RATIO - START_RATIO)),
+    );
     const pace = FULL_PACE * urgency ** 2;
     const budget = Math.min(MAX_STEP_BYTES, this.#debtBytes * pace);
     let left = budget;
@@ -98,10 +101,10 @@ export class Compactor {
     const arena = this.#arena;
     if (this.#victim >= 0 && arena.serialOf(this.#victim) === this.#serial && !arena.isSeen(this.#victim)) return true;
     this.#victim = -1;
-    if (this.#restBytes > 0 || arena.spread <= BEGIN) return false;
+    if (this.#cooldownBytes > 0 || arena.fragmentation <= START_RATIO) return false;
     this.#victim = arena.emptiest();
     if (this.#victim < 0) {
-      this.#restBytes = arena.segmentBytes / 8;
+      this.#cooldownBytes = arena.segmentBytes / 8;
       return false;
     }
     this.#serial = arena.serialOf(this.#victim);

@@ -222,40 +222,40 @@ export class EntriesView {
   readonly oldest: readonly [number, number];
   readonly counts: readonly [number, number];
   readonly #pages: readonly (Uint32Array | undefined)[];
-  readonly #places: Pages;
+  readonly #addressing: Pages;
   readonly #layout: RowLayout;
 
   constructor(
     pages: readonly (Uint32Array | undefined)[],
-    places: Pages,
+    addressing: Pages,
     layout: RowLayout,
     oldest: readonly [number, number],
     counts: readonly [number, number],
   ) {
     this.#pages = pages;
-    this.#places = places;
+    this.#addressing = addressing;
     this.#layout = layout;
     this.oldest = [...oldest];
     this.counts = [...counts];
   }
 
   offset(id: number): number {
-    return this.#layout.offset(pageOf(this.#pages, id), this.#places.at(id));
+    return this.#layout.offset(pageOf(this.#pages, id), this.#addressing.at(id));
   }
 
   segment(id: number): number {
-    return this.#layout.segment(pageOf(this.#pages, id), this.#places.at(id));
+    return this.#layout.segment(pageOf(this.#pages, id), this.#addressing.at(id));
   }
 
   bits(id: number): number {
-    return bitsOf(pageOf(this.#pages, id), this.#places.at(id));
+    return bitsOf(pageOf(this.#pages, id), this.#addressing.at(id));
   }
 
   newer(id: number): number {
-    return pageOf(this.#pages, id)[this.#places.at(id) + NEWER]!;
+    return pageOf(this.#pages, id)[this.#addressing.at(id) + NEWER]!;
   }
 
   revision(id: number): number {
-    return revisionOf(pageOf(this.#pages, id), this.#places.at(id));
+    return revisionOf(pageOf(this.#pages, id), this.#addressing.at(id));
   }
 }

@@ -10,7 +10,7 @@ import {
   NO_NUMBERS,
   PRIVATE,
   SHARD_WORDS,
-  SHARDS_OF_SLAB,
+  SHARDS_PER_SLAB,
   SLOT_WORDS,
   SLOTS,
   Slot,
@@ -55,7 +55,7 @@ export class SharedIndex {
   }
 
   get allocatedBytes(): number {
-    return this.directory.byteLength + this.slabs.length * SHARDS_OF_SLAB * SHARD_WORDS * 4;
+    return this.directory.byteLength + this.slabs.length * SHARDS_PER_SLAB * SHARD_WORDS * 4;
   }
 
   /** Creates a segment that readers can read. */
@@ -130,8 +130,8 @@ export class SharedIndex {
 
   #select(hash: number): void {
     const shard = this.directory[directoryIndex(hash)]!;
-    this.#words = this.slabs[Math.floor(shard / SHARDS_OF_SLAB)]!;
-    this.#base = (shard % SHARDS_OF_SLAB) * SHARD_WORDS;
+    this.#words = this.slabs[Math.floor(shard / SHARDS_PER_SLAB)]!;
+    this.#base = (shard % SHARDS_PER_SLAB) * SHARD_WORDS;
   }
 
   /**
@@ -220,8 +220,8 @@ export class SharedIndex {
     const slots = words.slice(first, first + SLOTS * SLOT_WORDS);
     words.fill(0, first, first + SLOTS * SLOT_WORDS);
     words[base + Head.slots] = 0;
-    const addedWords = this.slabs[Math.floor(added / SHARDS_OF_SLAB)]!;
-    const addedBase = (added % SHARDS_OF_SLAB) * SHARD_WORDS;
+    const addedWords = this.slabs[Math.floor(added / SHARDS_PER_SLAB)]!;
+    const addedBase = (added % SHARDS_PER_SLAB) * SHARD_WORDS;
     for (let at = 0; at < slots.length; at += SLOT_WORDS) {
       if (slots[at + Slot.segment] === EMPTY) continue;
       const isMoved = ((slots[at]! >>> (31 - depth)) & 1) === 1;
@@ -244,8 +244,8 @@ export class SharedIndex {
 
   #addShard(depth: number): number {
     const shard = this.#depths.length;
-    if (shard % SHARDS_OF_SLAB === 0) {
-      const slab = slabOf(mappedBytes(SharedArrayBuffer, SHARDS_OF_SLAB * SHARD_WORDS * 4, this.slabs.length).buffer);
+    if (shard % SHARDS_PER_SLAB === 0) {
+      const slab = slabOf(mappedBytes(SharedArrayBuffer, SHARDS_PER_SLAB * SHARD_WORDS * 4, this.slabs.length).buffer);
       this.slabs.push(slab);
       this.listener?.slab(slab.buffer as SharedArrayBuffer);
     }

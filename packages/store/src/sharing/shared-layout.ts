@@ -9,14 +9,14 @@
  * The sequence is odd while the shard changes. `omitted` is the number of entries for which the shard has no slot.
  */
 export const DIRECTORY_BITS = 16;
-export const SHARDS_OF_SLAB = 32;
+export const SHARDS_PER_SLAB = 32;
 export const SLOTS = 1024;
 export const SLOT_WORDS = 6;
 export const HEAD_WORDS = 8;
 export const SHARD_WORDS: number = HEAD_WORDS + SLOTS * SLOT_WORDS;
 
 /** Size of an index with one shard. */
-export const MIN_INDEX_BYTES: number = 4 * (2 ** DIRECTORY_BITS + SHARDS_OF_SLAB * SHARD_WORDS);
+export const MIN_INDEX_BYTES: number = 4 * (2 ** DIRECTORY_BITS + SHARDS_PER_SLAB * SHARD_WORDS);
 
 /** The words at the start of a shard. */
 export const Head = { sequence: 0, slots: 1, omitted: 2 } as const;
@@ -58,5 +58,5 @@ export function homeOf(hash: number): number {
 
 /** The length is explicit, because access is slower through a view that tracks the length of a mapped buffer. */
 export function slabOf(buffer: ArrayBufferLike): Int32Array {
-  return new Int32Array(buffer, 0, SHARDS_OF_SLAB * SHARD_WORDS);
+  return new Int32Array(buffer, 0, SHARDS_PER_SLAB * SHARD_WORDS);
 }

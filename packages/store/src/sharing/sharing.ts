@@ -48,7 +48,7 @@ export class StoreSharing implements IndexListener {
   /** Starts to send messages about the memory of the store to a reader. */
   open(port: SharingPort): SharingStart {
     this.#ports.add(port);
-    if (this.#index) port.postMessage(this.#whole(this.#index));
+    if (this.#index) port.postMessage(this.#indexMessage(this.#index));
     return { header: this.#header };
   }
 
@@ -65,7 +65,7 @@ export class StoreSharing implements IndexListener {
     this.nowMs = nowMs;
     // A reader that sees the new number before the message leaves the read to the writer.
     Atomics.add(this.#words, HEADER_INDEX, 1);
-    this.#post(this.#whole(index));
+    this.#post(this.#indexMessage(index));
   }
 
   /** Log time, as set by `Store.advance`. */
@@ -110,7 +110,7 @@ export class StoreSharing implements IndexListener {
     for (const port of this.#ports) port.postMessage(message);
   }
 
-  #whole(index: SharedIndex): SharingMessage {
+  #indexMessage(index: SharedIndex): SharingMessage {
     return {
       type: 'index',
       number: this.#words[HEADER_INDEX]!,

@@ -78,51 +78,51 @@ export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
 
 /** Reads frames from chunks of any size. Stores at most one frame. */
 export class SnapshotFrameReader {
-  #held: Uint8Array = new Uint8Array(HEAD_BYTES + TAIL_BYTES);
+  #buffer: Uint8Array = new Uint8Array(HEAD_BYTES + TAIL_BYTES);
   #length = 0;
   #at = 0;
 
   /** Whether the last frame is incomplete. */
-  get isInside(): boolean {
+  get hasPartialFrame(): boolean {
     return this.#length > 0;
   }
 
-  /** Calls `take` for each frame that is complete with `bytes`. The payload is valid only during the call. */
-  write(bytes: Uint8Array, take: (kind: number, payload: Uint8Array) => void): void {
+  /** Calls `onFrame` for each frame that is complete with `bytes`. The payload is valid only during the call. */
+  write(bytes: Uint8Array, onFrame: (kind: number, payload: Uint8Array) => void): void {
     for (let from = 0; from < bytes.length; ) {
       const needed = this.#length < HEAD_BYTES ? HEAD_BYTES : this.#frameBytes();
       const part = bytes.subarray(from, from + needed - this.#length);
-      this.#held.set(part, this.#length);
+      this.#buffer.set(part, this.#length);
       this.#length += part.length;
       from += part.length;
       this.#at += part.length;
       if (this.#length === HEAD_BYTES) this.#reserve();
       else if (this.#length > HEAD_BYTES && this.#length === this.#frameBytes()) {
         this.#check();
-        const payload = this.#held.subarray(HEAD_BYTES, this.#length - TAIL_BYTES);
+        const payload = this.#buffer.subarray(HEAD_BYTES, this.#length - TAIL_BYTES);
         this.#length = 0;
-        take(this.#held[4]!, payload);
+        onFrame(this.#buffer[4]!, payload);
       }
     }
   }
 
   #frameBytes(): number {
-    return HEAD_BYTES + new DataView(this.#held.buffer).getUint32(0) + TAIL_BYTES;
+    return HEAD_BYTES + new DataView(this.#buffer.buffer).getUint32(0) + TAIL_BYTES;
   }
 
   #reserve(): void {
     const bytes = this.#frameBytes();
     if (bytes > HEAD_BYTES + MAX_PAYLOAD_BYTES + TAIL_BYTES)
       throw corrupt(`a frame before byte ${this.#at} claims ${bytes} bytes; the limit is 65 MiB`);
-    if (bytes <= this.#held.length) return;
+    if (bytes <= this.#buffer.length) return;
     const grown = new Uint8Array(Math.min(MAX_PAYLOAD_BYTES + HEAD_BYTES + TAIL_BYTES, bytes * 2));
-    grown.set(this.#held.subarray(0, HEAD_BYTES));
-    this.#held = grown;
+    grown.set(this.#buffer.subarray(0, HEAD_BYTES));
+    this.#buffer = grown;
   }
 
   #check(): void {
     const end = this.#length - TAIL_BYTES;
-    if (new DataView(this.#held.buffer).getUint32(end) !== crc32(this.#held.subarray(4, end)))
+    if (new DataView(this.#buffer.buffer).getUint32(end) !== crc32(this.#buffer.subarray(4, end)))
       throw corrupt(`checksum mismatch in the frame that ends at byte ${this.#at}`);
   }
 }
