@@ -15,4 +15,5 @@ test('large values add at most 40 MiB to the growth of the heap', () => {
 test('a small cache, and a host with only the planned memory, keep the default growth', () => {
   assert.equal(growthOf(20, 16, 4_096), 100);
   assert.equal(growthOf(20, 128, 2 * 128 + 160), 100);
+  assert.equal(growthOf(20, 124, 512), 100);
 });

@@ -8,6 +8,8 @@ const extraBytes = 40 * mib;
 /** With a lower memory limit, the planning rule in docs/sizing.md has no room for `extraBytes`. */
 const minLimitBytes = 64 * mib;
 const plannedOverheadBytes = 160 * mib;
+/** Buffers are freed late, so the peak of a node on disk can rise by almost twice `extraBytes`. */
+const requiredSpareBytes = 3 * extraBytes;
 
 export interface MemorySituation {
   /** The used heap after a full collection. */
@@ -23,7 +25,7 @@ export interface MemorySituation {
  * heap, so with the default, full collections would take a third of the CPU time.
  */
 export function growthForLargeValues({ heapBytes, limitBytes, hostBytes }: MemorySituation): number {
-  const hasRoom = limitBytes >= minLimitBytes && hostBytes >= 2 * limitBytes + plannedOverheadBytes + extraBytes;
+  const hasRoom = limitBytes >= minLimitBytes && hostBytes >= 2 * limitBytes + plannedOverheadBytes + requiredSpareBytes;
   if (!hasRoom) return defaultGrowthPercent;
   return Math.min(maxGrowthPercent, defaultGrowthPercent + Math.floor((100 * extraBytes) / heapBytes));
 }
