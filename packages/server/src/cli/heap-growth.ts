@@ -25,7 +25,8 @@ export interface MemorySituation {
  * heap, so with the default, full collections would take a third of the CPU time.
  */
 export function growthForLargeValues({ heapBytes, limitBytes, hostBytes }: MemorySituation): number {
-  const hasRoom = limitBytes >= minLimitBytes && hostBytes >= 2 * limitBytes + plannedOverheadBytes + requiredSpareBytes;
+  const hasRoom =
+    limitBytes >= minLimitBytes && hostBytes >= 2 * limitBytes + plannedOverheadBytes + requiredSpareBytes;
   if (!hasRoom) return defaultGrowthPercent;
   return Math.min(maxGrowthPercent, defaultGrowthPercent + Math.floor((100 * extraBytes) / heapBytes));
 }

@@ -5,7 +5,7 @@ import type { ServerOptions } from './server-options.js';
 import { defaultOf, optionName, serverSettings } from './settings.js';
 import { checkedValue, parseSetting } from './values.js';
 
-export type { ServerOptions };
+export type { ServerOptions } from './server-options.js';
 
 /** Options that stay undefined without a value. */
 type Optional = Extract<
