@@ -73,19 +73,7 @@ export async function main(args: readonly string[], context: ServerContext = {})
     process.on('SIGHUP', () => server.reload());
     await server.start();
     tuneGarbageCollector(() => server.status().maxBytes);
-    if (isTextFormat && logger.isLevelEnabled('info')) {
-      const { cluster, maxBytes } = server.status();
-      output.write(
-        startMessage(
-          options,
-          server.rpcAddr,
-          version,
-          cluster,
-          server.redisPorts,
-          server.isReady ? maxBytes : undefined,
-        ),
-      );
-    }
+    if (isTextFormat && logger.isLevelEnabled('info')) output.write(formatBanner(server, options));
   } catch (error) {
     // Commander has printed its message. It also throws for the help, with exit code 0.
     if (typeof (error as { exitCode?: unknown }).exitCode === 'number') return (error as { exitCode: number }).exitCode;
@@ -95,6 +83,12 @@ export async function main(args: readonly string[], context: ServerContext = {})
     return 1;
   }
   return undefined;
+}
+
+function formatBanner(server: Server | EngineServer, options: ServerOptions): string {
+  const { cluster, maxBytes } = server.status();
+  const knownMaxBytes = server.isReady ? maxBytes : undefined;
+  return startMessage(options, server.rpcAddr, version, cluster, server.redisPorts, knownMaxBytes);
 }
 
 /** Imports the server class for these options. Help and shell completion do not need to load either class. */

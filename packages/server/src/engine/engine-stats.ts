@@ -61,18 +61,7 @@ export class EngineStats {
       const texts = await Promise.all(primaries.map(({ read }) => read(['INFO'])));
       const sum = (name: string): number =>
         texts.reduce<number>((all, text) => all + Number(fieldOf(String(text), name) ?? 0), 0);
-      const databases = new Map<number, DatabaseCount>();
-      for (const text of texts)
-        for (const [, database, keys, expires, timed = 0] of String(text).matchAll(
-          /^db(\d+):keys=(\d+),expires=(\d+)(?:.*,subexpiry=(\d+))?/gm,
-        )) {
-          const { entries, expiringEntries, timedHashes } = databases.get(Number(database)) ?? noEntries;
-          databases.set(Number(database), {
-            entries: entries + Number(keys),
-            expiringEntries: expiringEntries + Number(expires),
-            timedHashes: timedHashes + Number(timed),
-          });
-        }
+      const databases = countByDatabase(texts.map(String));
       this.#databases = databases;
       const counts = [...databases.values()];
       this.stats = {
@@ -111,4 +100,21 @@ export class EngineStats {
 
 function fieldOf(info: string, name: string): string | undefined {
   return new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1];
+}
+
+/** Sums the key counts in the INFO replies of all primaries. */
+function countByDatabase(texts: readonly string[]): Map<number, DatabaseCount> {
+  const databases = new Map<number, DatabaseCount>();
+  for (const text of texts)
+    for (const [, database, keys, expires, timed = 0] of text.matchAll(
+      /^db(\d+):keys=(\d+),expires=(\d+)(?:.*,subexpiry=(\d+))?/gm,
+    )) {
+      const { entries, expiringEntries, timedHashes } = databases.get(Number(database)) ?? noEntries;
+      databases.set(Number(database), {
+        entries: entries + Number(keys),
+        expiringEntries: expiringEntries + Number(expires),
+        timedHashes: timedHashes + Number(timed),
+      });
+    }
+  return databases;
 }

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { receiveMessageOnPort } from 'node:worker_threads';
-import { type Logger, systemClock } from '@dcache/base';
+import { type Clock, type Logger, systemClock } from '@dcache/base';
 import type { GrpcServer } from '@dcache/grpc';
 import type { Mux } from '@dcache/mux';
 import { defaultLimits, type Limits } from '@dcache/protocol/commands';
@@ -68,16 +68,7 @@ export class ThreadServer {
     this.#slow = new ThreadSlowLog(settings.slowRequestMs, clock);
     const metrics = new RequestMetrics(this.#slow, { logger, frequencies: new KeyFrequencies(start.frequencies) });
     this.#metrics = metrics;
-    const nodeClock = { monotonicMs: () => sharedMs() - start.originMs, wallMs: () => clock.wallMs() };
-    const cache = new ThreadCache({
-      link,
-      lease: new LeaseView(start.lease, nodeClock, () => link.send(['renew'])),
-      reader: this.#reader,
-      state,
-      readConsistency: settings.readConsistency,
-      clock,
-      observeRead: (isHit) => metrics.observeRead(isHit),
-    });
+    const cache = this.#createCache(start, clock);
     const limits: Limits = { ...defaultLimits, maxValueBytes: settings.maxValueBytes };
     const security = new ClientSecurity(settings, clock.wallMs());
     const { tokens, tls } = security;
@@ -114,8 +105,33 @@ export class ThreadServer {
       counts: state.countsOf(slot),
       logger,
     });
-    this.#handlers = {
-      ...link.handlers,
+    this.#handlers = this.#createHandlers(security);
+    clock.every(reportMs, () => this.#report(false));
+    clock.every(forwardIncompleteMs, () => this.#resp.forwardHalves());
+  }
+
+  /** Handles a message from the main thread. */
+  take(message: ToThread): void {
+    this.#guard.run('client', () => handle(this.#handlers, message));
+  }
+
+  #createCache(start: ThreadStart, clock: Clock): ThreadCache {
+    const link = this.#link;
+    const nodeClock = { monotonicMs: () => sharedMs() - start.originMs, wallMs: () => clock.wallMs() };
+    return new ThreadCache({
+      link,
+      lease: new LeaseView(start.lease, nodeClock, () => link.send(['renew'])),
+      reader: this.#reader,
+      state: this.#state,
+      readConsistency: start.settings.readConsistency,
+      clock,
+      observeRead: (isHit) => this.#metrics.observeRead(isHit),
+    });
+  }
+
+  #createHandlers(security: ClientSecurity): Handlers<ToThread> {
+    return {
+      ...this.#link.handlers,
       listen: (host, port) => void this.#listen(host, port),
       reload: () => {
         try {
@@ -136,13 +152,6 @@ export class ThreadServer {
         this.#grpc.closeIdle();
       },
     };
-    clock.every(reportMs, () => this.#report(false));
-    clock.every(forwardIncompleteMs, () => this.#resp.forwardHalves());
-  }
-
-  /** Handles a message from the main thread. */
-  take(message: ToThread): void {
-    this.#guard.run('client', () => handle(this.#handlers, message));
   }
 
   async #listen(host: string, port: number): Promise<void> {

@@ -223,14 +223,7 @@ class SoloNode implements RedisNode {
 export async function startRedis(options: RedisOptions = {}): Promise<TestRedis> {
   warnOfUnknownOptions('startRedis', options, knownOptions);
   const { host = '127.0.0.1', port = 0, password, maxBytes, nodes: count = 1, keepsAlive = false } = options;
-  if (!Number.isInteger(count) || count < 1 || count > 99)
-    throw new ArgumentError(`nodes must be an integer from 1 to 99, got ${count}`);
-  if (!isLoopback(host) && !password)
-    throw new ArgumentError(`other machines can reach the host ${host}; set a password`);
-  if ((options.http || options.grpc) && password !== undefined && !/^[!-~]+$/.test(password))
-    throw new ArgumentError(
-      'with http or grpc, the password must contain only visible ASCII characters without spaces',
-    );
+  checkOptions(options, host, count);
   const clock = new MovingClock();
   const nodes: SoloNode[] = [];
   const servers = (): readonly ServerInfo[] =>
@@ -250,31 +243,6 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
     if (authorization !== `Bearer ${password}` && basicPasswordOf(authorization) !== password)
       throw new DcacheError('unauthenticated', 'the password is wrong');
   };
-  const statusOf = (at: number): ServerStatus => {
-    const entries = keyCountOf(cache.store);
-    const { liveBytes, maxBytes } = cache.store.stats();
-    const all = servers();
-    return {
-      id: all[at]!.id,
-      raftId: at + 1,
-      rpcAddr: all[at]!.rpcAddr,
-      cluster: 'solo',
-      role: all[at]!.isLeader ? 'leader' : 'follower',
-      term: 1,
-      leader: all.find(({ isLeader }) => isLeader)?.id,
-      isReady: true,
-      isDiskFull: false,
-      commitIndex: cache.index,
-      appliedIndex: cache.index,
-      revision: cache.revision,
-      stampMs: cache.nowMs(),
-      entries,
-      liveBytes,
-      maxBytes,
-      stateHash: '',
-      servers: all,
-    };
-  };
   const file = options.file === undefined ? undefined : await DataFile.open(options.file, cache, clock);
   const isAlive = (name: string): boolean => nodes[Number(name.slice(4)) - 1]?.isRunning ?? false;
   try {
@@ -286,7 +254,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
         enabled: options,
         cache,
         clock,
-        status: () => statusOf(at),
+        status: () => statusOf(cache, servers(), at),
         authorize: password === undefined ? undefined : authorize,
         resp: { faults, relay: new LocalRelay(relays), isAlive, firstClientId: at * 2 ** 32 + 1 },
       });
@@ -308,4 +276,41 @@ function timeMs(time: string | number): number {
   const warning = typeof time === 'string' && missingUnitWarning('time', time, 10_000);
   if (warning) process.emitWarning(warning);
   return parseDuration(String(time), 'time');
+}
+
+/** Builds the status of the node at index `at` of `servers`. */
+function statusOf(cache: SoloCache, servers: readonly ServerInfo[], at: number): ServerStatus {
+  const entries = keyCountOf(cache.store);
+  const { liveBytes, maxBytes } = cache.store.stats();
+  return {
+    id: servers[at]!.id,
+    raftId: at + 1,
+    rpcAddr: servers[at]!.rpcAddr,
+    cluster: 'solo',
+    role: servers[at]!.isLeader ? 'leader' : 'follower',
+    term: 1,
+    leader: servers.find(({ isLeader }) => isLeader)?.id,
+    isReady: true,
+    isDiskFull: false,
+    commitIndex: cache.index,
+    appliedIndex: cache.index,
+    revision: cache.revision,
+    stampMs: cache.nowMs(),
+    entries,
+    liveBytes,
+    maxBytes,
+    stateHash: '',
+    servers,
+  };
+}
+
+function checkOptions({ http, grpc, password }: RedisOptions, host: string, count: number): void {
+  if (!Number.isInteger(count) || count < 1 || count > 99)
+    throw new ArgumentError(`nodes must be an integer from 1 to 99, got ${count}`);
+  if (!isLoopback(host) && !password)
+    throw new ArgumentError(`other machines can reach the host ${host}; set a password`);
+  if ((http || grpc) && password !== undefined && !/^[!-~]+$/.test(password))
+    throw new ArgumentError(
+      'with http or grpc, the password must contain only visible ASCII characters without spaces',
+    );
 }

@@ -100,6 +100,13 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   machine.buffer.restart(claimRecord.position);
   if (hasWaited && head.isReleased) lease.expectProbe();
   if (hasWaited || !head.isReleased || head.cluster.startsWith(rewindPrefix)) context.keyChange.expectStandby();
+  reportRestore(context, head);
+  return true;
+}
+
+/** Logs the restored state, and notifies the application if writes may have been lost. */
+function reportRestore({ chain, machine, hooks, logger }: Context, head: Head): void {
+  const { url } = chain.archive;
   const restored = `restored the state of ${formatTime(head.timeMs)} from ${url}`;
   const fields = { entries: machine.keyCount, writer: head.cluster };
   if (head.isReleased) logger.info(fields, restored);
@@ -107,7 +114,6 @@ export async function startFromBackup(context: Context, cluster: string, verdict
     logger.warn(fields, `${restored}; its writer did not shut down cleanly, so any later writes are lost`);
     hooks.onWritesLost?.();
   }
-  return true;
 }
 
 function replayOf({ chain, machine, clock, logger }: Context): Replay {
