@@ -27,7 +27,7 @@ export const backupBugs = [
     case: { network: 'peers', expect: '1' },
     story: 'a cluster stops for the older one from which it has taken the backup',
     file: 'server/dist/members/cluster-action.js',
-    edits: [['if (backup)\n', 'if (backup && !seniorOf(cluster, view.others))\n']],
+    edits: [['if (backup)\n', 'if (backup && !findOlderCluster(cluster, view.others))\n']],
   },
   {
     name: 'founder-joins-the-old-cluster',
@@ -236,7 +236,7 @@ export const backupBugs = [
     case: { disk: 'true' },
     story: 'a voter fails over although another survivor has more writes',
     file: 'server/dist/members/recovery-plan.js',
-    edits: [['isVoter(id) && compare(report, own) > 0', 'false']],
+    edits: [['isVoter(id) && compareLogs(report, own) > 0', 'false']],
   },
   {
     name: 'discards-a-volume',

@@ -44,7 +44,7 @@ export const changeBugs = [
     options: steady,
     story: 'a near cache may keep a key while a write of it is in progress',
     file: 'server/dist/near/near-caches.js',
-    edits: [[' || this.#writing.has(name))', ')']],
+    edits: [[' || this.#pendingWrites.has(name))', ')']],
   },
   {
     name: 'caches-before-it-knows-all-writes',

@@ -202,7 +202,7 @@ export const serverBugs = [
     name: 'retries-without-a-session',
     story: 'a write is sent to the next leader with a new stamp, and applied twice',
     file: 'server/dist/group/router.js',
-    edits: [['if (!mayBeApplied)\n            this.#unstamp(write);', 'this.#unstamp(write);']],
+    edits: [['if (!mayBeApplied)\n            this.#releaseStamp(write);', 'this.#releaseStamp(write);']],
   },
   {
     name: 'lost-answer-means-nothing-done',

@@ -13,7 +13,7 @@ export function button(text, onClick, className = '') {
   return node;
 }
 
-/** `columns` maps each column title to its CSS class. A cell is a string or an element. */
+/** Creates a table. `columns` maps each column title to its CSS class. A cell is a string or an element. */
 export function table(columns, rows) {
   const classes = Object.values(columns);
   const titles = Object.keys(columns).map((title, at) => element('th', classes[at], title));

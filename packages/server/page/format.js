@@ -1,4 +1,6 @@
+/** Formats a number with thousands separators. */
 export const count = (value) => Math.round(value).toLocaleString('en');
+/** Abbreviates a large number, such as `12k` or `1.5M`. */
 export const short = (value) =>
   value >= 1_000_000 ? `${trim(value / 1_000_000)}M` : value >= 10_000 ? `${trim(value / 1_000)}k` : count(value);
 const trim = (value) => value.toFixed(value < 10 ? 1 : 0).replace(/\.0$/, '');
@@ -10,6 +12,7 @@ export function bytes(value) {
   return `${trim(value / 1_024 ** power)} ${units[power]}`;
 }
 
+/** Formats a latency as `[number, unit]`. */
 export function duration(ms) {
   if (ms < 1) return [count(ms * 1_000), 'µs'];
   return ms < 1_000 ? [trim(ms), 'ms'] : [trim(ms / 1_000), 's'];
@@ -31,6 +34,7 @@ export function span(seconds) {
   return `${Math.floor(seconds / size)} ${unit}${rest > 0 ? ` ${rest} ${nextUnit}` : ''}`;
 }
 
+/** Formats a number with its noun, such as `1 key` or `2 keys`. */
 export const counted = (value, singular, plural = `${singular}s`) =>
   `${count(value)} ${value === 1 ? singular : plural}`;
 

@@ -34,7 +34,7 @@ export class History {
     return !this.#last || this.#last.id !== id || pausedMs < 0 || pausedMs > gapMs;
   }
 
-  /** Replaces all points since the first sample of the node. `now` is a reading that was received at `atMs`. */
+  /** Replaces all points since the first sample of the node. The second argument is the reading received at `atMs`. */
   load(samples, { id, monotonicMs }, atMs) {
     const timeOf = (sample) => atMs - (monotonicMs - sample.monotonicMs);
     this.points = samples.length === 0 ? [] : this.points.filter((point) => point.atMs < timeOf(samples[0]));

@@ -19,7 +19,7 @@ export class Watched {
   constructor(maxBytes = 262_144) {
     const { inner } = this.machine;
     this.feed = new ChangeFeed({ maxBytes, appliedIndex: () => inner.appliedIndex });
-    inner.onChange = this.feed.take;
+    inner.onChange = this.feed.record;
     this.service = new WatchService({
       watches: this.feed.watches,
       cluster: () => this.cluster,

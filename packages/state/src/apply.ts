@@ -1,4 +1,4 @@
-/**
+/*
  * Applies each kind of write to a `Keyspace`. The result depends only on the arguments. A log written by any earlier
  * version must still produce the same state.
  */
@@ -22,7 +22,7 @@ import { hasExpired } from '@dcache/store';
 import { moveEntry, updateItems } from './collections/apply-items.js';
 import { expiresAfter, type Keyspace, type Written } from './keyspace.js';
 import { okWith } from './ok-with.js';
-import { refused } from './refused.js';
+import { toRefusal } from './refused.js';
 import { applyUpdate, isOverwrite, type ValueUpdate } from './updates.js';
 
 /** Commands that write explicitly named keys. */
@@ -35,12 +35,12 @@ const timed = { isTimed: true } as const;
 export function applyWrite(keyspace: Keyspace, command: KeyWrite): Reply {
   if (command.type === CommandType.setMany) return setMany(keyspace, command.sets);
   const { key } = command;
-  const failed = failedCondition(keyspace, key, command.condition);
+  const failed = checkCondition(keyspace, key, command.condition);
   if (failed) return failed;
   if (command.type === CommandType.set) return set(keyspace, command);
   if (command.type === CommandType.delete) {
     if (!keyspace.entries.delete(key)) return notFound;
-    keyspace.tell('delete', key, ++keyspace.revision);
+    keyspace.emitChange('delete', key, ++keyspace.revision);
     return ok(keyspace.revision);
   }
   const { update } = command;
@@ -56,7 +56,7 @@ export function holds({ type, revision: required }: Condition, revision: number)
 }
 
 /** Returns the failure reply if the condition does not hold, or undefined if the write may proceed. */
-export function failedCondition(
+export function checkCondition(
   { entries }: Keyspace,
   key: Uint8Array,
   condition: Condition | undefined,
@@ -66,7 +66,7 @@ export function failedCondition(
   return holds(condition, revision) ? undefined : { type: ReplyType.preconditionFailed, revision };
 }
 
-export function writtenBy({ value, ttlMs, flags }: EntryWrite, stampMs: number): Written {
+export function toWritten({ value, ttlMs, flags }: EntryWrite, stampMs: number): Written {
   return { value, flags, expiresAtMs: ttlMs === 0 ? 0 : expiresAfter(stampMs, ttlMs) };
 }
 
@@ -87,22 +87,22 @@ export function eventOf(update: ValueUpdate): ValueEvent | undefined {
 }
 
 function set(keyspace: Keyspace, entry: EntryWrite): Reply {
-  const result = keyspace.put(entry.key, writtenBy(entry, keyspace.stampMs));
-  if (result !== 'stored') return refused(result);
-  keyspace.tell('set', entry.key, ++keyspace.revision, entry.ttlMs === 0 ? undefined : timed);
+  const result = keyspace.put(entry.key, toWritten(entry, keyspace.stampMs));
+  if (result !== 'stored') return toRefusal(result);
+  keyspace.emitChange('set', entry.key, ++keyspace.revision, entry.ttlMs === 0 ? undefined : timed);
   return ok(keyspace.revision);
 }
 
 /** Writes all entries or none. It writes nothing before it has checked all conditions and the total size. */
 function setMany(keyspace: Keyspace, sets: readonly EntryWrite[]): Reply {
-  const { room } = keyspace;
-  const tooLargeAt = room?.firstTooLarge(sets);
+  const { limiter } = keyspace;
+  const tooLargeAt = limiter?.firstTooLarge(sets);
   for (let at = 0; at < sets.length; at++) {
-    const failed = failedCondition(keyspace, sets[at]!.key, sets[at]!.condition);
+    const failed = checkCondition(keyspace, sets[at]!.key, sets[at]!.condition);
     if (failed) return { ...failed, count: at };
     if (at === tooLargeAt) return { type: ReplyType.tooLarge, revision: 0, count: at };
   }
-  const refusal = room?.forAll(sets);
+  const refusal = limiter?.reserveForAll(sets);
   if (refusal) return refusal;
   for (const entry of sets) {
     const { type } = set(keyspace, entry);
@@ -118,18 +118,18 @@ function updateValue(keyspace: Keyspace, key: Uint8Array, update: ValueUpdate, n
   if ('refusal' in outcome) return outcome.refusal;
   if ('write' in outcome) {
     const result = keyspace.put(key, outcome.write);
-    if (result !== 'stored') return refused(result);
+    if (result !== 'stored') return toRefusal(result);
     const { expiresAtMs } = outcome.write;
     const isNamed = 'event' in update && update.event !== undefined;
     const isTimed = !isNamed && 'expiry' in update && update.expiry.ms !== 0 && expiresAtMs !== 0;
-    keyspace.tell('set', key, ++keyspace.revision, { by: eventOf(update), isTimed });
+    keyspace.emitChange('set', key, ++keyspace.revision, { by: eventOf(update), isTimed });
     // The expiry time has already passed, so the store did not keep the entry.
-    if (hasExpired(expiresAtMs, stampMs)) keyspace.tell('expired', key, keyspace.revision);
+    if (hasExpired(expiresAtMs, stampMs)) keyspace.emitChange('expired', key, keyspace.revision);
     return okWith(keyspace.revision, outcome.replyFields);
   }
   const { expiresAtMs } = outcome;
   entries.expire(key, { revision: ++keyspace.revision, expiresAtMs });
   const kind = hasExpired(expiresAtMs, stampMs) ? 'delete' : 'expire';
-  keyspace.tell(kind, key, keyspace.revision, { by: expiresAtMs === 0 ? 'persist' : undefined });
+  keyspace.emitChange(kind, key, keyspace.revision, { by: expiresAtMs === 0 ? 'persist' : undefined });
   return okWith(keyspace.revision, { count: 1 });
 }

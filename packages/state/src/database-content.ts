@@ -24,7 +24,7 @@ interface DatabaseHost {
   readonly eviction: EvictionPolicy;
   revision: number;
   readonly onWarning: WarningListener;
-  tell(kind: ChangeKind, key: Uint8Array, revision: number, details?: Pick<Change, 'database'>): void;
+  emitChange(kind: ChangeKind, key: Uint8Array, revision: number, details?: Pick<Change, 'database'>): void;
 }
 
 const noKey = new Uint8Array();
@@ -45,33 +45,33 @@ export function clearDatabase(host: DatabaseHost, database?: number): Reply {
     store.clear();
     if (libraries) keepLibraries(store, libraries, host.revision + 1);
   } else if (entries > 0) store.deleteGroup(database);
-  host.tell('clear', noKey, ++host.revision, { database });
+  host.emitChange('clear', noKey, ++host.revision, { database });
   return ok(host);
 }
 
 /** Exchanges the entries of two databases. */
 export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: SwapCommand): Reply {
   const { store } = host;
-  const [one, other] = databases;
-  if (one === other) return ok(host);
-  const counts = [one, other].map((database) => store.countOf(database).entries);
+  const [first, second] = databases;
+  if (first === second) return ok(host);
+  const counts = [first, second].map((database) => store.countOf(database).entries);
   if (counts[0]! + counts[1]! > maxSwapped) return { type: ReplyType.tooLarge, revision: 0 };
   if (canBeFull(host.eviction)) {
     // The keys of all databases but 0 have a prefix, so an exchange with database 0 changes their size.
-    const growth = one === 0 ? counts[0]! - counts[1]! : other === 0 ? counts[1]! - counts[0]! : 0;
+    const growth = first === 0 ? counts[0]! - counts[1]! : second === 0 ? counts[1]! - counts[0]! : 0;
     if (growth > 0 && store.keptBytes() + growth * databasePrefixBytes > store.stats().maxBytes)
       return { type: ReplyType.full, revision: 0 };
   }
   const invalid = databases.includes(0) ? store.findKey(databases, cannotBeSwapped) : undefined;
   if (invalid && checksKeys) return { type: ReplyType.preconditionFailed, revision: 0, value: invalid };
   store.exchange(databases, (stored) => {
-    const database = databaseOf(stored) === one ? other : one;
+    const database = databaseOf(stored) === first ? second : first;
     const key = keyWithoutDatabase(stored);
     // Without `checksKeys`, a key can end up in a third database. Later writes in old logs depend on this behavior.
     return isKeyOf(database, key) ? keyIn(database, key) : key;
   });
   if (invalid) store.deleteDuplicates((damage) => host.onWarning(damageMessage(damage)));
-  host.tell('replaced', noKey, ++host.revision, { database: Math.min(one, other) });
+  host.emitChange('replaced', noKey, ++host.revision, { database: Math.min(first, second) });
   return ok(host);
 }
 

@@ -12,16 +12,16 @@ export interface Keyspace {
   readonly entries: EntryTable;
   /** Log time. */
   readonly stampMs: number;
-  /** Each write increases it. */
+  /** The revision of the latest write. */
   revision: number;
-  /** Undefined if the size is not limited. */
-  readonly room: Room | undefined;
+  /** Enforces the memory limit. Undefined if there is none. */
+  readonly limiter: MemoryLimiter | undefined;
   /** Writes a value with the next revision. */
   put(key: Uint8Array, written: Written): SetResult;
   /** Returns the result of a long update if it was computed before. */
-  prepared(key: Uint8Array, update: ItemsUpdate): Prepared | undefined;
+  takePrepared(key: Uint8Array, update: ItemsUpdate): Prepared | undefined;
   /** Reports a change. */
-  tell(kind: ChangeKind, key: Uint8Array, revision: number, details?: Pick<Change, 'by' | 'isTimed'>): void;
+  emitChange(kind: ChangeKind, key: Uint8Array, revision: number, details?: Pick<Change, 'by' | 'isTimed'>): void;
 }
 
 /** The methods of the store that create collections without a key. */
@@ -36,19 +36,19 @@ export interface EntryTable
 }
 
 /**
- * Makes room for a write by evicting entries, possibly including those that the write uses. The `for…` methods return
- * an error reply if the write does not fit.
+ * Makes room for a write by evicting entries, possibly including those that the write uses. The `reserveFor…` methods
+ * return an error reply if the write does not fit.
  */
-export interface Room {
-  /** `timed` is the result of `timedFields`, if it is known. */
-  forItems(key: Uint8Array, update: ItemsUpdate, timed?: readonly Uint8Array[]): Reply | undefined;
+export interface MemoryLimiter {
+  /** Makes room for the items that an update adds. `timed` is the result of `timedFields`, if it is known. */
+  reserveForItems(key: Uint8Array, update: ItemsUpdate, timed?: readonly Uint8Array[]): Reply | undefined;
   /** Makes room for a collection that replaces the key's entry. */
-  forCollection(key: Uint8Array, collection: Collection): Reply | undefined;
-  forMove(key: Uint8Array, to: Uint8Array, keeps: boolean): Reply | undefined;
+  reserveForCollection(key: Uint8Array, collection: Collection): Reply | undefined;
+  reserveForMove(key: Uint8Array, to: Uint8Array, keeps: boolean): Reply | undefined;
   /** Returns the index of the first entry at which the cumulative size would overflow an empty cache, or -1. */
   firstTooLarge(sets: readonly EntryWrite[]): number;
   /** Checks that all entries fit. On success, `put` is guaranteed to store each of them. */
-  forAll(sets: readonly EntryWrite[]): Reply | undefined;
+  reserveForAll(sets: readonly EntryWrite[]): Reply | undefined;
 }
 
 /** The new content of an entry. */

@@ -2,10 +2,11 @@ import { type Reply, ReplyType } from '@dcache/protocol/commands';
 import type { SetResult } from '@dcache/store';
 
 /** Converts a failed store result to a reply. */
-export function refused(result: Exclude<SetResult, 'stored'>): Reply {
+export function toRefusal(result: Exclude<SetResult, 'stored'>): Reply {
   return { type: result === 'full' ? ReplyType.full : ReplyType.tooLarge, revision: 0 };
 }
 
+/** Whether a write was rejected because of its size or the key's type. */
 export function isRefused({ type }: Reply): boolean {
   return type === ReplyType.full || type === ReplyType.tooLarge || type === ReplyType.wrongType;
 }

@@ -13,7 +13,7 @@ import {
 } from '@dcache/protocol';
 import { ConfChangeType } from '@dcache/raft';
 import { confState, cut, del, failed, identity, Machine, ok, set, start } from '#test/state-machine.js';
-import { workBudget } from './store-room.js';
+import { workBudget } from './store-limiter.js';
 
 test('each write that changes something has the next revision, and a read returns it', () => {
   const machine = new Machine();

@@ -29,7 +29,7 @@ import {
 import { CacheContent } from './cache-content.js';
 import type { ChangeListener } from './changes.js';
 import type { Preparations } from './collections/preparations.js';
-import { damageMessage, leftOutMessage, type WarningListener } from './damage.js';
+import { damageMessage, skippedWriteMessage, type WarningListener } from './damage.js';
 import { keyCountOf } from './database-content.js';
 import { Directory } from './directory.js';
 import { IdempotencyTable } from './sessions/idempotency-table.js';
@@ -196,7 +196,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   apply(entry: { readonly data: Uint8Array; readonly index?: number; readonly term?: number }): readonly Reply[] {
     const { data, index = 0 } = entry;
     const { stampMs, commands } = decodeLogEntry(data, (command, fault) =>
-      this.#content.onWarning(leftOutMessage(index, command, fault)),
+      this.#content.onWarning(skippedWriteMessage(index, command, fault)),
     );
     if (this.#content.begin(index, stampMs)) {
       this.#idempotency.expire(stampMs);
@@ -206,7 +206,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     for (let i = 0; i < commands.length; i++) replies[i] = this.#applyOne(commands[i]!);
     if (replies.some(isFull)) this.refusals++;
     // Cap at the log entry's size, because a short command such as APPEND can write a large value.
-    this.bulkBytes += Math.min(data.length, this.#content.room.takeBulkBytes());
+    this.bulkBytes += Math.min(data.length, this.#content.limiter.takeBulkBytes());
     return replies;
   }
 
@@ -301,7 +301,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#idempotency = idempotency;
     this.#onStamp(stampMs);
     this.#onBounds({ maxBytes: this.store.stats().maxBytes, eviction });
-    content.replaced(index);
+    content.emitReplaced(index);
     this.#onReceipt(undefined);
   }
 

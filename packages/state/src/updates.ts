@@ -85,7 +85,7 @@ function add(entry: Entry | undefined, amount: bigint, newExpiresAtMs: number): 
   const sum = value + amount;
   if (!isInteger64(sum)) return overflow;
   const text = utf8(String(sum));
-  return { write: rewritten(entry, text, newExpiresAtMs), replyFields: { value: text } };
+  return { write: withNewValue(entry, text, newExpiresAtMs), replyFields: { value: text } };
 }
 
 function writeAt(
@@ -110,7 +110,7 @@ function writeAt(
   const value = new Uint8Array(length);
   value.set(bareValue(entry));
   value.set(bytes, offset);
-  return { write: rewritten(entry, value, newExpiresAtMs), replyFields: { count: length } };
+  return { write: withNewValue(entry, value, newExpiresAtMs), replyFields: { count: length } };
 }
 
 function expire(entry: Entry | undefined, expiresAtMs: number, only: ExpireOnly): Outcome {
@@ -132,8 +132,8 @@ export function mayExpire(only: ExpireOnly, oldMs: number, newMs: number): boole
   );
 }
 
-/** Keeps the expiry and type of an existing entry. A new one gets `newExpiresAtMs`. */
-function rewritten(entry: Entry | undefined, value: Uint8Array, newExpiresAtMs: number): Written {
+/** Builds an entry with a new value, keeping its expiry and media type. A new entry expires at `newExpiresAtMs`. */
+function withNewValue(entry: Entry | undefined, value: Uint8Array, newExpiresAtMs: number): Written {
   if (!entry) return { value, flags: 0, expiresAtMs: newExpiresAtMs };
   const { flags, expiresAtMs } = entry;
   if (!hasTypePrefix(flags)) return { value, flags, expiresAtMs };

@@ -9,7 +9,7 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
-import { workBudget } from './store-room.js';
+import { workBudget } from './store-limiter.js';
 
 /** The parts of `CacheContent` that a transaction uses. */
 interface TransactionHost {
@@ -25,7 +25,7 @@ const full: Reply = { type: ReplyType.full, revision: 0 };
  * that reply. Later changes may exceed the limit, which blocks further growth until there is room again. Other errors,
  * such as a wrong type, affect only their own write.
  */
-export function applyWhole(
+export function applyAllOrNothing(
   host: TransactionHost,
   writes: readonly TransactionWrite[],
   { mayExceed }: Atomic,

@@ -22,7 +22,7 @@ import {
 const batchBytes = 512 * 1024;
 const batchItems = 1_024;
 /** If a restore is interrupted, its incomplete collections expire after this time. */
-const incompleteMs = 3_600_000;
+const temporaryKeyTtlMs = 3_600_000;
 
 export interface SavedCollection {
   readonly key: Uint8Array;
@@ -53,7 +53,7 @@ export async function restoreCollection(
   const expiryWrites = (target: Uint8Array): readonly TransactionWrite[] =>
     expiresAtMs === 0 ? [] : [expire(target, ExpiryType.at, expiresAtMs)];
   const checks = [{ key, condition: ifAbsent }];
-  const giveUp = async ({ type }: Reply): Promise<'skipped' | 'disturbed'> => {
+  const abort = async ({ type }: Reply): Promise<'skipped' | 'disturbed'> => {
     await write({ type: CommandType.delete, key: temporary });
     return type === ReplyType.preconditionFailed ? 'disturbed' : 'skipped';
   };
@@ -65,16 +65,16 @@ export async function restoreCollection(
       return 'skipped';
     }
     const isWhole = isFirst && items.length === collection.size;
-    const writes = [put(isWhole ? key : temporary, collection.type, items)];
+    const writes = [restoreWrite(isWhole ? key : temporary, collection.type, items)];
     if (isWhole) {
       const reply = await write({ type: CommandType.transaction, checks, writes: [...writes, ...expiryWrites(key)] });
       return wasWritten(reply) ? 'restored' : 'skipped';
     }
-    if (isFirst) writes.push(expire(temporary, ExpiryType.after, incompleteMs));
+    if (isFirst) writes.push(expire(temporary, ExpiryType.after, temporaryKeyTtlMs));
     // A full cache may reject these items or evict the earlier items. Either would leave an incomplete collection.
     const temporaryChecks = [{ key: temporary, condition }];
     const reply = await write({ type: CommandType.transaction, checks: temporaryChecks, writes, atomic: atomically });
-    if (!wasWritten(reply)) return giveUp(reply);
+    if (!wasWritten(reply)) return abort(reply);
     // A field that expires changes the revision, too.
     condition =
       collection.expiring > 0 ? ifPresent : { type: ConditionType.revision, revision: reply.results!.at(-1)!.revision };
@@ -90,14 +90,14 @@ export async function restoreCollection(
       { type: CommandType.update, key: temporary, update: move },
     ],
   });
-  return wasWritten(reply) ? 'restored' : giveUp(reply);
+  return wasWritten(reply) ? 'restored' : abort(reply);
 }
 
 function wasWritten({ type, results }: Reply): boolean {
   return type === ReplyType.ok && (results ?? []).every((result) => result.type === ReplyType.ok);
 }
 
-function put(key: Uint8Array, collection: CollectionType, items: readonly Item[]): TransactionWrite {
+function restoreWrite(key: Uint8Array, collection: CollectionType, items: readonly Item[]): TransactionWrite {
   const operation = restoring(collection, items);
   return {
     type: CommandType.update,

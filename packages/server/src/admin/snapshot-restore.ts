@@ -71,7 +71,10 @@ export class SnapshotRestore {
     this.#target = target;
   }
 
-  /** `replace` deletes every entry first. Rejects with a `DcacheError`; entries written before the error stay. */
+  /**
+   * Restores `saved`. With `replace`, deletes every entry first. Rejects with a `DcacheError`, in which case the
+   * entries already written remain.
+   */
   async run(saved: Store, replace: boolean): Promise<RestoreResult> {
     const { nowMs, settled } = this.#target;
     const { evictions } = (await settled()).stats();
@@ -118,7 +121,7 @@ export class SnapshotRestore {
     return { restored: restored - evicted, expired, skipped, evicted };
   }
 
-  /** Returns the number of written values. */
+  /** Writes the values whose keys are missing, and returns how many were written. */
   async #restoreValues(values: readonly SavedValue[]): Promise<number> {
     const { nowMs, hasOwnClock } = this.#target;
     const entries: EntryWrite[] = [];
@@ -209,7 +212,7 @@ export class SnapshotRestore {
     return missing;
   }
 
-  /** False for a value that is too large, and for the keys that version 0.2.0 wrote by mistake. */
+  /** Whether an entry can be restored. Excludes oversized values, and keys that version 0.2.0 wrote by mistake. */
   #isAccepted({ key, flags, valueBytes }: ScanEntry): boolean {
     if (key.length > maxLimits.maxKeyBytes || isLibrariesKey(key)) return false;
     const maxBytes = this.#target.maxValueBytes + (hasTypePrefix(flags) ? maxTypePrefixBytes : 0);

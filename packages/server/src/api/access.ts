@@ -9,27 +9,27 @@ export type Authorize = (authorization: string | undefined, access: Access) => v
 export type HoldToken = Tokens['hold'];
 
 /** The error of a call whose token was revoked. */
-export function revoked(): DcacheError {
+export function revokedError(): DcacheError {
   return new DcacheError('unauthenticated', 'the token for this call was revoked');
 }
 
-/** Probes need no token. Neither does the call by which a client decides whether to send its token. */
-const openCalls = /^\/(grpc\.health\.|dcache\.v1\.Admin\/Identify$)/;
+/** Calls that need no token: health probes, and the call by which a client decides whether to send its token. */
+const publicCalls = /^\/(grpc\.health\.|dcache\.v1\.Admin\/Identify$)/;
 /** Calls that do not write. */
-const readingCalls =
+const readOnlyCalls =
   /^\/(pb\.Cache\/(Get|GetServers)|dcache\.v1\.Cache\/(Get|GetMany|GetNear|Scan|Watch|Near)|dcache\.v1\.Admin\/(Status|SnapshotSave)|grpc\.reflection\.\S+)$/;
 
 /** Whether a gRPC call does not write. */
 export function isReadOnlyCall(path: string): boolean {
-  return openCalls.test(path) || readingCalls.test(path);
+  return publicCalls.test(path) || readOnlyCalls.test(path);
 }
 
 /** Returns a check that rejects unauthorized gRPC calls before their handler runs. */
 export function checkTokens(authorize: Authorize): (path: string, metadata: CallMetadata) => StatusError | undefined {
   return (path, metadata) => {
-    if (openCalls.test(path)) return undefined;
+    if (publicCalls.test(path)) return undefined;
     try {
-      authorize(metadata.get('authorization')[0]?.toString(), readingCalls.test(path) ? 'read' : 'write');
+      authorize(metadata.get('authorization')[0]?.toString(), readOnlyCalls.test(path) ? 'read' : 'write');
       return undefined;
     } catch (thrown) {
       const error = toDcacheError(thrown);

@@ -9,7 +9,7 @@ import { SharedNumbers } from '../lease/shared-numbers.js';
 /** Delay between an application's read and the node's request for its statistics, in milliseconds. */
 const reportMs = 50;
 /** The ports whose application has asked for the store. It asks only once. */
-const opened = new WeakSet<MessagePort>();
+const openedPorts = new WeakSet<MessagePort>();
 
 /** The latest link for each port. A port keeps a single listener, because Deno's ports have no `removeAllListeners`. */
 const links = new WeakMap<MessagePort, ApplicationLink>();
@@ -42,7 +42,7 @@ export class ApplicationLink {
     if (!links.has(port)) ApplicationLink.#listen(port);
     links.set(port, this);
     port.unref();
-    if (opened.has(port)) this.#start();
+    if (openedPorts.has(port)) this.#start();
   }
 
   /** Static, so that the listener does not keep the first link and its store alive. */
@@ -65,7 +65,7 @@ export class ApplicationLink {
 
   #start(): void {
     const { sharing, group, metrics } = this.#context;
-    opened.add(this.#context.port);
+    openedPorts.add(this.#context.port);
     const { port1, port2: storePort } = new MessageChannel();
     const memory = { lease: group.leaseTable.memory, numbers: this.#memory };
     const store = sharing.open(port1);

@@ -10,7 +10,7 @@ import {
   featureLevel,
   type GossipContact,
   HelloStatus,
-  takeHandshake,
+  splitHandshake,
 } from '../peers/handshake.js';
 
 const servers: Server[] = [];
@@ -38,7 +38,7 @@ async function refused(
   socket.write(encodeHello({ protocolMin, protocolMax, feature, cluster, from: 1, to: 2, name, nonce }));
   const parts: Buffer[] = [];
   for await (const part of socket) parts.push(part as Buffer);
-  const { answer, gossip } = decodeHelloResponse(takeHandshake(Buffer.concat(parts), 0)!.body);
+  const { answer, gossip } = decodeHelloResponse(splitHandshake(Buffer.concat(parts), 0)!.body);
   return { status: answer.status, gossip };
 }
 

@@ -3,7 +3,7 @@ import { DcacheError, smallBytes } from '@dcache/protocol/commands';
 import type { TimeSlices } from './time-slices.js';
 
 /** Aborts a read that must be retried, because there is no memory for its response or no time left in this turn. */
-class Postponed extends Error {
+class PostponedError extends Error {
   readonly bytes: number;
 
   constructor(bytes: number) {
@@ -54,7 +54,7 @@ export class ResponseReservation {
       try {
         return await read(this.#admit);
       } catch (error) {
-        if (!(error instanceof Postponed)) throw error;
+        if (!(error instanceof PostponedError)) throw error;
         // Some reads discover their size incrementally. Doubling the reservation limits the number of restarts.
         await this.#wait(error.bytes > reservedBytes ? Math.max(error.bytes, 2 * reservedBytes) : error.bytes);
       }
@@ -66,7 +66,7 @@ export class ResponseReservation {
    * later.
    */
   begin(): void {
-    if (!this.#isRunning && !this.#slices.checkTimeLeft()) throw new Postponed(0);
+    if (!this.#isRunning && !this.#slices.checkTimeLeft()) throw new PostponedError(0);
     this.#isRunning = true;
   }
 
@@ -93,7 +93,7 @@ export class ResponseReservation {
     if (bytes <= smallBytes) return;
     if (this.#share.isClosed) throw disconnectedError();
     this.begin();
-    if (!this.fits(bytes)) throw new Postponed(bytes);
+    if (!this.fits(bytes)) throw new PostponedError(bytes);
   };
 
   async #wait(bytes: number): Promise<void> {

@@ -14,7 +14,7 @@ export class RolePorts {
   readonly muxes: Mux[] = [];
   #sentinel: RespApi | undefined;
 
-  /** Rejects with an error that names the address. */
+  /** Binds each configured port. Rejects with an error that names the address if that fails. */
   async listen(hosts: readonly string[], settings: ResolvedOptions, resp: RespApi, main: PortOptions): Promise<void> {
     for (const { role, option } of redisPorts) {
       const port = settings[option];

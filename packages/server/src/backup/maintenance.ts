@@ -12,14 +12,14 @@ const pruneMs = 3_600_000;
 const auditIntervals = 12;
 const auditMs = 60_000;
 /** S3 lists this many names per request, so a longer chain is audited less often. */
-const pageNames = 1_000;
+const namesPerPage = 1_000;
 
 /** Maintains the backup on the leader: deletes old objects, and verifies that the required objects exist. */
 export class Maintenance {
   readonly #context: Context;
   readonly #startedMs: number;
   #prunedMs = Number.NEGATIVE_INFINITY;
-  #pages = 1;
+  #listPages = 1;
   #sweptMs = Number.NEGATIVE_INFINITY;
   #testObjects: ReadonlySet<string> = new Set();
   readonly #damaged = new Set<string>();
@@ -31,18 +31,19 @@ export class Maintenance {
 
   start(): void {
     const { tasks, timing } = this.#context;
-    const auditEveryMs = (): number => this.#pages * Math.min(auditMs, auditIntervals * timing.uploadMs);
+    const auditEveryMs = (): number => this.#listPages * Math.min(auditMs, auditIntervals * timing.uploadMs);
     const pruneEveryMs = (): number => timing.uploadMs;
     void tasks.repeat('audit', auditEveryMs, () => this.audit());
-    void tasks.repeat('retention', pruneEveryMs, () => this.#prune().then(() => this.#sweep()));
+    void tasks.repeat('retention', pruneEveryMs, () => this.#prune().then(() => this.#sweepTestObjects()));
   }
 
+  /** Verifies that the objects needed for a restore exist, and schedules a snapshot if one is missing. */
   async audit(): Promise<void> {
     const { chain, uploader, node } = this.#context;
     const { head } = uploader;
     if (!head || node.leaderTerm() === undefined || chain.missing) return;
     const { missing, records } = await audit(chain.archive, head);
-    this.#pages = 1 + Math.floor(records / pageNames);
+    this.#listPages = 1 + Math.floor(records / namesPerPage);
     if (missing) this.#repair(missing);
   }
 
@@ -68,7 +69,7 @@ export class Maintenance {
     if (deleted > 0) logger.debug({ deleted }, 'deleted old backup objects');
   }
 
-  async #sweep(): Promise<void> {
+  async #sweepTestObjects(): Promise<void> {
     const { chain, uploader, node, clock } = this.#context;
     const everyMs = this.#testObjects.size > 0 ? auditMs : pruneMs;
     if (!uploader.head || node.leaderTerm() === undefined || clock.monotonicMs() - this.#sweptMs < everyMs) return;

@@ -25,8 +25,8 @@ export interface MemorySituation {
  * heap, so with the default, full collections would take a third of the CPU time.
  */
 export function growthForLargeValues({ heapBytes, limitBytes, hostBytes }: MemorySituation): number {
-  const hasRoom =
+  const hasSpareMemory =
     limitBytes >= minLimitBytes && hostBytes >= 2 * limitBytes + plannedOverheadBytes + requiredSpareBytes;
-  if (!hasRoom) return defaultGrowthPercent;
+  if (!hasSpareMemory) return defaultGrowthPercent;
   return Math.min(maxGrowthPercent, defaultGrowthPercent + Math.floor((100 * extraBytes) / heapBytes));
 }

@@ -44,7 +44,7 @@ export class EngineBackup {
     this.#store = new Store({ maxBytes, eviction: 'none' });
   }
 
-  /** Rejects with a `DcacheError`. */
+  /** Copies the engine's data, and returns the filled store. Rejects with a `DcacheError`. */
   async run(): Promise<Store> {
     const used = await usedDatabases(this.#link);
     const unsupportedDatabase = used.find(({ database }) => database >= databaseCount);

@@ -25,7 +25,7 @@ export class EnginePages implements KeyScan {
     const found: Uint8Array[] = [];
     let count = Math.min(1_000, limit);
     for (let round = 0; round < maxRounds && found.length < limit; round++) {
-      const [next, all] = await read(node, engineCursor, prefix, count);
+      const [next, all] = await scanNode(node, engineCursor, prefix, count);
       const keys = all.filter((key) => !returned.has(fingerprintOf(key)));
       const remaining = limit - found.length;
       // The engine can return more keys than requested.
@@ -63,7 +63,7 @@ export class EnginePages implements KeyScan {
   }
 }
 
-async function read(
+async function scanNode(
   node: EnginePrimary,
   engineCursor: string,
   prefix: Uint8Array,

@@ -12,8 +12,8 @@ const replyChannelOf = (name: string): string => `${internalKeyPrefix}answers:${
 const replyTimeoutMs = 250;
 
 interface PendingQuery {
-  readonly answers: (readonly Uint8Array[])[];
-  readonly answered: () => void;
+  readonly replies: (readonly Uint8Array[])[];
+  readonly finishIfComplete: () => void;
 }
 
 /** Lets nodes with the same engine ask each other for their subscriptions, through channels of the engine. */
@@ -43,7 +43,7 @@ export class EngineRelay implements RespRelay {
 
   async ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
     const id = Buffer.from(String(++this.#lastId));
-    const answers: (readonly Uint8Array[])[] = [];
+    const replies: (readonly Uint8Array[])[] = [];
     const message = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [Buffer.from(this.#name), id, ...parts] }]);
     // In a cluster, PUBLISH counts only the subscribers of one server. The query then ends at its timeout.
     let expectedReplies = Number.POSITIVE_INFINITY;
@@ -51,17 +51,17 @@ export class EngineRelay implements RespRelay {
       const done = (): void => {
         cancel();
         this.#pending.delete(textOf(id));
-        resolve(answers);
+        resolve(replies);
       };
-      const answered = (): void => {
-        if (answers.length >= expectedReplies) done();
+      const finishIfComplete = (): void => {
+        if (replies.length >= expectedReplies) done();
       };
       const cancel = this.#clock.after(replyTimeoutMs, done);
-      this.#pending.set(textOf(id), { answers, answered });
+      this.#pending.set(textOf(id), { replies, finishIfComplete });
       this.#link.read(undefined, ['PUBLISH', queryChannel, message]).then((count) => {
         // One of the subscribers is this node, which does not answer itself.
         if (!this.#link.isCluster) expectedReplies = Number(count) - 1;
-        answered();
+        finishIfComplete();
       }, reject);
     });
   }
@@ -81,7 +81,7 @@ export class EngineRelay implements RespRelay {
     const [id, ...parts] = answer?.parts ?? [];
     const query = id && this.#pending.get(textOf(id));
     if (!query) return;
-    query.answers.push(parts.map((part) => new Uint8Array(part)));
-    query.answered();
+    query.replies.push(parts.map((part) => new Uint8Array(part)));
+    query.finishIfComplete();
   }
 }

@@ -48,8 +48,8 @@ export class EngineRestore {
   }
 
   /**
-   * `replace` deletes the keys of all databases first. Rejects with a `DcacheError`; keys written before the error
-   * stay.
+   * Restores the snapshot. With `replace`, empties all databases first. Rejects with a `DcacheError`, in which case the
+   * keys already written remain.
    */
   async run(replace: boolean): Promise<RestoreResult & { readonly replaced: number }> {
     const { link, clock, maxValueBytes, write } = this.#context;

@@ -47,7 +47,7 @@ export class EngineStats {
     return this.#refresh();
   }
 
-  /** Keeps the last figures if the engine does not respond. */
+  /** Reads the statistics from all primaries. Keeps the previous values if the engine does not respond. */
   async #refresh(): Promise<void> {
     if (this.#isRefreshing) return;
     this.#isRefreshing = true;

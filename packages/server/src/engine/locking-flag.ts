@@ -20,8 +20,8 @@ export class LockingFlag {
 
   /** Rewrites a command's script or digest for the engine. */
   remove(name: string, args: Arguments): Arguments {
-    if (name === 'eval' || name === 'eval_ro') return args.map((arg, at) => (at === 1 ? this.#script(arg) : arg));
-    if (isLoad(name, args)) return args.map((arg, at) => (at === 2 ? this.#script(arg) : arg));
+    if (name === 'eval' || name === 'eval_ro') return args.map((arg, at) => (at === 1 ? this.#stripFlag(arg) : arg));
+    if (isLoad(name, args)) return args.map((arg, at) => (at === 2 ? this.#stripFlag(arg) : arg));
     if (this.#digests.size === 0 || !(name === 'script' || name.startsWith('evalsha'))) return args;
     const digestOf = (digest: Uint8Array): Uint8Array => this.#digests.get(textOf(digest, 41).toLowerCase()) ?? digest;
     return args.map((arg, at) => (at === 1 || name === 'script' ? digestOf(arg) : arg));
@@ -32,14 +32,14 @@ export class LockingFlag {
     return isLoad(name, args) && reply instanceof Uint8Array ? Buffer.from(sha1Of(args[2]!)) : reply;
   }
 
-  #script(script: Uint8Array): Uint8Array {
+  #stripFlag(script: Uint8Array): Uint8Array {
     const line = /^#![^\r\n]*/.exec(textOf(script, 1_024))?.[0];
     if (!line?.includes(flag)) return script;
-    const without = line.replace(/ flags=(\S*)/g, (_, flags: string) => {
+    const strippedLine = line.replace(/ flags=(\S*)/g, (_, flags: string) => {
       const others = flags.split(',').filter((name) => name !== flag);
       return others.length === 0 ? '' : ` flags=${others.join()}`;
     });
-    const changed = Buffer.concat([Buffer.from(without, 'latin1'), script.subarray(line.length)]);
+    const changed = Buffer.concat([Buffer.from(strippedLine, 'latin1'), script.subarray(line.length)]);
     if (this.#digests.size >= maxScripts) this.#digests.delete(this.#digests.keys().next().value!);
     this.#digests.set(sha1Of(script), Buffer.from(sha1Of(changed)));
     return changed;

@@ -18,7 +18,7 @@ return redis.call('APPEND', KEYS[1], ARGV[1])
  * Applies the limits of this node to a command for the engine, which allows larger values. Returns the command to run.
  * Throws a `RespError`.
  */
-export function withinLimits(command: RespCommand, args: Arguments, limits: Limits): Arguments {
+export function enforceLimits(command: RespCommand, args: Arguments, limits: Limits): Arguments {
   const { kind, name, group } = command;
   // The engine has limits for scripts.
   if (kind === 'read' || kind === 'session' || group === 'scripting') return args;

@@ -7,7 +7,7 @@ import type { Group } from './group.js';
 import { handlePeerFrame } from './peer-frames.js';
 
 /** Creates the connections to the other nodes, which report to the group and verify identities. */
-export function peersOf(
+export function createPeers(
   group: Group,
   localNode: LocalNode,
   security: Security,
@@ -15,16 +15,16 @@ export function peersOf(
 ): Peers {
   const tokens = security.provesPeersByToken ? security.tokens : undefined;
   return new Peers({
-    identity: () => ({ ...group.identity(), gossipPort: localNode.meetingPort }),
+    identity: () => ({ ...group.identity(), gossipPort: localNode.mergePort }),
     addressOf: (id) => addressOf(group, id),
     directAddressOf: (id) => directAddressOf(group, id),
     onFrame: (from, kind, payload, reply) => handlePeerFrame(group, from, kind, payload, reply, logger),
     onTransfer: (id) => group.health.onTransfer(id),
     onLinkUp: (id, time) => group.linkUp(id, time),
     onLinkDown: (id) => group.linkDown(id),
-    onStranger: (id, stranger) => {
+    onForeignNode: (id, foreignNode) => {
       const member = group.nameOf(id);
-      if (member !== undefined) localNode.poolMerger.mergeAt(member, stranger);
+      if (member !== undefined) localNode.poolMerger.mergeAt(member, foreignNode);
     },
     security: {
       keys: () => security.keyring?.keys,

@@ -190,7 +190,7 @@ export class RequestGate implements CommandHandler {
   };
 
   async readMany(keys: readonly Uint8Array[], options?: ReadOptions): Promise<readonly (Found | undefined)[]> {
-    const entries = await this.counted(() => this.#target.readMany(keys, options));
+    const entries = await this.runCounted(() => this.#target.readMany(keys, options));
     for (const found of entries) this.#observeRead(found !== undefined);
     return entries;
   }
@@ -200,7 +200,7 @@ export class RequestGate implements CommandHandler {
   }
 
   /** Admits and runs a request, and counts it as pending. Use this for requests that the target does not count. */
-  protected async counted<Result>(run: () => Promise<Result>): Promise<Result> {
+  protected async runCounted<Result>(run: () => Promise<Result>): Promise<Result> {
     if (!this.tryAdmit()) await this.#admission();
     this.#pendingReads++;
     try {

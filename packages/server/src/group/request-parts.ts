@@ -147,7 +147,7 @@ function createWritePath(
     settled: () => log.settled(),
     maxBytes: (commands) => maxEntryBytes(settings.maxValueBytes, commands),
     isLeader: () => log.isLeader,
-    checkReadable: (command) => {
+    checkAppendable: (command) => {
       gate.checkMembers(command);
       options.checkWrite?.(command);
       // If Raft is out of space too, prefer its error, which lists the nodes whose disks are full.

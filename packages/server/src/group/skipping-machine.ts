@@ -14,7 +14,7 @@ interface LoggedEntry {
  * error explains how to skip it. A node never skips an entry automatically: the cause may be local, such as a lack of
  * memory, and its state would then diverge from the other nodes.
  */
-export function skippingMachine(
+export function withEntrySkipping(
   machine: CacheStateMachine,
   skipped: readonly string[],
   logger: Logger,
@@ -32,7 +32,7 @@ export function skippingMachine(
       try {
         return machine.apply(entry);
       } catch (error) {
-        throw failedEntry(entry, error);
+        throw failedEntryError(entry, error);
       }
     },
     applyMembership: (change, confState) => machine.applyMembership(change, confState),
@@ -53,7 +53,7 @@ function entryName({ index, data }: LoggedEntry): string {
 }
 
 /** Wraps the cause in an error that tells the operator how to skip the entry. */
-function failedEntry(entry: LoggedEntry, cause: unknown): Error {
+function failedEntryError(entry: LoggedEntry, cause: unknown): Error {
   const fault = cause instanceof Error ? cause.message : String(cause);
   const remedy =
     `If all nodes stop at this entry, skip it with ${settingName('skip-entry')} ${entryName(entry)}; see ` +

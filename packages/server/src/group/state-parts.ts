@@ -3,7 +3,7 @@ import { LogTime } from '../log/log-time.js';
 import { RaftReplicatedLog, stallMessage } from '../log/replicated-log.js';
 import { VoterClocks } from '../log/voter-clocks.js';
 import type { TimeSource } from '../log/waking-clock.js';
-import { wakingClock } from '../log/waking-clock.js';
+import { suspendAwareClock } from '../log/waking-clock.js';
 import { ChangeFeed } from '../watch/change-feed.js';
 import type { PartOptions } from './group-options.js';
 import { PeriodicTasks } from './periodic-tasks.js';
@@ -28,7 +28,7 @@ interface StateHooks {
 export function createStateParts(options: PartOptions, hooks: StateHooks): StateParts {
   const { settings, clock, logger } = options;
   const log = new RaftReplicatedLog(hooks.nameOf, () => logger.warn({}, stallMessage(settings.inMemory)));
-  const timeSource = options.uptimeMs ? wakingClock(clock, options.uptimeMs) : clock;
+  const timeSource = options.uptimeMs ? suspendAwareClock(clock, options.uptimeMs) : clock;
   const voterClocks = new VoterClocks(timeSource);
   const time = new LogTime(timeSource, () =>
     hooks.isStarted() ? voterClocks.agreedMs(log.status().confState.voters, log.id) : undefined,
@@ -44,8 +44,8 @@ export function createStateParts(options: PartOptions, hooks: StateHooks): State
     appliedIndex: () => stateMachine.appliedIndex,
     guard: options.guard,
   });
-  stateMachine.onChange = changes.take;
-  stateMachine.onLibraries = changes.takeLibraries;
+  stateMachine.onChange = changes.record;
+  stateMachine.onLibraries = changes.recordLibraries;
   stateMachine.onWarning = (message) => logger.warn({}, message);
 
   return { log, timeSource, voterClocks, time, periodicTasks, stateMachine, changes };

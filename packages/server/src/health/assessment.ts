@@ -15,7 +15,7 @@ export interface MemberFacts {
   readonly isStuck: boolean;
   /** Whether it has a recent report of another voter. */
   readonly hears: (id: number) => boolean;
-  /** Only known for a member with a backup. */
+  /** Whether its log is in memory. Reliable only for a member with a backup. */
   readonly isInMemory: boolean;
   readonly backup: BackupHealth;
 }

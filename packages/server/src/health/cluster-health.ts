@@ -85,7 +85,7 @@ export class ClusterHealth {
     return this.#reportOf(log.leader())?.assessment ?? unknownAssessment;
   }
 
-  /** Throws a `BytesError`. */
+  /** Records a peer's health report. Throws a `BytesError` if it is malformed. */
   receive(from: number, payload: Uint8Array): void {
     const known = this.#received.get(from);
     if (known && equalBytes(known.bytes, payload)) known.age = 0;
@@ -158,7 +158,7 @@ export class ClusterHealth {
       appliedIndex: this.#appliedIndex,
       assessment: log.isLeader ? this.#assess(status) : undefined,
     });
-    const alive = this.#alive();
+    const alive = this.#liveMembers();
     for (const id of receivers) {
       const last = this.#sent.get(id);
       if (last && equalBytes(last, bytes)) continue;
@@ -177,7 +177,7 @@ export class ClusterHealth {
   #assess(status: RaftStatus): Assessment {
     const { log, links, nameOf } = this.#options;
     const { health = noBackup, rejection } = this.#options.backup() ?? {};
-    const alive = this.#alive();
+    const alive = this.#liveMembers();
     const volume = this.#options.volume();
     const isVolumeFull = log.isLeader && volume.isFull;
     const { voters } = status.confState;
@@ -237,7 +237,7 @@ export class ClusterHealth {
   }
 
   /** The live members of the gossip pool, by Raft ID. */
-  #alive(): Map<number | undefined, PoolMember> {
+  #liveMembers(): Map<number | undefined, PoolMember> {
     const alive = this.#options.gossip().filter(({ status }) => status === 'alive');
     return new Map(alive.map((member) => [announcementOf(member).raftId, member]));
   }

@@ -1,6 +1,8 @@
 import { ByteReader, ByteWriter } from '@dcache/base';
 
 /*
+ * The health report that members exchange:
+ *
  *   report      flags:u8 | count:varint | { heard:u64 }* | backupProblem:text | [ assessment ] | [ extension ]
  *   assessment  toleratedFailures:varint | isCommitStalled:u8 | outage:text | count:varint | { warning:text }*
  *   extension   appliedIndex:varint | diskOutage:text | count:varint | { member:u64 | problem:text }*
@@ -73,7 +75,7 @@ export function encodeReport({ heard, backup, isStuck, assessment, appliedIndex 
   return writer.copy();
 }
 
-/** Throws a `BytesError`. */
+/** Decodes a report, with or without the extension. Throws a `BytesError` if it is malformed. */
 export function decodeReport(bytes: Uint8Array): HealthReport {
   const reader = new ByteReader(bytes);
   const flags = reader.u8();

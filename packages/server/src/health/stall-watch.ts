@@ -20,7 +20,7 @@ export class StallWatch {
     }
   }
 
-  /** With the current `index`, progress ends a stall before the next observation. */
+  /** Whether the index for `key` is stalled. Pass the current `index` to detect progress since the last observation. */
   hasStopped(key: number, index = 0): boolean {
     const last = this.#lagging.get(key);
     return last !== undefined && last.count >= this.#limit && index <= last.index;

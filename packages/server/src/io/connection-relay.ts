@@ -20,9 +20,10 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
   readonly #socket: Socket;
   readonly #options: RelayOptions;
   #sentBytes = 0;
-  #waitingBytes = 0;
+  #unacknowledgedBytes = 0;
   #writtenBytes = 0;
   #hasEnded = false;
+  /** If set, the relay outlives its socket, and the owner must call `close`. */
   keepsOpen = false;
 
   constructor(link: MainLink, socket: Socket, protocol: RelayedProtocol, options: RelayOptions) {
@@ -44,12 +45,12 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
   }
 
   get isFull(): boolean {
-    return this.#waitingBytes >= windowBytes;
+    return this.#unacknowledgedBytes >= windowBytes;
   }
 
   send(bytes: Uint8Array): void {
     this.#sentBytes += bytes.length;
-    this.#waitingBytes += bytes.length;
+    this.#unacknowledgedBytes += bytes.length;
     this.#link.sendBytes(this.id, bytes);
   }
 
@@ -62,17 +63,17 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
   }
 
   receive(bytes: Uint8Array): void {
-    this.#socket.write(bytes, () => this.#written(bytes.length));
+    this.#socket.write(bytes, () => this.#acknowledgeWritten(bytes.length));
   }
 
   accepted(bytes: number): void {
-    this.#waitingBytes -= bytes;
+    this.#unacknowledgedBytes -= bytes;
     if (!this.isFull) this.#options.onRoom();
   }
 
   receiveEnd(): void {
     this.#hasEnded = true;
-    this.#written(0);
+    this.#acknowledgeWritten(0);
     this.#options.onEnd();
   }
 
@@ -90,7 +91,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
     if (receivedBytes === this.#sentBytes) this.#options.onPlain?.(state);
   }
 
-  #written(bytes: number): void {
+  #acknowledgeWritten(bytes: number): void {
     this.#writtenBytes += bytes;
     if (this.#writtenBytes < (this.#hasEnded ? 1 : ackBytes)) return;
     this.#link.send(['accepted', this.id, this.#writtenBytes]);

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { isInternalPath } from '@dcache/protocol/commands';
 import type { HttpFastPath } from '../api/http/fast-path.js';
-import { plainPath } from '../api/http/plain-path.js';
+import { createFastPath } from '../api/http/plain-path.js';
 import { HttpService } from '../api/http/service.js';
 import type { ThreadContext } from './thread-context.js';
 
@@ -16,7 +16,7 @@ export interface HttpClientsOptions extends ThreadContext {
  * Serves HTTP/1.1 in an I/O thread, using the same parser and service as the main thread. A connection moves to the
  * main thread if a request needs `node:http` or does not address a single key.
  */
-export function httpClients(options: HttpClientsOptions): HttpFastPath {
+export function createThreadHttpServer(options: HttpClientsOptions): HttpFastPath {
   const { cache, state } = options;
   const parts = {
     ...options,
@@ -27,7 +27,7 @@ export function httpClients(options: HttpClientsOptions): HttpFastPath {
     watches: { open: mainThreadOnly, leave: () => {} },
     internal: mainThreadOnly,
   };
-  return plainPath(new HttpService(parts), {
+  return createFastPath(new HttpService(parts), {
     ...parts,
     views: (level) => cache.views(level),
     takes: ({ target }) => !isInternalPath(target),

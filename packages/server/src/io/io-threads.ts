@@ -7,7 +7,7 @@ import { type ClientPort, makePort, noClients, type PortOptions } from '../api/p
 import type { NodeContext } from '../context/node-context.js';
 import type { Group } from '../group/group.js';
 import { type PortStats, sumOfPorts } from '../observe/port-stats.js';
-import type { Order, RelayedClient, ThreadReport } from './messages.js';
+import type { ControlSignal, RelayedClient, ThreadReport } from './messages.js';
 import { ReadGate } from './read-gate.js';
 import type { RelayedSocket } from './relayed-socket.js';
 import { Count, SharedState, sharedMs } from './shared-state.js';
@@ -73,7 +73,8 @@ export class IoThreads implements ClientPort {
     const probe = new Mux({ routes: [] });
     const bound = await probe.listen(host, port);
     probe.close();
-    for (let slot = 0; slot < this.#options.settings.ioThreads; slot++) if (!this.#threads.has(slot)) this.#start(slot);
+    for (let slot = 0; slot < this.#options.settings.ioThreads; slot++)
+      if (!this.#threads.has(slot)) this.#startThread(slot);
     this.#addresses.push([host, bound.port]);
     await Promise.all([...this.#threads.values()].map((thread) => thread.listen(host, bound.port)));
     return bound;
@@ -110,7 +111,7 @@ export class IoThreads implements ClientPort {
     };
   }
 
-  takePeer(socket: Socket): void {
+  acceptPeerSocket(socket: Socket): void {
     socket.setKeepAlive(true, keepAliveMs);
     this.#peers.take(socket);
   }
@@ -136,16 +137,16 @@ export class IoThreads implements ClientPort {
   destroyConnections(): void {
     this.close();
     this.#peers.destroyConnections();
-    for (const slot of this.#threads.keys()) this.#end(slot);
+    for (const slot of this.#threads.keys()) this.#stopThread(slot);
   }
 
   /** Sends a message to all threads. */
-  #broadcast(order: Order): void {
-    for (const thread of this.#threads.values()) thread.send([order]);
+  #broadcast(signal: ControlSignal): void {
+    for (const thread of this.#threads.values()) thread.send([signal]);
   }
 
   /** Ends a thread and all of its connections. */
-  #end(slot: number): void {
+  #stopThread(slot: number): void {
     void this.#threads.get(slot)?.end();
     this.#threads.delete(slot);
     this.#state.clear(slot);
@@ -157,7 +158,7 @@ export class IoThreads implements ClientPort {
     this.#stopPublishing = undefined;
   }
 
-  #start(slot: number): ThreadHandle {
+  #startThread(slot: number): ThreadHandle {
     const { settings, sharing, group, metrics, port, grpc, clock, logger } = this.#options;
     this.#publishState();
     this.#stopPublishing ??= clock.every(publishIntervalMs, () => this.#publishState());
@@ -225,11 +226,11 @@ export class IoThreads implements ClientPort {
   #onThreadFailure(slot: number, error: Error): void {
     const fields = { err: error, thread: slot + 1 };
     this.#options.logger.error(fields, 'an I/O thread has failed, and its clients were disconnected');
-    this.#end(slot);
+    this.#stopThread(slot);
     const { clock, logger } = this.#options;
     clock.after(restartMs, () => {
       if (this.#addresses.length === 0 || this.#threads.has(slot)) return;
-      const thread = this.#start(slot);
+      const thread = this.#startThread(slot);
       for (const [host, port] of this.#addresses)
         thread
           .listen(host, port)

@@ -12,5 +12,5 @@ port.on('messageerror', (error) => {
   throw error;
 });
 port.on('message', (messages: readonly ToThread[]) => {
-  for (const message of messages) server.take(message);
+  for (const message of messages) server.receive(message);
 });

@@ -38,7 +38,7 @@ interface Waiting {
 }
 
 /** The values of a read are larger than the caller allowed, so they were not copied. */
-export class LargeValues extends Error {
+export class ValuesTooLargeError extends Error {
   readonly bytes: number;
 
   constructor(bytes: number) {
@@ -91,7 +91,7 @@ export class MainLink {
     this.#targets.delete(id);
   }
 
-  /** `timeoutMs` is how long the client waits. */
+  /** Sends a write to the main thread with this turn's batch. `timeoutMs` is how long the client waits. */
   write(command: Command, timeoutMs: number = Number.POSITIVE_INFINITY): Promise<Reply> {
     try {
       checkCommand(command, maxLimits);
@@ -116,7 +116,7 @@ export class MainLink {
     return this.#barrier;
   }
 
-  /** Reads keys on the main thread. Rejects with a `LargeValues` if the values have more than `maxBytes`. */
+  /** Reads keys on the main thread. Rejects with a `ValuesTooLargeError` if the values have more than `maxBytes`. */
   read(
     keys: readonly Uint8Array[],
     level: ReadLevel | undefined,
@@ -148,7 +148,7 @@ export class MainLink {
       this.#settle(number, hasPassed ? undefined : new Error('this read must run on the main thread')),
     found: (number, found) => this.#settle(number, found),
     unread: (number, code, message) => this.#settle(number, new DcacheError(code, message, { statesOutcome: true })),
-    large: (number, bytes) => this.#settle(number, new LargeValues(bytes)),
+    large: (number, bytes) => this.#settle(number, new ValuesTooLargeError(bytes)),
     data: (id, bytes) => this.#targets.get(id)?.receive(bytes),
     accepted: (id, bytes) => this.#targets.get(id)?.accepted(bytes),
     end: (id) => this.#targets.get(id)?.receiveEnd(),

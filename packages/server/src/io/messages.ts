@@ -133,19 +133,22 @@ export type ToThread =
   | readonly [type: 'plain', id: number, receivedBytes: number, state: PlainState]
   /** See `write-codec.ts`. */
   | readonly [type: 'outcomes', bytes: Uint8Array]
+  /** The response to `barrier`. */
   | readonly [type: 'passed', number: number, hasPassed: boolean]
+  /** A `read` has succeeded. */
   | readonly [type: 'found', number: number, found: readonly (Found | undefined)[]]
+  /** A `read` has failed. */
   | readonly [type: 'unread', number: number, code: ErrorCode, message: string]
   /** The values have more than `maxBytes`. */
   | readonly [type: 'large', number: number, bytes: number]
   | readonly [type: 'listen', host: string, port: number]
-  | readonly [type: Order];
+  | readonly [type: ControlSignal];
 
 /** The messages without arguments. */
-export type Order = 'reload' | 'report' | 'stop listening' | 'leave' | 'close idle';
+export type ControlSignal = 'reload' | 'report' | 'stop listening' | 'leave' | 'close idle';
 
 /** The messages that concern the whole thread. */
-export type Control = 'listen' | Order;
+export type Control = 'listen' | ControlSignal;
 
 /** What an I/O thread is started with. */
 export interface ThreadStart {

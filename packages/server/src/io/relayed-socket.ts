@@ -28,7 +28,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   /** Received bytes that have not been acknowledged to the I/O thread yet. */
   #heldBytes = 0;
   #unacceptedBytes = 0;
-  #written: (() => void) | undefined;
+  #pendingWriteCallback: (() => void) | undefined;
   #timeoutMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #isClosed = false;
@@ -68,8 +68,8 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     this.#refreshTimeout();
     this.#unacceptedBytes -= bytes;
     if (this.#unacceptedBytes > (this.#isFlushing ? 0 : windowBytes)) return;
-    const written = this.#written;
-    this.#written = undefined;
+    const written = this.#pendingWriteCallback;
+    this.#pendingWriteCallback = undefined;
     written?.();
   }
 
@@ -118,7 +118,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     this.#send(['data', this.id, compact(chunk)]);
     this.#unacceptedBytes += chunk.length;
     if (this.#unacceptedBytes <= windowBytes) written();
-    else this.#written = written;
+    else this.#pendingWriteCallback = written;
   }
 
   override _writev(chunks: { readonly chunk: Buffer }[], written: () => void): void {
@@ -130,7 +130,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     this.#send(['end', this.id]);
     this.#isFlushing = true;
     if (this.#unacceptedBytes === 0) done();
-    else this.#written = done;
+    else this.#pendingWriteCallback = done;
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {

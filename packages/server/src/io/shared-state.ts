@@ -7,12 +7,15 @@ export function sharedMs(): number {
   return seconds * 1_000 + nanoseconds / 1_000_000;
 }
 
+/** The buffer has a header with flags and times, followed by one cache line of counters per thread. */
 const headBytes = 64;
 const cellBytes = 64;
 const cellWords = cellBytes / 4;
+/** Indexes of the header's 32-bit flags. */
 const Flag = { hasData: 0, holdsCommands: 1 } as const;
-const logOffset = 2;
-const slowFloor = 3;
+/** Indexes of the header's 64-bit numbers. */
+const logOffsetIndex = 2;
+const slowFloorIndex = 3;
 
 /** The counters of each thread: all open connections, and those identified as clients. */
 export const Count = { open: 0, clients: 1 } as const;
@@ -54,20 +57,20 @@ export class SharedState {
 
   /** Log time, extrapolated from the main thread's last update. */
   get nowMs(): number {
-    return Math.floor(sharedMs() + this.#numbers.load(logOffset));
+    return Math.floor(sharedMs() + this.#numbers.load(logOffsetIndex));
   }
 
   set nowMs(nowMs: number) {
-    this.#numbers.store(logOffset, nowMs - sharedMs());
+    this.#numbers.store(logOffsetIndex, nowMs - sharedMs());
   }
 
   /** `SlowLog.floorMs` of the main thread. */
   get slowFloorMs(): number {
-    return this.#numbers.load(slowFloor);
+    return this.#numbers.load(slowFloorIndex);
   }
 
   set slowFloorMs(floorMs: number) {
-    this.#numbers.store(slowFloor, floorMs);
+    this.#numbers.store(slowFloorIndex, floorMs);
   }
 
   /** The connections of all threads. */

@@ -6,7 +6,7 @@ import type { SharedReader, StoredValue } from '@dcache/store';
 import { HandClock } from '@dcache/testing';
 import { LeaseTable } from '../lease/lease-table.js';
 import { LeaseView } from '../lease/lease-view.js';
-import { LargeValues, type MainLink } from './main-link.js';
+import { type MainLink, ValuesTooLargeError } from './main-link.js';
 import { SharedState } from './shared-state.js';
 import { ThreadCache } from './thread-cache.js';
 
@@ -40,7 +40,7 @@ test('the main thread sends a large value only after this thread has reserved me
   let size = 1_000_000;
   const read = async (_keys: unknown, _level: unknown, _timeoutMs: unknown, maxBytes: number): Promise<unknown> => {
     steps.push(`read up to ${maxBytes}`);
-    if (size > maxBytes) throw new LargeValues(size);
+    if (size > maxBytes) throw new ValuesTooLargeError(size);
     return [{ value: new Uint8Array(size), revision: 1, expiresAtMs: 0, flags: 0 }];
   };
   const cache = new ThreadCache({

@@ -14,7 +14,7 @@ import type { Find, FindView } from '@dcache/state';
 import { foundOf, unlessExpired } from '@dcache/state';
 import type { SharedReader, StoredValue } from '@dcache/store';
 import { type LeaseView, logTimeMarginMs } from '../lease/lease-view.js';
-import { LargeValues, type MainLink } from './main-link.js';
+import { type MainLink, ValuesTooLargeError } from './main-link.js';
 import type { SharedState } from './shared-state.js';
 
 /** Maximum value bytes that a request may read in this thread. Larger reads use the main thread's memory limits. */
@@ -120,7 +120,7 @@ export class ThreadCache implements CommandHandler {
       try {
         return await link.read(keys, level, this.#timeoutMs(options), maxBytes);
       } catch (error) {
-        if (!(error instanceof LargeValues)) throw error;
+        if (!(error instanceof ValuesTooLargeError)) throw error;
         maxBytes = error.bytes;
         admit!(maxBytes);
       }

@@ -6,7 +6,7 @@ import type { StoreSharing } from '@dcache/store';
 import type { Requests } from '../group/requests.js';
 import type { Outcome } from '../peers/forward-codec.js';
 import type { InputGuard } from '../security/input-guard.js';
-import { LargeValues } from './main-link.js';
+import { ValuesTooLargeError } from './main-link.js';
 import {
   type CallStart,
   type Handlers,
@@ -55,8 +55,8 @@ export class ThreadHandle {
   /** RESP connections with changes in this turn. They may be idle now. */
   readonly #changed = new Set<RelayedSocket>();
   #outcomes: [number: number, outcome: Outcome][] = [];
-  #listening: ((fault: string | undefined) => void)[] = [];
-  #reported: (() => void)[] = [];
+  #listenCallbacks: ((fault: string | undefined) => void)[] = [];
+  #reportCallbacks: (() => void)[] = [];
   #hasEnded = false;
   /** The highest revision of the writes that the thread has sent itself. */
   #revision = 0;
@@ -86,7 +86,7 @@ export class ThreadHandle {
     this.#worker.on('error', (error) => {
       failure = error;
     });
-    this.#worker.on('exit', (code) => this.#exited(failure ?? new Error(`the thread exited with code ${code}`)));
+    this.#worker.on('exit', (code) => this.#onExit(failure ?? new Error(`the thread exited with code ${code}`)));
   }
 
   readonly #handlers: Handlers<ToMain> = {
@@ -118,24 +118,24 @@ export class ThreadHandle {
       this.#options.onReport(report);
       this.#noteActive(report);
       // Ignore periodic reports here, because they may have been sent before the main thread asked.
-      if (wasRequested) this.#reported.shift()?.();
+      if (wasRequested) this.#reportCallbacks.shift()?.();
     },
     log: (level, fields, message) => this.#options.logger[level](fields, message),
-    listening: (fault) => this.#listening.shift()?.(fault),
+    listening: (fault) => this.#listenCallbacks.shift()?.(fault),
   };
 
-  /** Rejects with the reason if the thread cannot bind the address. */
+  /** Tells the thread to bind an address. Rejects if it cannot. */
   listen(host: string, port: number): Promise<void> {
     this.send(['listen', host, port]);
     return new Promise((resolve, reject) =>
-      this.#listening.push((fault) => (fault === undefined ? resolve() : reject(new Error(fault)))),
+      this.#listenCallbacks.push((fault) => (fault === undefined ? resolve() : reject(new Error(fault)))),
     );
   }
 
   /** Resolves when all that the thread has counted so far has been reported. */
   report(): Promise<void> {
     this.send(['report']);
-    return new Promise((resolve) => this.#reported.push(resolve));
+    return new Promise((resolve) => this.#reportCallbacks.push(resolve));
   }
 
   send(message: ToThread): void {
@@ -149,7 +149,7 @@ export class ThreadHandle {
     await this.#worker.terminate();
   }
 
-  #exited(error: Error): void {
+  #onExit(error: Error): void {
     if (this.#hasEnded) return;
     this.#release();
     this.#options.onFailure(error);
@@ -160,8 +160,8 @@ export class ThreadHandle {
     this.#options.sharing.close(this.#storePort);
     this.#storePort.close();
     for (const socket of this.#targets.values()) socket.receiveClose();
-    for (const listening of this.#listening.splice(0)) listening('the thread has exited');
-    for (const reported of this.#reported.splice(0)) reported();
+    for (const listening of this.#listenCallbacks.splice(0)) listening('the thread has exited');
+    for (const reported of this.#reportCallbacks.splice(0)) reported();
   }
 
   #open(id: number, client: RelayedClient): void {
@@ -236,13 +236,13 @@ export class ThreadHandle {
 
   async #read(...[number, keys, level, timeoutMs, maxBytes]: Parameters<Handlers<ToMain>['read']>): Promise<void> {
     const admit = (bytes: number): void => {
-      if (bytes > maxBytes) throw new LargeValues(bytes);
+      if (bytes > maxBytes) throw new ValuesTooLargeError(bytes);
     };
     try {
       const found = await this.#options.requests.readMany(keys, { level, admit, ...this.#deadlineOf(timeoutMs) });
       this.send(['found', number, found.map((entry) => entry && { ...entry, value: compact(entry.value) })]);
     } catch (thrown) {
-      if (thrown instanceof LargeValues) return this.send(['large', number, thrown.bytes]);
+      if (thrown instanceof ValuesTooLargeError) return this.send(['large', number, thrown.bytes]);
       const error: DcacheError = toDcacheError(thrown);
       this.send(['unread', number, error.code, error.message]);
     }

@@ -8,7 +8,7 @@ import { RespThread } from '@dcache/redis/thread';
 import { SharedReader } from '@dcache/store';
 import { ClientResources, threadBytes } from '../api/client-resources.js';
 import type { HttpFastPath } from '../api/http/fast-path.js';
-import { checkHostOf } from '../api/http/origin.js';
+import { hostCheckFor } from '../api/http/origin.js';
 import { makePort } from '../api/port.js';
 import { MemoryReturn } from '../group/memory-return.js';
 import { LeaseView } from '../lease/lease-view.js';
@@ -17,8 +17,8 @@ import { RequestMetrics } from '../observe/metrics-requests.js';
 import { ClientSecurity } from '../security/client-security.js';
 import { InputGuard } from '../security/input-guard.js';
 import { ConnectionRelay, relay } from './connection-relay.js';
-import { grpcClients } from './grpc-clients.js';
-import { httpClients } from './http-clients.js';
+import { createThreadGrpcServer } from './grpc-clients.js';
+import { createThreadHttpServer } from './http-clients.js';
 import { MainLink } from './main-link.js';
 import {
   type Handlers,
@@ -58,7 +58,7 @@ export class ThreadServer {
     const { settings, slot } = start;
     const link = new MainLink(post);
     this.#link = link;
-    const logger = loggerTo(link);
+    const logger = createRelayLogger(link);
     const guard = new InputGuard(logger, systemClock);
     this.#guard = guard;
     const clock = guard.clock(systemClock);
@@ -81,12 +81,12 @@ export class ThreadServer {
       relay: (socket, events) => new ConnectionRelay(link, socket, 'resp', events),
     });
     const relayAs = (protocol: RelayedProtocol) => (socket: Socket) => relay(link, socket, protocol);
-    this.#grpc = grpcClients(context);
-    this.#http = httpClients({
+    this.#grpc = createThreadGrpcServer(context);
+    this.#http = createThreadHttpServer({
       ...context,
       idleMs: settings.httpIdleTimeoutMs,
       handOver: relayAs('http'),
-      checkHost: checkHostOf(settings, security),
+      checkHost: hostCheckFor(settings, security),
     });
     const handlerFor = (protocol: 'grpc' | 'http' | 'resp', localServer: { accept(socket: Socket): void }) => {
       if (!settings[protocol]) return undefined;
@@ -111,7 +111,7 @@ export class ThreadServer {
   }
 
   /** Handles a message from the main thread. */
-  take(message: ToThread): void {
+  receive(message: ToThread): void {
     this.#guard.run('client', () => handle(this.#handlers, message));
   }
 
@@ -181,18 +181,18 @@ export class ThreadServer {
   }
 }
 
-function loggerTo(link: MainLink): Logger {
+function createRelayLogger(link: MainLink): Logger {
   const logAt =
     (level: 'debug' | 'info' | 'warn' | 'error') =>
     (fields: object, message: string): void =>
-      link.send(['log', level, Object.fromEntries(Object.entries(fields).map(sendable)), message]);
+      link.send(['log', level, Object.fromEntries(Object.entries(fields).map(toCloneableField)), message]);
   return { debug: () => {}, info: logAt('info'), warn: logAt('warn'), error: logAt('error') };
 }
 
 /**
  * Makes a log field safe to post to another thread. An error's properties may include objects that cannot be cloned.
  */
-function sendable([name, value]: [string, unknown]): [string, unknown] {
+function toCloneableField([name, value]: [string, unknown]): [string, unknown] {
   if (value instanceof Error)
     return [name, Object.assign(new Error(value.message), { name: value.name, stack: value.stack })];
   return [name, typeof value === 'object' || typeof value === 'function' ? String(value) : value];

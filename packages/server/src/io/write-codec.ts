@@ -24,7 +24,7 @@ export function writeNumbered(writer: ByteWriter, number: number, timeoutMs: num
   writeCommand(writer.varint(number).varint(timeout), command);
 }
 
-/** Keys and values are views of `bytes`. */
+/** Decodes a batch of writes. Keys and values are views of `bytes`. */
 export function* decodeWrites(bytes: Uint8Array): Generator<NumberedWrite> {
   const reader = new ByteReader(bytes);
   while (reader.remaining > 0) {

@@ -26,6 +26,7 @@ export class LeaseTable implements LeaseReader {
     Atomics.add(this.#counts, Count.blocking, 1);
   }
 
+  /** Marks the keys of an unapplied entry as changing. Returns a function that removes the marks. */
   count({ data }: Pick<Entry, 'data'>): () => void {
     const counts = this.#counts;
     const indexes = this.#counterIndexesOf(data);

@@ -14,7 +14,7 @@ import {
 import { CacheStateMachine } from '@dcache/state';
 import type { EvictionPolicy } from '@dcache/store';
 import { HandClock, turn } from '@dcache/testing';
-import { evictionUpgrade } from './eviction-upgrade.js';
+import { createEvictionUpgrade } from './eviction-upgrade.js';
 
 const entryOf = (command: Command) => ({ data: encodeLogEntry({ stampMs: 1, commands: [command] }) });
 const set = (key: number): Command => ({
@@ -38,7 +38,7 @@ async function levelAfter(
     if (levelOf(command) > memberLevel) throw new Error('a member cannot read it');
     stateMachine.apply(entryOf(command));
   };
-  const poll = evictionUpgrade({
+  const poll = createEvictionUpgrade({
     stateMachine,
     isLeader: () => true,
     append,

@@ -40,7 +40,13 @@ interface UpgradeContext {
  * Returns the periodic task that switches a cluster to the current eviction algorithms. Earlier versions cannot read
  * the log afterwards, so the leader waits until the cache has evicted a key (docs/design/store.md#eviction).
  */
-export function evictionUpgrade({ stateMachine, isLeader, append, isFromBackup, clock }: UpgradeContext): () => void {
+export function createEvictionUpgrade({
+  stateMachine,
+  isLeader,
+  append,
+  isFromBackup,
+  clock,
+}: UpgradeContext): () => void {
   const earliestMs = clock.monotonicMs() + (isFromBackup ? rollbackMs : 0);
   let isUpgrading = false;
   const done = (): void => {

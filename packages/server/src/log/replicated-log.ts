@@ -34,7 +34,7 @@ export interface ReplicatedLog {
    */
   settled(): Promise<void> | undefined;
   status(): RaftStatus;
-  /** Rejects with a `DcacheError`. */
+  /** Proposes a membership change, and resolves to the new configuration. Rejects with a `DcacheError`. */
   changeMember(change: MembershipChange): Promise<ConfState>;
   /**
    * Transfers leadership to `to`, or to the most suitable voter. A node with a full disk is not eligible, unless
@@ -59,7 +59,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
   #settling: Promise<void> | undefined;
   /** The last read barrier of the node, and the promise that is returned for it. */
   #barrier: Promise<number> | undefined;
-  #readable: Promise<void> = Promise.resolve();
+  #sharedBarrier: Promise<void> = Promise.resolve();
 
   /**
    * `nameOf` returns the name of a member, for error messages. `onStall` is called when this leader cannot commit an
@@ -81,7 +81,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     });
   }
 
-  /** Throws a `DcacheError` before `attach`. */
+  /** The Raft node. Throws a `DcacheError` before `attach`. */
   get node(): RaftNode<readonly Reply[]> {
     if (this.#node) return this.#node;
     throw startingError();
@@ -134,7 +134,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
       if (isLate && term === this.#leaderTerm) this.#markStalled();
       if (error instanceof RaftError && error.code === 'disk-full')
         throw new DcacheError('disk-full', `${this.#describeFullDisks(error)}; nothing was done`, { cause: error });
-      rethrow(error);
+      rethrowTranslated(error);
     });
   }
 
@@ -161,7 +161,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
       },
       (error) => {
         if (this.#settling === settling) this.#settling = undefined;
-        rethrow(error);
+        rethrowTranslated(error);
       },
     );
     this.#settling = settling;
@@ -174,9 +174,9 @@ export class RaftReplicatedLog implements ReplicatedLog {
     // All reads of a turn share one promise.
     if (barrier !== this.#barrier) {
       this.#barrier = barrier;
-      this.#readable = barrier.then(noop, rethrow);
+      this.#sharedBarrier = barrier.then(noop, rethrowTranslated);
     }
-    return this.#readable;
+    return this.#sharedBarrier;
   }
 
   /** See `RaftNode.renewLease`. */
@@ -210,7 +210,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
 
   async changeMember(change: MembershipChange): Promise<ConfState> {
     try {
-      return await this.node.changeMembership(change).catch(rethrow);
+      return await this.node.changeMembership(change).catch(rethrowTranslated);
     } catch (error) {
       // Unlike a write, a membership change is not repeated on the next leader, because its members may differ.
       if (!(error instanceof NotAppendedError)) throw error;
@@ -273,7 +273,7 @@ const codes: Partial<Record<RaftErrorCode, ErrorCode>> = {
  * With these codes, the leader certainly did not append the entry. During a leadership transfer, the next leader will
  * soon accept it.
  */
-const notInTheLog: ReadonlySet<RaftErrorCode> = new Set(['not-leader', 'no-leader', 'handing-over', 'lost']);
+const notAppendedCodes: ReadonlySet<RaftErrorCode> = new Set(['not-leader', 'no-leader', 'handing-over', 'lost']);
 
 function startingError(): DcacheError {
   return new DcacheError('no-leader', 'this node is starting; try again in a moment');
@@ -281,8 +281,8 @@ function startingError(): DcacheError {
 
 function noop(): void {}
 
-function rethrow(error: unknown): never {
+function rethrowTranslated(error: unknown): never {
   if (!(error instanceof RaftError)) throw error;
-  if (notInTheLog.has(error.code)) throw new NotAppendedError(error.message, { cause: error });
+  if (notAppendedCodes.has(error.code)) throw new NotAppendedError(error.message, { cause: error });
   throw new DcacheError(codes[error.code] ?? 'internal', error.message, { cause: error });
 }

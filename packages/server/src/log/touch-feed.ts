@@ -46,11 +46,11 @@ export class TouchFeed {
   readonly #write: (command: Command) => Promise<unknown>;
   readonly #isLeader: () => boolean;
   readonly #cancel: () => void;
-  #isUnderWay = false;
+  #isSending = false;
   #evictions = 0;
   /** The missed bytes that have not been reported yet, and the number of intervals since the last report. */
   #missedBytes = 0;
-  #intervals = missIntervals;
+  #intervalsSinceReport = missIntervals;
 
   constructor(
     source: TouchSource,
@@ -69,27 +69,27 @@ export class TouchFeed {
   }
 
   #send(): void {
-    if (this.#isUnderWay) return;
-    const keys = this.#take();
+    if (this.#isSending) return;
+    const keys = this.#collectKeys();
     const { store } = this.#source;
-    const taken = store.takeMissedBytes(this.#isLeader());
-    // Until `evictionUpgrade` has raised the level, misses are dropped, and the cluster can still be downgraded.
-    if (this.#source.level >= missesLevel) this.#missedBytes += taken;
-    const isLate = ++this.#intervals >= missIntervals;
+    const newMissedBytes = store.takeMissedBytes(this.#isLeader());
+    // Until `createEvictionUpgrade` has raised the level, misses are dropped, and the cluster can still be downgraded.
+    if (this.#source.level >= missesLevel) this.#missedBytes += newMissedBytes;
+    const isLate = ++this.#intervalsSinceReport >= missIntervals;
     const isDue =
       this.#missedBytes !== 0 && (isLate || Math.abs(this.#missedBytes) > urgentMissShare * store.stats().maxBytes);
     if (keys.length === 0 && !isDue) return;
     const missedBytes = this.#missedBytes || undefined;
     this.#missedBytes = 0;
-    if (missedBytes) this.#intervals = 0;
-    this.#isUnderWay = true;
+    if (missedBytes) this.#intervalsSinceReport = 0;
+    this.#isSending = true;
     const done = (): void => {
-      this.#isUnderWay = false;
+      this.#isSending = false;
     };
     this.#write({ type: CommandType.touch, keys, missedBytes }).then(done, done);
   }
 
-  #take(): Uint8Array[] {
+  #collectKeys(): Uint8Array[] {
     const keys: Uint8Array[] = [];
     let bytes = 0;
     const { evictions } = this.#source.store.stats();

@@ -1,4 +1,4 @@
-/** Measures the disk space available to a data directory. `capacity/volume-plan.ts` allocates that space. */
+/* Measures the disk space available to a data directory. `capacity/volume-plan.ts` allocates that space. */
 
 import { statfs } from 'node:fs/promises';
 import { hostLimits } from '@dcache/base';
@@ -55,6 +55,7 @@ export function segmentBytesFor(availableBytes: number = Number.POSITIVE_INFINIT
   return mib * Math.max(1, Math.floor(Math.min(availableBytes / 64, hostLimits().buffers.segmentBytes) / mib));
 }
 
+/** Returns a function that reads the free space of the directory's file system. */
 export function availableBytesOf(directory: string): ReadAvailable {
   let blockBytes: number | undefined;
   return async () => {
@@ -66,8 +67,8 @@ export function availableBytesOf(directory: string): ReadAvailable {
 }
 
 /**
- * Linux counts blocks in units of `frsize`, which most versions of Node.js do not report. `bsize` is the same on local
- * file systems, but 256 times as much on virtiofs.
+ * Returns the size of a block. Linux counts blocks in units of `frsize`, which most versions of Node.js do not report.
+ * `bsize` is the same on local file systems, but 256 times as much on virtiofs.
  */
 export async function blockBytesOf(
   directory: string,

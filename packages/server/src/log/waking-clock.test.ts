@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock } from '@dcache/testing';
 import { LogTime } from './log-time.js';
-import { wakingClock } from './waking-clock.js';
+import { suspendAwareClock } from './waking-clock.js';
 
 function machine() {
   const clock = new HandClock();
@@ -11,7 +11,7 @@ function machine() {
     state.readings++;
     return clock.monotonicMs() + state.suspendedMs;
   };
-  return { clock, state, time: new LogTime(wakingClock(clock, uptimeMs)) };
+  return { clock, state, time: new LogTime(suspendAwareClock(clock, uptimeMs)) };
 }
 
 test('log time includes a suspension at once, and then runs at the speed of real time', () => {

@@ -10,7 +10,7 @@ const noiseMs = 50;
  * stops during a suspension, so the wall clock appears to jump ahead. The machine's uptime distinguishes this from a
  * clock change. Reading the uptime is slow, so it is read only after such a jump.
  */
-export function wakingClock(clock: TimeSource, uptimeMs: () => number): TimeSource {
+export function suspendAwareClock(clock: TimeSource, uptimeMs: () => number): TimeSource {
   /** How far the wall clock and the uptime were ahead of the monotonic clock at the last jump. */
   let wallAheadMs = clock.wallMs() - clock.monotonicMs();
   // The order of the readings matters: a pause of the process between two of them must not look like a suspension.

@@ -10,18 +10,18 @@ export type Settled =
 export class WriteBundle {
   readonly #settled: Settled[];
   readonly #resolve: (settled: readonly Settled[]) => void;
-  #left: number;
+  #remaining: number;
 
   constructor(count: number, resolve: (settled: readonly Settled[]) => void) {
     this.#settled = new Array<Settled>(count);
     this.#resolve = resolve;
-    this.#left = count;
+    this.#remaining = count;
     if (count === 0) resolve(this.#settled);
   }
 
-  settle(at: number, settled: Settled): void {
-    this.#settled[at] = settled;
-    if (--this.#left === 0) this.#resolve(this.#settled);
+  settle(index: number, settled: Settled): void {
+    this.#settled[index] = settled;
+    if (--this.#remaining === 0) this.#resolve(this.#settled);
   }
 }
 
@@ -30,20 +30,20 @@ export class BundledWrite implements WaitingWrite {
   readonly command: Command;
   readonly bytes: number;
   readonly #bundle: WriteBundle;
-  readonly #at: number;
+  readonly #index: number;
 
-  constructor(command: Command, bundle: WriteBundle, at: number) {
+  constructor(command: Command, bundle: WriteBundle, index: number) {
     this.command = command;
     this.bytes = commandBytes(command);
     this.#bundle = bundle;
-    this.#at = at;
+    this.#index = index;
   }
 
   resolve(reply: Reply): void {
-    this.#bundle.settle(this.#at, { reply });
+    this.#bundle.settle(this.#index, { reply });
   }
 
   reject(error: unknown): void {
-    this.#bundle.settle(this.#at, { error });
+    this.#bundle.settle(this.#index, { error });
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeTags as encodeMeta } from '@dcache/serf';
-import { type Announcement, announcementOf, encodeTags, fittedTags } from './announcement.js';
+import { type Announcement, announcementOf, encodeTags, encodeTagsWithinLimit } from './announcement.js';
 
 const decode = (tags: Record<string, string>): Announcement => announcementOf({ tags: new Map(Object.entries(tags)) });
 
@@ -31,10 +31,12 @@ const golden: readonly [Partial<Announcement>, Record<string, string>][] = [
   [{ hasWitness: true }, { witness: 'yes' }],
   [{ acceptsPeersOnGossipPort: true }, { peers: 'gossip' }],
   [
-    { expect: 3, claim: 'x', backs: 'y' },
+    { expect: 3, claim: 'x', votedFor: 'y' },
     { expect: '3', claim: 'x', backs: 'y' },
   ],
-  [{ founder: 'asks' }, { founder: 'asks' }],
+  [{ bootstrapPhase: 'searching' }, { founder: 'asks' }],
+  [{ bootstrapPhase: 'bootstrapping' }, { founder: 'founds' }],
+  [{ bootstrapPhase: 'bootstrapped' }, { founder: 'founded' }],
   [{ storeAccess: 'failing' }, { store: 'failing' }],
   [{ storeAccess: 'expired' }, { store: 'expired' }],
   [{ storeAccess: 'confirming' }, { confirms: 'yes' }],
@@ -42,8 +44,8 @@ const golden: readonly [Partial<Announcement>, Record<string, string>][] = [
   [{ isBackupFailing: true }, { backup: 'fails' }],
   [{ lostNodes: ['a', 'b,%'] }, { lost: 'a,b%2C%25' }],
   [{ hasLostQuorum: true }, { quorum: 'lost' }],
-  [{ leads: true }, { leads: 'yes' }],
-  [{ leads: false }, { leads: 'no' }],
+  [{ isLeader: true }, { leads: 'yes' }],
+  [{ isLeader: false }, { leads: 'no' }],
   [{ isStopping: true }, { stops: 'yes' }],
   [{ requiresProofs: true }, { proof: 'required' }],
 ];
@@ -64,7 +66,7 @@ test('malformed and unknown tags mean the same as none', () => {
 
 test('many lost nodes displace no other tag', () => {
   const lostNodes = Array.from({ length: 100 }, (_, at) => `node-${at}`);
-  const { fitted, omitted } = fittedTags({ zone: 'a', missing: [7], lostNodes });
+  const { fitted, omitted } = encodeTagsWithinLimit({ zone: 'a', missing: [7], lostNodes });
   assert.ok(encodeMeta(new Map(Object.entries(fitted))).length <= 512);
   const decoded = decode(fitted);
   assert.deepEqual([decoded.zone, decoded.missing, decoded.lostNodes?.at(-1), omitted], ['a', [7], 'node-99', []]);
@@ -84,21 +86,21 @@ test('the tags of a fault fit into gossip beside the longest settings', () => {
     backupKeys: Array(5).fill('0a1b2c'),
     zone: 'z'.repeat(64),
     cluster: 'c'.repeat(16),
-    founder: 'founded',
+    bootstrapPhase: 'bootstrapped',
     missing: [id, id, id],
     // A member of a cluster has none of these.
     expect: undefined,
     claim: undefined,
-    backs: undefined,
+    votedFor: undefined,
     isStandalone: false,
   };
   for (let length = 1; length <= 180; length++) {
-    const { fitted: tags, omitted } = fittedTags({ ...longest, rpcAddr: `${'h'.repeat(length)}:65535` });
+    const { fitted: tags, omitted } = encodeTagsWithinLimit({ ...longest, rpcAddr: `${'h'.repeat(length)}:65535` });
     assert.ok(encodeMeta(new Map(Object.entries(tags))).length <= 512, `a host name of ${length} bytes`);
     const { missing, storeAccess, hasWitness, backupKeys } = decode(tags);
     assert.deepEqual([missing, storeAccess, hasWitness], [[0], 'confirming', true]);
     assert.equal(omitted.includes('keys'), backupKeys === undefined);
   }
   const usual = { ...longest, zone: undefined, rpcAddr: '10.0.0.1:9200' };
-  assert.deepEqual(fittedTags(usual), { fitted: encodeTags(usual), omitted: [] });
+  assert.deepEqual(encodeTagsWithinLimit(usual), { fitted: encodeTags(usual), omitted: [] });
 });

@@ -5,6 +5,9 @@ import { encodeTags as encodeMeta, maxMetaBytes } from '@dcache/serf';
 /** `backup/failover/store-access.ts` explains these states. */
 export type StoreAccessState = 'failing' | 'confirming' | 'expired' | 'reachable';
 
+/** A node searches for an existing cluster before it bootstraps a new cluster. */
+type BootstrapPhase = 'searching' | 'bootstrapping' | 'bootstrapped';
+
 /**
  * The information that a node publishes in its Serf tags. Only this file knows how the tags are encoded. Any program
  * can join the gossip pool, so a missing or malformed tag decodes to undefined or false.
@@ -12,7 +15,7 @@ export type StoreAccessState = 'failing' | 'confirming' | 'expired' | 'reachable
 export interface Announcement {
   /** `host:port` for clients and other nodes. */
   readonly rpcAddr: string | undefined;
-  /** Undefined if the member is not a dcache node. */
+  /** The node's Raft ID. Undefined if the member is not a dcache node. */
   readonly raftId: number | undefined;
   /** The value of `--voters`. */
   readonly voterLimit: number | undefined;
@@ -39,13 +42,16 @@ export interface Announcement {
   readonly backupKeys: readonly string[] | undefined;
   readonly zone: string | undefined;
   readonly acceptsPeersOnGossipPort: boolean;
+  /** The cluster ID. Undefined on a standby, and until the node has joined or bootstrapped a cluster. */
   readonly cluster: string | undefined;
-  /** `expect`, `claim` and `backs` are set until a `--bootstrap-expect` node has a cluster (`bootstrap-vote.ts`). */
+  /** The value of `--bootstrap-expect`, until the node has a cluster (see `bootstrap-vote.ts`). */
   readonly expect: number | undefined;
+  /** The ID of this node's request to be the node that bootstraps. */
   readonly claim: string | undefined;
-  readonly backs: string | undefined;
-  /** This process's bootstrap progress: searching for an existing cluster, bootstrapping a new cluster, or done. */
-  readonly founder: 'asks' | 'founds' | 'founded' | undefined;
+  /** The ID of another node's claim that this node votes for. */
+  readonly votedFor: string | undefined;
+  /** This process's progress in bootstrapping a cluster. */
+  readonly bootstrapPhase: BootstrapPhase | undefined;
   readonly storeAccess: StoreAccessState | undefined;
   /** Set on a leader while any backup task is failing. Unlike `storeAccess`, this is used only for status reports. */
   readonly isBackupFailing: boolean;
@@ -56,7 +62,7 @@ export interface Announcement {
   /** Set on a surviving member when a majority of its cluster has restarted without data. */
   readonly hasLostQuorum: boolean;
   /** Whether the node is the leader. Undefined on a server without a backup. */
-  readonly leads: boolean | undefined;
+  readonly isLeader: boolean | undefined;
   /** Set while `--stop-wait` delays the shutdown. */
   readonly isStopping: boolean;
   /** The value of `--max-bytes` on a node with `--apply-max-bytes`. */
@@ -103,7 +109,11 @@ function flag(name: string, value: string): Codec<boolean> {
   return { encode: (isSet) => (isSet ? { [name]: value } : {}), decode: (tags) => tags.get(name) === value };
 }
 
-const store = choice('store', 'failing', 'expired', 'reachable');
+/** The wire value of each phase. */
+const phaseValues = { searching: 'asks', bootstrapping: 'founds', bootstrapped: 'founded' } as const;
+const phases = Object.keys(phaseValues) as BootstrapPhase[];
+
+const storeAccessTag = choice('store', 'failing', 'expired', 'reachable');
 
 // These tag names and values are part of the wire protocol.
 const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field]> } = {
@@ -127,12 +137,16 @@ const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field
   cluster: text('cluster'),
   expect: positiveInteger('expect'),
   claim: text('claim'),
-  backs: text('backs'),
-  founder: choice('founder', 'asks', 'founds', 'founded'),
+  votedFor: text('backs'),
+  bootstrapPhase: tag<BootstrapPhase>(
+    'founder',
+    (value) => phases.find((phase) => phaseValues[phase] === value),
+    (phase) => phaseValues[phase],
+  ),
   // The state `confirming` has its own tag.
   storeAccess: {
-    encode: (state) => (state === 'confirming' ? { confirms: 'yes' } : store.encode(state)),
-    decode: (tags) => (tags.has('confirms') ? 'confirming' : store.decode(tags)),
+    encode: (state) => (state === 'confirming' ? { confirms: 'yes' } : storeAccessTag.encode(state)),
+    decode: (tags) => (tags.has('confirms') ? 'confirming' : storeAccessTag.decode(tags)),
   },
   isBackupFailing: flag('backup', 'fails'),
   lostNodes: tag<readonly string[]>(
@@ -146,10 +160,10 @@ const codecs: { readonly [Field in keyof Announcement]: Codec<Announcement[Field
     (ids) => ids.map((id) => id.toString(36)).join(),
   ),
   hasLostQuorum: flag('quorum', 'lost'),
-  leads: tag(
+  isLeader: tag(
     'leads',
     (value) => value === 'yes',
-    (leads) => (leads ? 'yes' : 'no'),
+    (isLeader) => (isLeader ? 'yes' : 'no'),
   ),
   // These two share a tag to save space. They are exclusive: only a node that remains a member delays its shutdown.
   isTerminating: flag('stops', 'end'),
@@ -169,13 +183,16 @@ export function encodeTags(announcement: Partial<Announcement>): Record<string, 
 }
 
 /** Tags that may be dropped. The cluster then keeps its backup key and settings, and ignores this node's zone. */
-const dispensable = ['backupKeys', 'options', 'defaultMib', 'forcedMaxBytes', 'zone'] as const;
+const optionalFields = ['backupKeys', 'options', 'defaultMib', 'forcedMaxBytes', 'zone'] as const;
 
 /**
  * Encodes the tags within Serf's size limit. A failure adds essential tags, so less important tags are dropped to make
  * room. `omitted` lists the dropped tags that deserve a warning.
  */
-export function fittedTags(announcement: Partial<Announcement>): { fitted: Record<string, string>; omitted: string[] } {
+export function encodeTagsWithinLimit(announcement: Partial<Announcement>): {
+  fitted: Record<string, string>;
+  omitted: string[];
+} {
   const rest = { ...announcement };
   const fits = (): boolean => encodeMeta(new Map(Object.entries(encodeTags(rest)))).length <= maxMetaBytes;
   // These affect only status reports, so they are dropped first and without a warning.
@@ -185,7 +202,7 @@ export function fittedTags(announcement: Partial<Announcement>): { fitted: Recor
   const wanted = Object.keys(encodeTags(rest));
   // The ID 0 stands for any member.
   if (rest.missing && !fits()) rest.missing = [0];
-  for (const field of dispensable) {
+  for (const field of optionalFields) {
     if (fits()) break;
     rest[field] = undefined;
   }

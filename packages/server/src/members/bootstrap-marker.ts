@@ -9,18 +9,18 @@ import type { LocalLog } from '../log/local-log.js';
  * entry. If it crashes in between, the others adopt that ID and do not vote again, so the marker tells the restarted
  * node to finish bootstrapping (docs/design/membership.md#bootstrap-by-vote).
  */
-const name = 'bootstrapping';
+const markerName = 'bootstrapping';
 
 export async function beginBootstrap({ dataDir }: LocalLog, cluster: string): Promise<void> {
-  if (dataDir !== '') await replaceFile(nodeFileSystem, dataDir, name, utf8(cluster));
+  if (dataDir !== '') await replaceFile(nodeFileSystem, dataDir, markerName, utf8(cluster));
 }
 
 export async function isBootstrapUnfinished({ dataDir, cluster, hasHistory }: LocalLog): Promise<boolean> {
   if (dataDir === '' || hasHistory) return false;
-  const bytes = await readSmallFile(nodeFileSystem, dataDir, name);
+  const bytes = await readSmallFile(nodeFileSystem, dataDir, markerName);
   return bytes !== undefined && fromUtf8(bytes) === cluster;
 }
 
 export async function endBootstrap({ dataDir }: LocalLog): Promise<void> {
-  if (dataDir !== '') await rm(join(dataDir, name), { force: true });
+  if (dataDir !== '') await rm(join(dataDir, markerName), { force: true });
 }

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import type { Member } from '@dcache/serf';
 import { HandClock, turn } from '@dcache/testing';
+import { encodeTags } from './announcement.js';
 import { type BootstrapCandidate, searchTimeoutMs, shouldBootstrap } from './bootstrap-search.js';
 
 /** Nodes that see each other's tags at once, if they answer. */
@@ -27,7 +28,7 @@ class Pool {
           new Promise((resolve) => void this.clock.after(withinMs, () => resolve(answers() && this.tags.size > 1)))),
       areSeedsDown: () => this.areSeedsDown,
       hasCluster: async () => this.isCluster,
-      announce: (founder) => void this.tags.set(name, founder),
+      announce: (bootstrapPhase) => void this.tags.set(name, encodeTags({ bootstrapPhase })['founder']),
       isStopping: () => this.isStopping,
       clock: this.clock,
       logger: silentLogger,

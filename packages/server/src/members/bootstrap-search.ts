@@ -15,8 +15,8 @@ export interface BootstrapCandidate {
   readonly areSeedsDown: () => boolean;
   /** Checks the pool for a cluster and adopts it. Returns whether this node belongs to one now. */
   readonly hasCluster: () => Promise<boolean>;
-  /** Announces this node's bootstrap progress in the `founder` gossip tag. */
-  readonly announce: (founder: 'asks' | 'founds') => void;
+  /** Announces this node's bootstrap progress through gossip. */
+  readonly announce: (phase: 'searching' | 'bootstrapping') => void;
   readonly isStopping: () => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -40,7 +40,7 @@ const contactPollMs = 50;
  * in-memory bootstrap node has forgotten its cluster and has no address to join. Without this wait, it would accept
  * writes in a new cluster until it discovered the others.
  */
-export async function findsEarlierCluster({
+export async function waitForExistingCluster({
   hasCluster,
   isStopping,
   clock,
@@ -60,29 +60,30 @@ export async function findsEarlierCluster({
  */
 export async function shouldBootstrap(node: BootstrapCandidate): Promise<boolean> {
   const { clock, logger, name } = node;
-  node.announce('asks');
-  if (!(await findsOthers(node))) {
-    node.announce('founds');
+  node.announce('searching');
+  if (!(await searchForPeers(node))) {
+    node.announce('bootstrapping');
     return true;
   }
   await pause(clock, settleMs);
-  let waitsFor = '';
+  let awaitedNode = '';
   for (;;) {
     if (node.isStopping() || (await node.hasCluster())) return false;
     const other = preferredBootstrapper(node);
     if (other === undefined) {
       // In the same event loop turn as the check, so that every node that joins later sees the announcement.
-      node.announce('founds');
+      node.announce('bootstrapping');
       return true;
     }
-    if (other !== waitsFor) logger.info({ id: name, founder: other }, `waiting for ${other} to bootstrap the cluster`);
-    waitsFor = other;
+    if (other !== awaitedNode)
+      logger.info({ id: name, founder: other }, `waiting for ${other} to bootstrap the cluster`);
+    awaitedNode = other;
     await pause(clock, searchPollMs);
   }
 }
 
-/** Whether a node responds at the addresses in time. */
-async function findsOthers(node: BootstrapCandidate): Promise<boolean> {
+/** Searches the `join` addresses, and returns whether another node responded in time. */
+async function searchForPeers(node: BootstrapCandidate): Promise<boolean> {
   const deadlineMs = node.clock.monotonicMs() + searchTimeoutMs;
   for (;;) {
     const leftMs = deadlineMs - node.clock.monotonicMs();
@@ -97,9 +98,11 @@ async function findsOthers(node: BootstrapCandidate): Promise<boolean> {
  */
 function preferredBootstrapper(node: BootstrapCandidate): string | undefined {
   const candidates = others(node);
-  const decided = candidates.find((member) => announcementOf(member).founder === 'founds');
-  return (decided ?? candidates.find((member) => announcementOf(member).founder === 'asks' && member.name < node.name))
-    ?.name;
+  const decided = candidates.find((member) => announcementOf(member).bootstrapPhase === 'bootstrapping');
+  return (
+    decided ??
+    candidates.find((member) => announcementOf(member).bootstrapPhase === 'searching' && member.name < node.name)
+  )?.name;
 }
 
 function others({ serf, name }: BootstrapCandidate): ReturnType<Serf['members']> {

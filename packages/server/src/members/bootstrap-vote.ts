@@ -10,15 +10,15 @@ interface Claim {
 /**
  * Elects the node that bootstraps the cluster, using gossip tags (docs/design/membership.md#bootstrap-by-vote).
  *
- * Once enough nodes have discovered each other, the node with the lowest name makes a claim. Each node backs one claim
- * at a time, until the claimant withdraws it. A claimant bootstraps when all the nodes it knows back its claim. Two
- * bootstrapping nodes can therefore never share a backer, however delayed gossip is.
+ * Once enough nodes have discovered each other, the node with the lowest name makes a claim. Each node votes for one
+ * claim at a time, until the claimant withdraws it. A claimant bootstraps when all known nodes have voted for it.
+ * Two bootstrapping nodes can therefore never share a voter, however delayed gossip is.
  */
 export class BootstrapVote {
   readonly #name: string;
   readonly #expect: number;
   readonly #newId: () => string;
-  #backed: Claim | undefined;
+  #votedClaim: Claim | undefined;
   #obstacle = 'no other node was discovered';
 
   constructor(name: string, expect: number, newId: () => string) {
@@ -29,8 +29,8 @@ export class BootstrapVote {
 
   /** What this node must announce until it belongs to a cluster. */
   get announcement(): Partial<Announcement> {
-    const { name, id } = this.#backed ?? {};
-    return { expect: this.#expect, ...(name === this.#name ? { claim: id } : { backs: id }) };
+    const { name, id } = this.#votedClaim ?? {};
+    return { expect: this.#expect, ...(name === this.#name ? { claim: id } : { votedFor: id }) };
   }
 
   /** Explains what the last step was waiting for. */
@@ -45,7 +45,7 @@ export class BootstrapVote {
   step(others: readonly PoolMember[], listed: number): boolean {
     // Include failed members, which may still be serving on the other side of a partition.
     const clusterOwner = others.find(
-      (member) => member.status !== 'left' && (announcementOf(member).cluster || announcementOf(member).founder),
+      (member) => member.status !== 'left' && (announcementOf(member).cluster || announcementOf(member).bootstrapPhase),
     );
     const alive = others.filter((member) => member.status === 'alive' && announcementOf(member).raftId);
     const participants = alive.filter((member) => announcementOf(member).expect);
@@ -55,20 +55,20 @@ export class BootstrapVote {
       : (this.#describeShortfall(participants, alive.length + 1, listed) ??
         (lower && `${lower.name} will bootstrap the cluster`));
 
-    const backed = this.#backed;
-    if (backed && backed.name !== this.#name && isClaimActive(backed, others)) {
-      this.#obstacle = `${backed.name} will bootstrap the cluster; if that node is permanently gone, restart this node`;
+    const votedClaim = this.#votedClaim;
+    if (votedClaim && votedClaim.name !== this.#name && isClaimActive(votedClaim, others)) {
+      this.#obstacle = `${votedClaim.name} will bootstrap the cluster; if that node is permanently gone, restart this node`;
       return false;
     }
     if (obstacle !== undefined) {
       const id = clusterOwner ? undefined : lower && announcementOf(lower).claim;
-      this.#backed = id === undefined ? undefined : { name: lower!.name, id };
+      this.#votedClaim = id === undefined ? undefined : { name: lower!.name, id };
       this.#obstacle = obstacle;
       return false;
     }
-    const own = backed?.name === this.#name ? backed : { name: this.#name, id: this.#newId() };
-    this.#backed = own;
-    const missing = participants.filter((member) => announcementOf(member).backs !== own.id);
+    const own = votedClaim?.name === this.#name ? votedClaim : { name: this.#name, id: this.#newId() };
+    this.#votedClaim = own;
+    const missing = participants.filter((member) => announcementOf(member).votedFor !== own.id);
     this.#obstacle = `no vote yet from ${missing.map(({ name }) => name).join(', ')}`;
     return missing.length === 0;
   }

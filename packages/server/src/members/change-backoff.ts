@@ -37,7 +37,8 @@ export class ChangeBackoff {
     if (this.#remaining > 0) this.#remaining--;
   }
 
-  lasts(position: LogPosition): boolean {
+  /** Whether changes must still wait, given the log's current position. */
+  isActive(position: LogPosition): boolean {
     return this.#remaining > 0 && this.#isSame(position);
   }
 

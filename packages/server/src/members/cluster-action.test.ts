@@ -33,7 +33,7 @@ const backups = combinations<BackupView>({
   isUnreachable: both,
   hasWritten: both,
   hasDiverged: both,
-  leads: both,
+  isLeader: both,
   mayFailOver: both,
 });
 const views = combinations<ClusterView>({
@@ -78,14 +78,14 @@ test('only a standby is promoted, and never against a live writer or before an i
 test('a failover needs an unresponsive writer of the own cluster, and that no voter can return with more', () => {
   assertOnly(
     'fail-over',
-    (_, one) => one.isUnresponsive && !one.leads && one.hasLostLeader && one.last?.cluster !== younger,
+    (_, one) => one.isUnresponsive && !one.isLeader && one.hasLostLeader && one.last?.cluster !== younger,
   );
   assertOnly('fail-over', (_, one) => one.mayFailOver || one.last?.isReleased);
 });
 
 test('a cluster never gives its data up for the backup of strangers', () => {
   assertOnly('enter-standby', (_, one) => one.hasWritten || one.last?.cluster !== younger);
-  assertOnly('hand-over', (_, one) => one.leads && one.isRequested && one.last?.cluster !== younger);
+  assertOnly('hand-over', (_, one) => one.isLeader && one.isRequested && one.last?.cluster !== younger);
 });
 
 test('a replaced member enters standby and the standby of an unresponsive writer is promoted, whatever else they see', () => {

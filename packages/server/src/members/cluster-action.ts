@@ -1,5 +1,5 @@
 import { announcementOf, type PoolMember } from './announcement.js';
-import { seniorOf } from './seniority.js';
+import { findOlderCluster } from './seniority.js';
 
 /*
  * The rule for which cluster serves. With a backup, its chain of records decides. Without one, age does.
@@ -14,7 +14,7 @@ import { seniorOf } from './seniority.js';
  */
 
 export interface ClusterView {
-  /** Undefined before the node has bootstrapped or joined one. */
+  /** This node's cluster ID. Undefined until it has bootstrapped or joined a cluster. */
   readonly cluster: string | undefined;
   /** The live members of the gossip pool, without this node. */
   readonly others: readonly PoolMember[];
@@ -29,13 +29,15 @@ export interface ClusterView {
 export interface BackupView {
   /** `reading` lasts until the object store has responded or failed once. `claiming` restores the backup. */
   readonly state: 'reading' | 'claiming' | 'active' | 'standby';
-  /** Undefined if the backup is empty, or could not be read yet. */
+  /** The backup's last record. Undefined if the backup is empty or has not been read yet. */
   readonly last: LastRecord | undefined;
   /** Whether a newer version has added records after `last` that this one cannot read. */
   readonly hasNewerFormat: boolean;
+  /** Whether a new process has requested a handover. */
   readonly isRequested: boolean;
+  /** Whether the writer has ignored probes for the whole failover timeout. */
   readonly isUnresponsive: boolean;
-  /** Whether the process starts with discovery, and has not served yet. */
+  /** Whether this process uses discovery and has not served clients yet. */
   readonly isDiscovering: boolean;
   /** Whether such a process has given up joining a writer whose network is not known to work. */
   readonly isUnreachable: boolean;
@@ -45,7 +47,7 @@ export interface BackupView {
   readonly hasDiverged: boolean;
   /** Whether this cluster's leader may use another backup location, in which case its silence here proves nothing. */
   readonly isSeparate?: boolean;
-  readonly leads: boolean;
+  readonly isLeader: boolean;
   /** Whether the node has no leader, and no longer expects an election. */
   readonly hasLostLeader: boolean;
   /** False while the lost voters may return with acknowledged writes, unless an operator has declared them gone. */
@@ -86,7 +88,7 @@ export function decideAction(view: ClusterView): ClusterAction {
   if (cluster === undefined) return newNodeAction(view, backup?.last);
   // Age must not count here: the older cluster hands the backup over to the younger one, so both would stop serving.
   if (backup) return memberAction(cluster, backup);
-  const olderCluster = view.yields ? seniorOf(cluster, view.others) : undefined;
+  const olderCluster = view.yields ? findOlderCluster(cluster, view.others) : undefined;
   return olderCluster === undefined ? { kind: 'continue' } : { kind: 'superseded', cluster: olderCluster };
 }
 
@@ -98,7 +100,7 @@ export function isRetired(member: PoolMember, last: LastRecord | undefined): boo
 }
 
 function newNodeAction({ others }: ClusterView, last: LastRecord | undefined): ClusterAction {
-  const clusters = new Set(joinable(others, last).map(clusterOf));
+  const clusters = new Set(joinableMembers(others, last).map(clusterOf));
   if (last && clusters.has(last.cluster)) return { kind: 'join', cluster: last.cluster };
   return clusters.size === 1 ? { kind: 'join', cluster: [...clusters][0]! } : { kind: 'continue' };
 }
@@ -112,9 +114,10 @@ function standbyAction({ others, isStandalone }: ClusterView, backup: BackupView
   // Check this before joining, because gossip may work even if the replication port is blocked.
   if (backup.isDiscovering && backup.isUnreachable) return { kind: 'request-handover' };
   // Only a leader can add this node.
-  const leads = (member: PoolMember): boolean =>
-    clusterOf(member) === last?.cluster && announcementOf(member).leads === true;
-  if (last && !isStandalone && joinable(others, last).some(leads)) return { kind: 'join', cluster: last.cluster };
+  const isLeader = (member: PoolMember): boolean =>
+    clusterOf(member) === last?.cluster && announcementOf(member).isLeader === true;
+  if (last && !isStandalone && joinableMembers(others, last).some(isLeader))
+    return { kind: 'join', cluster: last.cluster };
   return { kind: 'probe' };
 }
 
@@ -122,7 +125,7 @@ function memberAction(cluster: string, backup: BackupView): ClusterAction {
   const { last } = backup;
   if (last && last.cluster !== cluster) return { kind: backup.hasWritten ? 'enter-standby' : 'refuse' };
   if (backup.hasDiverged || backup.hasNewerFormat) return { kind: 'enter-standby' };
-  if (backup.leads) return { kind: backup.isRequested ? 'hand-over' : 'continue' };
+  if (backup.isLeader) return { kind: backup.isRequested ? 'hand-over' : 'continue' };
   if (!backup.hasLostLeader) return { kind: 'continue' };
   if (backup.isSeparate) return { kind: 'continue' };
   // After a release, no lost voter has a write that the backup lacks.
@@ -138,7 +141,7 @@ export function isVacant({ last, isRequested }: Pick<BackupView, 'last' | 'isReq
   return last?.isReleased === true && !isRequested;
 }
 
-function joinable(others: readonly PoolMember[], last: LastRecord | undefined): PoolMember[] {
+function joinableMembers(others: readonly PoolMember[], last: LastRecord | undefined): PoolMember[] {
   return others.filter((other) => clusterOf(other) && !announcementOf(other).isStandalone && !isRetired(other, last));
 }
 

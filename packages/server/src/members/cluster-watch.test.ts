@@ -13,14 +13,14 @@ const own = 'bbbb';
 function make(
   parts: {
     founds?: boolean;
-    isWrittenTo?: () => boolean;
+    hasClientWrites?: () => boolean;
     isStandalone?: boolean;
     isNew?: boolean;
     yields?: boolean;
     backup?: () => BackupView;
   } = {},
 ) {
-  const { isNew = false, founds = !isNew, isWrittenTo = () => false, isStandalone = false } = parts;
+  const { isNew = false, founds = !isNew, hasClientWrites = () => false, isStandalone = false } = parts;
   const adopted: string[] = [];
   const clock = new HandClock();
   const members: Member[] = [];
@@ -32,7 +32,7 @@ function make(
     name: 'me',
     joins: true,
     isStandalone,
-    isWrittenTo,
+    hasClientWrites,
     yields: parts.yields ?? false,
     backup: parts.backup,
     clock,
@@ -69,7 +69,7 @@ test('of two new founders, the one with the higher cluster id stops, unless it h
     ['cccc', false, 0],
     ['aaaa', true, 0],
   ] as const) {
-    const { ended, see } = make({ isWrittenTo: () => isWritten });
+    const { ended, see } = make({ hasClientWrites: () => isWritten });
     see('g', cluster, 'founded');
     assert.equal(ended.length, ends, `${cluster} ${isWritten}`);
   }
@@ -77,7 +77,7 @@ test('of two new founders, the one with the higher cluster id stops, unless it h
 
 test('a founder with client writes keeps its data in any case, and logs this at once and every five minutes', () => {
   let isWritten = false;
-  const { clock, members, ended, said, watch, see } = make({ isWrittenTo: () => isWritten });
+  const { clock, members, ended, said, watch, see } = make({ hasClientWrites: () => isWritten });
   isWritten = true;
   see('e1', 'ffff');
   see('e2', 'ffff');
@@ -106,7 +106,7 @@ test('a founder with client writes keeps its data in any case, and logs this at 
 
 test('a node with client writes keeps its name against a node of another cluster, and logs this at once and every five minutes', () => {
   let isWritten = false;
-  const { clock, ended, said, watch } = make({ founds: false, isWrittenTo: () => isWritten });
+  const { clock, ended, said, watch } = make({ founds: false, hasClientWrites: () => isWritten });
   const keeps = (cluster?: string): boolean =>
     watch.keepsName({
       name: 'me',
@@ -178,7 +178,7 @@ test('a new founder does not stop for a standalone node, which it cannot join', 
 test('a leader with a backup reports another cluster only if that does not turn out to be its successor', () => {
   for (const writer of ['cccc', own]) {
     const last = { cluster: own, predecessors: [], isReleased: false };
-    const view: Partial<BackupView> = { state: 'active', leads: true, hasWritten: true, last };
+    const view: Partial<BackupView> = { state: 'active', isLeader: true, hasWritten: true, last };
     const { said, see, clock } = make({ backup: () => view as BackupView });
     see('g', 'cccc');
     clock.pass(3_000);

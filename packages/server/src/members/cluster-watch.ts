@@ -16,7 +16,7 @@ export interface ClusterWatchOptions {
   /** Whether this node runs with `--standalone`. */
   readonly isStandalone: boolean;
   /** Whether this node has acknowledged a client write, and so has data to lose. */
-  readonly isWrittenTo: () => boolean;
+  readonly hasClientWrites: () => boolean;
   /** Whether this node stops when its cluster meets an older one: see `seniority.ts`. */
   readonly yields?: boolean;
   /** Returns undefined without a backup. */
@@ -56,7 +56,7 @@ export class ClusterWatch {
   #isStopped = false;
   /** Never reset, because a node adopts at most one cluster. */
   #isAdopting = false;
-  #hasSeenOwn = false;
+  #hasSeenOwnCluster = false;
   /**
    * Set once a new node has seen several clusters. Holds the only remaining candidate, if any, and when that changed.
    */
@@ -85,7 +85,7 @@ export class ClusterWatch {
 
   /** Whether this node has no cluster yet, or has just bootstrapped a cluster and is its only member. */
   get isAlone(): boolean {
-    return this.#options.log.cluster === undefined || (this.#hasBootstrapped && !this.#hasSeenOwn);
+    return this.#options.log.cluster === undefined || (this.#hasBootstrapped && !this.#hasSeenOwnCluster);
   }
 
   /**
@@ -94,10 +94,10 @@ export class ClusterWatch {
    * and then every five minutes.
    */
   keepsName(conflict: Pick<ConflictReport, 'name' | 'other' | 'tags'>): boolean {
-    const { log, isStandalone, isWrittenTo, clock, logger } = this.#options;
+    const { log, isStandalone, hasClientWrites, clock, logger } = this.#options;
     const { name, other } = conflict;
     const otherCluster = announcementOf(conflict).cluster;
-    if (log.cluster === undefined || otherCluster === log.cluster || !(isStandalone || isWrittenTo())) return false;
+    if (log.cluster === undefined || otherCluster === log.cluster || !(isStandalone || hasClientWrites())) return false;
     const nowMs = clock.monotonicMs();
     // Do not log a node without a cluster: it has just started, and will stop when it loses the pool's vote.
     if (otherCluster === undefined || nowMs - this.#loggedNameMs < logAgainMs) return true;
@@ -135,7 +135,7 @@ export class ClusterWatch {
     const action = this.action();
     const own = log.cluster;
     this.#logStandalone(own, others);
-    if (own === undefined && this.#delaysChoice(action)) return;
+    if (own === undefined && this.#delayAdoptionIfContested(action)) return;
     if (action.kind === 'superseded') this.#fail(new SupersededError(own!, action.cluster));
     else if (action.kind === 'join' && own === undefined && !this.#isAdopting) {
       this.#isAdopting = true;
@@ -144,7 +144,7 @@ export class ClusterWatch {
       } catch (error) {
         onFatal(error as Error);
       }
-    } else this.#checkForeignClusters(own, this.#rivals());
+    } else this.#checkForeignClusters(own, this.#activeClusters());
   }
 
   /** Checks the pool. Returns whether another node belongs to a cluster. */
@@ -152,17 +152,17 @@ export class ClusterWatch {
     await this.poll();
     // With a backup, a node whose adopted cluster has vanished must fail over. Bootstrapping would fork that cluster's
     // history.
-    return this.#rivals().size > 0 || (this.#isAdopting && this.#options.backup?.() !== undefined);
+    return this.#activeClusters().size > 0 || (this.#isAdopting && this.#options.backup?.() !== undefined);
   }
 
   /**
    * Whether to wait before adopting one of several clusters. Adoption is final, so a single false failure report must
    * not decide it. No delay is needed with a backup, which determines the cluster.
    */
-  #delaysChoice(action: ClusterAction): boolean {
+  #delayAdoptionIfContested(action: ClusterAction): boolean {
     const { clock, backup } = this.#options;
     const cluster = action.kind === 'join' ? action.cluster : undefined;
-    const isContested = this.#choice !== undefined || (cluster === undefined && this.#rivals().size > 1);
+    const isContested = this.#choice !== undefined || (cluster === undefined && this.#activeClusters().size > 1);
     if (!isContested || backup?.()) return false;
     if (!this.#choice || this.#choice.cluster !== cluster) this.#choice = { cluster, sinceMs: clock.monotonicMs() };
     const leftMs = this.#choice.sinceMs + refutationMs - clock.monotonicMs();
@@ -177,7 +177,7 @@ export class ClusterWatch {
   }
 
   /** The clusters in the pool that may serve. */
-  #rivals(): Map<string, number> {
+  #activeClusters(): Map<string, number> {
     const last = this.#options.backup?.()?.last;
     return clustersOf(this.#others().filter((member) => !isRetired(member, last)));
   }
@@ -191,11 +191,14 @@ export class ClusterWatch {
     return this.#options.isStandalone ? 'it runs with --standalone' : 'clients have written to it';
   }
 
+  /**
+   * Logs other clusters in the pool, and stops this node if it is clearly misplaced. `pool` has their member counts.
+   */
   #checkForeignClusters(own: string | undefined, pool: ReadonlyMap<string, number>): void {
-    if (own !== undefined && pool.has(own)) this.#hasSeenOwn = true;
+    if (own !== undefined && pool.has(own)) this.#hasSeenOwnCluster = true;
     const foreign = [...pool].filter(([cluster]) => cluster !== own).sort(([, a], [, b]) => b - a)[0];
     if (!foreign || (own === undefined && pool.size < 2)) return;
-    const { log, clock, joins, isStandalone, isWrittenTo, yields } = this.#options;
+    const { log, clock, joins, isStandalone, hasClientWrites, yields } = this.#options;
     const backup = this.#options.backup?.();
     // With a backup, the other cluster may be about to enter standby. If this node stopped too, neither would serve.
     if (backup) return this.#reportRival(foreign[0], backup);
@@ -204,15 +207,15 @@ export class ClusterWatch {
       return;
     }
     const staysInCluster =
-      own !== undefined && !this.#hasSeenOwn && (isStandalone || (this.#hasBootstrapped && isWrittenTo()));
+      own !== undefined && !this.#hasSeenOwnCluster && (isStandalone || (this.#hasBootstrapped && hasClientWrites()));
     this.#logForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort(), staysInCluster);
-    if (own === undefined || this.#hasSeenOwn) return;
+    if (own === undefined || this.#hasSeenOwnCluster) return;
     const [cluster, count] = foreign;
     const nodes = count === 1 ? 'one node' : `${count} nodes`;
     if (this.#hasBootstrapped) {
       // If both clusters were just bootstrapped, only one node may stop. A node that joins with another cluster's data
       // directory always stops.
-      if (staysInCluster || (count === 1 && (own < cluster || !this.#isFresh(cluster)))) return;
+      if (staysInCluster || (count === 1 && (own < cluster || !this.#isNewlyBootstrapped(cluster)))) return;
       this.#fail(
         new StartError(
           'foreign',
@@ -239,9 +242,9 @@ export class ClusterWatch {
   /**
    * Logs a rival cluster. Only the leader does so, because only it polls the backup often enough to spot a successor.
    */
-  #reportRival(seen: string, { leads }: BackupView): void {
+  #reportRival(seen: string, { isLeader }: BackupView): void {
     const { log, clock, logger } = this.#options;
-    if (!leads || this.action().kind === 'enter-standby') return;
+    if (!isLeader || this.action().kind === 'enter-standby') return;
     if (this.#rival?.cluster !== seen) this.#rival = { cluster: seen, sinceMs: clock.monotonicMs() };
     const leftMs = this.#rival.sinceMs + successorMs - clock.monotonicMs();
     if (leftMs > 0) this.#pollAfter(leftMs);
@@ -255,10 +258,10 @@ export class ClusterWatch {
   }
 
   /** Whether a member has bootstrapped `cluster` in its current run, and would add this node. */
-  #isFresh(cluster: string): boolean {
+  #isNewlyBootstrapped(cluster: string): boolean {
     return this.#others()
       .map(announcementOf)
-      .some((other) => !other.isStandalone && other.cluster === cluster && other.founder === 'founded');
+      .some((other) => !other.isStandalone && other.cluster === cluster && other.bootstrapPhase === 'bootstrapped');
   }
 
   #fail(error: Error): void {
@@ -269,7 +272,7 @@ export class ClusterWatch {
 
   #hasLeader(cluster: string): boolean {
     const alive = this.#options.serf.members().filter(({ status }) => status === 'alive');
-    return alive.map(announcementOf).some((member) => member.cluster === cluster && member.leads);
+    return alive.map(announcementOf).some((member) => member.cluster === cluster && member.isLeader);
   }
 
   #logYounger(seen: string): void {

@@ -30,13 +30,13 @@ export interface GossipContext {
   /** Decides whether this node keeps its name against another live node, regardless of the pool. */
   readonly keepsName: (conflict: ConflictReport) => boolean;
   /** Accepts peer connections on the gossip port. Undefined without I/O threads. */
-  readonly takePeer: ((socket: Socket) => void) | undefined;
+  readonly acceptPeerSocket: ((socket: Socket) => void) | undefined;
 }
 
 /** Creates this node's Serf instance without starting it. */
 export function makeGossip(
   options: ResolvedOptions,
-  { security, clock, logger, keepsName, takePeer, rejoinAfterLeave }: GossipContext,
+  { security, clock, logger, keepsName, acceptPeerSocket, rejoinAfterLeave }: GossipContext,
 ): Serf {
   const { serfAddress, id, inMemory, dataDir, advertise, keyringFile } = options;
   return new Serf({
@@ -52,7 +52,9 @@ export function makeGossip(
     ...(security.keyring ? { keyring: security.keyring } : {}),
     ...(keyringFile === undefined ? {} : { keyringFile }),
     keepsName,
-    ...(takePeer && { guest: { firstBytes: [security.tls ? tlsByte : peerPreface[0]!], accept: takePeer } }),
+    ...(acceptPeerSocket && {
+      guest: { firstBytes: [security.tls ? tlsByte : peerPreface[0]!], accept: acceptPeerSocket },
+    }),
     logger,
     clock,
   });

@@ -68,7 +68,8 @@ export class Joiner {
       firstWaitMs,
       lastWaitMs,
       onFound: (address, who) => this.#onFound(address, who),
-      onFault: (address, fault, reason) => this.#onFailure(address, reason === 'closed' ? withCause(fault) : fault),
+      onFault: (address, fault, reason) =>
+        this.#onFailure(address, reason === 'closed' ? withPortAdvice(fault) : fault),
     });
     void this.#seeker.start();
   }
@@ -118,7 +119,7 @@ export class Joiner {
   #logAllUnreachable(): void {
     const fault = this.#addresses.map((address) => this.#faults.get(address)?.fault).join('; ');
     this.#fault = fault;
-    if (!isNew(this.#logged, fault)) return;
+    if (!markLogged(this.#logged, fault)) return;
     const retryNote = `retrying about every ${lastWaitMs / 1000} s`;
     this.#logger.warn(
       { waitsForPeers: true },
@@ -131,18 +132,20 @@ export class Joiner {
     if (isSelf) return;
     const logged = this.#loggedMissing.get(address) ?? new Set();
     this.#loggedMissing.set(address, logged);
-    if (isNew(logged, fault)) this.#logger.info({ address, fault }, 'failed to join a node at this address; retrying');
+    if (markLogged(logged, fault))
+      this.#logger.info({ address, fault }, 'failed to join a node at this address; retrying');
   }
 }
 
-function isNew(logged: Set<string>, fault: string): boolean {
+/** Records an error, and returns whether it should be logged. */
+function markLogged(logged: Set<string>, fault: string): boolean {
   if (logged.has(fault) || logged.size >= maxFaults) return false;
   logged.add(fault);
   return true;
 }
 
 /** Adds the probable reason to the error of a stream that was closed without a reply. */
-function withCause(fault: string): string {
+function withPortAdvice(fault: string): string {
   // The port belongs to another protocol, or the other node has another key, so it closes the stream after the first
   // bytes.
   return (

@@ -25,7 +25,7 @@ const retryMs = 100;
  * continue (`recovery-plan.ts`). Gossip cannot prove this, because it is unauthenticated and any member can claim that
  * another has left.
  *
- *     farewell  { id:u64 | lastTerm:u64 | lastIndex:u64 | hasRecovered:u8 }*
+ *     frame  { id:u64 | lastTerm:u64 | lastIndex:u64 | hasRecovered:u8 }*
  */
 export class LeaveNotices {
   readonly #options: LeaveNoticesOptions;
@@ -113,6 +113,6 @@ export class LeaveNotices {
     const writer = new ByteWriter();
     for (const [id, { lastTerm, lastIndex, hasRecovered }] of this.#known)
       writer.u64(id).u64(lastTerm).u64(lastIndex).u8(Number(hasRecovered));
-    if (links.sendFrame(to, ForwardFrame.farewell, writer.copy()) === 'sent') this.#isSent = true;
+    if (links.sendFrame(to, ForwardFrame.leaveNotices, writer.copy()) === 'sent') this.#isSent = true;
   }
 }

@@ -15,7 +15,7 @@ export class LeaveRequests {
     return new Set(this.#untilMs.keys());
   }
 
-  isUnanswered(id: number): boolean {
+  isPending(id: number): boolean {
     return this.#pending.has(id);
   }
 
@@ -32,28 +32,30 @@ export class LeaveRequests {
     return promise;
   }
 
-  removed(id: number): void {
+  /** Completes the request of a member that has been removed. */
+  resolve(id: number): void {
     this.#untilMs.delete(id);
     this.#pending.get(id)?.resolve();
     this.#pending.delete(id);
   }
 
-  failed(id: number, error: unknown): void {
+  /** Fails the pending response. The request remains recorded, so the leader tries the removal again. */
+  reject(id: number, error: unknown): void {
     this.#pending.get(id)?.reject(error);
     this.#pending.delete(id);
   }
 
   /** Rejects and forgets the requests that have expired by this time. */
-  refuseExpired(nowMs: number, error: () => Error): void {
+  rejectExpired(nowMs: number, error: () => Error): void {
     for (const [id, untilMs] of this.#untilMs) {
       if (untilMs > nowMs) continue;
       this.#untilMs.delete(id);
-      this.failed(id, error());
+      this.reject(id, error());
     }
   }
 
   /** Rejects all requests. The members resend them to the next leader. */
-  refuseAll(error: () => Error): void {
-    this.refuseExpired(Number.POSITIVE_INFINITY, error);
+  rejectAll(error: () => Error): void {
+    this.rejectExpired(Number.POSITIVE_INFINITY, error);
   }
 }

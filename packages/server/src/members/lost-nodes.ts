@@ -67,17 +67,18 @@ export class LostNodes {
     const gossip = this.#options.gossip();
     const known = new Set([...gossip.map(({ name }) => name), ...this.#options.members()]);
     const announced = gossip.flatMap(({ status, lostNodes = [] }) => (status === 'alive' ? lostNodes : []));
-    return [...this.#observed(), ...new Set(announced.filter((name) => !known.has(name)))];
+    return [...this.#locallyObserved(), ...new Set(announced.filter((name) => !known.has(name)))];
   }
 
   /** Call this after each change in gossip. */
   announce(): void {
     // In a large cluster, a tag from every node would flood gossip.
-    const names = this.#options.isVoter() ? this.#observed() : [];
+    const names = this.#options.isVoter() ? this.#locallyObserved() : [];
     this.#options.announce(names.length > 0 ? names : undefined);
   }
 
-  #observed(): string[] {
+  /** Returns the names of the lost nodes that this node itself saw fail. */
+  #locallyObserved(): string[] {
     const members = this.#options.members();
     if (members.length === 0) return [];
     const isLost = ({ name, raftId, status }: GossipNode): boolean =>

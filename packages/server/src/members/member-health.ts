@@ -48,7 +48,7 @@ export class MemberHealth {
   }
 
   /** Whether every member responded in the last interval and has disk space. */
-  get isGood(): boolean {
+  get isHealthy(): boolean {
     for (const count of this.#unfit.values()) if (count > 0) return false;
     return true;
   }

@@ -17,9 +17,9 @@ export interface NearbyLogOptions {
 /** How often this node checks whether it needs a source. */
 const pollIntervalMs = 250;
 /** The polling interval on a voter, which only needs to notice a demotion. */
-const votingMs = 1_000;
+const voterPollIntervalMs = 1_000;
 /** Delay between a response and the next request while no client reads from this node. */
-const paceMs = 10;
+const idleRequestDelayMs = 10;
 /** Response timeout. A healthy source responds within two seconds even if it has no new entries. */
 const responseTimeoutMs = 3_000;
 /** How long a source that has failed is avoided, in milliseconds. */
@@ -59,7 +59,7 @@ export class NearbyLog {
     this.#pulse = new Pulse({
       clock: options.clock,
       intervalMs: pollIntervalMs,
-      quietMs: () => votingMs,
+      quietMs: () => voterPollIntervalMs,
       quietAfter: 1,
       run: () => {
         this.#poll();
@@ -116,7 +116,7 @@ export class NearbyLog {
     if (this.#requestedMs !== undefined && clock.monotonicMs() - this.#requestedMs < responseTimeoutMs) return;
     if (this.#requestedMs !== undefined && this.#source !== undefined) this.#avoid(this.#source);
     this.#requestedMs = undefined;
-    this.#source = this.#choose();
+    this.#source = this.#chooseSource();
     this.#request();
   }
 
@@ -140,7 +140,7 @@ export class NearbyLog {
     this.#readRounds = readRounds;
     if (hasReaders) return this.#request();
     this.#cancelRequest?.();
-    this.#cancelRequest = clock.after(paceMs, () => this.#request());
+    this.#cancelRequest = clock.after(idleRequestDelayMs, () => this.#request());
   }
 
   #request(): void {
@@ -154,7 +154,7 @@ export class NearbyLog {
   }
 
   /** Chooses a source. Returns undefined if this node is a voter or has no leader, or if no voter is suitable. */
-  #choose(): number | undefined {
+  #chooseSource(): number | undefined {
     const { log, links, membership, zone, clock } = this.#options;
     const { confState } = log.node.status();
     if (log.leader() === 0 || !this.#isLearner) return undefined;

@@ -7,9 +7,10 @@ interface Socket {
   readonly isLocal: boolean;
 }
 
-const listening = '0A';
+/** The state of a listening TCP socket in `/proc/net/tcp`. */
+const listenState = '0A';
 /** Lower ports belong to system services. */
-const firstPort = 1_024;
+const firstUserPort = 1_024;
 
 /**
  * Whether another local process may be a gossip node, judging by a port that is open for both TCP and UDP. A node bound
@@ -20,7 +21,7 @@ export async function mayHaveNeighbours(host: string, ownPort: number): Promise<
   try {
     const [tcp, udp] = await Promise.all(['tcp', 'udp'].map(socketsOf));
     const ports = new Set(udp!.map(({ port }) => port));
-    return tcp!.some(({ port, isLocal }) => isLocal && port >= firstPort && port !== ownPort && ports.has(port));
+    return tcp!.some(({ port, isLocal }) => isLocal && port >= firstUserPort && port !== ownPort && ports.has(port));
   } catch {
     // Only Linux has these tables.
     return true;
@@ -44,7 +45,7 @@ export function parseSockets(table: string, isTcp: boolean): readonly Socket[] {
     .split('\n')
     .slice(1)
     .map((line) => line.trim().split(/\s+/))
-    .filter((columns) => columns.length > 3 && (!isTcp || columns[3] === listening))
+    .filter((columns) => columns.length > 3 && (!isTcp || columns[3] === listenState))
     .map((columns) => {
       const [address = '', port = ''] = columns[1]!.split(':');
       // Addresses are in host byte order, so 127.0.0.1 ends with 7F.

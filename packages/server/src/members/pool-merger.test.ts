@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import type { Member } from '@dcache/serf';
 import { HandClock, turn } from '@dcache/testing';
-import type { Stranger } from '../peers/peers.js';
+import type { ForeignNode } from '../peers/peers.js';
 import { PoolMerger } from './pool-merger.js';
 
 function make() {
@@ -24,7 +24,7 @@ function make() {
   };
   const merger = new PoolMerger(serf, clock, silentLogger);
   /** A node answers at the address of a member, with this name and gossip port. */
-  const meet = (name: string, told: Partial<Stranger> = {}): void =>
+  const meet = (name: string, told: Partial<ForeignNode> = {}): void =>
     merger.mergeAt(name, { host: 'cache-1.local', port: 9000, name, ...told });
   return { clock, joined, signals, state, merger, meet };
 }

@@ -1,6 +1,6 @@
 import { type Clock, formatAddress, type Logger } from '@dcache/base';
 import type { Serf } from '@dcache/serf';
-import type { Stranger } from '../peers/peers.js';
+import type { ForeignNode } from '../peers/peers.js';
 
 /** Timeout for an attempt, and pause before the same node is contacted again, in milliseconds. */
 const joinTimeoutMs = 2_000;
@@ -38,10 +38,15 @@ export class PoolMerger {
    * gossip knows for the member, alive or not, or else the gossip port that the node has sent. Does nothing if it was
    * contacted recently.
    */
-  mergeAt(name: string, stranger: Stranger | undefined): void {
-    if (this.#isStopped || stranger?.name !== name || this.#contacted.has(name) || this.#contacted.size >= maxContacted)
+  mergeAt(name: string, foreignNode: ForeignNode | undefined): void {
+    if (
+      this.#isStopped ||
+      foreignNode?.name !== name ||
+      this.#contacted.has(name) ||
+      this.#contacted.size >= maxContacted
+    )
       return;
-    const address = this.#addressOf(stranger);
+    const address = this.#addressOf(foreignNode);
     if (address === undefined) return;
     const abort = new AbortController();
     const cancelTimeout = this.#clock.after(joinTimeoutMs, () =>
@@ -65,7 +70,7 @@ export class PoolMerger {
     this.#contacted.clear();
   }
 
-  #addressOf({ name, host, port }: Stranger): string | undefined {
+  #addressOf({ name, host, port }: ForeignNode): string | undefined {
     const member = this.#serf.member(name);
     if (member?.port === port) return formatAddress(member.address, port);
     // If the member is alive elsewhere, two nodes would have the same name, and the new one would lose it.

@@ -32,8 +32,8 @@ function view(change: Partial<MembershipView> & { voters?: number[]; learners?: 
         ? { name: `n${id}`, rpcAddr: `127.0.0.1:${id}` }
         : undefined,
     gossip: [member(1)],
-    proved: new Set(change.gossip),
-    placed: change.proved ?? new Set(change.gossip),
+    authenticated: new Set(change.gossip),
+    relocated: change.authenticated ?? new Set(change.gossip),
     caughtUp: new Set(),
     active: new Set(change.voters ?? []),
     // By default, an inactive member has been silent for some time.
@@ -46,7 +46,7 @@ function view(change: Partial<MembershipView> & { voters?: number[]; learners?: 
     hasStopped: () => false,
     voterLimit: 5,
     nowMs: 1000,
-    missedSinceMs: () => 0,
+    missingSinceMs: () => 0,
     removeFailedAfterMs: 500,
     ...change,
   };
@@ -65,11 +65,11 @@ test('a new node first becomes a learner, and a voter when it has caught up', ()
 
 test('a node that has not proved its identity is neither added nor moved', () => {
   const gossip = [member(1), member(2), member(3)];
-  const change = nextChange(view({ gossip, proved: new Set([gossip[2]!]) }));
+  const change = nextChange(view({ gossip, authenticated: new Set([gossip[2]!]) }));
   assert.equal(change?.type === 'add-learner' && change.id, 3, 'the one that has is not kept waiting');
   const elsewhere = [member(1), { ...member(2), rpcAddr: '127.0.0.1:99' }];
-  assert.equal(nextChange(view({ voters: [1, 2], gossip: elsewhere, proved: new Set() })), undefined);
-  assert.equal(nextChange(view({ voters: [1, 2], gossip: elsewhere, placed: new Set() })), undefined, 'not there');
+  assert.equal(nextChange(view({ voters: [1, 2], gossip: elsewhere, authenticated: new Set() })), undefined);
+  assert.equal(nextChange(view({ voters: [1, 2], gossip: elsewhere, relocated: new Set() })), undefined, 'not there');
 });
 
 test("a claim to a member's Raft id under another name has no effect on the member", () => {
@@ -86,7 +86,7 @@ test("a claim to a member's Raft id under another name has no effect on the memb
         [claim, ...own],
         [...own, claim],
       ])
-        assert.equal(nextChange(view({ voters, active, gossip, proved: new Set(gossip) })), undefined);
+        assert.equal(nextChange(view({ voters, active, gossip, authenticated: new Set(gossip) })), undefined);
   const learner = { voters: [1], learners: [2], caughtUp: new Set([2]), active: new Set([1, 2]) };
   assert.equal(nextChange(view({ ...learner, gossip: [member(1), member(2, 'alive', 'evil')] })), undefined);
 });
@@ -94,13 +94,19 @@ test("a claim to a member's Raft id under another name has no effect on the memb
 test('a node with the name of a member replaces it only after it has proved this name', () => {
   const gossip = [member(1), member(9, 'alive', 'n2'), member(3)];
   const claimed = { voters: [1, 2, 3], gossip, active: new Set([1, 2, 3]), nowMs: 1 };
-  assert.equal(nextChange(view({ ...claimed, proved: new Set([gossip[2]!]) })), undefined);
+  assert.equal(nextChange(view({ ...claimed, authenticated: new Set([gossip[2]!]) })), undefined);
   assert.equal(nextChange(view(claimed))?.type, 'remove');
 });
 
 test('a silent member is removed when its name is alive in another cluster, because clients would be sent there', () => {
   const gossip = [member(1), { ...member(9, 'alive', 'n2'), cluster: 'other' }, member(3)];
-  const silent = { voters: [1, 2, 3], gossip, active: new Set([1, 3]), nowMs: 1, proved: new Set<GossipMember>() };
+  const silent = {
+    voters: [1, 2, 3],
+    gossip,
+    active: new Set([1, 3]),
+    nowMs: 1,
+    authenticated: new Set<GossipMember>(),
+  };
   assert.deepEqual(nextChange(view(silent)), { type: 'remove', id: 2, why: 'it was restarted as 9' });
   assert.equal(nextChange(view({ ...silent, active: new Set([1, 2, 3]) })), undefined, 'it answers');
   assert.equal(nextChange(view({ ...silent, active: new Set([1]) })), undefined, 'too few are left');
@@ -112,7 +118,7 @@ test('a member without a response since the last quorum check does not count as 
     voters,
     active: new Set([1, 3]),
     silent: new Set<number>(),
-    proved: new Set<GossipMember>(),
+    authenticated: new Set<GossipMember>(),
     nowMs: 9_999,
   };
   for (const claim of [[member(2, 'left')], [member(2, 'failed')], [member(9, 'alive', 'n2')], []])
@@ -137,8 +143,8 @@ test('a member that left is removed when it is silent; a failed one after the gr
 
 test('the grace time also applies to a member that gossip has never reported', () => {
   const gone = { voters: [1, 2, 3], gossip: [member(1), member(3)], active: new Set([1, 3]) };
-  assert.equal(nextChange(view({ ...gone, missedSinceMs: () => 900 })), undefined);
-  assert.equal(nextChange(view({ ...gone, missedSinceMs: () => 100 }))?.type, 'remove');
+  assert.equal(nextChange(view({ ...gone, missingSinceMs: () => 900 })), undefined);
+  assert.equal(nextChange(view({ ...gone, missingSinceMs: () => 100 }))?.type, 'remove');
 });
 
 test('a node that returned with a new id replaces the old one', () => {

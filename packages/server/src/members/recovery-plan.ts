@@ -88,24 +88,24 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   if (2 * lost.length < voters.length) return { obstacle: '' };
 
   // An acknowledged write is on a majority. So among half of the voters, the newest log contains all of them.
-  const isHalf = (counts: (id: NodeId) => boolean): boolean =>
+  const holdsForHalf = (counts: (id: NodeId) => boolean): boolean =>
     configurations.every((config) => 2 * config.voters.filter(counts).length >= config.voters.length);
-  const isHalfRunning = isHalf(isRunning);
-  const competes = (id: NodeId): boolean =>
+  const isHalfRunning = holdsForHalf(isRunning);
+  const isCandidate = (id: NodeId): boolean =>
     !isHalfRunning || configurations.some((config) => config.voters.includes(id));
-  if (!competes(selfId)) return { obstacle: 'the remaining voters can elect a leader' };
-  const obstacle = findObstacle(view, competes);
+  if (!isCandidate(selfId)) return { obstacle: 'the remaining voters can elect a leader' };
+  const obstacle = findObstacle(view, isCandidate);
   if (obstacle !== undefined) return { obstacle };
   if (view.isForced) return { lost, keepsData: true };
 
   // A leave notice counts as a vote for any log that is at least as new, unless a lost member led without a majority.
   const isCovered = (id: NodeId): boolean =>
-    isRunning(id) || compare(leaveNotices.get(id) ?? unknownLogEnd, view.own) <= 0;
+    isRunning(id) || compareLogs(leaveNotices.get(id) ?? unknownLogEnd, view.own) <= 0;
   // With the vote of the backup, a lost partner may have continued alone. Only the backup knows that.
   if (view.hasWitness && configurations.some((config) => config.voters.length === 2 && !config.voters.every(isCovered)))
     return { lost, keepsData: false };
   const mayHaveLed = (id: NodeId): boolean => !isCovered(id) && (leaveNotices.get(id)?.hasRecovered ?? true);
-  return { lost, keepsData: isHalfRunning || (isHalf(isCovered) && ![...voters, ...learners].some(mayHaveLed)) };
+  return { lost, keepsData: isHalfRunning || (holdsForHalf(isCovered) && ![...voters, ...learners].some(mayHaveLed)) };
 }
 
 /**
@@ -116,14 +116,17 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
  */
 export type LogRank = 'complete' | 'behind' | 'unknown';
 
-/** Half of the voters overlap every majority, so the newest log among them has every acknowledged write. */
+/**
+ * Compares this node's log with the reported logs. Half of the voters overlap every majority, so the newest log among
+ * them has every acknowledged write.
+ */
 export function rankLog(view: Pick<RecoveryView, 'selfId' | 'own' | 'confState' | 'pending' | 'reports'>): LogRank {
   const { selfId, own, confState, pending, reports } = view;
   const sets = [confState, ...pending]
     .flatMap(({ voters, votersOutgoing }) => [voters, votersOutgoing])
     .filter(({ length }) => length > 0);
   const isVoter = (id: NodeId): boolean => sets.some((voters) => voters.includes(id));
-  if ([...reports].some(([id, report]) => isVoter(id) && compare(report, own) > 0)) return 'behind';
+  if ([...reports].some(([id, report]) => isVoter(id) && compareLogs(report, own) > 0)) return 'behind';
   if (!isVoter(selfId) || [...reports.values()].some(({ hasLeader }) => hasLeader)) return 'unknown';
   const surplus = sets.map(
     (voters) => 2 * voters.filter((id) => id === selfId || reports.has(id)).length - voters.length,
@@ -139,7 +142,7 @@ function isRestarted({ identityOf, gossip }: RecoveryView, id: NodeId): boolean 
 }
 
 /** Returns why this node must not recover: another node may have newer information, or takes precedence. */
-function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): string | undefined {
+function findObstacle(view: RecoveryView, isCandidate: (id: NodeId) => boolean): string | undefined {
   const { selfId, own, confState, gossip, reports, leaveNotices } = view;
   const { voters, learners } = confState;
   for (const { name, status, raftId } of gossip) {
@@ -148,9 +151,9 @@ function findObstacle(view: RecoveryView, competes: (id: NodeId) => boolean): st
     if (!report) return unresponsiveObstacle(name);
     if (report.hasLeader) return `${name} still has a leader`;
     if (!report.isInMemory && !view.isForced) return `${name} keeps its log on disk`;
-    if (!competes(raftId)) continue;
+    if (!isCandidate(raftId)) continue;
     // With the same log, a node that knows more of it to be committed can have other voters.
-    const order = compare(report, own) || report.commitIndex - own.commitIndex;
+    const order = compareLogs(report, own) || report.commitIndex - own.commitIndex;
     if (order > 0) return `${name} has a newer log, and is responsible for the recovery`;
     // Break ties so that only one learner tries to lead, because it may not need any votes.
     const isBefore = voters.includes(raftId) || (learners.includes(raftId) && raftId < selfId);
@@ -166,6 +169,6 @@ const unresponsiveObstacle = (name: string | NodeId): string => `${name} is not 
 const unknownLogEnd: LogEnd = { lastTerm: Number.POSITIVE_INFINITY, lastIndex: 0 };
 
 /** Positive if `log` is newer, as in an election. (Raft §5.4.1) */
-function compare(log: LogEnd, other: LogEnd): number {
+function compareLogs(log: LogEnd, other: LogEnd): number {
   return log.lastTerm - other.lastTerm || log.lastIndex - other.lastIndex;
 }

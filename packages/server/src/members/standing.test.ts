@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { GossipMember } from './membership-view.js';
-import { hasDeadVoter, isVoteNeeded, type Standing } from './standing.js';
+import { hasDeadVoter, isVoteNeeded, type VoterView } from './standing.js';
 
-/** A letter for each voter: it runs (`r`), is down (`d`) or stops (`s`). This node is the first one, or else a learner. */
-function standingOf(voters: string, isLearner = false): Standing {
+/**
+ * A letter for each voter: it runs (`r`), is down (`d`) or stops (`s`). This node is the first one, or else a learner.
+ */
+function standingOf(voters: string, isLearner = false): VoterView {
   const ids = [...voters].map((_, at) => at + 1);
   const member = (raftId: number) =>
     ({ raftId, status: 'alive', mayVote: true, voterLimit: 5, isStopping: voters[raftId - 1] === 's' }) as GossipMember;

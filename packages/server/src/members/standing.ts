@@ -3,7 +3,7 @@ import type { GossipMember } from './membership-view.js';
 import { canSurviveMore } from './voters.js';
 
 /** The view of the voters that is available on every member, including followers. */
-export interface Standing {
+export interface VoterView {
   readonly selfId: number;
   readonly leader: number;
   readonly confState: Pick<ConfState, 'voters' | 'learners'>;
@@ -13,11 +13,11 @@ export interface Standing {
 }
 
 /** Whether the leader still needs to demote a dead voter to reach the fault tolerance that the running nodes allow. */
-export function hasDeadVoter(standing: Standing): boolean {
-  const { selfId, leader, confState, gossip } = standing;
+export function hasDeadVoter(view: VoterView): boolean {
+  const { selfId, leader, confState, gossip } = view;
   const memberOf = (id: number): GossipMember | undefined => gossip.find(({ raftId }) => raftId === id);
   const spare = confState.learners.includes(selfId) && memberOf(selfId)?.mayVote ? 1 : 0;
-  const running = runningVoters(standing).length;
+  const running = runningVoters(view).length;
   return canSurviveMore(confState.voters.length, running, spare, memberOf(leader)?.voterLimit ?? 1);
 }
 
@@ -25,18 +25,18 @@ export function hasDeadVoter(standing: Standing): boolean {
  * Whether this node must delay its shutdown, because another voter is down or stopping and the rest would not be a
  * majority. If several voters are stopping, lower IDs go first. If all are stopping, none waits.
  */
-export function isVoteNeeded(standing: Standing): boolean {
-  const { selfId, confState, gossip } = standing;
+export function isVoteNeeded(view: VoterView): boolean {
+  const { selfId, confState, gossip } = view;
   const { voters } = confState;
   const isStopping = (id: number): boolean =>
     id === selfId || gossip.some((member) => member.raftId === id && member.isStopping);
-  const running = runningVoters(standing);
+  const running = runningVoters(view);
   if (!voters.includes(selfId) || 2 * running.length <= voters.length || running.every(isStopping)) return false;
   const rest = running.filter((id) => id > selfId || !isStopping(id)).length;
   return rest + 1 < voters.length && 2 * rest <= voters.length;
 }
 
-function runningVoters({ selfId, confState, gossip, isConnected }: Standing): readonly number[] {
+function runningVoters({ selfId, confState, gossip, isConnected }: VoterView): readonly number[] {
   const isRunning = (id: number): boolean =>
     id === selfId || gossip.some((member) => member.raftId === id && member.status === 'alive' && isConnected(member));
   return confState.voters.filter(isRunning);

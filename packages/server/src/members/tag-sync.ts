@@ -24,11 +24,11 @@ export class TagSync {
   /** Resolves when the exchanges that this call has started have ended. Never rejects. */
   async send(): Promise<void> {
     const own = this.#serf.localMember().name;
-    const leads = (member: Member): number => (announcementOf(member).leads ? 1 : 0);
+    const priorityOf = (member: Member): number => (announcementOf(member).isLeader ? 1 : 0);
     const receivers = this.#serf
       .members()
       .filter((member) => member.name !== own && member.status === 'alive' && announcementOf(member).raftId)
-      .sort((a, b) => leads(b) - leads(a));
+      .sort((a, b) => priorityOf(b) - priorityOf(a));
     const addresses = receivers.slice(0, maxReceivers).map(({ address, port }) => formatAddress(address, port));
     await Promise.all(addresses.map((address) => this.#exchange(address)));
   }

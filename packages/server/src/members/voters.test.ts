@@ -54,8 +54,8 @@ function viewOf({
     forsaken: new Set(),
     identityOf: (id) => ({ name: `n${id}`, rpcAddr: '' }),
     gossip,
-    proved: new Set(gossip),
-    placed: new Set(),
+    authenticated: new Set(gossip),
+    relocated: new Set(),
     caughtUp: well,
     active: well,
     silent: failed,
@@ -67,7 +67,7 @@ function viewOf({
     hasStopped: () => false,
     voterLimit: limit,
     nowMs: 1_000,
-    missedSinceMs: () => 0,
+    missingSinceMs: () => 0,
     removeFailedAfterMs: 30_000,
   };
 }
@@ -173,7 +173,7 @@ test('with discovery, the second member votes, too, and keeps its vote', () => {
   const change = (options: Options): string | undefined => {
     const view = viewOf(options);
     const gossip = view.gossip.map((member) => ({ ...member, usesDiscovery: true }));
-    const next = nextChange({ ...view, gossip, proved: new Set(gossip) });
+    const next = nextChange({ ...view, gossip, authenticated: new Set(gossip) });
     return next && `${next.type} ${next.id}`;
   };
   assert.equal(change({ voters: 'a', learners: 'a' }), 'promote 2');

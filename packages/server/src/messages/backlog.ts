@@ -29,6 +29,7 @@ export interface Slice {
 
 export const noPosition: Position = { term: 0, number: 0, coveredIndex: 0 };
 
+/** Whether two positions are equal. */
 export const isSame = (a: Position, b: Position): boolean => a.term === b.term && a.number === b.number;
 
 export const isLater = (a: Position, b: Position): boolean =>

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { continuationOf } from './continuation.js';
-import { Standing } from './stream-codec.js';
+import { BacklogState } from './stream-codec.js';
 
-function continues(members: number, isOnlyVoter: boolean, ...standings: (keyof typeof Standing)[]): boolean {
+function continues(members: number, isOnlyVoter: boolean, ...standings: (keyof typeof BacklogState)[]): boolean {
   const start = { term: 1, number: 5, coveredIndex: 0 };
   const slice = { after: start, start, batches: [] } as never;
-  const reports = standings.map((name) => ({ standing: Standing[name], slice }));
+  const reports = standings.map((name) => ({ backlogState: BacklogState[name], slice }));
   return continuationOf({ term: 2, members, isOnlyVoter, publishingIndex: 0, reports }) !== undefined;
 }
 

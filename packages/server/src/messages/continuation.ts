@@ -1,5 +1,5 @@
 import { endOf, isLater, type Slice } from './backlog.js';
-import { type Report, Standing } from './stream-codec.js';
+import { BacklogState, type Report } from './stream-codec.js';
 
 /** What a new leader knows while it collects the backlogs. */
 export interface Collected {
@@ -13,7 +13,7 @@ export interface Collected {
   /** The index of the last log entry of an earlier term whose script or transaction has published. */
   readonly publishingIndex: number;
   /** At most one for each member, beginning with that of the leader. */
-  readonly reports: readonly Pick<Report, 'standing' | 'slice'>[];
+  readonly reports: readonly Pick<Report, 'backlogState' | 'slice'>[];
 }
 
 /**
@@ -25,9 +25,9 @@ export interface Collected {
  * leader fails in between. `publishingIndex` detects that case.
  */
 export function continuationOf({ term, members, isOnlyVoter, publishingIndex, reports }: Collected): Slice | undefined {
-  const complete = reports.filter(({ standing }) => standing !== Standing.incomplete);
+  const complete = reports.filter(({ backlogState }) => backlogState !== BacklogState.incomplete);
   const hasPreviousLeader = reports.some(
-    ({ standing, slice }) => standing === Standing.sequencer && endOf(slice).term === term - 1,
+    ({ backlogState, slice }) => backlogState === BacklogState.sequencer && endOf(slice).term === term - 1,
   );
   // The report of a learner proves nothing after a restart of the only voter, which delivers without a second copy.
   const isSurvivor = members === 2 && isOnlyVoter && complete[0] === reports[0];

@@ -10,10 +10,13 @@ interface Progress {
   sent: Position;
   /** The number of the last batch that it has acknowledged in this term. */
   matchNumber: number;
-  /** The tokens of the last frame, of the last answered frame, and of the last frame before `sent` was corrected. */
+  /** The flow control token (see `Append`) of the last frame sent. */
   sentToken: number;
+  /** The token of the last acknowledged frame. */
   ackedToken: number;
+  /** The value of `sentToken` at the last rewind. Rejections of frames up to this token are stale. */
   rewoundToken: number;
+  /** The `floor` in the last frame sent. */
   sentFloor: number;
   /** Whether a send has failed. The follower then gets only probes until it acknowledges one. */
   isBlocked: boolean;
@@ -65,7 +68,7 @@ export class FanOut {
    * connection.
    */
   flush(): void {
-    for (const [id, progress] of this.#followers) this.#continue(id, progress);
+    for (const [id, progress] of this.#followers) this.#sendNewBatches(id, progress);
   }
 
   /** Sends an empty frame to each follower that may lack something. Returns false if there is none. */
@@ -92,7 +95,7 @@ export class FanOut {
       progress.matchNumber = 0;
       progress.rewoundToken = progress.sentToken;
     }
-    this.#continue(from, progress);
+    this.#sendNewBatches(from, progress);
     return progress.matchNumber;
   }
 
@@ -102,7 +105,7 @@ export class FanOut {
     if (progress) progress.matchNumber = 0;
   }
 
-  #continue(id: number, progress: Progress): void {
+  #sendNewBatches(id: number, progress: Progress): void {
     const { backlog, windowBytes } = this.#options;
     while (
       !progress.isBlocked &&

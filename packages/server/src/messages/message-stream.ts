@@ -8,11 +8,11 @@ import { Backlog, type Batch, isLater, isSame, type Position, type Slice } from 
 import { Sequencer, type StreamMembers } from './sequencer.js';
 import {
   type Append,
+  BacklogState,
   decodeStreamFrame,
   encodeStreamFrame,
   FrameType,
   type Report,
-  Standing,
   type StreamFrame,
 } from './stream-codec.js';
 
@@ -36,7 +36,7 @@ export interface MessageStreamOptions {
 }
 
 /** The request of this node that is not in its stream yet. */
-interface Pending {
+interface PendingRequest {
   readonly request: number;
   readonly body: Uint8Array;
   readonly untilMs: number;
@@ -68,27 +68,38 @@ const noListener: StreamListener = { count: () => new Uint8Array(), deliver: () 
  * batch 9. B resends its pending request, and C numbers it unless batch 8 was that request.
  */
 export class MessageStream implements RespStream {
+  /**
+   * The marker (ASCII `m`) carried by each log entry whose script or transaction publishes. It lets a new leader detect
+   * that the entry's messages were lost.
+   */
   readonly receipt: Uint8Array = Uint8Array.of(0x6d);
   readonly backlogBytes: number;
   listener: StreamListener = noListener;
   readonly #options: MessageStreamOptions;
   readonly #backlog: Backlog;
-  readonly #origin = randomInt(1, 2 ** 48 - 1);
+  /** A random ID for this process. Together with a request number, it identifies this node's batches in the stream. */
+  readonly #originId = randomInt(1, 2 ** 48 - 1);
   #members: StreamMembers = { followers: [], hasOtherVoter: true };
   /** Set from this node's election until a later leader continues the stream. */
   #sequencer: Sequencer | undefined;
   /** The highest term of a leader whose frame this node has answered, or in which it has led. */
   #term = 0;
   /** The leader of `#term` once this node has caught up with its stream, and 0 until then. */
-  #source = 0;
+  #syncedLeader = 0;
   /** The last term in which this node was elected without the voters that had lost their logs. */
   #recoveryTerm = 0;
-  #isComplete = false;
+  /**
+   * Whether the backlog has every batch that this node ever acknowledged. False after a restart or a gap, until the
+   * node catches up.
+   */
+  #isBacklogComplete = false;
+  /** The index of the last applied log entry that published messages. */
   #publishingIndex = 0;
+  /** The number of this node's latest request. */
   #lastRequest = 0;
   /** The last term in which a request of this node was numbered. */
   #numberedTerm = 0;
-  #pending: Pending | undefined;
+  #pending: PendingRequest | undefined;
   #cancelTick: (() => void) | undefined;
   #isStopped = false;
 
@@ -98,32 +109,37 @@ export class MessageStream implements RespStream {
     this.#backlog = new Backlog(options.backlogBytes);
   }
 
+  /** Whether messages must go through the stream. False on a leader without followers. */
   get isUsed(): boolean {
     const isAlone = this.isOpen && this.#sequencer !== undefined && this.#members.followers.length === 0;
     return !isAlone;
   }
 
+  /** Whether this node has caught up with the current leader's stream. */
   get isOpen(): boolean {
-    return this.#source !== 0 && this.#term === this.#options.log.leaderTerm;
+    return this.#syncedLeader !== 0 && this.#term === this.#options.log.leaderTerm;
   }
 
   get remoteLeader(): number | undefined {
-    return this.#source === 0 || this.#sequencer ? undefined : this.#source;
+    return this.#syncedLeader === 0 || this.#sequencer ? undefined : this.#syncedLeader;
   }
 
+  /** Asks the leader to add a batch. Only one request may be pending; `listener` receives its outcome. */
   send(body: Uint8Array): void {
     const untilMs = this.#options.clock.monotonicMs() + this.#options.requestTimeoutMs;
     this.#pending = { request: ++this.#lastRequest, body, untilMs, wasSent: false, sentAt: undefined };
     this.#sendPending();
-    this.#wake();
+    this.#scheduleTick();
   }
 
+  /** On the leader, adds the messages of the log entry that was just applied. */
   sendCommitted(bodies: readonly Uint8Array[]): void {
     for (const [at, body] of bodies.entries())
       this.#sequencer?.add(body, at === bodies.length - 1 ? this.#publishingIndex : 0);
-    this.#wake();
+    this.#scheduleTick();
   }
 
+  /** Resolves when this node has delivered the messages of all applied entries, or after the request timeout. */
   async committedDelivered(): Promise<void> {
     const index = this.#publishingIndex;
     await this.#waitWhile(
@@ -138,31 +154,31 @@ export class MessageStream implements RespStream {
     const { isSettled, leaderTerm } = this.#options.log;
     // Start leading here if needed: a busy log can reject the barrier in `onLeaderChange` and run a script before the
     // retry.
-    if (isSettled && leaderTerm > this.#term) this.#lead(leaderTerm);
+    if (isSettled && leaderTerm > this.#term) this.#startSequencer(leaderTerm);
     if (leaderTerm === this.#sequencer?.term) this.#sequencer.checkCovered();
     this.#publishingIndex = index;
-    if (this.#sequencer) this.#wake();
+    if (this.#sequencer) this.#scheduleTick();
   }
 
-  /** Throws a `BytesError`. */
+  /** Handles a stream frame from a peer. Throws a `BytesError` if it is malformed. */
   receive(from: number, payload: Uint8Array): void {
     const frame = decodeStreamFrame(payload);
     if (frame.term < this.#term) return;
     const sequencer = frame.term === this.#sequencer?.term ? this.#sequencer : undefined;
-    if (sequencer) this.#wake();
+    if (sequencer) this.#scheduleTick();
     switch (frame.type) {
       case FrameType.request:
-        return sequencer?.takeRequest(from, frame);
+        return sequencer?.handleRequest(from, frame);
       case FrameType.ack:
-        return sequencer?.takeAck(from, frame);
+        return sequencer?.handleAck(from, frame);
       case FrameType.report:
-        return sequencer?.takeReport(from, frame);
+        return sequencer?.handleReport(from, frame);
       case FrameType.collect:
         this.#enterTerm(frame.term);
-        return void this.#send(from, this.#report(frame.position));
+        return void this.#send(from, this.#buildReport(frame.position));
       case FrameType.append:
         this.#enterTerm(frame.term);
-        return this.#follow(from, frame);
+        return this.#handleAppend(from, frame);
     }
   }
 
@@ -175,7 +191,7 @@ export class MessageStream implements RespStream {
       if (log.status().forsaken.size > 0) this.#recoveryTerm = term;
       const retry = (): void => void clock.after(tickMs, () => !this.#isStopped && this.onLeaderChange());
       Promise.resolve(log.settled()).then(
-        () => log.leaderTerm === term && term > this.#term && this.#lead(term),
+        () => log.leaderTerm === term && term > this.#term && this.#startSequencer(term),
         retry,
       );
     }
@@ -183,7 +199,7 @@ export class MessageStream implements RespStream {
 
   /** Call this when the members change, and with the ID of a node to which a connection has opened. */
   membersChanged(reconnected?: number): void {
-    if (reconnected === this.#source) this.#sendPending();
+    if (reconnected === this.#syncedLeader) this.#sendPending();
     if (!this.#sequencer || !this.#options.log.isLeader) return;
     const { log } = this.#options;
     const { voters, votersOutgoing, learners } = log.status().confState;
@@ -193,12 +209,12 @@ export class MessageStream implements RespStream {
       hasOtherVoter: followers.some((id) => !learners.includes(id)),
     };
     this.#sequencer.membersChanged(reconnected);
-    this.#wake();
+    this.#scheduleTick();
   }
 
   /** Call this when a connection to a node ends. */
   linkDown(id: number): void {
-    if (this.#pending && id === this.#source) this.#pending.sentAt = undefined;
+    if (this.#pending && id === this.#syncedLeader) this.#pending.sentAt = undefined;
   }
 
   /** On a node that has just transferred its leadership: resolves when the new leader continues the stream. */
@@ -211,7 +227,7 @@ export class MessageStream implements RespStream {
     this.#isStopped = true;
     this.#sequencer?.retire();
     this.#cancelTick?.();
-    this.#giveUp('unsent');
+    this.#failPending('unsent');
   }
 
   async #waitWhile(isNeeded: () => boolean, maxMs: number): Promise<void> {
@@ -223,11 +239,11 @@ export class MessageStream implements RespStream {
   #enterTerm(term: number): void {
     if (term <= this.#term) return;
     this.#term = term;
-    this.#source = 0;
+    this.#syncedLeader = 0;
     this.#sequencer?.retire();
   }
 
-  #lead(term: number): void {
+  #startSequencer(term: number): void {
     this.#enterTerm(term);
     this.#sequencer = new Sequencer(
       {
@@ -240,22 +256,23 @@ export class MessageStream implements RespStream {
         count: (body) => this.listener.count(body),
         deliver: this.#deliver,
         adopt: (slice) => this.#adopt(slice),
-        onOpen: () => this.#caughtUp(this.#options.log.id),
+        onOpen: () => this.#onCaughtUp(this.#options.log.id),
       },
-      this.#report(this.#backlog.delivered),
+      this.#buildReport(this.#backlog.delivered),
     );
     this.membersChanged();
   }
 
-  #report(after: Position): Report {
+  /** Describes this node's backlog for a new leader that is at position `after`. */
+  #buildReport(after: Position): Report {
     const backlog = this.#backlog;
-    const followerStanding = this.#isComplete ? Standing.complete : Standing.incomplete;
-    const standing = this.#sequencer?.hasOpened ? Standing.sequencer : followerStanding;
+    const followerState = this.#isBacklogComplete ? BacklogState.complete : BacklogState.incomplete;
+    const backlogState = this.#sequencer?.hasOpened ? BacklogState.sequencer : followerState;
     const slice = isLater(backlog.last, after) ? backlog.slice(after) : { after, start: backlog.last, batches: [] };
-    return { type: FrameType.report, term: this.#term, standing, slice };
+    return { type: FrameType.report, term: this.#term, backlogState, slice };
   }
 
-  #follow(leader: number, { term, token, lastNumber, floor, slice }: Append): void {
+  #handleAppend(leader: number, { term, token, lastNumber, floor, slice }: Append): void {
     const backlog = this.#backlog;
     const isRejected = !isSame(slice.after, backlog.delivered);
     if (!isRejected) {
@@ -267,31 +284,32 @@ export class MessageStream implements RespStream {
     if (isRejected) return;
     backlog.deliverUpTo(position.number, this.#deliver);
     backlog.trim(floor);
-    if (position.number === lastNumber) this.#caughtUp(leader);
+    if (position.number === lastNumber) this.#onCaughtUp(leader);
   }
 
+  /** Replaces the undelivered batches with a slice. Reports a gap if the slice does not continue the backlog. */
   #adopt({ after, start, batches }: Slice): void {
     const backlog = this.#backlog;
     if (isSame(after, start)) backlog.dropUndelivered();
     else {
       backlog.reset(start);
-      this.#isComplete = false;
+      this.#isBacklogComplete = false;
       // No subscriber depends on a stream that this node has not used yet.
       if (after.term !== 0) this.listener.gap();
-      if (this.#pending?.wasSent) this.#giveUp('retry');
+      if (this.#pending?.wasSent) this.#failPending('retry');
     }
     for (const batch of batches) backlog.append(batch);
   }
 
-  #caughtUp(source: number): void {
-    this.#isComplete = true;
-    if (this.#source === source) return;
-    this.#source = source;
+  #onCaughtUp(source: number): void {
+    this.#isBacklogComplete = true;
+    if (this.#syncedLeader === source) return;
+    this.#syncedLeader = source;
     this.#sendPending();
   }
 
   readonly #deliver = ({ position, origin, request, body, counts }: Batch): void => {
-    const isOwn = origin === this.#origin && request === this.#pending?.request;
+    const isOwn = origin === this.#originId && request === this.#pending?.request;
     if (isOwn) {
       this.#pending = undefined;
       this.#numberedTerm = position.term;
@@ -303,20 +321,27 @@ export class MessageStream implements RespStream {
     const pending = this.#pending;
     if (pending) pending.sentAt = undefined;
     // A request to a former leader would only make its outcome unknown.
-    if (!pending || this.#source === 0 || this.#options.log.leader() === 0) return;
+    if (!pending || this.#syncedLeader === 0 || this.#options.log.leader() === 0) return;
     const { links } = this.#options;
     const { request, body } = pending;
     const position = this.#backlog.delivered;
-    const frame = { type: FrameType.request, term: this.#term, position, origin: this.#origin, request, body } as const;
-    if (this.#sequencer) this.#sequencer.takeRequest(this.#source, frame);
+    const frame = {
+      type: FrameType.request,
+      term: this.#term,
+      position,
+      origin: this.#originId,
+      request,
+      body,
+    } as const;
+    if (this.#sequencer) this.#sequencer.handleRequest(this.#syncedLeader, frame);
     // Use the connection that carries the subscriber counts, so that the leader receives those first.
-    else if (links.sendInOrder(this.#source, ForwardFrame.messages, encodeStreamFrame(frame)) !== 'sent') return;
+    else if (links.sendInOrder(this.#syncedLeader, ForwardFrame.messages, encodeStreamFrame(frame)) !== 'sent') return;
     pending.wasSent = true;
     pending.sentAt = position;
   }
 
   /** Fails the pending request. If it was sent and is not empty, its outcome is unknown. */
-  #giveUp(outcome: 'retry' | 'unsent'): void {
+  #failPending(outcome: 'retry' | 'unsent'): void {
     const pending = this.#pending;
     this.#pending = undefined;
     if (pending) this.listener.fail(pending.wasSent && pending.body.length > 0 ? 'unknown' : outcome);
@@ -326,19 +351,20 @@ export class MessageStream implements RespStream {
     return this.#options.links.sendFrame(to, ForwardFrame.messages, encodeStreamFrame(frame)) === 'sent';
   }
 
-  #wake(): void {
-    if (this.#isStopped) this.#giveUp('unsent');
+  /** Schedules the next retransmission check. After `stop`, fails the pending request instead. */
+  #scheduleTick(): void {
+    if (this.#isStopped) this.#failPending('unsent');
     else this.#cancelTick ??= this.#options.clock.after(tickMs, () => this.#tick());
   }
 
   #tick(): void {
     this.#cancelTick = undefined;
     const nowMs = this.#options.clock.monotonicMs();
-    if (this.#pending && nowMs >= this.#pending.untilMs && !this.#options.keepsWaiting?.()) this.#giveUp('unsent');
+    if (this.#pending && nowMs >= this.#pending.untilMs && !this.#options.keepsWaiting?.()) this.#failPending('unsent');
     const sentAt = this.#pending?.sentAt;
     // A leader ignores the first request of a node if its backlog no longer has the position of that request.
     const mayBeIgnored = sentAt && this.#numberedTerm !== this.#term && !this.#backlog.continues(sentAt);
     if (!sentAt || mayBeIgnored) this.#sendPending();
-    if (this.#sequencer?.tick() || this.#pending) this.#wake();
+    if (this.#sequencer?.tick() || this.#pending) this.#scheduleTick();
   }
 }

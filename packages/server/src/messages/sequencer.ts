@@ -1,7 +1,7 @@
 import { type Backlog, type Batch, endOf, type Slice } from './backlog.js';
 import { continuationOf } from './continuation.js';
 import { FanOut } from './fan-out.js';
-import { type Ack, FrameType, type Report, type Request, Standing, type StreamFrame } from './stream-codec.js';
+import { type Ack, BacklogState, FrameType, type Report, type Request, type StreamFrame } from './stream-codec.js';
 
 /**
  * A new leader waits this many ticks for the backlogs. Then it begins a new stream, which disconnects all subscribers.
@@ -45,6 +45,7 @@ interface Collecting {
   ticks: number;
 }
 
+/** The leader numbers batches and sends them to the followers. */
 interface Open {
   readonly kind: 'open';
   readonly fanOut: FanOut;
@@ -106,7 +107,8 @@ export class Sequencer {
       const collect = { type: FrameType.collect, term: this.term, position: state.own.slice.after } as const;
       // The previous leader may have added the messages of a script since its report.
       for (const id of followers)
-        if ((state.reports.get(id)?.standing ?? Standing.sequencer) === Standing.sequencer) send(id, collect);
+        if ((state.reports.get(id)?.backlogState ?? BacklogState.sequencer) === BacklogState.sequencer)
+          send(id, collect);
       this.#tryToOpen(state);
       return;
     }
@@ -117,7 +119,7 @@ export class Sequencer {
     state.fanOut.probe();
   }
 
-  takeReport(from: number, report: Report): void {
+  handleReport(from: number, report: Report): void {
     const state = this.#state;
     if (state.kind !== 'collecting' || this.#isRetired) return;
     state.reports.set(from, report);
@@ -125,7 +127,7 @@ export class Sequencer {
   }
 
   /** Numbers the batch of a request, unless the stream may have it already. */
-  takeRequest(from: number, { position, origin, request, body }: Request): void {
+  handleRequest(from: number, { position, origin, request, body }: Request): void {
     const state = this.#state;
     const { backlog, count } = this.#host;
     if (state.kind !== 'open' || this.#isRetired) return;
@@ -139,10 +141,10 @@ export class Sequencer {
         : backlog.continues(position) && !backlog.slice(position).batches.some(isRepeated);
     if (!isNew) return;
     state.lastRequests.set(from, { origin, request });
-    this.#append(state, { position: this.#next(0), origin, request, counts: count(body), body });
+    this.#append(state, { position: this.#nextPosition(0), origin, request, counts: count(body), body });
   }
 
-  takeAck(from: number, ack: Ack): void {
+  handleAck(from: number, ack: Ack): void {
     const state = this.#state;
     if (state.kind === 'open' && !this.#isRetired) this.#deliverUpTo(state, state.fanOut.acknowledge(from, ack));
   }
@@ -151,7 +153,8 @@ export class Sequencer {
   add(body: Uint8Array, coveredIndex: number): void {
     const state = this.#state;
     if (state.kind === 'collecting') state.waiting.push({ body, coveredIndex });
-    else this.#append(state, { position: this.#next(coveredIndex), origin: 0, request: 0, counts: noBytes, body });
+    else
+      this.#append(state, { position: this.#nextPosition(coveredIndex), origin: 0, request: 0, counts: noBytes, body });
   }
 
   /**
@@ -179,7 +182,7 @@ export class Sequencer {
     };
     const continuation = hasLostVoters ? undefined : continuationOf(collected);
     const mayReportMore = (report: Report | undefined): boolean =>
-      !report || (report.standing === Standing.sequencer && endOf(report.slice).coveredIndex < publishingIndex);
+      !report || (report.backlogState === BacklogState.sequencer && endOf(report.slice).coveredIndex < publishingIndex);
     const isWorthWaiting = !hasLostVoters && ticks < maxTicks && followers.some((id) => mayReportMore(reports.get(id)));
     if (!continuation && isWorthWaiting) return;
     adopt(continuation ?? this.#newStream(publishingIndex));
@@ -193,10 +196,10 @@ export class Sequencer {
 
   /** Starts a new stream at a position that no node has, so that every node detects a gap. */
   #newStream(coveredIndex: number): Slice {
-    return { after: this.#host.backlog.delivered, start: this.#next(coveredIndex), batches: [] };
+    return { after: this.#host.backlog.delivered, start: this.#nextPosition(coveredIndex), batches: [] };
   }
 
-  #next(coveredIndex: number): Batch['position'] {
+  #nextPosition(coveredIndex: number): Batch['position'] {
     const { last } = this.#host.backlog;
     return { term: this.term, number: last.number + 1, coveredIndex: Math.max(coveredIndex, last.coveredIndex) };
   }

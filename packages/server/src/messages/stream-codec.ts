@@ -9,7 +9,7 @@ import type { Batch, Position, Slice } from './backlog.js';
  *   append    token | unused:u8 | lastNumber | floor | slice
  *   ack       token | isRejected:u8 | position
  *   collect   position
- *   report    standing:u8 | slice
+ *   report    backlogState:u8 | slice
  *
  *   position  term | number | coveredIndex
  *   slice     after:position | start:position | count | count x batch
@@ -19,16 +19,16 @@ import type { Batch, Position, Slice } from './backlog.js';
 // Append only: these numbers are the protocol.
 export const FrameType = { request: 0, append: 1, ack: 2, collect: 3, report: 4 } as const;
 
-/** What the backlog of a node proves to a new leader. Append only: these numbers are the protocol. */
-export const Standing = {
-  /** Nothing: the node has restarted or has skipped batches, and has not caught up since. */
+/** How complete a node's backlog is, as reported to a new leader. Append only: these numbers are the protocol. */
+export const BacklogState = {
+  /** The node has restarted or has skipped batches, and has not caught up since. */
   incomplete: 0,
-  /** It has every batch that the node has ever acknowledged. */
+  /** The backlog has every batch that the node has ever acknowledged. */
   complete: 1,
   /** The node has numbered the last batches itself, so no node has more of that term. */
   sequencer: 2,
 } as const;
-export type Standing = (typeof Standing)[keyof typeof Standing];
+export type BacklogState = (typeof BacklogState)[keyof typeof BacklogState];
 
 /** A node asks the leader to add a batch. It has not found that batch in the stream up to `position`. */
 export interface Request extends Pick<Batch, 'origin' | 'request' | 'body'> {
@@ -50,6 +50,7 @@ export interface Append {
   readonly slice: Slice;
 }
 
+/** A follower's response to `Append`, with the position that it has reached. */
 export interface Ack {
   readonly type: typeof FrameType.ack;
   readonly term: number;
@@ -70,7 +71,7 @@ export interface Collect {
 export interface Report {
   readonly type: typeof FrameType.report;
   readonly term: number;
-  readonly standing: Standing;
+  readonly backlogState: BacklogState;
   readonly slice: Slice;
 }
 
@@ -93,12 +94,12 @@ export function encodeStreamFrame(frame: StreamFrame): Uint8Array {
       writePosition(writer, frame.position);
       break;
     case FrameType.report:
-      writeSlice(writer.u8(frame.standing), frame.slice);
+      writeSlice(writer.u8(frame.backlogState), frame.slice);
   }
   return writer.finish();
 }
 
-/** The result shares no memory with `bytes`. Throws a `BytesError`. */
+/** Decodes a frame into objects that share no memory with `bytes`. Throws a `BytesError` if it is malformed. */
 export function decodeStreamFrame(bytes: Uint8Array): StreamFrame {
   const reader = new ByteReader(bytes);
   const type = reader.u8();
@@ -113,21 +114,18 @@ export function decodeStreamFrame(bytes: Uint8Array): StreamFrame {
         request: reader.varint(),
         body: new Uint8Array(reader.bytes()),
       };
-    case FrameType.append:
-      return {
-        type,
-        term,
-        token: reader.varint(),
-        lastNumber: afterUnusedByte(reader).varint(),
-        floor: reader.varint(),
-        slice: readSlice(reader),
-      };
+    case FrameType.append: {
+      const token = reader.varint();
+      // Skip the unused byte.
+      reader.u8();
+      return { type, term, token, lastNumber: reader.varint(), floor: reader.varint(), slice: readSlice(reader) };
+    }
     case FrameType.ack:
       return { type, term, token: reader.varint(), isRejected: reader.u8() === 1, position: readPosition(reader) };
     case FrameType.collect:
       return { type, term, position: readPosition(reader) };
     case FrameType.report:
-      return { type, term, standing: reader.u8() as Standing, slice: readSlice(reader) };
+      return { type, term, backlogState: reader.u8() as BacklogState, slice: readSlice(reader) };
     default:
       throw new BytesError(`unknown message stream frame type ${type}`);
   }
@@ -160,9 +158,4 @@ function readBatch(reader: ByteReader): Batch {
     counts: new Uint8Array(reader.bytes()),
     body: new Uint8Array(reader.bytes()),
   };
-}
-
-function afterUnusedByte(reader: ByteReader): ByteReader {
-  reader.u8();
-  return reader;
 }

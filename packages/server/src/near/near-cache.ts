@@ -9,7 +9,7 @@ export interface NearConnection {
 }
 
 /** Safety factor for different clock speeds: the leader waits a tenth longer than the lease lasts. */
-const drift = 1.1;
+const clockDriftFactor = 1.1;
 
 /** The leader's state for one client with a near cache. */
 export class NearCache {
@@ -38,11 +38,15 @@ export class NearCache {
     return Math.max(0, this.#leaseUntilMs - this.#clock.monotonicMs());
   }
 
+  /**
+   * Handles a client message. `forgotten` acknowledges the invalidations up to that number, and a nonzero `ask` is the
+   * ID of a lease request.
+   */
   receive({ ask, forgotten }: NearWord): void {
     while (this.#waiting.length > 0 && this.#waiting[0]!.number <= forgotten) this.#waiting.shift()!.done();
     if (ask === 0 || !this.#isOpen) return;
     const leaseMs = this.#grantLease();
-    this.#leaseUntilMs = Math.max(this.#leaseUntilMs, this.#clock.monotonicMs() + leaseMs * drift);
+    this.#leaseUntilMs = Math.max(this.#leaseUntilMs, this.#clock.monotonicMs() + leaseMs * clockDriftFactor);
     this.#connection.send({ ask, leaseMs });
   }
 

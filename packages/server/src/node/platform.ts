@@ -7,7 +7,7 @@ import type { NodeContext } from '../context/node-context.js';
 import type { Group } from '../group/group.js';
 import type { GroupOptions, Links } from '../group/group-options.js';
 import { freeUnused } from '../group/memory-return.js';
-import { peersOf } from '../group/peer-links.js';
+import { createPeers } from '../group/peer-links.js';
 import { newClusterId } from '../log/cluster-id.js';
 import { LocalLog } from '../log/local-log.js';
 import { makeGossip } from '../members/gossip.js';
@@ -36,7 +36,7 @@ export const systemPlatform: Platform = {
   makeGossip,
   openLog: (options) => LocalLog.open(options),
   newClusterId,
-  connect: (group, localNode, context) => peersOf(group, localNode, context.security, context),
+  connect: (group, localNode, context) => createPeers(group, localNode, context.security, context),
   setLogAside,
   withRescue,
   withSavedData,

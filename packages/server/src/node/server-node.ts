@@ -19,14 +19,14 @@ import { Lifecycle } from '../lifecycle/lifecycle.js';
 import { SupersededError } from '../members/seniority.js';
 import { waitUntilSafeToStop } from '../members/stop-wait.js';
 import { AbandonedError } from '../members/takeover.js';
-import { readinessOf, reportOf } from '../observe/group-report.js';
+import { createReadinessCheck, reportOf } from '../observe/group-report.js';
 import { ReadinessReporter } from '../observe/readiness-reporter.js';
 import type { ResolvedOptions } from '../settings/options.js';
 import { redisPorts } from '../settings/redis-ports.js';
 import { WatchService } from '../watch/watch-service.js';
 import { ClusterNode } from './cluster-node.js';
 import type { Platform } from './platform.js';
-import { takeDown } from './shutdown.js';
+import { tearDown } from './shutdown.js';
 
 /** The services that a `Supervisor` provides to its node. */
 export interface NodeOwner {
@@ -77,7 +77,7 @@ export class ServerNode {
 
     // This also covers leader changes, which embedded nodes announce through gossip.
     localNode.onGossip(() => localNode.membersOf(localNode.log?.cluster).length > 0 && metrics.slow.expectDelays());
-    this.#isCaughtUp = readinessOf(group, () => this.lifecycle.isServing && !this.member.isStandby, clock);
+    this.#isCaughtUp = createReadinessCheck(group, () => this.lifecycle.isServing && !this.member.isStandby, clock);
     this.diagnostics = this.#createDiagnostics(context);
     // The backup already logs why the node is restoring or on standby.
     const needsNoReport = (): boolean =>
@@ -92,7 +92,7 @@ export class ServerNode {
    * Returns the settings for this node's replacement. They keep the ports that the operating system assigned, and add
    * the addresses needed to rejoin the current gossip pool.
    */
-  keptSettings(given: ResolvedOptions): ResolvedOptions {
+  replacementSettings(given: ResolvedOptions): ResolvedOptions {
     const { serf, rpcAddr, discovery } = this.member.localNode;
     const known = discovery ? [] : serf.members().filter(({ name, status }) => name !== given.id && status !== 'left');
     const bound = this.apiServer.redisPorts;
@@ -115,7 +115,7 @@ export class ServerNode {
       ...nodeContext,
       onFatal: (error) => this.#fail(error),
       yieldsToOlderCluster: context.yieldsToOlderCluster,
-      takePeer: hasThreads ? (socket: Socket) => this.apiServer.takePeer(socket) : undefined,
+      acceptPeerSocket: hasThreads ? (socket: Socket) => this.apiServer.acceptPeerSocket(socket) : undefined,
       sharing: hasThreads || context.application ? sharing : undefined,
       // Raft gets the unguarded clock, because it handles its own exceptions by stopping the node.
       raft: { clock: context.clock ?? alignedClock, electionTicks: 10 * timeoutScale },
@@ -246,11 +246,11 @@ export class ServerNode {
         await this.#enteringCluster;
         if (!this.#isReplaced) await member.depart(this.leavesPermanently);
       },
-      takeDown: async () => {
+      tearDown: async () => {
         backup?.close();
         this.#readiness.stop();
         if (this.#sharingMembers) await this.#sharingMembers;
-        await takeDown({ localNode, group, apiServer: this.apiServer, security, serfRpc: this.#serfRpc, logger });
+        await tearDown({ localNode, group, apiServer: this.apiServer, security, serfRpc: this.#serfRpc, logger });
         // Free the data explicitly: connections handed to the replacement still reference this node through their port.
         if (this.#isReplaced && member.outage) group.stateMachine.store.clear();
       },
@@ -314,7 +314,7 @@ export class ServerNode {
 
   #fail(error: Error): void {
     const { inMemory, dataDir } = this.#nodeContext.settings;
-    if (error instanceof SupersededError || error instanceof AbandonedError) void this.#yield(error);
+    if (error instanceof SupersededError || error instanceof AbandonedError) void this.#yieldToOtherCluster(error);
     else
       this.#onFatal(
         inMemory ? this.#owner.platform.withRescue(error, this.member.group.stateMachine.store, dataDir) : error,
@@ -324,7 +324,7 @@ export class ServerNode {
   /**
    * Gives way to another cluster: rejects new requests, drains pending ones, and saves in-memory data before failing.
    */
-  async #yield(error: SupersededError | AbandonedError): Promise<void> {
+  async #yieldToOtherCluster(error: SupersededError | AbandonedError): Promise<void> {
     const { settings, clock } = this.#nodeContext;
     const { requests, stateMachine } = this.member.group;
     requests.close();

@@ -14,7 +14,12 @@ import type { ServerContext } from '../context/server-context.js';
 import { nodeContextOf } from '../lifecycle/lifecycle.js';
 import type { Overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
-import { fromProgram, unusedDataDir, type WrittenOptions, withOptionNames } from '../settings/program-options.js';
+import {
+  parseProgramOptions,
+  unusedDataDir,
+  type WrittenOptions,
+  withOptionNames,
+} from '../settings/program-options.js';
 import type { RedisPorts } from '../settings/redis-ports.js';
 import { systemPlatform } from './platform.js';
 import { Supervisor } from './supervisor.js';
@@ -29,7 +34,7 @@ export class Server implements CommandHandler {
   constructor(options: WrittenOptions, context: ServerContext = {}) {
     this.#context = context;
     try {
-      this.#nodeContext = checkedContext(options, context);
+      this.#nodeContext = createNodeContext(options, context);
       this.#supervisor = new Supervisor(this.#nodeContext, context, systemPlatform);
     } catch (error) {
       throw this.#translateError(error);
@@ -162,8 +167,8 @@ export class Server implements CommandHandler {
   }
 }
 
-function checkedContext(written: WrittenOptions, context: ServerContext): NodeContext {
-  const options = fromProgram(written);
+function createNodeContext(written: WrittenOptions, context: ServerContext): NodeContext {
+  const options = parseProgramOptions(written);
   const nodeContext = nodeContextOf(options, context);
   const warning = unusedDataDir(options);
   if (warning !== undefined && context.logger) context.logger.warn({ id: nodeContext.settings.id }, warning);

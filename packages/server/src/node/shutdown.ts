@@ -12,17 +12,21 @@ const departureMessage = {
   unheard: 'stopping without leaving the cluster: no member accepted the request',
 } as const;
 
-const stillNeeded =
+const stillNeededMessage =
   'stopping but remaining a member, because no leader removed this node and the others may need its vote; ' +
   'if the cluster is unavailable, restart this node or the missing nodes';
-const noCluster = 'stopping; this node did not belong to a cluster';
+const noClusterMessage = 'stopping; this node did not belong to a cluster';
 
 /**
  * Withdraws from the cluster gracefully. A node leaves the cluster if it runs in memory or was asked to leave.
  * Otherwise, it transfers leadership and remains a member. The last voter simply stops.
  */
 export async function depart(
-  { group, localNode, backup }: Pick<Started, 'group' | 'localNode'> & { readonly backup: NodeBackup | undefined },
+  {
+    group,
+    localNode,
+    backup,
+  }: Pick<StartedComponents, 'group' | 'localNode'> & { readonly backup: NodeBackup | undefined },
   logger: Logger,
   leavesPermanently: boolean,
 ): Promise<void> {
@@ -30,31 +34,31 @@ export async function depart(
   const hasCluster = log?.cluster !== undefined;
   if (group.status() === undefined || backup?.failover.isStandby) {
     // A node without a Raft status was still waiting for the `--bootstrap-expect` nodes.
-    logger.info({ id: name }, noCluster);
-    await Promise.all([attempt('leave', () => serf.leave(), logger), backup?.finish()]);
+    logger.info({ id: name }, noClusterMessage);
+    await Promise.all([runStep('leave', () => serf.leave(), logger), backup?.finish()]);
   } else if (log?.isDurable && !leavesPermanently) {
     group.stopTasks();
     await group.departure.transferLeadership();
     await group.messages.handedOver();
-    logger.info({ id: name }, hasCluster ? 'stopping but remaining a member' : noCluster);
+    logger.info({ id: name }, hasCluster ? 'stopping but remaining a member' : noClusterMessage);
     await backup?.finish();
   } else {
     const result = await group.leave();
-    if (hasCluster && result === 'unheard' && log.isDurable) logger.warn({ id: name }, stillNeeded);
-    else logger.info({ id: name }, hasCluster ? departureMessage[result] : noCluster);
+    if (hasCluster && result === 'unheard' && log.isDurable) logger.warn({ id: name }, stillNeededMessage);
+    else logger.info({ id: name }, hasCluster ? departureMessage[result] : noClusterMessage);
     // Even the last voter sends a leave notice, because a member that was unresponsive needs it to continue.
-    const isNeeded = result !== 'left' && !log?.isDurable;
+    const needsLeaveNotice = result !== 'left' && !log?.isDurable;
     // The last upload does not wait for gossip, because the host may kill the process soon.
     await Promise.all([
       backup?.finish(),
-      attempt('leave', () => serf.leave(), logger),
-      isNeeded && group.leaveNotices.deliver(),
+      runStep('leave', () => serf.leave(), logger),
+      needsLeaveNotice && group.leaveNotices.deliver(),
     ]);
   }
 }
 
 /** The components that are opened during startup. */
-export interface Started {
+export interface StartedComponents {
   readonly localNode: LocalNode;
   readonly group: Group;
   readonly apiServer: ApiServer;
@@ -65,19 +69,26 @@ export interface Started {
 }
 
 /** Closes the components in reverse startup order. If one step fails, the others still run. */
-export async function takeDown({ localNode, group, apiServer, security, serfRpc, logger }: Started): Promise<void> {
+export async function tearDown({
+  localNode,
+  group,
+  apiServer,
+  security,
+  serfRpc,
+  logger,
+}: StartedComponents): Promise<void> {
   group.stopTasks();
   localNode.stop();
   apiServer.close();
   security.stop();
-  await attempt('serf rpc', () => serfRpc?.stop(), logger);
-  await attempt('gossip', () => localNode.serf.stop(), logger);
-  await attempt('log', () => group.stop() ?? localNode.log?.storage.close(), logger);
-  await attempt('peers', () => group.links.stop(), logger);
+  await runStep('serf rpc', () => serfRpc?.stop(), logger);
+  await runStep('gossip', () => localNode.serf.stop(), logger);
+  await runStep('log', () => group.stop() ?? localNode.log?.storage.close(), logger);
+  await runStep('peers', () => group.links.stop(), logger);
   apiServer.end();
 }
 
-async function attempt(step: string, run: () => Promise<unknown> | undefined, logger: Logger): Promise<void> {
+async function runStep(step: string, run: () => Promise<unknown> | undefined, logger: Logger): Promise<void> {
   try {
     await run();
   } catch (error) {

@@ -14,7 +14,7 @@ const recoveryAdvice =
   'directory, and copy the keys that you need (docs/runbooks/replaced-data.md)';
 
 /** Interval for polling whether a former standby is ready, in milliseconds. */
-const readyMs = 20;
+const readyPollMs = 20;
 /**
  * Duration of `hurryBackup` and `expectKill`. It exceeds the time that hosts allow between SIGTERM and SIGKILL, but is
  * finite because an application may keep running after a signal.
@@ -37,7 +37,7 @@ export class Supervisor {
   #starting: Promise<unknown> | undefined;
   #hurriedUntilMs = Number.NEGATIVE_INFINITY;
   /** Cancels the timer of `expectKill`. Set while the node declines to be a voter. */
-  #cancelDecline: (() => void) | undefined;
+  #cancelKillTimer: (() => void) | undefined;
   #isStopping = false;
   #stopped: Promise<void> | undefined;
 
@@ -59,7 +59,7 @@ export class Supervisor {
   }
 
   start(): Promise<void> {
-    return this.#track(this.#node.lifecycle.start());
+    return this.#trackStartup(this.#node.lifecycle.start());
   }
 
   hurryBackup(): void {
@@ -69,16 +69,16 @@ export class Supervisor {
 
   expectKill(): void {
     this.hurryBackup();
-    this.#cancelDecline?.();
-    this.#cancelDecline = this.#nodeContext.clock.after(hurryMs, () => {
-      this.#cancelDecline = undefined;
+    this.#cancelKillTimer?.();
+    this.#cancelKillTimer = this.#nodeContext.clock.after(hurryMs, () => {
+      this.#cancelKillTimer = undefined;
       this.#announceTermination();
     });
     this.#announceTermination();
   }
 
   #announceTermination(): void {
-    const isTerminating = this.#cancelDecline !== undefined;
+    const isTerminating = this.#cancelKillTimer !== undefined;
     this.#node.member.localNode.announce({ declinesVote: isTerminating, isTerminating });
   }
 
@@ -95,7 +95,7 @@ export class Supervisor {
   stop(): Promise<void> {
     this.prepareStop();
     this.#waitingClients.close();
-    this.#cancelDecline?.();
+    this.#cancelKillTimer?.();
     this.#stopped ??= Promise.all([this.#node.lifecycle.stop(), this.#starting]).then(() => {});
     return this.#stopped;
   }
@@ -115,7 +115,7 @@ export class Supervisor {
     const onRestart = (next: Restart): void => {
       // No port is open during the replacement, so the process might otherwise exit.
       const release = this.#platform.keepAlive();
-      this.#track(this.#replaceNode(next))
+      this.#trackStartup(this.#replaceNode(next))
         .finally(release)
         .then(() => this.#reportResumed(this.#node, next))
         .catch((error: Error) => this.#isStopping || onFatal(error));
@@ -133,7 +133,7 @@ export class Supervisor {
     const { settings, clock, logger } = this.#nodeContext;
     await this.#starting;
     const old = this.#node;
-    const kept = old.keptSettings(settings);
+    const kept = old.replacementSettings(settings);
     await old.lifecycle.stop();
     if (this.#isStopping) return;
     if (!settings.inMemory && old.member.localNode.openLog.cluster !== undefined) {
@@ -154,7 +154,7 @@ export class Supervisor {
     const { clock, logger } = this.#nodeContext;
     // The old store is off-heap, so V8 would not collect it before the new store grows.
     this.#platform.freeUnused();
-    while (!diagnostics.isReady && !lifecycle.isLeaving) await pause(clock, readyMs);
+    while (!diagnostics.isReady && !lifecycle.isLeaving) await pause(clock, readyPollMs);
     if (lifecycle.isLeaving) return;
     // Collect again, because the old node's requests and timers may have kept its store alive.
     this.#platform.freeUnused();
@@ -163,7 +163,7 @@ export class Supervisor {
     this.#context.backup?.onResumed?.();
   }
 
-  #track(start: Promise<void>): Promise<void> {
+  #trackStartup(start: Promise<void>): Promise<void> {
     const starting = Promise.allSettled([start]).then(() => {
       if (this.#starting === starting) this.#starting = undefined;
     });

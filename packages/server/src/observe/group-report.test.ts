@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { turn } from '@dcache/testing';
-import { readinessOf } from './group-report.js';
+import { createReadinessCheck } from './group-report.js';
 
 test('a follower that has applied all that it has is ready only after a read has succeeded in time', async () => {
   const confState = { voters: [1], learners: [2], votersOutgoing: [] };
@@ -13,7 +13,7 @@ test('a follower that has applied all that it has is ready only after a read has
     status: () => ({ id: 2, leader: 1, isReadable: true, appliedIndex: 5, commitIndex: 5, confState }),
     membership: { standing: { selfId: 2, leader: 1, confState, gossip, isConnected: () => true } },
   };
-  const isReady = readinessOf(group as never, () => true, { monotonicMs: () => nowMs } as never);
+  const isReady = createReadinessCheck(group as never, () => true, { monotonicMs: () => nowMs } as never);
   for (const readMs of [60_000, 10, 10]) {
     assert.equal(isReady(), false);
     await turn();

@@ -19,10 +19,10 @@ const maxReadMs = 2_000 * timeoutScale;
  * Returns a stateful readiness check. A replacement node first becomes ready when the cluster can survive the next
  * failure, because a rolling deployment continues at that point (docs/design/membership.md#shutdown-and-deployments).
  */
-export function readinessOf(group: Group, isServing: () => boolean, clock: Clock): () => boolean {
+export function createReadinessCheck(group: Group, isServing: () => boolean, clock: Clock): () => boolean {
   let wasReady = false;
   let sinceMs: number | undefined;
-  const hasRead = readProbeOf(group, clock);
+  const hasRead = createReadProbe(group, clock);
   return () => {
     if (!isReady(group.status(), !isServing(), wasReady, () => group.membership.isNeededAsVoter)) return false;
     if (!wasReady && !group.log.isLeader && !hasRead()) return false;
@@ -36,7 +36,7 @@ export function readinessOf(group: Group, isServing: () => boolean, clock: Clock
  * Returns a function that starts a linearizable read, and tells whether one has succeeded in time. A follower learns
  * the commit index only as far as its own log reaches, so its status cannot show how far it lags.
  */
-function readProbeOf({ log }: Group, clock: Clock): () => boolean {
+function createReadProbe({ log }: Group, clock: Clock): () => boolean {
   let state: 'idle' | 'reading' | 'passed' = 'idle';
   const read = async (): Promise<void> => {
     state = 'reading';

@@ -28,17 +28,17 @@ export class KeyFrequencies {
   }
 
   get buffer(): SharedArrayBuffer {
-    return this.#allocated().buffer;
+    return this.#ensureAllocated().buffer;
   }
 
   get isOn(): boolean {
     return this.#words !== undefined && this.#words[enabledIndex] === 1;
   }
 
-  /** Begins with all counts at 0. Only the main thread calls this and `stop`. */
+  /** Starts counting from zero. Only the main thread calls this and `stop`. */
   start(clock: Clock): void {
     if (this.isOn) return;
-    const words = this.#allocated().fill(0);
+    const words = this.#ensureAllocated().fill(0);
     words[enabledIndex] = 1;
     this.#stopHalving = clock.every(halfLifeMs, () => {
       for (let at = 0; at < counters; at++) words[at]! >>>= 1;
@@ -48,7 +48,7 @@ export class KeyFrequencies {
   stop(): void {
     if (!this.isOn) return;
     this.#stopHalving?.();
-    this.#allocated()[enabledIndex] = 0;
+    this.#ensureAllocated()[enabledIndex] = 0;
   }
 
   /** Counts one use of a key, given in its stored form. Call this only while `isOn` is true. */
@@ -63,7 +63,7 @@ export class KeyFrequencies {
 
   /** Returns a key's estimated count. Also leaves the indexes of its counters in `#indexes`. */
   countOf(key: Uint8Array): number {
-    const words = this.#allocated();
+    const words = this.#ensureAllocated();
     // Use two hashes, because among millions of keys, some would share a single 32-bit hash with a hot key.
     let first = key.length;
     let second = 1;
@@ -81,7 +81,7 @@ export class KeyFrequencies {
   }
 
   /** Allocates the counters lazily. The operating system commits the memory only when it is written. */
-  #allocated(): Uint32Array<SharedArrayBuffer> {
+  #ensureAllocated(): Uint32Array<SharedArrayBuffer> {
     this.#words ??= new Uint32Array(new SharedArrayBuffer(4 * (counters + 1)));
     return this.#words;
   }

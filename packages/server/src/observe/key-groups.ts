@@ -44,11 +44,11 @@ interface Tally extends KeyGroup {
 }
 
 /**
- * Estimates memory usage by key prefix. Scans run in hash order, so the first keys are a random sample. `storeNow` is a
+ * Estimates memory usage by key prefix. Scans run in hash order, so the first keys are a random sample. `getStore` is a
  * function because a snapshot can replace the store.
  */
-export async function groupKeys(storeNow: () => GroupedStore, maxKeys: number = maxSampledKeys): Promise<KeyGroups> {
-  const { entries, liveBytes } = storeNow().stats();
+export async function groupKeys(getStore: () => GroupedStore, maxKeys: number = maxSampledKeys): Promise<KeyGroups> {
+  const { entries, liveBytes } = getStore().stats();
   const tallies = new Map<string, Tally>();
   // Extrapolating a single key above this size would account for more than 1% of the memory.
   const largeBytes = (liveBytes * Math.min(1, maxKeys / entries)) / 100;
@@ -57,13 +57,13 @@ export async function groupKeys(storeNow: () => GroupedStore, maxKeys: number = 
   let typicalBytes = 0;
   let cursor = 0;
   const readPage = async (isSampling: boolean): Promise<void> => {
-    const store = storeNow();
+    const store = getStore();
     const page = store.scanFrom(cursor, pageKeys);
     for (const { key } of page.entries) {
       const bytes = store.sizeOf(key);
       const isLarge = bytes > largeBytes;
       if (isLibrariesKey(key) || !(isSampling || isLarge)) continue;
-      add(tallies, key, bytes, isLarge);
+      tallyKey(tallies, key, bytes, isLarge);
       if (isLarge) foundBytes += bytes;
       else typicalBytes += bytes;
       if (isSampling) sampledKeys++;
@@ -86,7 +86,7 @@ export async function groupKeys(storeNow: () => GroupedStore, maxKeys: number = 
 }
 
 /** Counts a key in its database, and in each of its prefixes. A name without a separator ends at its first digit. */
-function add(tallies: Map<string, Tally>, key: Uint8Array, bytes: number, isLarge: boolean): void {
+function tallyKey(tallies: Map<string, Tally>, key: Uint8Array, bytes: number, isLarge: boolean): void {
   const database = databaseOf(key);
   const name = fromLatin1(keyWithoutDatabase(key).subarray(0, maxPrefixBytes));
   const parts = prefixPattern.exec(name)?.slice(1) ?? /^[a-z]+[-_.]|^\D+/i.exec(name) ?? [];

@@ -1,4 +1,4 @@
-/**
+/*
  * The container image's health check. It runs every few seconds, so it loads the configuration code only if the node is
  * not at its expected port.
  */
@@ -40,7 +40,10 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
   );
 }
 
-/** Like `isLive`, for `dcache run`, whose node records a port in its data directory. False if that cannot be found. */
+/**
+ * Like `isLive`, for `dcache run`. Its node records a control port and key under `questions` in the owner file. Returns
+ * false if they cannot be read.
+ */
 export async function isOwnerLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   try {
     const { port, key } = JSON.parse(readText(`${plainSetting('data-dir', args, environment)}/dcache.owner`)).questions;

@@ -20,7 +20,7 @@ const lastRetryMs = 50;
 /** Timeout for the last lines before the process ends, in milliseconds. */
 const flushTimeoutMs = 1_000;
 /** How long another thread may take to finish a write that it has begun, in milliseconds. */
-const threadMs = 100;
+const threadWriteMs = 100;
 /** When the buffer is full, only lines of this level are accepted (pino's `fatal`). */
 const fatalLevel = 60;
 
@@ -34,7 +34,7 @@ export class LogOutput {
   /** The level of the next line, which pino sets. */
   lastLevel = 0;
   readonly #options: { readonly [Name in keyof LogOutputOptions]-?: NonNullable<LogOutputOptions[Name]> };
-  /** The oldest first. The first may be written in part. */
+  /** The queued lines, oldest first. The first line may be partly written. */
   #waiting: Buffer[] = [];
   #waitingBytes = 0;
   #dropped = 0;
@@ -47,7 +47,7 @@ export class LogOutput {
   #retryMs = firstRetryMs;
   #hasGivenUp = false;
 
-  constructor({ target, clock, sleep = pause, maxBytes = 1_048_576, format = identity }: LogOutputOptions) {
+  constructor({ target, clock, sleep = sleepSync, maxBytes = 1_048_576, format = identity }: LogOutputOptions) {
     this.#options = { target, clock, sleep, maxBytes, format };
     // Makes pino set `lastLevel`.
     Object.defineProperty(this, Symbol.for('pino.metadata'), { value: true });
@@ -80,13 +80,13 @@ export class LogOutput {
   flushSync(): void {
     const untilMs = this.#options.clock.monotonicMs() + (this.#hasGivenUp ? 0 : flushTimeoutMs);
     if (this.#bytesInThread > 0) {
-      this.#options.sleep(threadMs);
+      this.#options.sleep(threadWriteMs);
       this.#consume(this.#bytesInThread);
       this.#bytesInThread = 0;
     }
     this.#reportDropped();
     while (this.#waiting.length > 0) {
-      const written = this.#options.target.writeSync(this.#next());
+      const written = this.#options.target.writeSync(this.#nextChunk());
       if (written > 0) this.#consume(written);
       else if (this.#options.clock.monotonicMs() < untilMs) this.#options.sleep(lastRetryMs / 5);
       else {
@@ -101,7 +101,7 @@ export class LogOutput {
     // One write in each turn, so that other tasks can run.
     if (this.#waiting.length === 0) return;
     this.#isBusy = true;
-    const next = this.#next();
+    const next = this.#nextChunk();
     if (!this.#options.target.writeInThread) return this.#onWritten(this.#options.target.writeSync(next));
     this.#bytesInThread = next.length;
     this.#options.target.writeInThread(next, (written) => {
@@ -120,7 +120,7 @@ export class LogOutput {
     this.#retryMs = written > 0 ? firstRetryMs : Math.min(lastRetryMs, this.#retryMs * 2);
   }
 
-  #next(): Buffer {
+  #nextChunk(): Buffer {
     let bytes = 0;
     let count = 0;
     for (const line of this.#waiting) {
@@ -158,6 +158,6 @@ export class LogOutput {
 
 const identity = (line: string): string => line;
 
-function pause(ms: number): void {
+function sleepSync(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

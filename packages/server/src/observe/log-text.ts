@@ -39,18 +39,18 @@ interface LoggedError {
 }
 
 function formatError(err: unknown): string {
-  if (err === undefined || isStackAlone(err)) return '';
+  if (err === undefined || hasOnlyStack(err)) return '';
   return `: ${printable((err as LoggedError).message ?? err)}`;
 }
 
 /** Formats the stack frames, one per line. */
 function formatStack(err: unknown): string {
-  if (!isStackAlone(err)) return '';
+  if (!hasOnlyStack(err)) return '';
   const frames = err.stack.split('\n').filter((frame) => frame.trim() !== '');
   return frames.map((frame) => `  ${printable(frame.trim())}\n`).join('');
 }
 
-function isStackAlone(err: unknown): err is { readonly stack: string } {
+function hasOnlyStack(err: unknown): err is { readonly stack: string } {
   const { message, stack } = (err ?? {}) as LoggedError;
   return message === undefined && typeof stack === 'string';
 }

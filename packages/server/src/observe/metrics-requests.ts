@@ -122,7 +122,7 @@ export class RequestMetrics {
       else if (kind !== 'session' || name.endsWith('publish')) this.#redisEffects.set(name, 'write');
   }
 
-  /** Undefined for commands about the connection or the server, such as PING and INFO. */
+  /** Classifies a series as reads or writes. Returns undefined for commands such as PING and INFO. */
   effectOf({ protocol, verb }: RequestSeries): 'read' | 'write' | undefined {
     if (protocol === 'resp') return this.#redisEffects.get(verb);
     return readingVerbs.test(verb) ? 'read' : 'write';
@@ -193,6 +193,7 @@ export class RequestMetrics {
     this.#errors.set(name, (this.#errors.get(name) ?? 0) + 1);
   }
 
+  /** Logs the error once if it concerns the value size limit. */
   noteError(protocol: string, message: string): void {
     if (this.#logger && isAboutValueLimit(message)) this.noteLargeValue(protocol, message);
   }

@@ -109,7 +109,7 @@ export class ReadinessReporter {
       return `cluster ${cluster} has no leader: more than half of its members must be running and able to reach each other; ${this.#describePool()}${this.#takeoverAdvice()}`;
     if (localNode.log?.hasHistory)
       return (
-        `this node had left cluster ${cluster}, and needs a leader to rejoin it; if all members were shut down, ` +
+        `this node previously left cluster ${cluster} and cannot rejoin without a leader; if all members were shut down, ` +
         `start the one that stopped last, which has the latest data; ${this.#describePool()}`
       );
     return (

@@ -53,9 +53,10 @@ export class SlowLog {
 
   set thresholdMs(thresholdMs: number) {
     this.#thresholdMs = thresholdMs;
-    this.#setFloor();
+    this.#updateFloor();
   }
 
+  /** Records a request that took at least `floorMs`. */
   note(
     request: { readonly protocol: string; readonly verb: string },
     ms: number,
@@ -81,7 +82,7 @@ export class SlowLog {
   /** Forgets the slowest requests. */
   clear(): void {
     this.#slowest = [];
-    this.#setFloor();
+    this.#updateFloor();
   }
 
   /**
@@ -97,17 +98,17 @@ export class SlowLog {
     const at = this.#slowest.findIndex((other) => other.ms < slow.ms);
     this.#slowest.splice(at === -1 ? this.#slowest.length : at, 0, slow);
     this.#slowest.length = Math.min(this.#slowest.length, maxSlow);
-    this.#setFloor();
+    this.#updateFloor();
   }
 
   /** Drops old requests. Call this periodically, or they would keep `floorMs` high and hide newer requests. */
   expire(): void {
     const fromMs = this.#clock.wallMs() - retentionMs;
     this.#slowest = this.#slowest.filter(({ atMs }) => atMs >= fromMs);
-    this.#setFloor();
+    this.#updateFloor();
   }
 
-  #setFloor(): void {
+  #updateFloor(): void {
     const min = this.#slowest.length < maxSlow ? 0 : this.#slowest.at(-1)!.ms;
     this.floorMs = this.thresholdMs > 0 ? Math.min(min, this.thresholdMs) : min;
   }

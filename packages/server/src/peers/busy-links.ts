@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { ByteWriter, type Clock, concatBytes } from '@dcache/base';
 import { decodeMessages, encodeMessages, FrameKind, type Message, type NodeId, PeerConnection } from '@dcache/raft';
-import { isProof, type Nonces, type PeerKeys, proofBytes, prove } from './peer-proof.js';
+import { type Nonces, type PeerKeys, proofBytes, prove, verifyProof } from './peer-proof.js';
 
 export interface BusyLinksOptions {
   readonly keys: () => PeerKeys;
@@ -41,7 +41,7 @@ export class BusyLinks {
     return this.#links.some((link) => link.peer === peer);
   }
 
-  /** Takes a socket on which both sides have proved their key. */
+  /** Adds a socket on which both sides have proved their key. */
   add(peer: NodeId, socket: Socket, { dialNonce, answerNonce }: Nonces, side: 'dial' | 'answer'): void {
     const { keys, onMessages, clock } = this.#options;
     const otherSide = side === 'dial' ? 'answer' : 'dial';
@@ -51,7 +51,7 @@ export class BusyLinks {
     const receive = (_kind: number, frame: Uint8Array): void => {
       const body = new Uint8Array(frame.subarray(proofBytes));
       const covered = withSequence(received++, body);
-      if (isProof(frame.subarray(0, proofBytes), keys(), `${otherSide}-busy`, dialNonce, answerNonce, covered))
+      if (verifyProof(frame.subarray(0, proofBytes), keys(), `${otherSide}-busy`, dialNonce, answerNonce, covered))
         onMessages(peer, decodeMessages(body));
       else disconnect();
     };

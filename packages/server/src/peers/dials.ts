@@ -43,7 +43,7 @@ const directRetryMs = 30_000;
 const maxDials = 64;
 const oldDialMs = 60_000;
 
-interface Dial {
+interface DialState {
   isPending: boolean;
   retryMs: number;
   notBeforeMs: number;
@@ -55,7 +55,7 @@ interface Dial {
 /** Dials peers with exponential backoff, and at most one attempt per peer at a time. */
 export class Dials {
   readonly #options: DialsOptions;
-  readonly #dials = new Map<NodeId, Dial>();
+  readonly #dials = new Map<NodeId, DialState>();
   /** Ends the dials in progress. */
   readonly #stopping = new AbortController();
 
@@ -65,7 +65,7 @@ export class Dials {
     setMaxListeners(0, this.#stopping.signal);
   }
 
-  get underWay(): number {
+  get pendingCount(): number {
     let count = 0;
     for (const { isPending } of this.#dials.values()) if (isPending) count++;
     return count;
@@ -73,19 +73,19 @@ export class Dials {
 
   /** Dials the direct address of a peer if it has one, and the RPC address if it has none or does not respond there. */
   dial(id: NodeId): void {
-    const dial = this.#next(id);
+    const dial = this.#stateIfDue(id);
     if (dial) this.#begin(id, dial, () => this.#connect(id, dial));
   }
 
   /** Dials the RPC address, to prove that the peer uses it. */
   dialRpc(id: NodeId): void {
-    const dial = this.#next(id);
+    const dial = this.#stateIfDue(id);
     if (dial) this.#begin(id, dial, () => this.#connectRpc(id));
   }
 
   /** Dials a peer that is connected already, but only through I/O threads. */
   dialDirect(id: NodeId): void {
-    const dial = this.#next(id);
+    const dial = this.#stateIfDue(id);
     const nowMs = this.#options.clock.monotonicMs();
     if (!dial || nowMs < dial.directAtMs) return;
     dial.directAtMs = nowMs + directRetryMs;
@@ -110,9 +110,9 @@ export class Dials {
   }
 
   /** Returns a peer's dial state, or undefined if it must not be dialed now. */
-  #next(id: NodeId): Dial | undefined {
+  #stateIfDue(id: NodeId): DialState | undefined {
     const { clock, addressOf } = this.#options;
-    if (this.#dials.size > maxDials) this.#forgetDials();
+    if (this.#dials.size > maxDials) this.#pruneDials();
     const fresh = { isPending: false, retryMs: firstRetryMs, notBeforeMs: 0, directAtMs: 0, lastFailure: '' };
     const dial = this.#dials.get(id) ?? fresh;
     this.#dials.set(id, dial);
@@ -120,7 +120,7 @@ export class Dials {
     return mayDial && addressOf(id) ? dial : undefined;
   }
 
-  #begin(id: NodeId, dial: Dial, connect: () => Promise<OpenDial>): void {
+  #begin(id: NodeId, dial: DialState, connect: () => Promise<OpenDial>): void {
     const { clock, addressOf, logger, onOpen, onRefusal } = this.#options;
     const address = addressOf(id)!;
     dial.isPending = true;
@@ -147,7 +147,7 @@ export class Dials {
     );
   }
 
-  async #connect(id: NodeId, dial: Dial): Promise<OpenDial> {
+  async #connect(id: NodeId, dial: DialState): Promise<OpenDial> {
     const { clock, directAddressOf, logger } = this.#options;
     const direct = clock.monotonicMs() < dial.directAtMs ? undefined : directAddressOf?.(id);
     if (!direct) return this.#connectRpc(id);
@@ -189,7 +189,7 @@ export class Dials {
   }
 
   /** Deletes dials that were not repeated since their last pause. Each start of an in-memory node has a new ID. */
-  #forgetDials(): void {
+  #pruneDials(): void {
     const oldMs = this.#options.clock.monotonicMs() - oldDialMs;
     for (const [id, { isPending, notBeforeMs }] of this.#dials)
       if (!isPending && notBeforeMs < oldMs) this.#dials.delete(id);

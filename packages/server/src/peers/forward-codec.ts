@@ -41,7 +41,7 @@ export interface ForwardResponse {
   readonly outcomes: readonly Outcome[];
 }
 
-/** `bytes` is the approximate size of the commands, so that the buffer need not grow. */
+/** Encodes a batch of writes. `bytes` is their approximate size, so that the buffer need not grow. */
 export function encodeForwardRequest(
   batch: number,
   writes: readonly ForwardedCommand[],
@@ -53,7 +53,7 @@ export function encodeForwardRequest(
   return writer.finish();
 }
 
-/** Keys and values are views of `bytes`. Throws a `BytesError`. */
+/** Decodes a batch. Keys and values are views of `bytes`. Throws a `BytesError` if it is malformed. */
 export function decodeForwardRequest(bytes: Uint8Array): ForwardRequest {
   const reader = openFrame(bytes);
   const batch = reader.varint();
@@ -74,7 +74,7 @@ export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   else writeReply(writer.u8(0), outcome);
 }
 
-/** Throws a `BytesError`. */
+/** Decodes the leader's response. Throws a `BytesError` if it is malformed. */
 export function decodeForwardResponse(bytes: Uint8Array): ForwardResponse {
   const reader = openFrame(bytes);
   const batch = reader.varint();
@@ -83,7 +83,7 @@ export function decodeForwardResponse(bytes: Uint8Array): ForwardResponse {
   return { batch, outcomes };
 }
 
-/** Throws a `BytesError`. */
+/** Reads one reply or error. Throws a `BytesError` if it is malformed. */
 export function readOutcome(reader: ByteReader): Outcome {
   return reader.u8() === 0 ? readReply(reader) : readError(reader);
 }

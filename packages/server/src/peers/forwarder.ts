@@ -28,14 +28,14 @@ export const ForwardFrame = {
   /** Asks for the state of the node's data: see `Recovery`. */
   dataRequest: 69,
   dataResponse: 70,
-  /** Sends tasks to the leader: see `job-codec.ts`. */
+  /** Sends tasks to the leader: see `TaskLink`. */
   taskRequest: 74,
   taskResults: 75,
   /** A learner asks a voter for entries: see `NearbyLog`. */
   logRequest: 76,
   logResponse: 77,
   /** Reports nodes that have stopped permanently: see `LeaveNotices`. */
-  farewell: 78,
+  leaveNotices: 78,
   /** A chunk of a large task result: see `TaskLink`. */
   taskPiece: 79,
   /** A follower asks for the log time of the leader: see `TimeProbe`. */
@@ -115,7 +115,7 @@ export class Forwarder {
       throw new BytesError(
         `received ${response.outcomes.length} outcomes for ${batch.waiting.length} forwarded commands`,
       );
-    const writes = this.#end(response.batch, batch);
+    const writes = this.#removeBatch(response.batch, batch);
     for (let i = 0; i < writes.length; i++) settle(writes[i]!, response.outcomes[i]!);
   }
 
@@ -171,7 +171,7 @@ export class Forwarder {
   }
 
   #failBatch(number: number, batch: Batch, why: string): void {
-    const writes = this.#end(number, batch);
+    const writes = this.#removeBatch(number, batch);
     const error = new DcacheError('unknown-outcome', why);
     for (const write of writes) write.reject(error);
   }
@@ -180,7 +180,7 @@ export class Forwarder {
    * Removes a batch, and returns its writes. The batch must not refer to them any more: V8 replaces the table of a
    * `Map` after a few changes, and an old table keeps its entries in memory until the next full garbage collection.
    */
-  #end(number: number, batch: Batch): readonly WaitingWrite[] {
+  #removeBatch(number: number, batch: Batch): readonly WaitingWrite[] {
     batch.cancelTimer();
     this.#batches.delete(number);
     const { waiting } = batch;

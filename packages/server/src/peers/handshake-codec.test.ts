@@ -11,7 +11,7 @@ import {
   encodeResponseFields,
   HelloStatus,
   peerPreface,
-  takeHandshake,
+  splitHandshake,
 } from './handshake.js';
 
 const integer = fc.oneof(fc.constantFrom(...boundaryIntegers), fc.maxSafeNat());
@@ -41,7 +41,7 @@ test('a hello is decoded as it was encoded, or the encoder refuses it', () => {
   fc.assert(
     fc.property(hello, (one) => {
       if (one.cluster === tooLong) return assert.throws(() => encodeHello(one), BytesError);
-      assert.deepEqual(decodeHello(takeHandshake(encodeHello(one), peerPreface.length)!.body), one);
+      assert.deepEqual(decodeHello(splitHandshake(encodeHello(one), peerPreface.length)!.body), one);
     }),
   );
 });
@@ -56,7 +56,7 @@ test('an answer is decoded as it was encoded, or the encoder refuses it', () => 
       const fields = encodeResponseFields(answer);
       const encode = (): Uint8Array => encodeHelloResponse(fields, proof, gossip, time);
       if (answer.message === tooLong || gossip?.name.length === 129) return assert.throws(encode, BytesError);
-      assert.deepEqual(decodeHelloResponse(takeHandshake(encode(), 0)!.body), { answer, fields, proof, gossip, time });
+      assert.deepEqual(decodeHelloResponse(splitHandshake(encode(), 0)!.body), { answer, fields, proof, gossip, time });
     }),
   );
 });

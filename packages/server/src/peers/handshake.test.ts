@@ -11,7 +11,7 @@ import {
   HelloStatus,
   peerPreface,
   respondToHello,
-  takeHandshake,
+  splitHandshake,
 } from './handshake.js';
 
 const hello = {
@@ -36,28 +36,28 @@ test('the encoding of a hello never changes', () => {
 test('a hello and its answer are complete however the stream is split, and the following bytes are kept', () => {
   const stream = Buffer.concat([encodeHello(hello), Buffer.from('rest')]);
   for (let length = 0; length < stream.length - 4; length++)
-    assert.equal(takeHandshake(stream.subarray(0, length), peerPreface.length), undefined);
-  const taken = takeHandshake(stream, peerPreface.length);
+    assert.equal(splitHandshake(stream.subarray(0, length), peerPreface.length), undefined);
+  const taken = splitHandshake(stream, peerPreface.length);
   assert.deepEqual(decodeHello(taken!.body), { ...hello, time: undefined });
   assert.equal(Buffer.from(taken!.rest).toString(), 'rest');
   const answer = respondToHello(hello, { id: 6, cluster: 'c1' });
   assert.equal(answer.status, HelloStatus.ok);
   const fields = encodeResponseFields(answer);
   const proof = new Uint8Array([9]);
-  const whole = takeHandshake(encodeHelloResponse(fields, proof), 0)!.body;
+  const whole = splitHandshake(encodeHelloResponse(fields, proof), 0)!.body;
   assert.deepEqual(decodeHelloResponse(whole), { answer, fields, proof, gossip: undefined, time: undefined });
 });
 
 test('both sides send their time at the end, where earlier versions ignore it', () => {
   const time = { wallMs: 0x0102, logMs: 3 };
   const bytes = '0000000000000102' + '0000000000000003';
-  const said = takeHandshake(encodeHello({ ...hello, time }), peerPreface.length)!.body;
-  const bare = takeHandshake(encodeHello(hello), peerPreface.length)!.body;
+  const said = splitHandshake(encodeHello({ ...hello, time }), peerPreface.length)!.body;
+  const bare = splitHandshake(encodeHello(hello), peerPreface.length)!.body;
   assert.equal(Buffer.from(said).toString('hex'), Buffer.from(bare).toString('hex') + bytes);
   assert.deepEqual(decodeHello(said).time, time);
   const fields = encodeResponseFields(respondToHello(hello, { id: 6, cluster: 'c1' }));
   const answer = (gossip?: { port: number; name: string }): Uint8Array =>
-    takeHandshake(encodeHelloResponse(fields, new Uint8Array(), gossip, time), 0)!.body;
+    splitHandshake(encodeHelloResponse(fields, new Uint8Array(), gossip, time), 0)!.body;
   // An earlier version reads port 0 as missing gossip.
   assert.equal(Buffer.from(answer()).toString('hex'), `${Buffer.from(fields).toString('hex')}00000000${bytes}`);
   const { gossip, time: told } = decodeHelloResponse(answer());
@@ -67,12 +67,12 @@ test('both sides send their time at the end, where earlier versions ignore it', 
 
 test('a refusal contains the gossip port after the proof, and then the name, where earlier versions ignore them', () => {
   const answer = respondToHello(hello, { id: 6, cluster: undefined });
-  const bare = takeHandshake(encodeHelloResponse(encodeResponseFields(answer), new Uint8Array()), 0)!.body;
+  const bare = splitHandshake(encodeHelloResponse(encodeResponseFields(answer), new Uint8Array()), 0)!.body;
   const text = Buffer.from('this node has not joined a cluster yet');
   const fields = Buffer.concat([Buffer.from(`0500000e${'0000000000000000'}26`, 'hex'), text, Buffer.from('00', 'hex')]);
   assert.equal(Buffer.from(bare).toString('hex'), `${fields.toString('hex')}00`);
   const tell = (name: string): Uint8Array =>
-    takeHandshake(encodeHelloResponse(fields, new Uint8Array(), { port: 9_000, name }), 0)!.body;
+    splitHandshake(encodeHelloResponse(fields, new Uint8Array(), { port: 9_000, name }), 0)!.body;
   assert.equal(Buffer.from(tell('n6')).toString('hex'), `${Buffer.from(bare).toString('hex')}2328026e36`);
   const told = (...tail: number[]): unknown => decodeHelloResponse(Buffer.concat([bare, Uint8Array.from(tail)])).gossip;
   assert.deepEqual(told(0x23, 0x28, 2, 0x6e, 0x36), { port: 9_000, name: 'n6' });
@@ -95,5 +95,5 @@ test('another cluster, another node and another protocol are refused with the re
 });
 
 test('a handshake with a long stated length is refused before memory is allocated', () => {
-  assert.throws(() => takeHandshake(Uint8Array.of(0xff, 0xff), 0), /the limit is 1024/);
+  assert.throws(() => splitHandshake(Uint8Array.of(0xff, 0xff), 0), /the limit is 1024/);
 });

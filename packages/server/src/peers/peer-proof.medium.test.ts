@@ -4,8 +4,8 @@ import { connect, createServer, type Socket } from 'node:net';
 import { after, test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { oldestLevel } from '../log/feature-gate.js';
-import { busyProtocol, decodeHelloResponse, encodeHello, HelloStatus, takeHandshake } from './handshake.js';
-import { isProof, newNonce, prove } from './peer-proof.js';
+import { busyProtocol, decodeHelloResponse, encodeHello, HelloStatus, splitHandshake } from './handshake.js';
+import { newNonce, prove, verifyProof } from './peer-proof.js';
 import { acceptPeer, dialPeer, type PeerSecurity } from './peer-socket.js';
 
 const [k1, k2] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
@@ -44,12 +44,12 @@ async function dial(address: { host: string; port: number }, security: PeerSecur
 test('a proof is valid only for its key, direction, nonces and data', () => {
   const [a, b, said] = [newNonce(), newNonce(), new Uint8Array([1, 2])];
   const proof = prove(k1!, 'dial', a, b, said);
-  assert.ok(isProof(proof, [k2, k1], 'dial', a, b, said));
-  assert.ok(!isProof(proof, [k2], 'dial', a, b, said));
-  assert.ok(!isProof(proof, [k1], 'answer', a, b, said));
-  assert.ok(!isProof(proof, [k1], 'dial', b, a, said));
-  assert.ok(!isProof(proof, [k1], 'dial', a, b, new Uint8Array([1])));
-  assert.ok(!isProof(new Uint8Array(), [k1], 'dial', a, b, said));
+  assert.ok(verifyProof(proof, [k2, k1], 'dial', a, b, said));
+  assert.ok(!verifyProof(proof, [k2], 'dial', a, b, said));
+  assert.ok(!verifyProof(proof, [k1], 'answer', a, b, said));
+  assert.ok(!verifyProof(proof, [k1], 'dial', b, a, said));
+  assert.ok(!verifyProof(proof, [k1], 'dial', a, b, new Uint8Array([1])));
+  assert.ok(!verifyProof(new Uint8Array(), [k1], 'dial', a, b, said));
 });
 
 test('peers with a common key accept each other, also while keys are being changed', async () => {
@@ -143,7 +143,7 @@ test('a refused node learns the reason, but not the cluster id or the Raft id', 
     const [answer] = (await once(socket, 'data')) as [Buffer];
     answers.push(answer);
   }
-  const told = answers.map((answer) => decodeHelloResponse(takeHandshake(answer, 0)!.body).answer);
+  const told = answers.map((answer) => decodeHelloResponse(splitHandshake(answer, 0)!.body).answer);
   assert.deepEqual(
     told.map(({ status, from }) => [status, from]),
     [

@@ -42,7 +42,7 @@ export function prove(
 }
 
 /** Whether `proof` was made with one of the keys. Two are in use while keys are rotated. */
-export function isProof(
+export function verifyProof(
   proof: Uint8Array,
   keys: PeerKeys,
   direction: Direction,

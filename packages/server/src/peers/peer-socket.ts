@@ -19,13 +19,13 @@ import {
   peerProtocol,
   refusalWith,
   respondToHello,
-  takeHandshake,
+  splitHandshake,
   tooOldMessage,
   withLength,
 } from './handshake.js';
-import { isProof, type Nonces, newNonce, type PeerKeys, prove } from './peer-proof.js';
+import { type Nonces, newNonce, type PeerKeys, prove, verifyProof } from './peer-proof.js';
 import { startTls } from './peer-tls.js';
-import { demandToken, proveToken } from './token-proof.js';
+import { proveToken, verifyPeerToken } from './token-proof.js';
 
 /** The identity of this node in a handshake. */
 export interface PeerIdentity {
@@ -78,13 +78,13 @@ export class PeerRefusal extends Error {
   }
 
   /** Whether the other side belongs to another cluster, or to none yet. */
-  get isStranger(): boolean {
-    return areStrangers(this.status);
+  get isForeign(): boolean {
+    return isForeignStatus(this.status);
   }
 }
 
 /** A connection after its handshake. */
-interface Opened {
+interface OpenedConnection {
   /** Paused, and ready for frames. */
   readonly socket: Socket;
   /** Set if both sides have proved a Serf key. */
@@ -94,7 +94,7 @@ interface Opened {
 }
 
 /** A connection that this node dialed. */
-export interface DialResult extends Opened {
+export interface DialResult extends OpenedConnection {
   readonly time: PeerTime | undefined;
   /** The other side's `featureLevel`. */
   readonly feature: number;
@@ -192,7 +192,7 @@ async function performHandshake(
     if (refusal !== undefined) throw new Error(`not accepted: ${refusal}`);
     return { socket, time, feature, isProven };
   }
-  if (!isProof(proof, keys, 'answer', nonce, response.nonce, concatBytes([helloBytes, fields])))
+  if (!verifyProof(proof, keys, 'answer', nonce, response.nonce, concatBytes([helloBytes, fields])))
     throw new Error("the peer does not have this node's Serf key");
   socket.write(withLength(prove(keys[0]!, 'dial', nonce, response.nonce, concatBytes([helloBytes, body]))));
   const nonces = { dialNonce: nonce, answerNonce: response.nonce };
@@ -206,7 +206,7 @@ async function encrypt(
   protocol: number,
   nonces: Nonces,
   security: PeerSecurity,
-): Promise<Opened> {
+): Promise<OpenedConnection> {
   if (security.tls || protocol === busyProtocol) return { socket, nonces };
   const secure = await startTls(socket, role, security.keys!()!, handshakeTimeoutMs);
   // All nodes have the same certificate. Without this check, a relay could join the TLS sessions of two handshakes.
@@ -220,7 +220,7 @@ async function encrypt(
 }
 
 /** The hello of the dialer, and why it was rejected, if it was. */
-export interface Accepted extends Opened {
+export interface Accepted extends OpenedConnection {
   readonly hello: Hello;
   readonly refusal: string | undefined;
   /** Whether it has proved that it has a key or token of this node. */
@@ -242,12 +242,12 @@ export async function acceptPeer(socket: Socket, self: PeerIdentity, security: P
     const keys = security.keys?.();
     if (response.status === HelloStatus.ok && keys !== undefined) {
       const nonces = { dialNonce: hello.nonce, answerNonce: newNonce() };
-      await demandProof(socket, helloBytes, hello, { ...response, nonce: nonces.answerNonce }, keys, self.time);
+      await verifyPeerKey(socket, helloBytes, hello, { ...response, nonce: nonces.answerNonce }, keys, self.time);
       const opened = await encrypt(socket, 'client', response.protocol, nonces, security);
       return { ...opened, hello, refusal: undefined, isProven: true };
     }
     const { isProven, refusal } = await respondWithoutKeys(socket, helloBytes, hello, {
-      answer: response,
+      response,
       self,
       security,
     });
@@ -265,13 +265,13 @@ async function respondWithoutKeys(
   socket: Socket,
   helloBytes: Uint8Array,
   hello: Hello,
-  context: { readonly answer: HelloResponse; readonly self: PeerIdentity; readonly security: PeerSecurity },
+  context: { readonly response: HelloResponse; readonly self: PeerIdentity; readonly security: PeerSecurity },
 ): Promise<Omit<Accepted, 'hello' | 'socket'>> {
   const { self, security } = context;
-  const tokenKeys = context.answer.status === HelloStatus.ok ? security.tokenKeys?.() : undefined;
-  const response = tokenKeys ? { ...context.answer, nonce: newNonce() } : context.answer;
+  const tokenKeys = context.response.status === HelloStatus.ok ? security.tokenKeys?.() : undefined;
+  const response = tokenKeys ? { ...context.response, nonce: newNonce() } : context.response;
   const { name, gossipPort: port = 0 } = self;
-  const gossip = areStrangers(response.status) && port > 0 ? { port, name } : undefined;
+  const gossip = isForeignStatus(response.status) && port > 0 ? { port, name } : undefined;
   const responseBytes = encodeHelloResponse(encodeResponseFields(response), new Uint8Array(), gossip, self.time);
   socket.write(responseBytes);
   if (response.status !== HelloStatus.ok) return { refusal: response.message, isProven: false };
@@ -281,7 +281,7 @@ async function respondWithoutKeys(
     answerNonce: response.nonce,
     transcript: concatBytes([helloBytes, responseBytes.subarray(2)]),
   };
-  return demandToken(
+  return verifyPeerToken(
     socket,
     tokenKeys!,
     exchange,
@@ -291,7 +291,7 @@ async function respondWithoutKeys(
 }
 
 /** Sends this node's proof of the Serf key, and rejects unless the peer sends a valid proof too. */
-async function demandProof(
+async function verifyPeerKey(
   socket: Socket,
   helloBytes: Uint8Array,
   hello: Hello,
@@ -305,7 +305,14 @@ async function demandProof(
   socket.write(responseBytes);
   const peerProof = await readHandshake(socket, 0);
   if (
-    !isProof(peerProof, keys, 'dial', hello.nonce, response.nonce, concatBytes([helloBytes, responseBytes.subarray(2)]))
+    !verifyProof(
+      peerProof,
+      keys,
+      'dial',
+      hello.nonce,
+      response.nonce,
+      concatBytes([helloBytes, responseBytes.subarray(2)]),
+    )
   )
     throw new Error(`${hello.name} does not have this node's Serf key`);
 }
@@ -315,7 +322,7 @@ async function demandProof(
  */
 function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
-    let held = Buffer.alloc(0);
+    let buffered = Buffer.alloc(0);
     const done = (settle: () => void): void => {
       clearTimeout(timer);
       socket.off('readable', poll).off('error', fail).off('end', closed).off('close', closed);
@@ -330,14 +337,14 @@ function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array
     const poll = (): void => {
       const chunk = socket.read() as Buffer | null;
       if (chunk === null) return;
-      held = Buffer.concat([held, chunk]);
+      buffered = Buffer.concat([buffered, chunk]);
       try {
-        const taken = takeHandshake(held, prefaceBytes);
-        if (!taken) return;
+        const message = splitHandshake(buffered, prefaceBytes);
+        if (!message) return;
         done(() => {
           socket.pause();
-          if (taken.rest.length > 0) socket.unshift(taken.rest);
-          resolve(taken.body);
+          if (message.rest.length > 0) socket.unshift(message.rest);
+          resolve(message.body);
         });
       } catch (error) {
         fail(error as Error);
@@ -348,9 +355,9 @@ function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array
 }
 
 /** Whether the status says that the two nodes do not belong to one cluster. */
-function areStrangers(status: HelloStatus): boolean {
+function isForeignStatus(status: HelloStatus): boolean {
   return status === HelloStatus.foreignCluster || status === HelloStatus.noCluster;
 }
 
-/** For errors that are followed by `close`, which is handled. */
+/** Ignores a socket error. The `close` event that follows it is handled instead. */
 function ignore(): void {}

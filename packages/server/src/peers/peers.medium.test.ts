@@ -16,7 +16,7 @@ import {
   type HelloResponse,
   HelloStatus,
   peerPreface,
-  takeHandshake,
+  splitHandshake,
 } from './handshake.js';
 import { acceptPeer, dialPeer } from './peer-socket.js';
 import { Peers, type PeersOptions } from './peers.js';
@@ -130,7 +130,7 @@ test('at each dial, a node reports if the address of a member belongs to another
   const faults: string[] = [];
   const logger = { ...silentLogger, warn: (fields: object) => void faults.push((fields as { fault: string }).fault) };
   const [a, b, hosts] = await pair({
-    onStranger: (id, who) => void strangers.push(`${id} ${who && `${who.name} ${who.host}:${who.port}`}`),
+    onForeignNode: (id, who) => void strangers.push(`${id} ${who && `${who.name} ${who.host}:${who.port}`}`),
     logger,
   });
   const beatsUntil = (what: string, isSo: () => boolean): Promise<true> =>
@@ -321,7 +321,7 @@ async function greet(port: number, hello: Partial<Parameters<typeof encodeHello>
   let bytes = Buffer.alloc(0);
   for await (const chunk of socket) {
     bytes = Buffer.concat([bytes, chunk as Buffer]);
-    const taken = takeHandshake(bytes, 0);
+    const taken = splitHandshake(bytes, 0);
     if (taken) return { answer: decodeHelloResponse(taken.body).answer, socket };
   }
   return { answer: undefined, socket };

@@ -32,10 +32,10 @@ export interface PeersOptions extends Omit<DialsOptions, 'security' | 'onOpen' |
   /** Called when a connection to `id` has ended. Frames on it may or may not have arrived. */
   readonly onLinkDown: (id: NodeId) => void;
   /**
-   * Called at each dial if a node of another cluster, or without one, responds at the address of `id`. `stranger` is
+   * Called at each dial if a node of another cluster, or without one, responds at the address of `id`. `foreignNode` is
    * its name and gossip address, if it sends them.
    */
-  readonly onStranger?: (id: NodeId, stranger: Stranger | undefined) => void;
+  readonly onForeignNode?: (id: NodeId, foreignNode: ForeignNode | undefined) => void;
   readonly security?: PeerSecurity;
   /** The state of the other members, if nodes authenticate with tokens. */
   readonly members?: Pick<UnprovenPeersOptions, 'otherMembers' | 'isRequiredElsewhere' | 'onRequired'> | undefined;
@@ -45,7 +45,7 @@ export interface PeersOptions extends Omit<DialsOptions, 'security' | 'onOpen' |
 }
 
 /** A node of another cluster at the address of a member, and its gossip address. */
-export interface Stranger extends Address {
+export interface ForeignNode extends Address {
   /** Empty if it is not known. */
   readonly name: string;
 }
@@ -132,17 +132,17 @@ export class Peers implements Transport, FrameSender {
       security: this.#security,
       onOpen: (id, { socket, address, ...dialed }) => {
         const name = security?.tls?.provesNames ? security.nameOf?.(id) : undefined;
-        this.#open(id, socket, { ...dialed, name }, endpointOf(address));
+        this.#addLink(id, socket, { ...dialed, name }, endpointOf(address));
         if (dialed.hasDerivedTls) void this.#keepBusyLink(id, address, socket);
       },
-      onRefusal: (id, { isStranger, gossip }, { host }) => {
-        if (isStranger) options.onStranger?.(id, gossip && { ...gossip, host });
+      onRefusal: (id, { isForeign, gossip }, { host }) => {
+        if (isForeign) options.onForeignNode?.(id, gossip && { ...gossip, host });
       },
     });
   }
 
   get pendingDials(): number {
-    return this.#dials.underWay;
+    return this.#dials.pendingCount;
   }
 
   /** The `featureLevel` of a peer at its last connection; undefined if it has not connected. */
@@ -211,7 +211,7 @@ export class Peers implements Transport, FrameSender {
           return;
         }
         onProven();
-        if (hello.protocolMin !== busyProtocol) this.#open(hello.from, opened, { ...hello, isProven, isRelayed });
+        if (hello.protocolMin !== busyProtocol) this.#addLink(hello.from, opened, { ...hello, isProven, isRelayed });
         else if (nonces && !this.#stopping.signal.aborted) this.#busyLinks.add(hello.from, opened, nonces, 'answer');
         else opened.destroy();
       },
@@ -254,7 +254,7 @@ export class Peers implements Transport, FrameSender {
     return link?.connection;
   }
 
-  #open(id: NodeId, socket: Socket, peerInfo: PeerInfo, endpoint?: string): void {
+  #addLink(id: NodeId, socket: Socket, peerInfo: PeerInfo, endpoint?: string): void {
     const handler = this.#handler;
     if (!handler || this.#stopping.signal.aborted) {
       socket.destroy();
@@ -280,7 +280,7 @@ export class Peers implements Transport, FrameSender {
           this.#options.onTransfer?.(id);
         },
         onDropped: () => handler.onUnreachable(id),
-        onClose: (error) => this.#guard.run('peer frame', () => this.#closed(id, link, error)),
+        onClose: (error) => this.#guard.run('peer frame', () => this.#onLinkClosed(id, link, error)),
       },
       { clock: this.#options.clock, maxOutboundBytes: 64 * 1_048_576, ...this.#options.connection },
     );
@@ -299,7 +299,7 @@ export class Peers implements Transport, FrameSender {
     this.#guard.run('peer frame', opened, (error) => link.destroy(error));
   }
 
-  #closed(id: NodeId, link: PeerConnection, error: Error | undefined): void {
+  #onLinkClosed(id: NodeId, link: PeerConnection, error: Error | undefined): void {
     const links = this.#links.get(id);
     const at = links?.findIndex(({ connection }) => connection === link) ?? -1;
     if (!links || at === -1) return;

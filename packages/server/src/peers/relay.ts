@@ -34,7 +34,7 @@ interface PendingQuery {
   readonly done: () => void;
 }
 
-interface Waiting {
+interface QueuedFrame {
   readonly frame: Uint8Array;
   readonly untilMs: number;
 }
@@ -45,7 +45,7 @@ interface Waiting {
  */
 export class Relay {
   readonly #peers: RelayPeers;
-  readonly #waiting = new Map<number, Waiting[]>();
+  readonly #waiting = new Map<number, QueuedFrame[]>();
   readonly #queries = new Map<number, PendingQuery>();
   #queue: RelayMessage[] = [];
   #queuedBytes = 0;
@@ -111,8 +111,8 @@ export class Relay {
   }
 
   /**
-   * Takes a frame from another node. Throws a `BytesError` if it cannot be decoded. A message that its receiver rejects
-   * is skipped.
+   * Handles a frame from another node. Throws a `BytesError` if it cannot be decoded. A message that its receiver
+   * rejects is skipped.
    */
   receive(payload: Uint8Array, respond: SendReply, from?: number): void {
     const { guard } = this.#peers;
@@ -163,14 +163,14 @@ export class Relay {
 
   /** Keeps the order: waiting frames are sent first. */
   #sendOrWait(id: number, frame: Uint8Array): void {
-    if (this.#waiting.has(id) || this.#sendFrame(id, frame) === 'no-link') this.#wait(id, frame);
+    if (this.#waiting.has(id) || this.#sendFrame(id, frame) === 'no-link') this.#queueUntilConnected(id, frame);
   }
 
   #sendFrame(to: number, frame: Uint8Array): 'sent' | 'busy' | 'no-link' {
     return this.#peers.sendInOrder(to, ForwardFrame.relay, frame);
   }
 
-  #wait(id: number, frame: Uint8Array): void {
+  #queueUntilConnected(id: number, frame: Uint8Array): void {
     const nowMs = this.#peers.clock.monotonicMs();
     const waiting = (this.#waiting.get(id) ?? []).filter(({ untilMs }) => untilMs > nowMs);
     const bytes = waiting.reduce((sum, queued) => sum + queued.frame.length, frame.length);

@@ -4,6 +4,8 @@ import type { TimeSource } from '../log/waking-clock.js';
 import { ForwardFrame, type FrameSender } from './forwarder.js';
 
 /*
+ * The frames of a time probe. The response echoes the number of its request.
+ *
  *   request    number:varint
  *   response   number:varint | logMs:varint      (0 if the node does not know log time)
  */

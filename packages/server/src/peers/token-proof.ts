@@ -1,14 +1,14 @@
 import type { Socket } from 'node:net';
 import { ByteReader, ByteWriter, concatBytes } from '@dcache/base';
 import { withLength } from './handshake.js';
-import { isProof, type PeerKeys, proofBytes, prove } from './peer-proof.js';
+import { type PeerKeys, proofBytes, prove, verifyProof } from './peer-proof.js';
 
 /*
- * How two nodes prove to each other that they have a token in common. It follows an answer with a nonce and without a
+ * How two nodes prove to each other that they have a token in common. It follows a response with a nonce and without a
  * proof. The dialer proves itself first, so that a stranger who dials learns nothing that depends on a token.
  *
  *   dialer    length:u16 | proofs      one of 32 bytes for each of its keys, at most `maxKeys`; none without tokens
- *   answerer   length:u16 | accepted:u8 | proof:bytes | refusal:text      `proof` is made with the common key, or empty
+ *   acceptor  length:u16 | accepted:u8 | proof:bytes | refusal:text      `proof` is made with the common key, or empty
  */
 
 /** What both sides have sent so far, and the nonces in it. */
@@ -32,14 +32,14 @@ export async function proveToken(socket: Socket, keys: PeerKeys, exchange: Excha
   const isAccepted = reader.u8() === 1;
   const proof = new Uint8Array(reader.bytes());
   if (!isAccepted) throw new Error(`refused: ${reader.text()}`);
-  return isProof(proof, keys, 'answer', dialNonce, answerNonce, concatBytes([transcript, proofs]));
+  return verifyProof(proof, keys, 'answer', dialNonce, answerNonce, concatBytes([transcript, proofs]));
 }
 
 /**
  * Runs the accepting side of the exchange. `refusalOf` returns the reason, if any, to reject a peer without a valid
  * proof. Returns whether the peer authenticated, and that reason.
  */
-export async function demandToken(
+export async function verifyPeerToken(
   socket: Socket,
   keys: PeerKeys,
   exchange: Exchange,
@@ -50,7 +50,8 @@ export async function demandToken(
   const proofs = await read(socket);
   const sharedKey = keys.find((key) => {
     for (let at = 0; at < proofs.length; at += proofBytes)
-      if (isProof(proofs.subarray(at, at + proofBytes), [key], 'dial', dialNonce, answerNonce, transcript)) return true;
+      if (verifyProof(proofs.subarray(at, at + proofBytes), [key], 'dial', dialNonce, answerNonce, transcript))
+        return true;
     return false;
   });
   const refusal = sharedKey ? undefined : refusalOf();

@@ -8,7 +8,7 @@ export class ClientSecurity {
   readonly tls: Tls | undefined;
   readonly tokens: Tokens | undefined;
 
-  /** Throws a `TypeError` that names a file that cannot be used. */
+  /** Loads the certificates and tokens. Throws a `TypeError` that names any unusable file. */
   constructor(options: ResolvedOptions, nowMs: number) {
     const files = tlsFiles(options);
     this.tls = files && new Tls(files, options.id, nowMs);

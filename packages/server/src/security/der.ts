@@ -1,4 +1,4 @@
-/** Writes the few ASN.1 types that an X.509 certificate needs, in DER (ITU-T X.690). Nothing here parses input. */
+/* Writes the few ASN.1 types that an X.509 certificate needs, in DER (ITU-T X.690). Nothing here parses input. */
 
 /** One element: `tag | length | content`. The content must be shorter than 64 KiB. */
 export function element(tag: number, ...parts: readonly Uint8Array[]): Buffer {
@@ -35,7 +35,7 @@ export const primitive = (number: number, bytes: Uint8Array): Buffer => element(
 export const constructed = (number: number, ...items: readonly Uint8Array[]): Buffer =>
   element(0xa0 + number, ...items);
 
-/** Takes the dotted form, such as `2.5.4.3`. */
+/** Encodes an object identifier given in dotted form, such as `2.5.4.3`. */
 export function objectId(dotted: string): Buffer {
   const [first = 0, second = 0, ...others] = dotted.split('.').map(Number);
   const bytes = [40 * first + second, ...others].flatMap((arc) => {

@@ -154,7 +154,10 @@ function criticalExtension(id: string, value: Buffer): Buffer {
   return der.sequence(der.objectId(id), der.booleanTrue, der.octetString(value));
 }
 
-/** In a name constraint, an address has a network mask, and a host name includes its subdomains. */
+/**
+ * Encodes a host name or IP address. In a name constraint, an address has a network mask, and a host name includes its
+ * subdomains.
+ */
 function generalName(name: string, isConstraint: boolean): Buffer {
   if (isIP(name) === 0) return der.primitive(2, Buffer.from(isConstraint ? name.replace(/^\*\./, '') : name));
   const address = addressBytes(name);

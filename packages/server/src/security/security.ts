@@ -32,7 +32,7 @@ export class Security {
   #lastContents = '';
   #stopWatching: (() => void) | undefined;
 
-  /** Throws a `TypeError` that names a file that cannot be used, or a port that would be open to everyone. */
+  /** Loads all credentials. Throws a `TypeError` if a file is unusable, or if a public port would be unprotected. */
   constructor(options: ResolvedOptions, clock: Clock, logger: Logger) {
     this.#clock = clock;
     this.#logger = logger;

@@ -40,7 +40,7 @@ export interface PeerCertificate {
 /** Timeout for a TLS handshake, in milliseconds. */
 const handshakeTimeoutMs = 10_000;
 
-interface Material {
+interface TlsContexts {
   readonly server: SecureContextOptions;
   readonly dial: SecureContext;
   /** Fingerprints of the peer CA's certificates. Empty if peers need no certificates. */
@@ -54,7 +54,7 @@ interface Material {
 export class Tls {
   readonly #files: TlsFiles;
   readonly #name: string;
-  #material: Material;
+  #contexts: TlsContexts;
   readonly #servers: Server[] = [];
 
   /**
@@ -64,13 +64,13 @@ export class Tls {
   constructor(files: TlsFiles, name: string, nowMs: number) {
     this.#files = files;
     this.#name = name;
-    this.#material = load(files, name, nowMs);
+    this.#contexts = load(files, name, nowMs);
   }
 
   /** Reads the files again. Throws like the constructor, and then keeps the old content. */
   reload(nowMs: number): void {
-    this.#material = load(this.#files, this.#name, nowMs);
-    for (const server of this.#servers) server.setSecureContext(this.#material.server);
+    this.#contexts = load(this.#files, this.#name, nowMs);
+    for (const server of this.#servers) server.setSecureContext(this.#contexts.server);
   }
 
   /** All files in use. */
@@ -90,7 +90,7 @@ export class Tls {
     onFailure: (error: Error) => void,
   ): { readonly accept: (socket: Socket) => void } {
     const server = createServer({
-      ...this.#material.server,
+      ...this.#contexts.server,
       handshakeTimeout: handshakeTimeoutMs,
       ALPNCallback: ({ protocols }) => {
         if (http && protocols.includes('http/1.1')) return 'http/1.1';
@@ -112,11 +112,11 @@ export class Tls {
    * because another program may use the address. Without one, the certificate must be valid for the address.
    */
   dial(address: Address, name: string | undefined): TLSSocket {
-    const provesName = this.#material.peerRoots.size > 0;
+    const provesName = this.#contexts.peerRoots.size > 0;
     return connect({
       host: address.host,
       port: address.port,
-      secureContext: this.#material.dial,
+      secureContext: this.#contexts.dial,
       checkServerIdentity: (host, certificate) => {
         if (!provesName) return checkServerIdentity(host, certificate);
         if (name !== undefined && namesOf(certificate).has(name)) return undefined;
@@ -129,12 +129,12 @@ export class Tls {
 
   /** Whether a dialed peer has proved its name, and not only its address. */
   get provesNames(): boolean {
-    return this.#material.peerRoots.size > 0;
+    return this.#contexts.peerRoots.size > 0;
   }
 
   /** Why the other side is not the peer that it claims to be. Undefined if it is. */
   peerFault(socket: Socket, name: string): string | undefined {
-    const { peerRoots } = this.#material;
+    const { peerRoots } = this.#contexts;
     if (peerRoots.size === 0) return undefined;
     const certificate = certificateOf(socket);
     if (!certificate) return 'the connection does not use TLS';
@@ -159,9 +159,9 @@ export function certificateOf(
   };
 }
 
-function load(files: TlsFiles, name: string, nowMs: number): Material {
-  const serverCa = readOptional('server-tls-ca-file', files.serverCa, nowMs);
-  const peerCa = readOptional('peer-tls-ca-file', files.peerCa, nowMs);
+function load(files: TlsFiles, name: string, nowMs: number): TlsContexts {
+  const serverCa = readCertificates('server-tls-ca-file', files.serverCa, nowMs);
+  const peerCa = readCertificates('peer-tls-ca-file', files.peerCa, nowMs);
   const clientCas = [serverCa, peerCa].filter((ca): ca is string => ca !== undefined);
   const outgoingCa = peerCa ?? serverCa;
   const server = contextOptions('server', files.serverCert, files.serverKey, clientCas, nowMs);
@@ -204,7 +204,7 @@ function contextOptions(
   ca: readonly string[],
   nowMs: number,
 ): SecureContextOptions {
-  const cert = readOptional(`${side}-tls-cert-file`, certFile, nowMs);
+  const cert = readCertificates(`${side}-tls-cert-file`, certFile, nowMs);
   const key = keyFile === undefined ? undefined : read(`${side}-tls-key-file`, keyFile);
   // Node.js treats an empty key as no key, and every handshake would fail.
   if (key === '')
@@ -226,7 +226,7 @@ function contextOptions(
 }
 
 /** The text of a file with certificates. Throws if one of them is not valid now. */
-function readOptional(flag: string, file: string | undefined, nowMs: number): string | undefined {
+function readCertificates(flag: string, file: string | undefined, nowMs: number): string | undefined {
   if (file === undefined) return undefined;
   const text = read(flag, file);
   let certificates: X509Certificate[];

@@ -14,7 +14,7 @@ export interface TokenLine {
 const minTokenLength = 16;
 
 /** What HTTP, gRPC and Redis clients can all send: visible ASCII. */
-const visible = /^[!-~]+$/;
+const visibleAscii = /^[!-~]+$/;
 
 /** Matches likely typos of `read TOKEN`, such as `read:TOKEN` or `readonly=TOKEN`. */
 const readOnlyPrefix = /^read(?![-_]?write)(?:er|[-_]?only)?[^a-z0-9]/i;
@@ -32,7 +32,7 @@ export function readTokenFile(file: string): readonly TokenLine[] {
   for (const { number, words, isComment } of wordLines(readTextFile(file, flag))) {
     if (isComment) continue;
     const token = words.at(-1)!;
-    const fault = faultOf(words, token);
+    const fault = findLineError(words, token);
     if (fault !== undefined) throw new TypeError(`${flag} line ${number} ${fault}`);
     const access = words.length === 2 ? 'read' : 'write';
     const earlier = known.get(token);
@@ -47,8 +47,9 @@ export function readTokenFile(file: string): readonly TokenLine[] {
   return tokens;
 }
 
-function faultOf(words: readonly string[], token: string): string | undefined {
-  const invalidCharacter = [...words.join('')].find((character) => !visible.test(character));
+/** Returns what is wrong with a line, or undefined if it is valid. */
+function findLineError(words: readonly string[], token: string): string | undefined {
+  const invalidCharacter = [...words.join('')].find((character) => !visibleAscii.test(character));
   if (invalidCharacter !== undefined) {
     const code = invalidCharacter.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0');
     return `contains the character U+${code}, which clients cannot send; tokens must contain only visible ASCII characters`;

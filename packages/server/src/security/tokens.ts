@@ -12,12 +12,12 @@ const maxPeerKeys = 8;
 interface Holder {
   readonly digest: string;
   readonly access: Access;
-  readonly revoked: () => void;
+  readonly onRevoked: () => void;
 }
 
 interface Content {
   /** Keyed by token digest, so that lookup timing reveals nothing about the tokens. */
-  readonly accesses: ReadonlyMap<string, Access>;
+  readonly accessByDigest: ReadonlyMap<string, Access>;
   readonly peerKeys: readonly Uint8Array[];
 }
 
@@ -28,7 +28,7 @@ export class Tokens {
   readonly #holders = new Set<Holder>();
   #content: Content;
 
-  /** Takes a file, or tokens that may write. Throws a `TypeError` that names the file and the line. */
+  /** Loads a token file, or uses a list of full-access tokens. Throws a `TypeError` that names any invalid line. */
   constructor(source: string | readonly string[], metricsToken?: string) {
     this.#source = source;
     this.#metricsToken = metricsToken;
@@ -68,29 +68,32 @@ export class Tokens {
   reload(): void {
     this.#content = this.#read();
     for (const holder of [...this.#holders]) {
-      if (allows(this.#content.accesses.get(holder.digest), holder.access)) continue;
+      if (allows(this.#content.accessByDigest.get(holder.digest), holder.access)) continue;
       this.#holders.delete(holder);
-      holder.revoked();
+      holder.onRevoked();
     }
   }
 
-  /** Throws `unauthenticated` without a known token, `forbidden` if it does not allow the access. (RFC 6750) */
+  /**
+   * Authorizes a request. Throws `unauthenticated` for an unknown token, or `forbidden` if it does not allow the
+   * access. (RFC 6750)
+   */
   check(authorization: string | undefined, access: Access): void {
     const token = tokenOf(authorization);
     if (token === undefined)
       throw new DcacheError('unauthenticated', 'this server requires a token; send authorization: Bearer TOKEN');
-    const granted = this.#content.accesses.get(digestOf(token));
+    const granted = this.#content.accessByDigest.get(digestOf(token));
     if (granted === undefined) throw new DcacheError('unauthenticated', 'the token is not valid for this server');
     if (!allows(granted, access))
       throw new DcacheError('forbidden', `this token may only read${granted === 'metrics' ? ' /-/metrics' : ''}`);
   }
 
   /**
-   * Calls `revoked` when the token no longer allows the access. Use this after `check` for any long-lived call or
+   * Calls `onRevoked` when the token no longer allows the access. Use this after `check` for any long-lived call or
    * connection. Returns a function that removes the callback.
    */
-  hold(authorization: string | undefined, access: Access, revoked: () => void): () => void {
-    const holder: Holder = { digest: digestOf(tokenOf(authorization) ?? ''), access, revoked };
+  hold(authorization: string | undefined, access: Access, onRevoked: () => void): () => void {
+    const holder: Holder = { digest: digestOf(tokenOf(authorization) ?? ''), access, onRevoked };
     this.#holders.add(holder);
     return () => void this.#holders.delete(holder);
   }
@@ -119,7 +122,7 @@ function contentOf(lines: readonly TokenLine[]): Content {
     .map(({ token }) => createHmac('sha256', token).update('dcache peer key 1').digest())
     .sort(Buffer.compare);
   return {
-    accesses: new Map(lines.map(({ token, access }) => [digestOf(token), access])),
+    accessByDigest: new Map(lines.map(({ token, access }) => [digestOf(token), access])),
     peerKeys: keys.slice(0, maxPeerKeys),
   };
 }

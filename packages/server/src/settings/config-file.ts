@@ -8,7 +8,7 @@ import { settingNamed, settings } from './settings.js';
 import type { Setting } from './table.js';
 import type { Written } from './values.js';
 
-/** The first marker value for `numbersAsTyped`, chosen to be far from realistic settings. */
+/** The first marker value for `findNumberLiterals`, chosen to be far from realistic settings. */
 const firstMark = 7_000_000_000_000;
 
 type Parser = (text: string, path: string) => unknown | Promise<unknown>;
@@ -27,10 +27,10 @@ const parsers: Readonly<Record<string, Parser>> = {
   '.toml': async (text) => (await import('smol-toml')).parse(text),
   '.yaml': parseYaml,
   '.yml': parseYaml,
-  '.hcl': async (text, path) => (await import('@cdktn/hcl2json')).parse(path, text).catch(explainHcl),
-  '.ini': async (text) => checkedIni(text, (await import('ini')).default.parse(text)),
-  '.env': async (text, path) => checkedDotenv(await readDotenv(text, path)),
-  '.properties': async (text) => checkedProperties(text, await import('properties-file/parser')),
+  '.hcl': async (text, path) => (await import('@cdktn/hcl2json')).parse(path, text).catch(rethrowHclError),
+  '.ini': async (text) => validateIni(text, (await import('ini')).default.parse(text)),
+  '.env': async (text, path) => validateDotenv(await readDotenv(text, path)),
+  '.properties': async (text) => parseProperties(text, await import('properties-file/parser')),
 };
 
 /** Converts the numbers in JSON to strings. Otherwise `1.10` would lose its zero, and long numbers would be rounded. */
@@ -91,7 +91,7 @@ export async function readConfigFile(path: string): Promise<FileValues> {
   const text = decodeText(bytes);
   if (text === undefined) throw new TypeError(`--conf ${path} is not a UTF-8 text file; save it as UTF-8`);
   try {
-    return await valuesOf(text, format, path);
+    return await parseValues(text, format, path);
   } catch (error) {
     // Point out invisible characters, which cause confusing errors in a file that looks correct in an editor.
     const cause = invisibleCharacterIn(text);
@@ -103,13 +103,13 @@ export async function readConfigFile(path: string): Promise<FileValues> {
   }
 }
 
-async function valuesOf(text: string, format: string, path: string): Promise<FileValues> {
+async function parseValues(text: string, format: string, path: string): Promise<FileValues> {
   let parsed: unknown;
   try {
     parsed = await parsers[format]!(text, path);
   } catch (error) {
     if (text.trim() === '') throw new TypeError(`--conf ${path} is empty; add settings, or start without it`);
-    throw new TypeError(`--conf ${path} is invalid: ${explain(error as ParseError)}`);
+    throw new TypeError(`--conf ${path} is invalid: ${describeParseError(error as ParseError)}`);
   }
   // YAML without anything but comments.
   if (parsed === null && format !== '.json') parsed = {};
@@ -132,19 +132,19 @@ async function valuesOf(text: string, format: string, path: string): Promise<Fil
   }
   const section = sectionOf(parsed);
   const hasNumbers = Object.values(section ?? parsed).some(isNumber);
-  const typed = hasNumbers ? await numbersAsTyped(text, format, path) : undefined;
+  const typed = hasNumbers ? await findNumberLiterals(text, format, path) : undefined;
   const values = new Map<string, Written>();
   for (const [key, value] of Object.entries(section ?? parsed)) {
     const { name, kind, choices } = settingOf(key) ?? throwUnknownKey(key, path);
     // A list whose items are commented out.
     if (value === null && kind === 'list') continue;
-    if (values.has(name)) throw new TypeError(`--conf ${path} has ${name} twice, spelled in different ways`);
+    if (values.has(name)) throw new TypeError(`--conf ${path}: ${name} is set twice, with different spellings`);
     values.set(name, toWritten(value, key, path));
     // An adjacent invisible character becomes part of the value, so allow it only in free text such as a name. In
     // `data-dir`, it would put the log outside the intended volume.
     if ((kind !== 'text' || choices || name === 'data-dir') && [value].flat().some(hasInvisibleEdge))
-      throw new TypeError(`--conf ${path} has ${key} with an invisible character next to its value`);
-    if (isNumber(value)) checkAsTyped(typed?.get(key), key, value, path);
+      throw new TypeError(`--conf ${path}: ${key} has an invisible character next to its value`);
+    if (isNumber(value)) checkNumberLiteral(typed?.get(key), key, value, path);
   }
   return { ...file, values, warnings: section ? unused('move it into the dcache section') : composeWarnings };
 }
@@ -198,7 +198,7 @@ function toWritten(value: unknown, key: string, path: string): Written {
   if (Array.isArray(value) && value.every((part) => typeof part === 'string')) return value;
   const shown = settingOf(key)?.isSecret ? '(secret)' : JSON.stringify(value);
   throw new TypeError(
-    `--conf ${path} has ${key} = ${shown}; the value must be a string, a number, a boolean or a list of strings`,
+    `--conf ${path}: ${key} must be a string, a number, a boolean or a list of strings, got ${shown}`,
   );
 }
 
@@ -206,7 +206,11 @@ function toWritten(value: unknown, key: string, path: string): Written {
  * Returns the source text of each numeric setting. The parsers report no positions, so this replaces every number with
  * a unique numeric marker and parses the file again. Markers in comments, strings and other sections are harmless.
  */
-async function numbersAsTyped(text: string, format: string, path: string): Promise<Map<string, string | undefined>> {
+async function findNumberLiterals(
+  text: string,
+  format: string,
+  path: string,
+): Promise<Map<string, string | undefined>> {
   const texts = new Map<unknown, string>();
   const number = /([=:])([ \t]*'?)([-+]?(?:\d[\w.+-]*|inf|nan))(?='?[ \t]*(?:$|[,;}#/]))/gm;
   const marked = text.replace(number, (all, sign: string, space: string, typed: string) => {
@@ -221,16 +225,14 @@ async function numbersAsTyped(text: string, format: string, path: string): Promi
 }
 
 /** Rejects a number that parsing has changed, such as `1.10`, because it may have been meant as a name. */
-function checkAsTyped(typed: string | undefined, key: string, value: number | bigint, path: string): void {
+function checkNumberLiteral(typed: string | undefined, key: string, value: number | bigint, path: string): void {
   if (typed === undefined || typed === String(value)) return;
-  const what = settingOf(key)?.isSecret ? 'as a number' : `= ${typed}, which is read as ${value}`;
-  throw new TypeError(`--conf ${path} has ${key} ${what}; put it in quotes`);
+  const problem = settingOf(key)?.isSecret ? 'would be read as a number' : `= ${typed} would be read as ${value}`;
+  throw new TypeError(`--conf ${path}: ${key} ${problem}; put the value in quotes`);
 }
 
-/**
- * The INI parser accepts any line as a key. A line without `=` is a mistake, except in the sections of other programs.
- */
-function checkedIni(text: string, parsed: Record<string, unknown>): Record<string, unknown> {
+/** Rejects lines without `=`, which the INI parser would accept as keys. Other programs' sections are not checked. */
+function validateIni(text: string, parsed: Record<string, unknown>): Record<string, unknown> {
   const hasOwn = Object.hasOwn(parsed, 'dcache');
   let isOwn = !hasOwn;
   const lines = text.split(/\r?\n/).map((line) => {
@@ -247,8 +249,8 @@ async function readDotenv(text: string, path: string): Promise<Dotenv> {
   return parseDotenv(text, path, (key) => hasPrefix(key) || settingOf(key) !== undefined);
 }
 
-/** Invalid lines are errors, except those of other programs. */
-function checkedDotenv({ variables: parsed, lines }: Dotenv): Record<string, string> {
+/** Rejects invalid lines, unless they belong to other programs. Returns the variables. */
+function validateDotenv({ variables: parsed, lines }: Dotenv): Record<string, string> {
   const hasOthers = isShared(Object.keys(parsed)) && Object.keys(parsed).some(hasPrefix);
   checkLines(
     lines.map(({ text, hasPrefix }) => (hasOthers && !hasPrefix ? '' : text)),
@@ -274,7 +276,7 @@ function checkLines(lines: readonly string[], allowed: RegExp, form: string): vo
   });
 }
 
-function checkedProperties(text: string, library: typeof import('properties-file/parser')): Record<string, string> {
+function parseProperties(text: string, library: typeof import('properties-file/parser')): Record<string, string> {
   // The parser does not report the position. The alternative for other escapes skips backslashes in pairs.
   for (const { 0: match, index } of withoutComments(text).matchAll(/\\(?:u[\da-fA-F]{4}|.)/gs))
     if (match === '\\u')
@@ -304,7 +306,7 @@ function withoutComments(text: string): string {
 /**
  * Extracts the position from an error of the HCL parser: `file:line,column-line,column: ` or without the second line.
  */
-function explainHcl(error: Error): never {
+function rethrowHclError(error: Error): never {
   const match = /:(\d+),(\d+)-[\d,]+: /.exec(error.message);
   if (!match || !error.message.endsWith(']')) throw error;
   const message = error.message.slice(match.index + match[0].length, -1);
@@ -319,7 +321,7 @@ interface ParseError extends Error {
 }
 
 /** The message of a parser with the position, if it is known. */
-function explain({ message, line, column, linePos }: ParseError): string {
+function describeParseError({ message, line, column, linePos }: ParseError): string {
   if (/call stack size/i.test(message))
     return 'its values are nested too deeply; a setting must be a string, a number or a list of strings';
   const firstLine = message.split('\n', 1)[0] ?? '';

@@ -178,10 +178,10 @@ test('an unknown key, flag or variable and an invalid value are refused, and the
   await assert.rejects(load(['--conf', await file('s.ini', '[section]\nhttp=true')]), /line 1 is not key=value/);
   await assert.rejects(
     load(['--conf', await file('n.json', '{"http": {"a": 1}}')]),
-    /http = \{"a":"1"\}; the value must be a string/,
+    /: http must be a string, .*, got \{"a":"1"\}/,
   );
   await assert.rejects(load(['--conf', await file('l.json', '[1]')]), /contains no settings/);
-  await assert.rejects(load(['--conf', await file('t.json', '{"id": "a", "ID": "b"}')]), /has id twice/);
+  await assert.rejects(load(['--conf', await file('t.json', '{"id": "a", "ID": "b"}')]), /: id is set twice/);
   await assert.rejects(
     load([], { DCACHE_RPCPORT: '1' }),
     /unknown variable DCACHE_RPCPORT; did you mean DCACHE_RPC_PORT/,
@@ -237,7 +237,7 @@ test('a value is read as it was written, in all formats, or refused', async () =
     for (const [name, text] of typed) {
       if (id === '01' && name === 'id.json') continue;
       const path = await file(name, text.replace(/ID(?=\W*$)/, id));
-      const refusal = new RegExp(`has id = ${id.replace('.', '\\.')}, which is read as|is invalid`);
+      const refusal = new RegExp(`: id = ${id.replace('.', '\\.')} would be read as|is invalid`);
       if (/toml|hcl/.test(name) && id !== '7')
         await assert.rejects(options(['--conf', path]), refusal, `${name} ${id}`);
       else assert.equal((await options(['--conf', path])).id, id, `${name} ${id}`);
@@ -259,7 +259,7 @@ test('a number is compared with its own text, not with that of another setting, 
   ] as const) {
     assert.equal((await options(['--conf', await file(name, text.replace('ID', '7'))])).id, '7', name);
     const changed = options(['--conf', await file(name, text.replace('ID', '1.10'))]);
-    await assert.rejects(changed, /has id = 1\.10, which is read as 1\.1;/, name);
+    await assert.rejects(changed, /: id = 1\.10 would be read as 1\.1;/, name);
   }
 });
 

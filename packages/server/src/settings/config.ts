@@ -1,10 +1,10 @@
 import { type CommandLine, parseCommandLine } from './command-line.js';
 import { readConfigFile } from './config-file.js';
 import {
-  dataDirFault,
   type Effective,
   resolveSettings,
   type SourceValues,
+  unusedDataDirWarning,
   withDefaultProtocols,
   withStoredName,
 } from './effective.js';
@@ -47,7 +47,7 @@ export async function loadConfiguration(
     ...literal,
     ...unitWarnings(effective),
     emptyKeyWarning(effective) ?? [],
-    dataDirFault(effective) ?? [],
+    unusedDataDirWarning(effective) ?? [],
     unusedTokenWarning(effective, { ...file?.variables, ...environment }) ?? [],
   ].flat();
   return { action, completion, effective: withDefaultProtocols(withStoredName(effective)), warnings: all };

@@ -1,4 +1,4 @@
-/** The reader of dotenv files, for `--conf`, `--dotenv` and `--env-file`. */
+/* The reader of dotenv files, for `--conf`, `--dotenv` and `--env-file`. */
 import dotenv from 'dotenv';
 
 export interface DotenvLine {
@@ -52,7 +52,7 @@ interface Statement {
  * validation. Warnings cover the variables that match `isSetting`, and any variables that they reference.
  */
 export function parseDotenv(content: string, file: string, isSetting: (name: string) => boolean = hasPrefix): Dotenv {
-  const statements = statementsOf(content.replace(/\r\n?/g, '\n'));
+  const statements = parseStatements(content.replace(/\r\n?/g, '\n'));
   const variables = dotenv.parse(statements.flatMap(({ texts, isHeading }) => (isHeading ? '#' : texts)).join('\n'));
   const written = new Map(
     statements.flatMap((statement) => (statement.name ? [[statement.name, statement] as const] : [])),
@@ -63,10 +63,10 @@ export function parseDotenv(content: string, file: string, isSetting: (name: str
   const warnings = statements.flatMap((statement) => {
     const { name = '', line, value } = statement;
     const applies = used.has(name) && written.get(name) === statement;
-    const difference = applies && (differenceFromCompose(value) ?? forwardReference(statement, written));
+    const difference = applies && (differenceFromCompose(value) ?? forwardReferenceWarning(statement, written));
     return [
       ...(difference ? [`line ${line}: ${difference}`] : []),
-      ...droppedSettings(statement, variables, isSetting),
+      ...ignoredSettingWarnings(statement, variables, isSetting),
     ];
   });
   return {
@@ -80,7 +80,7 @@ export function parseDotenv(content: string, file: string, isSetting: (name: str
   };
 }
 
-function statementsOf(content: string): Statement[] {
+function parseStatements(content: string): Statement[] {
   const lines = content.split('\n');
   const quotedValue = /(["'`])(?:\\\1|(?!\1)[\s\S])*\1[^\S\n]*(?:#[^\n]*)?(?=\n|$)/y;
   const statements: Statement[] = [];
@@ -105,7 +105,7 @@ function isHeadingOf(line: string, next: string): boolean {
 }
 
 /** A warning for each line that mentions a setting without assigning it. */
-function droppedSettings(
+function ignoredSettingWarnings(
   { line, texts, name, isHeading }: Statement,
   variables: Dotenv['variables'],
   isSetting: (name: string) => boolean,
@@ -128,7 +128,10 @@ function placeholdersIn(value: string): string[] {
   return [...value.matchAll(/\$\$|\$\{?(\w+)/g)].flatMap(([, name]) => name ?? []);
 }
 
-function forwardReference({ line, value }: Statement, written: ReadonlyMap<string, Statement>): string | undefined {
+function forwardReferenceWarning(
+  { line, value }: Statement,
+  written: ReadonlyMap<string, Statement>,
+): string | undefined {
   const names = value.startsWith("'") ? [] : placeholdersIn(value.replace(/\s#.*/, ''));
   const later = names.map((name) => written.get(name)?.line ?? 0).find((other) => other > line);
   if (later === undefined) return undefined;

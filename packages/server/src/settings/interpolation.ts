@@ -1,4 +1,4 @@
-/**
+/*
  * Implements Docker Compose's interpolation: `$NAME`, `${NAME}`, `$$`, and the operators `-`, `?` and `+`, each with an
  * optional colon and a nested argument. Unlike in Compose, an unset variable stays in the text, so that the caller can
  * reject it.
@@ -23,7 +23,7 @@ export interface Interpolated {
   readonly missing: readonly { readonly name: string; readonly isRequired: boolean }[];
 }
 
-/** With `needsBraces`, `$$` and `$NAME` are ordinary text. */
+/** Expands the placeholders in a template. With `needsBraces`, `$$` and `$NAME` are ordinary text. */
 export function interpolate(template: string, variables: Variables, needsBraces: boolean): Interpolated {
   const environment = new Map(Object.entries(variables.environment));
   const file = new Map(Object.entries(variables.file ?? {}));
@@ -49,7 +49,7 @@ export function interpolate(template: string, variables: Variables, needsBraces:
       steps++;
       const found = lookUp(name, parents);
       const argument = (): string => expand(text.slice(at + head.length, end - 1), parents, isBraced);
-      const value = choose(colon && found === '' ? undefined : found, operator, argument);
+      const value = applyOperator(colon && found === '' ? undefined : found, operator, argument);
       if (value === undefined) missing.push({ name, isRequired: operator === '?' });
       result += value ?? text.slice(at, end);
       at = end;
@@ -68,7 +68,11 @@ export function interpolate(template: string, variables: Variables, needsBraces:
   return { text: expand(template, [], needsBraces), missing };
 }
 
-function choose(value: string | undefined, operator: string | undefined, argument: () => string): string | undefined {
+function applyOperator(
+  value: string | undefined,
+  operator: string | undefined,
+  argument: () => string,
+): string | undefined {
   if (operator === '+') return value === undefined ? '' : argument();
   return operator === '-' ? (value ?? argument()) : value;
 }

@@ -3,7 +3,7 @@ import { parseEngine } from './engine-address.js';
 import { redisPorts, servesRedis } from './redis-ports.js';
 import type { ServerOptions } from './server-options.js';
 import { defaultOf, optionName, serverSettings } from './settings.js';
-import { checkedValue, parseSetting } from './values.js';
+import { parseSetting, validateValue } from './values.js';
 
 export type { ServerOptions } from './server-options.js';
 
@@ -71,6 +71,7 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
         `${filled.backupMaxAgeMs} ms`,
     );
   checkBootstrapExpect(filled);
+  /** Checks that this platform supports I/O threads. They share a port through `reusePort` (Node.js 22.12 and 23.1). */
   checkIoThreads(filled.ioThreads);
   return {
     ...filled,
@@ -105,7 +106,7 @@ function withDefaults(options: ServerOptions): FilledOptions {
     const value = byDefault === undefined ? given : (given ?? parseSetting(setting, byDefault));
     // Scripts pass an unset variable as an empty string.
     const isUnset = byDefault === undefined && (setting.kind === 'text' ? !value : value === undefined);
-    if (!isUnset) filled[option] = checkedValue(setting, value);
+    if (!isUnset) filled[option] = validateValue(setting, value);
   }
   return filled as FilledOptions;
 }
@@ -258,7 +259,7 @@ function checkIoThreads(count: number): void {
     );
 }
 
-/** `host`, `host:port` or `[v6]:port`. */
+/** Parses `host`, `host:port` or `[v6]:port`. */
 function parseAdvertise(text: string | undefined): ResolvedOptions['advertise'] {
   if (text === undefined || text === '') return undefined;
   const parsed =

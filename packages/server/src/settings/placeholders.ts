@@ -32,7 +32,7 @@ interface Expansion {
   readonly variables: Variables;
   readonly deployment: Deployment;
   readonly warn: (text: string) => void;
-  readonly refusal: (text: string) => TypeError;
+  readonly createError: (text: string) => TypeError;
 }
 
 /**
@@ -57,12 +57,12 @@ export function withoutPlaceholders(
       variables,
       deployment,
       warn: (text) => warnings.push(`${label} ${text}`),
-      refusal: (text) => new TypeError(`${label} ${text}`),
+      createError: (text) => new TypeError(`${label} ${text}`),
     };
     const replace = (text: string): string => (setting.isSecret ? expandSecret : expandText)(text, expansion);
     return { ...value, written: typeof written === 'string' ? replace(written) : written.map(replace) };
   };
-  const deployment = deploymentOf((name) => {
+  const deployment = detectDeployment((name) => {
     const value = effective.findLast((value) => variableOf(value) === variableName(name));
     return String((value && expand(value, { age: 'unknown' }, []).written) ?? '');
   });
@@ -74,7 +74,7 @@ function variableOf({ setting: { name } }: Effective): string {
   return /^DCACHE_/i.test(name) ? name : variableName(name);
 }
 
-function deploymentOf(read: (setting: string) => string): Deployment {
+function detectDeployment(read: (setting: string) => string): Deployment {
   const dataDir = read('data-dir');
   const { name: nodeName, placeholders } = dataDir ? readNameFile(dataDir) : {};
   if (nodeName !== undefined && placeholders === undefined) return { age: 'earlier', nodeName };
@@ -87,16 +87,19 @@ function deploymentOf(read: (setting: string) => string): Deployment {
   };
 }
 
+/** Expands a value that is not a secret. Keeps the literal text if an existing path or node name depends on it. */
 function expandText(written: string, expansion: Expansion): string {
-  const { value, variable, variables, deployment, warn, refusal } = expansion;
+  const { value, variable, variables, deployment, warn, createError } = expansion;
   const { placeholder } = value.setting;
   const isPath = placeholder === 'file' || placeholder === 'directory';
   const isLocation = isPath || placeholder === 'url';
   const isQuoted = variables.quoted?.has(variable) === true;
   const withHome = (path: string): string => (isPath ? path.replace(/^~(?=$|[/\\])/, () => homedir()) : path);
-  const { text, former, missing } = interpretations(written, expansion, isQuoted);
+  const { text, former, missing } = expandBothWays(written, expansion, isQuoted);
   const result = withHome(text);
-  const fault = missing[0] ? `the variable ${missing[0].name} is not set` : text.includes('${') && faultOf(value);
+  const fault = missing[0]
+    ? `the variable ${missing[0].name} is not set`
+    : text.includes('${') && expansionAdvice(value);
 
   const used = [written, withHome(former)].find((candidate) =>
     isLocation ? exists(candidate) : variable === 'DCACHE_ID' && candidate === deployment.nodeName,
@@ -108,9 +111,9 @@ function expandText(written: string, expansion: Expansion): string {
     return used;
   }
   if (fault && (isLocation || missing.some(({ isRequired }) => isRequired)))
-    throw refusal(`has a placeholder that cannot be expanded: ${fault}`);
+    throw createError(`has a placeholder that cannot be expanded: ${fault}`);
   if (fault) warn(`is used literally: ${fault}`);
-  else if (value.source !== 'file' && /\$[A-Z_]{2}/.test(written)) warn(`is used literally: ${faultOf(value)}`);
+  else if (value.source !== 'file' && /\$[A-Z_]{2}/.test(written)) warn(`is used literally: ${expansionAdvice(value)}`);
   else if (isQuoted && text !== written)
     warn('has a placeholder in single quotes, which dcache expands but Compose does not; use double quotes');
   else if (text !== written && written.includes('\\$'))
@@ -122,10 +125,10 @@ function expandText(written: string, expansion: Expansion): string {
  * Expands a secret without quoting it in any message. Variables need braces, because a random secret may contain `$`.
  */
 function expandSecret(written: string, expansion: Expansion): string {
-  const { value, variable, variables, deployment, warn, refusal } = expansion;
-  const { text, former, missing } = interpretations(written, expansion, true);
+  const { value, variable, variables, deployment, warn, createError } = expansion;
+  const { text, former, missing } = expandBothWays(written, expansion, true);
   const isFromFile = value.source === 'file';
-  if (isFromFile && /^(\$\{\w+\})+$/.test(text)) throw refusal(unsetVariableMessage);
+  if (isFromFile && /^(\$\{\w+\})+$/.test(text)) throw createError(unsetVariableMessage);
   const mayBeInUse =
     passwords.includes(variable) && former.length >= minPasswordLength && !/\s|^\$\{\w+\}$/.test(former);
   const isEarlier = mayBeInUse && deployment.age === 'earlier';
@@ -136,16 +139,16 @@ function expandSecret(written: string, expansion: Expansion): string {
     return former;
   }
   if (text.includes('${')) {
-    const fault = missing.length > 0 ? 'a variable in it is not set' : faultOf(value);
+    const fault = missing.length > 0 ? 'a variable in it is not set' : expansionAdvice(value);
     const isRequired = !isEarlier && missing.some((variable) => variable.isRequired);
     if (isRequired || (deployment.age === 'new' && placeholderInSecret.test(text)))
-      throw refusal(`has a placeholder that cannot be expanded: ${fault}`);
+      throw createError(`has a placeholder that cannot be expanded: ${fault}`);
     warn(`is used literally: ${fault}`);
     return former;
   }
   if (mayBeInUse && former !== text && deployment.age === 'unknown') {
     const ambiguity = `has a placeholder that version 0.7.0 took literally; to join such instances, set ${variable} to that text in the environment. Otherwise write a plain \${NAME}`;
-    if (deployment.dependsOnPeers && variable === 'DCACHE_SECRET') throw refusal(ambiguity);
+    if (deployment.dependsOnPeers && variable === 'DCACHE_SECRET') throw createError(ambiguity);
     warn(ambiguity);
   }
   if (isFromFile && /\$[$a-z_]/i.test(written) && text === former && !variables.quoted?.has(variable))
@@ -156,17 +159,17 @@ function expandSecret(written: string, expansion: Expansion): string {
 const unsetVariableMessage = `refers to a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`;
 
 /** A value as this version reads it, and as 0.7.0 did. */
-function interpretations(written: string, { value, variable, variables, refusal }: Expansion, needsBraces: boolean) {
+function expandBothWays(written: string, { value, variable, variables, createError }: Expansion, needsBraces: boolean) {
   if (value.source !== 'file') return { text: written, former: written, missing: [] };
   // A value that consists only of `$NAME` is not a random secret, so treat it as a required variable.
   const template = variables.quoted?.has(variable) ? written : written.replace(/^\$([A-Z_][A-Z\d_]*)$/, '$${$1?}');
   const { [variable]: _, ...file } = variables.file ?? {};
   const { text, missing } = interpolate(needsBraces ? template : written, { ...variables, file }, needsBraces);
-  if (text.trim() === '' && /^(\$\{\w+\??\}|\$\w+)+$/.test(written)) throw refusal(unsetVariableMessage);
+  if (text.trim() === '' && /^(\$\{\w+\??\}|\$\w+)+$/.test(written)) throw createError(unsetVariableMessage);
   return { text, missing, former: formerInterpolation(written, variables, value.setting.isSecret === true) };
 }
 
-function faultOf({ source }: Effective): string {
+function expansionAdvice({ source }: Effective): string {
   return source === 'file'
     ? 'check its syntax, and the values of its variables'
     : 'variables are expanded only in configuration files';

@@ -2,16 +2,19 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import { Server } from '../node/server.js';
-import { fromProgram, inOptionNames } from './program-options.js';
+import { inOptionNames, parseProgramOptions } from './program-options.js';
 
 test('a program can write numbers and lists as in the configuration', () => {
-  assert.deepEqual(fromProgram({ maxBytes: '64mb', join: 'a:1, b:2', rpcPort: '9300', drainMs: '2s', voters: 3 }), {
-    maxBytes: 67_108_864,
-    join: ['a:1', 'b:2'],
-    rpcPort: 9300,
-    drainMs: 2_000,
-    voters: 3,
-  });
+  assert.deepEqual(
+    parseProgramOptions({ maxBytes: '64mb', join: 'a:1, b:2', rpcPort: '9300', drainMs: '2s', voters: 3 }),
+    {
+      maxBytes: 67_108_864,
+      join: ['a:1', 'b:2'],
+      rpcPort: 9300,
+      drainMs: 2_000,
+      voters: 3,
+    },
+  );
 });
 
 test('the errors of a program name options, and leave paths and unknown flags as they are', () => {
@@ -30,7 +33,8 @@ test('a folder that is not used causes a warning', () => {
 });
 
 test('nodes in memory that join from one host get different ids', () => {
-  const idOf = (addr: string, inMemory = true): unknown => fromProgram({ addr, inMemory, join: ['127.0.0.1:9000'] }).id;
+  const idOf = (addr: string, inMemory = true): unknown =>
+    parseProgramOptions({ addr, inMemory, join: ['127.0.0.1:9000'] }).id;
   assert.notEqual(idOf('127.0.0.1:9001'), idOf('127.0.0.1:9002'));
   assert.equal(idOf('10.0.0.2:9000'), undefined);
   assert.equal(idOf('127.0.0.1:9001', false), undefined);

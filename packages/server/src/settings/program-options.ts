@@ -17,7 +17,7 @@ export type WrittenOptions = {
 };
 
 /** Parses the options that an application passed to the server. Throws a `TypeError` that names the flag. */
-export function fromProgram(written: WrittenOptions): ServerOptions {
+export function parseProgramOptions(written: WrittenOptions): ServerOptions {
   const parsed: Record<string, unknown> = { ...written };
   for (const setting of settings) {
     const value = parsed[optionName(setting)];

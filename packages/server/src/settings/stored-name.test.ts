@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { temporaryDirectory } from '@dcache/testing';
 import { loadConfiguration } from './config.js';
 import { toOptions } from './effective.js';
-import { fromProgram } from './program-options.js';
+import { parseProgramOptions } from './program-options.js';
 
 test('without an id, a node with a log on disk takes the name in its data directory', async () => {
   const dataDir = temporaryDirectory('dcache-name-');
@@ -17,5 +17,5 @@ test('without an id, a node with a log on disk takes the name in its data direct
   assert.equal(await idOf('--in-memory=false'), '3f2a9c');
   assert.equal(await idOf('--in-memory=false', '--id', 'given'), 'given');
   assert.equal(await idOf(), hostname());
-  assert.equal(fromProgram({ dataDir, inMemory: false }).id, '3f2a9c');
+  assert.equal(parseProgramOptions({ dataDir, inMemory: false }).id, '3f2a9c');
 });

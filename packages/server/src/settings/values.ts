@@ -74,8 +74,8 @@ export function parseDurationOption(text: string, name: string): number {
   }
 }
 
-/** Throws a `TypeError` for a value outside of the range or the choices of its setting. */
-export function checkedValue({ name, range, choices }: Setting, value: unknown): unknown {
+/** Returns the value if it is within the setting's range or choices, and otherwise throws a `TypeError`. */
+export function validateValue({ name, range, choices }: Setting, value: unknown): unknown {
   if (choices && !choices.includes(value as string))
     throw new TypeError(`${settingName(name)} must be one of ${choices.join(', ')}, got ${value}`);
   if (!range) return value;

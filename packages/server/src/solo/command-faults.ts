@@ -11,7 +11,7 @@ interface PlannedFault {
   readonly fault: CommandFault;
   /** In lower case. Undefined for all commands. */
   readonly command: string | undefined;
-  left: number;
+  remaining: number;
 }
 
 /** The texts of errors that Redis sends with these codes. */
@@ -41,7 +41,7 @@ export class CommandFaults {
 
   add(fault: CommandFault, count: number, command?: string): void {
     const planned = fault.kind === 'error' ? { ...fault, message: redisErrors[fault.message] ?? fault.message } : fault;
-    this.#planned.push({ fault: planned, command: command?.toLowerCase(), left: count });
+    this.#planned.push({ fault: planned, command: command?.toLowerCase(), remaining: count });
   }
 
   /** Forgets the planned faults, and lets delayed commands run. */
@@ -54,7 +54,7 @@ export class CommandFaults {
   run(name: string, run: () => RespReply | Promise<RespReply>, end: () => void): RespReply | Promise<RespReply> {
     const next = this.#planned.find(({ command }) => command === undefined || command === name);
     if (!next) return run();
-    if (--next.left === 0) this.#planned.splice(this.#planned.indexOf(next), 1);
+    if (--next.remaining === 0) this.#planned.splice(this.#planned.indexOf(next), 1);
     const { fault } = next;
     if (fault.kind === 'error') throw new RespError(fault.message);
     if (fault.kind === 'delay') return this.#delay(fault.ms).then(run);

@@ -4,7 +4,7 @@ import { DcacheError, defaultLimits, maxLimits } from '@dcache/protocol/commands
 import type { Authorize } from '../api/access.js';
 import { ClientApis, type ProtocolContext } from '../api/client-apis.js';
 import { ClientResources } from '../api/client-resources.js';
-import { hostCheck } from '../api/http/origin.js';
+import { createHostCheck } from '../api/http/origin.js';
 import { KeyPages } from '../api/key-pages.js';
 import { RequestGate } from '../group/request-gate.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
@@ -55,7 +55,7 @@ export function openSoloApis({ enabled, cache, status, authorize, clock, resp }:
   };
   const http: ProtocolContext['http'] = {
     // Without a password, the pages in a browser on this machine must not reach the data.
-    checkHost: authorize ? undefined : hostCheck([]),
+    checkHost: authorize ? undefined : createHostCheck([]),
     internal: (path) => (Object.hasOwn(pages, path) ? { status: 200, body: pages[path]!() } : undefined),
   };
   const admin = {

@@ -132,10 +132,10 @@ class SoloRedis implements TestRedis {
 
 type Accept = (socket: Socket) => void;
 
-/** Most tests need only Redis, so the code that tells protocols apart is loaded on demand. */
+/** Returns the handler for new connections. Most tests need only Redis, so protocol detection is loaded on demand. */
 async function connectionHandlerOf({ protocols }: ClientApis): Promise<Accept> {
   if (!protocols.http && !protocols.grpc) return protocols.resp!;
-  return (await import('../api/port.js')).hostClientRouter(protocols, defaultLimits.maxKeyBytes);
+  return (await import('../api/port.js')).createHostClientRouter(protocols, defaultLimits.maxKeyBytes);
 }
 
 /** A listening port and its client connections. */

@@ -39,7 +39,7 @@ export class SoloCache implements RespCache, RequestTarget {
   #machine: CacheStateMachine;
   #index = 0;
   /** Pending read-modify-write tasks. They run at the end of this turn, or before the next write. */
-  readonly #computed: (() => void)[] = [];
+  readonly #pendingTasks: (() => void)[] = [];
 
   constructor(bounds: Bounds, clock: Clock, servers: () => readonly ServerInfo[]) {
     this.servers = servers;
@@ -48,8 +48,8 @@ export class SoloCache implements RespCache, RequestTarget {
     this.#machine = newMachine(bounds);
     this.#machine.continueAfter(firstRevisionOf(newClusterId()));
     this.changes = new ChangeFeed({ maxBytes: watchBytes, appliedIndex: () => this.index });
-    this.#machine.onChange = this.changes.take;
-    this.#machine.onLibraries = this.changes.takeLibraries;
+    this.#machine.onChange = this.changes.record;
+    this.#machine.onLibraries = this.changes.recordLibraries;
     clock.every(expiryMs, () => this.#expire());
   }
 
@@ -62,8 +62,8 @@ export class SoloCache implements RespCache, RequestTarget {
     this.#machine = newMachine(this.#bounds);
     this.#machine.continueAfter(revision);
     this.#apply();
-    this.#machine.onChange = this.changes.take;
-    this.#machine.onLibraries = this.changes.takeLibraries;
+    this.#machine.onChange = this.changes.record;
+    this.#machine.onLibraries = this.changes.recordLibraries;
   }
 
   get store(): Store {
@@ -104,7 +104,7 @@ export class SoloCache implements RespCache, RequestTarget {
 
   async #write(command: Command, observe: WriteObserver | undefined): Promise<Reply> {
     checkCommand(command, maxLimits);
-    this.#compute();
+    this.#runPendingTasks();
     this.#machine.observerOf = () => observe;
     try {
       return this.#apply(command);
@@ -122,12 +122,12 @@ export class SoloCache implements RespCache, RequestTarget {
         checkCommand(write, maxLimits);
         return this.#applyAt(stampMs, [write]);
       };
-      if (this.#computed.push(() => run().then(resolve, reject)) === 1) setImmediate(() => this.#compute());
+      if (this.#pendingTasks.push(() => run().then(resolve, reject)) === 1) setImmediate(() => this.#runPendingTasks());
     });
   }
 
-  #compute(): void {
-    for (const run of this.#computed.splice(0)) run();
+  #runPendingTasks(): void {
+    for (const run of this.#pendingTasks.splice(0)) run();
   }
 
   withDefaults(command: Command): Command {

@@ -15,7 +15,7 @@ class Replica {
   constructor() {
     const { inner } = this.machine;
     this.feed = new ChangeFeed({ maxBytes: 1_048_576, appliedIndex: () => inner.appliedIndex });
-    inner.onChange = this.feed.take;
+    inner.onChange = this.feed.record;
     this.feed.listen(({ index, place, kind, key, revision }) => {
       this.told.push(`${index}.${place} ${kind} ${fromUtf8(key)} ${revision}`);
     });

@@ -34,7 +34,7 @@ export class ChangeFeed {
   }
 
   /** The state machine calls this for each change while it applies an entry. */
-  readonly take = (change: Change): void => {
+  readonly record = (change: Change): void => {
     // Watches are for database 0.
     const isWatched = (change.database ?? databaseOf(change.key)) === 0;
     // An old log can have a key for which the ring has no room. Watches then learn that changes are missing.
@@ -74,7 +74,7 @@ export class ChangeFeed {
   }
 
   /** The state machine calls this when the entry with the functions and the settings may have changed. */
-  readonly takeLibraries: LibrariesListener = (value) => {
+  readonly recordLibraries: LibrariesListener = (value) => {
     for (const listener of this.#librariesListeners) listener(value);
   };
 

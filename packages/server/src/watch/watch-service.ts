@@ -8,7 +8,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { ChangeKind } from '@dcache/state';
 import { formatPosition, type Position, parsePosition } from './position.js';
-import type { Taken, Watch, Watches } from './watches.js';
+import type { ChangeBatch, Watch, Watches } from './watches.js';
 
 /** This node's replica of the cache, as watches need it. */
 export interface WatchedReplica {
@@ -136,7 +136,7 @@ export class OpenWatch {
   #isClosed = false;
   #isReady = true;
   #wake: (() => void) | undefined;
-  #release: (() => void) | undefined;
+  #abortSend: (() => void) | undefined;
 
   constructor(cluster: string, open: (onReady: () => void) => Watch, onClose: () => void) {
     this.#cluster = cluster;
@@ -158,11 +158,11 @@ export class OpenWatch {
         });
         continue;
       }
-      const taken = this.#watch.take();
+      const batch = this.#watch.take();
       this.#isReady = false;
-      ({ isMore } = taken);
+      ({ isMore } = batch);
       // While skipping changes to other keys, send nothing. Report the position once that is done.
-      if (!isMore || taken.changes.length > 0) await this.#awaitSent(send(this.#toUpdate(taken)));
+      if (!isMore || batch.changes.length > 0) await this.#awaitSent(send(this.#toUpdate(batch)));
       // Lets other tasks run, even if this client is fast.
       else await new Promise((resolve) => setImmediate(resolve));
     }
@@ -178,7 +178,7 @@ export class OpenWatch {
   fail(fault: DcacheError): void {
     this.#error = fault;
     this.wake();
-    this.#release?.();
+    this.#abortSend?.();
   }
 
   close(): void {
@@ -187,18 +187,18 @@ export class OpenWatch {
     this.#watch.close();
     this.#onClose();
     this.wake();
-    this.#release?.();
+    this.#abortSend?.();
   }
 
   /** Waits until the client accepts the message, or until the watch fails or closes. */
   #awaitSent(sending: Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#release = resolve;
+      this.#abortSend = resolve;
       sending.then(resolve, reject);
     });
   }
 
-  #toUpdate({ changes, position, isCompacted }: Taken): WatchedNews {
+  #toUpdate({ changes, position, isCompacted }: ChangeBatch): WatchedNews {
     const events = changes.map(
       ({ kind, key, revision, index, place }): WatchedChange => ({
         kind: kinds[kind],

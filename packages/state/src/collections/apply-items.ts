@@ -19,7 +19,7 @@ import {
 import { type EntryTable, expiresAfter, type Keyspace } from '../keyspace.js';
 import { okWith } from '../ok-with.js';
 import { derivingItems, isDerivation } from './derived-items.js';
-import { applyingFields, timesFields } from './fields.js';
+import { applyingFields, isFieldsOperation } from './fields.js';
 import {
   applyItems,
   applyTransfer,
@@ -42,9 +42,9 @@ export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUp
   if (operation.type === ItemsOperationType.transfer && hasOtherType(entries, operation.to, collection))
     return wrongType;
   if (isDerivation(operation)) return storeDerived(keyspace, key, update, operation);
-  const prepared = keyspace.prepared(key, update);
+  const prepared = keyspace.takePrepared(key, update);
   const revision = prepared && entries.peekMeta(key)?.revision;
-  const refusal = keyspace.room?.forItems(key, update, prepared?.timed);
+  const refusal = keyspace.limiter?.reserveForItems(key, update, prepared?.timed);
   // Making room may have evicted the collection, which invalidates the prepared result.
   const isUsable = prepared && !refusal && entries.peekMeta(key)?.revision === revision;
   if (prepared?.collection && !isUsable) entries.discard(prepared.collection);
@@ -55,7 +55,7 @@ export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUp
     : operation.type === ItemsOperationType.transfer
       ? transfer(keyspace, key, update, operation)
       : edit(keyspace, key, update, (draft) =>
-          timesFields(operation)
+          isFieldsOperation(operation)
             ? finish(applyingFields(draft, operation, update.event, keyspace.stampMs))
             : applyItems(draft, operation),
         );
@@ -63,7 +63,7 @@ export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUp
   const { isChanged, isTargetChanged, replyFields, events } = outcome;
   if (isChanged && events) reportItemEvents(keyspace, key, ++keyspace.revision, ...events);
   else if (isChanged) reportUpdate(keyspace, key, update, isTargetChanged);
-  else if (wasDeleted) keyspace.tell('delete', key, ++keyspace.revision);
+  else if (wasDeleted) keyspace.emitChange('delete', key, ++keyspace.revision);
   else return okWith(entries.peekMeta(key)?.revision ?? 0, replyFields);
   return okWith(keyspace.revision, replyFields);
 }
@@ -92,12 +92,12 @@ function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, 
     const found = entries.borrow(sourceKey);
     return found && (found.collection ?? null);
   };
-  const prepared = keyspace.prepared(key, update);
+  const prepared = keyspace.takePrepared(key, update);
   const derived =
     prepared?.collection ?? prepared?.outcome ?? finish(derivingItems(entries, update.collection, operation, read));
   if ('refusal' in derived) return derived.refusal;
   const count = derived.size;
-  const refusal = count === 0 ? undefined : keyspace.room?.forCollection(key, derived);
+  const refusal = count === 0 ? undefined : keyspace.limiter?.reserveForCollection(key, derived);
   if (refusal) {
     entries.discard(derived);
     return refusal;
@@ -105,7 +105,7 @@ function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, 
   const wasDeleted = entries.delete(key);
   entries.assign(key, derived, { revision: keyspace.revision + 1, expiresAtMs: expiresAt(keyspace, update) });
   if (count > 0) reportUpdate(keyspace, key, update);
-  else if (wasDeleted) keyspace.tell('delete', key, ++keyspace.revision);
+  else if (wasDeleted) keyspace.emitChange('delete', key, ++keyspace.revision);
   return { type: ReplyType.ok, revision: count > 0 || wasDeleted ? keyspace.revision : 0, count };
 }
 
@@ -150,7 +150,7 @@ export function moveEntry(keyspace: Keyspace, key: Uint8Array, { to, isCareful, 
   const target = entries.peekMeta(to);
   if (isCareful && target && entries.peekMeta(key))
     return { type: ReplyType.preconditionFailed, revision: target.revision };
-  const refusal = keyspace.room?.forMove(key, to, keeps === true);
+  const refusal = keyspace.limiter?.reserveForMove(key, to, keeps === true);
   if (refusal) return refusal;
   const meta = entries.peekMeta(key);
   if (!meta) return notFound;
@@ -160,9 +160,9 @@ export function moveEntry(keyspace: Keyspace, key: Uint8Array, { to, isCareful, 
   if (keeps) entries.copy(key, to, keyspace.revision);
   else {
     entries.move(key, to, keyspace.revision);
-    keyspace.tell('delete', key, keyspace.revision, { by: isRename ? 'rename_from' : 'move_from' });
+    keyspace.emitChange('delete', key, keyspace.revision, { by: isRename ? 'rename_from' : 'move_from' });
   }
-  keyspace.tell('set', to, keyspace.revision, { by: keeps ? 'copy_to' : isRename ? 'rename_to' : 'move_to' });
+  keyspace.emitChange('set', to, keyspace.revision, { by: keeps ? 'copy_to' : isRename ? 'rename_to' : 'move_to' });
   return { type: ReplyType.ok, revision: keyspace.revision };
 }
 
@@ -175,7 +175,7 @@ function reportUpdate(
 ): void {
   const revision = ++keyspace.revision;
   const isAdding = operation.type === ItemsOperationType.put || operation.type === ItemsOperationType.insert;
-  if (isAdding) return keyspace.tell('set', key, revision, { by: event });
+  if (isAdding) return keyspace.emitChange('set', key, revision, { by: event });
   if (operation.type !== ItemsOperationType.transfer) return reportItemEvents(keyspace, key, revision, event);
   const { to, from, at } = operation;
   // Moving an element within a list is one write.
@@ -195,6 +195,6 @@ function reportItemEvents(
   revision: number,
   ...events: readonly ItemsEvent[]
 ): void {
-  for (const by of events) keyspace.tell('set', key, revision, { by });
-  if (!keyspace.entries.peekMeta(key)) keyspace.tell('delete', key, revision);
+  for (const by of events) keyspace.emitChange('set', key, revision, { by });
+  if (!keyspace.entries.peekMeta(key)) keyspace.emitChange('delete', key, revision);
 }

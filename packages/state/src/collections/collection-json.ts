@@ -26,7 +26,7 @@ export function asValue(found: Found | undefined): Found | undefined {
 
 function jsonOf(collection: Collection): string {
   const { at, count } = visibleRanks(collection);
-  const parts = collection.range(at, count).map((one) => itemText(one, collection.type));
+  const parts = collection.range(at, count).map((item) => itemText(item, collection.type));
   return collection.type === CollectionType.hash ? `{${parts.join(',')}}` : `[${parts.join(',')}]`;
 }
 

@@ -35,20 +35,20 @@ export function* derivingItems(
   const sources = (isCombine ? operation.keys : [operation.from]).map(read);
   const isSort = operation.type === ItemsOperationType.sort;
   const allowed = isSort ? sortableTypes : isCombine && type === Type.sortedSet ? [Type.set, type] : [type];
-  if (!sources.every((one) => one === undefined || allowed.includes(one?.type))) return wrongType;
+  if (!sources.every((candidate) => candidate === undefined || allowed.includes(candidate?.type))) return wrongType;
   const collections = sources as readonly (Collection | undefined)[];
   if (isCombine) return yield* store.combining(type, collections, operation.combining);
   const source = collections[0];
   if (isSort) {
     const elements = yield* sortingElements(source, operation, logSortRules);
-    return elements ? yield* listOf(store, elements) : notNumber;
+    return elements ? yield* buildList(store, elements) : notNumber;
   }
   if (!source) return store.newDraft(type);
   const { at, count, step } = partOf(selectedRanks(source, operation), operation);
   return yield* store.parting(source, step === 1 ? at : at - count + 1, count);
 }
 
-function* listOf(store: Pick<Store, 'newDraft'>, elements: readonly Uint8Array[]): Steps<CollectionDraft> {
+function* buildList(store: Pick<Store, 'newDraft'>, elements: readonly Uint8Array[]): Steps<CollectionDraft> {
   const list = store.newDraft(Type.list);
   for (let at = 0; at < elements.length; at += stepItems) {
     list.insertAll(at, elements.slice(at, at + stepItems));

@@ -19,7 +19,7 @@ import { type FieldsOperation, type ItemsOutcome, itemsPerStep } from './items.j
 type Expire = Extract<FieldsOperation, { readonly type: typeof ItemsOperationType.expire }>;
 type PutTimed = Exclude<FieldsOperation, Expire>;
 
-export function timesFields(operation: ItemsOperation): operation is FieldsOperation {
+export function isFieldsOperation(operation: ItemsOperation): operation is FieldsOperation {
   return operation.type === ItemsOperationType.expire || operation.type === ItemsOperationType.putTimed;
 }
 
@@ -46,7 +46,7 @@ export function effectOf({ expiry }: FieldsOperation, stampMs: number): 'hexpire
 
 /** Returns the relative TTL that an update sets on hash fields, or undefined if it sets none. */
 export function fieldTtlMs({ operation }: ItemsUpdate): number | undefined {
-  return timesFields(operation) && operation.expiry?.type === ExpiryType.after ? operation.expiry.ms : undefined;
+  return isFieldsOperation(operation) && operation.expiry?.type === ExpiryType.after ? operation.expiry.ms : undefined;
 }
 
 /** Converts a relative field TTL to an absolute time from `stampMs`, so that applying it later does not extend it. */
@@ -63,7 +63,7 @@ export function nextEffectMs(operation: FieldsOperation, stampMs: number): numbe
   const { expiry } = operation;
   if (expiry) return expiry.type === ExpiryType.after ? stampMs + 1 : futureOrInfinity(expiresAt(expiry, 0, stampMs));
   return (operation as PutTimed).items.reduce(
-    (minMs, one) => Math.min(minMs, futureOrInfinity(one.score)),
+    (minMs, item) => Math.min(minMs, futureOrInfinity(item.score)),
     futureOrInfinity(0),
   );
 }
@@ -81,7 +81,7 @@ export function* timedFields(
   return fields;
 }
 
-function* visitInSteps<T>(all: readonly T[], visit: (one: T, at: number) => unknown): Steps<void> {
+function* visitInSteps<T>(all: readonly T[], visit: (element: T, at: number) => unknown): Steps<void> {
   for (let at = 0; at < all.length; at++) {
     if (at > 0 && at % itemsPerStep === 0) yield;
     visit(all[at]!, at);
@@ -96,7 +96,7 @@ function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): St
     const oldMs = draft.expiryOf(member);
     const atMs = expiresAt(expiry, oldMs, stampMs);
     if (!mayExpire(only, oldMs, atMs)) return FieldOutcome.unchanged;
-    return setTime(draft, member, atMs, stampMs) ? FieldOutcome.changed : FieldOutcome.deleted;
+    return setFieldExpiry(draft, member, atMs, stampMs) ? FieldOutcome.changed : FieldOutcome.deleted;
   };
   const outcomes = new Uint8Array(members.length);
   yield* visitInSteps(members, (member, at) => (outcomes[at] = outcomeOf(member)));
@@ -122,21 +122,21 @@ function* encodeFields(hash: Collection, fields: readonly Uint8Array[]): Steps<U
 
 /** Writes fields with their expiry times. Returns false and writes nothing if any field violates `rules`. */
 function* putTimed(draft: CollectionDraft, { items, rules, expiry }: PutTimed, stampMs: number): Steps<boolean> {
-  let holds = true;
+  let satisfiesRules = true;
   if (rules !== 0)
-    yield* visitInSteps(items, ({ member }) => (holds &&= draft.has(member) === (rules === PutRule.present)));
-  if (!holds) return false;
-  yield* visitInSteps(items, (one) => {
-    const oldMs = expiry?.type === ExpiryType.keep ? draft.expiryOf(one.member) : 0;
-    const atMs = expiry ? expiresAt(expiry, oldMs, stampMs) : one.score;
-    draft.put(one);
-    if (atMs !== 0) setTime(draft, one.member, atMs, stampMs);
+    yield* visitInSteps(items, ({ member }) => (satisfiesRules &&= draft.has(member) === (rules === PutRule.present)));
+  if (!satisfiesRules) return false;
+  yield* visitInSteps(items, (item) => {
+    const oldMs = expiry?.type === ExpiryType.keep ? draft.expiryOf(item.member) : 0;
+    const atMs = expiry ? expiresAt(expiry, oldMs, stampMs) : item.score;
+    draft.put(item);
+    if (atMs !== 0) setFieldExpiry(draft, item.member, atMs, stampMs);
   });
   return true;
 }
 
 /** Sets a field's expiry time. If that time has passed, deletes the field and returns false. */
-function setTime(draft: CollectionDraft, member: Uint8Array, atMs: number, stampMs: number): boolean {
+function setFieldExpiry(draft: CollectionDraft, member: Uint8Array, atMs: number, stampMs: number): boolean {
   if (hasExpired(atMs, stampMs)) return !draft.remove(member);
   draft.expire(member, atMs);
   return true;

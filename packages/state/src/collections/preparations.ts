@@ -17,7 +17,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
 import { derivingItems, isDerivation } from './derived-items.js';
-import { applyingFields, nextEffectMs, timedFields, timesFields } from './fields.js';
+import { applyingFields, isFieldsOperation, nextEffectMs, timedFields } from './fields.js';
 import { applyingItems, isGradual, type Prepared } from './items.js';
 
 /** Maximum number of preparations. At the limit, a new preparation replaces the oldest finished one. */
@@ -34,7 +34,7 @@ class Preparation {
   readonly #store: Store;
   /** The keys that were read, with their revisions at that time. */
   readonly #readRevisions: (readonly [key: Uint8Array, revision: number | undefined])[] = [];
-  readonly #kept: KeptCollection[] = [];
+  readonly #pinned: KeptCollection[] = [];
   readonly #steps: Steps<Prepared | undefined>;
   /** The collection that the steps change. */
   #draft: CollectionDraft | undefined;
@@ -59,10 +59,10 @@ class Preparation {
     this.hasBegun = true;
     try {
       const { done, value } = this.#steps.next();
-      if (done) this.#end(value);
+      if (done) this.#complete(value);
     } catch {
       // Applying the update will hit the same error, and will report it with its log entry.
-      this.#end(undefined);
+      this.#complete(undefined);
     }
   }
 
@@ -73,12 +73,12 @@ class Preparation {
       stampMs < this.#validUntilMs &&
       !(this.#draft && store.hasLost(this.#draft)) &&
       this.#readRevisions.every(([key, revision]) => store.peekMeta(key)?.revision === revision) &&
-      !this.#kept.some((one) => store.hasLost(one))
+      !this.#pinned.some((kept) => store.hasLost(kept))
     );
   }
 
   finish(): Prepared | undefined {
-    if (!this.isDone) this.#end(finish(this.#steps));
+    if (!this.isDone) this.#complete(finish(this.#steps));
     return this.#result;
   }
 
@@ -86,39 +86,42 @@ class Preparation {
     if (this.#result?.collection) this.#store.discard(this.#result.collection);
   }
 
-  #end(result: Prepared | undefined): void {
+  #complete(result: Prepared | undefined): void {
     this.isDone = true;
     this.#result = result;
-    for (const one of this.#kept) one.release();
+    for (const kept of this.#pinned) kept.release();
   }
 
   *#prepare(stampMs: number): Steps<Prepared | undefined> {
     const { key, update } = readCommand(new ByteReader(this.encodedCommand)) as PrepareCommand;
     const { collection: type, operation, replaces } = update;
-    const keep = (one: Uint8Array): KeptCollection | null | undefined => this.#keep(one);
+    const keep = (sourceKey: Uint8Array): KeptCollection | null | undefined => this.#pin(sourceKey);
     if (isDerivation(operation)) {
       const derived = yield* derivingItems(this.#store, type, operation, keep);
       return 'refusal' in derived ? { outcome: derived } : { collection: derived };
     }
-    const source = replaces ? undefined : this.#keep(key);
+    const source = replaces ? undefined : this.#pin(key);
     if (source !== undefined && source?.type !== type) return undefined;
-    if (!isGradual(operation) && !timesFields(operation)) return undefined;
+    if (!isGradual(operation) && !isFieldsOperation(operation)) return undefined;
     const collection = this.#store.twin(source ?? this.#store.newDraft(type));
     this.#draft = collection;
     if (source?.expiring) this.#validUntilMs = source.firstExpiryMs;
-    if (!timesFields(operation)) return { collection, outcome: yield* applyingItems(collection, operation) };
+    if (!isFieldsOperation(operation)) return { collection, outcome: yield* applyingItems(collection, operation) };
     this.#validUntilMs = Math.min(this.#validUntilMs, nextEffectMs(operation, stampMs));
-    // `Room.forItems` inspects the old entry, so a replacing update cannot precompute this from the new one.
+    // `reserveForItems` inspects the old entry, so a replacing update cannot precompute this from the new one.
     const timed = replaces ? undefined : yield* timedFields(collection, operation, stampMs);
     return { collection, timed, outcome: yield* applyingFields(collection, operation, update.event, stampMs) };
   }
 
-  #keep(key: Uint8Array): KeptCollection | null | undefined {
+  /**
+   * Pins a key's collection and records its revision. Returns undefined for a missing key, or null for a plain value.
+   */
+  #pin(key: Uint8Array): KeptCollection | null | undefined {
     const found = this.#store.borrow(key);
     this.#readRevisions.push([key, found?.revision]);
     if (!found?.collection) return found && null;
     const kept = found.collection.keep();
-    this.#kept.push(kept);
+    this.#pinned.push(kept);
     return kept;
   }
 }
@@ -146,39 +149,42 @@ export class Preparations {
 
   /** Does a small part of the work. Returns whether there is more. */
   step(): boolean {
-    const one = this.#preparations.find(({ isDone }) => !isDone);
-    if (!one) return false;
-    one.step();
-    if (one.isDone && one.isStale) this.#drop(one);
+    const preparation = this.#preparations.find(({ isDone }) => !isDone);
+    if (!preparation) return false;
+    preparation.step();
+    if (preparation.isDone && preparation.isStale) this.#drop(preparation);
     return true;
   }
 
   /** Finishes and removes an update's preparation. Returns its result, or undefined if it is missing or stale. */
   take(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): Prepared | undefined {
-    if (this.#preparations.length === 0 || !this.#preparations.some((one) => equalBytes(one.key, key)))
+    if (this.#preparations.length === 0 || !this.#preparations.some((preparation) => equalBytes(preparation.key, key)))
       return undefined;
     const encoded = encodePrepareCommand(key, update);
-    const one = this.#preparations.findLast((other) => !other.isStale && equalBytes(other.encodedCommand, encoded));
-    if (!one) return undefined;
-    if (!one.hasBegun) one.step();
-    if (one.isCurrent(store, stampMs)) {
-      this.#preparations.splice(this.#preparations.indexOf(one), 1);
-      return one.finish();
+    const preparation = this.#preparations.findLast(
+      (other) => !other.isStale && equalBytes(other.encodedCommand, encoded),
+    );
+    if (!preparation) return undefined;
+    if (!preparation.hasBegun) preparation.step();
+    if (preparation.isCurrent(store, stampMs)) {
+      this.#preparations.splice(this.#preparations.indexOf(preparation), 1);
+      return preparation.finish();
     }
     // An unfinished preparation must run to completion to free its allocations.
-    one.isStale = true;
-    if (one.isDone) this.#drop(one);
+    preparation.isStale = true;
+    if (preparation.isDone) this.#drop(preparation);
     return undefined;
   }
 
   /** Call periodically to discard results whose updates never arrived because the leader failed. */
   tidy(): void {
-    for (const one of [...this.#preparations]) if (one.isDone && one.age++ >= maxAge) this.#drop(one);
+    for (const preparation of [...this.#preparations])
+      if (preparation.isDone && preparation.age++ >= maxAge) this.#drop(preparation);
   }
 
-  #drop(one: Preparation): void {
-    this.#preparations.splice(this.#preparations.indexOf(one), 1);
-    one.discard();
+  #drop(preparation: Preparation): void {
+    this.#preparations.splice(this.#preparations.indexOf(preparation), 1);
+    preparation.discard();
   }
 }
 

@@ -45,16 +45,21 @@ export function* sortingElements(
   const { order, isDescending, offset, most } = sorting;
   const isReverse = order === 'none' && isDescending && reversedTypes.includes(collection?.type);
   const isSet = collection?.type === CollectionType.set;
-  let elements: readonly Uint8Array[] | undefined = yield* readingElements(collection, isReverse && !isSet);
-  if (order !== 'none') elements = yield* ordering(elements, sorting, toNumber, weigh);
+  let elements: readonly Uint8Array[] | undefined = yield* readElements(collection, isReverse && !isSet);
+  if (order !== 'none') elements = yield* orderElements(elements, sorting, toNumber, weigh);
   else if (isSet)
-    elements = yield* ordering(elements, { ...sorting, order: 'text', isDescending: isReverse }, toNumber, undefined);
+    elements = yield* orderElements(
+      elements,
+      { ...sorting, order: 'text', isDescending: isReverse },
+      toNumber,
+      undefined,
+    );
   const start = Math.max(0, offset);
   return elements?.slice(start, most < 0 ? undefined : start + most);
 }
 
 /** The elements of a list, and the members of a set or sorted set. */
-function* readingElements(collection: Collection | undefined, isReverse: boolean): Steps<readonly Uint8Array[]> {
+function* readElements(collection: Collection | undefined, isReverse: boolean): Steps<readonly Uint8Array[]> {
   const { size, type } = collection ?? { size: 0 };
   // Preallocate, because growing the array would copy all of it in one long step.
   const elements = new Array<Uint8Array>(size);
@@ -67,7 +72,7 @@ function* readingElements(collection: Collection | undefined, isReverse: boolean
   return elements;
 }
 
-function* ordering(
+function* orderElements(
   elements: readonly Uint8Array[],
   { order, isDescending }: Sorting,
   toNumber: SortRules['toNumber'],
@@ -75,16 +80,14 @@ function* ordering(
 ): Steps<readonly Uint8Array[] | undefined> {
   const direction = isDescending ? -1 : 1;
   if (order === 'text') {
-    if (!weigh) return yield* mergeSort(elements, (one, other) => direction * compareBytes(one, other));
+    if (!weigh) return yield* mergeSort(elements, (a, b) => direction * compareBytes(a, b));
     const weighted: (readonly [element: Uint8Array, weight: Uint8Array])[] = [];
-    for (const one of elements) {
-      weighted.push([one, weigh(one) ?? noBytes]);
+    for (const element of elements) {
+      weighted.push([element, weigh(element) ?? noBytes]);
       if (weighted.length % stepItems === 0) yield;
     }
     // As in Redis, the order of elements with equal weights is unspecified.
-    return (yield* mergeSort(weighted, ([, one], [, other]) => direction * compareBytes(one, other))).map(
-      ([one]) => one,
-    );
+    return (yield* mergeSort(weighted, ([, a], [, b]) => direction * compareBytes(a, b))).map(([element]) => element);
   }
   const scores = new Float64Array(elements.length);
   for (let at = 0; at < elements.length; at++) {

@@ -12,7 +12,7 @@ const allRanks = { by: 'rank', from: 0, to: -1 } as const;
  * Merges two consecutive pushes, or two consecutive pops, at the same end of a list. Returns undefined for other
  * updates. This speeds up job queues, because each logged write reads and stores its whole entry.
  */
-export function mergedAtEnd(first: Update, next: Update): ItemsUpdate | undefined {
+export function mergeListUpdates(first: Update, next: Update): ItemsUpdate | undefined {
   if (!isPlainListUpdate(first) || !isPlainListUpdate(next) || first.event !== next.event) return undefined;
   const operation = mergePushes(first, next) ?? mergePops(first, next);
   return (
@@ -24,7 +24,7 @@ export function mergedAtEnd(first: Update, next: Update): ItemsUpdate | undefine
  * Splits a move between lists into a push and a pop, in event order, so that each can be merged with adjacent writes.
  * Returns undefined for other updates.
  */
-export function popAndPush(
+export function splitListMove(
   key: Uint8Array,
   update: ItemsUpdate,
   element: Uint8Array,

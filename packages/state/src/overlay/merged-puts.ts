@@ -27,7 +27,7 @@ export class MergedPuts {
     };
   }
 
-  /** Undefined if no other update can be merged with this one. */
+  /** Starts a merge with `update`. Returns undefined unless it is an unconditional put. */
   static of(update: Update): MergedPuts | undefined {
     const items = plainItemsOf(update);
     return items && new MergedPuts(update as ItemsUpdate, items);

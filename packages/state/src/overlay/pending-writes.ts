@@ -18,7 +18,7 @@ import { eventOf } from '../apply.js';
 import type { Stored } from '../found.js';
 import type { Written } from '../keyspace.js';
 import type { ValueUpdate } from '../updates.js';
-import { mergedAtEnd } from './merged-list-ends.js';
+import { mergeListUpdates } from './merged-list-ends.js';
 import { MergedPuts } from './merged-puts.js';
 
 /** After this many partial changes to a value, the whole value is logged instead. */
@@ -75,7 +75,7 @@ export class PendingWrites {
     if (expiresAtMs !== 0) this.#add(keyWrites, { type: CommandType.update, key, update: expireUpdate(expiresAtMs) });
   }
 
-  /** `result` is the entry with its new expiry time. */
+  /** Adds an expiry change. `result` is the entry with its new expiry time. */
   expire(name: string, key: Uint8Array, result: Stored): void {
     if (result.collection) this.update(name, key, expireUpdate(result.expiresAtMs));
     else this.change(name, key, expireUpdate(result.expiresAtMs), result);
@@ -95,7 +95,7 @@ export class PendingWrites {
   /** Adds an update, merging it with the key's previous write if possible. */
   update(name: string, key: Uint8Array, update: Update): void {
     const keyWrites = this.#writesOf(name);
-    if (keyWrites.puts?.tryMerge(update) || (!this.#reportsEachWrite && this.#mergesWithLast(keyWrites, update)))
+    if (keyWrites.puts?.tryMerge(update) || (!this.#reportsEachWrite && this.#tryMergeWithLast(keyWrites, update)))
       return;
     keyWrites.puts = this.#reportsEachWrite ? undefined : MergedPuts.of(update);
     this.#add(keyWrites, { type: CommandType.update, key, update: keyWrites.puts?.update ?? update });
@@ -122,11 +122,11 @@ export class PendingWrites {
   }
 
   /** Tries to merge a list update into the key's last write. Returns whether it succeeded. */
-  #mergesWithLast({ positions }: KeyWrites, next: Update): boolean {
+  #tryMergeWithLast({ positions }: KeyWrites, next: Update): boolean {
     const position = positions.at(-1);
     const last = position === undefined ? undefined : this.#writes[position];
     if (last?.type !== CommandType.update) return false;
-    const update = mergedAtEnd(last.update, next);
+    const update = mergeListUpdates(last.update, next);
     if (update) this.#writes[position!] = { type: CommandType.update, key: last.key, update };
     return update !== undefined;
   }

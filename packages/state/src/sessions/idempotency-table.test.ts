@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ByteReader, ByteWriter } from '@dcache/base';
 import { type Reply, ReplyType } from '@dcache/protocol';
-import { IdempotencyTable, idempotencyLeastMs, idempotencyWindowMs, maxIdempotencyKeys } from './idempotency-table.js';
+import { IdempotencyTable, idempotencyMinAgeMs, idempotencyWindowMs, maxIdempotencyKeys } from './idempotency-table.js';
 
 const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
 const reused: Reply = { type: ReplyType.keyReused, revision: 0 };
@@ -63,10 +63,10 @@ test('when the table is full, old keys are deleted after a minimum time; before 
   for (let key = 0; key < maxIdempotencyKeys; key++) table.once(stamp(key), 1_000, () => ok(key + 1));
   const busy = { type: ReplyType.busy, revision: 0 };
   const newcomer = stamp(maxIdempotencyKeys);
-  assert.deepEqual(table.once(newcomer, 999 + idempotencyLeastMs, never), busy);
-  assert.deepEqual(table.once(stamp(0), 999 + idempotencyLeastMs, never), ok(1), 'the others are answered as ever');
+  assert.deepEqual(table.once(newcomer, 999 + idempotencyMinAgeMs, never), busy);
+  assert.deepEqual(table.once(stamp(0), 999 + idempotencyMinAgeMs, never), ok(1), 'the others are answered as ever');
   assert.deepEqual(
-    table.once(newcomer, 1_000 + idempotencyLeastMs, () => ok(5)),
+    table.once(newcomer, 1_000 + idempotencyMinAgeMs, () => ok(5)),
     ok(5),
   );
   assert.equal(table.size, maxIdempotencyKeys);

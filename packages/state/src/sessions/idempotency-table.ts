@@ -18,7 +18,7 @@ export const idempotencyWindowMs = 300_000;
  * Minimum time for which a key is kept if the table is full, in milliseconds. Above 2,184 writes with keys per second,
  * further ones fail with `busy`.
  */
-export const idempotencyLeastMs = 60_000;
+export const idempotencyMinAgeMs = 60_000;
 
 interface StoredReply {
   /** The hash of the request that used the key, as a Latin-1 string. */
@@ -30,7 +30,7 @@ interface StoredReply {
 /**
  * Replicated state: the reply for each `Idempotency-Key`. A write retried through any node is applied once and gets the
  * same reply. All times are log time, so every node deletes a key at the same log entry. If the table is full and every
- * key is younger than `idempotencyLeastMs`, new keys are rejected.
+ * key is younger than `idempotencyMinAgeMs`, new keys are rejected.
  */
 export class IdempotencyTable {
   /** Indexed by the key's hash as a Latin-1 string, in order of first use. Retries do not refresh a key's time. */
@@ -92,7 +92,7 @@ export class IdempotencyTable {
 
   #makeRoom(nowMs: number): boolean {
     const [oldest] = this.#keys.fromOldest();
-    if (!oldest || nowMs - oldest[1].atMs < idempotencyLeastMs) return false;
+    if (!oldest || nowMs - oldest[1].atMs < idempotencyMinAgeMs) return false;
     return this.#keys.delete(oldest[0]);
   }
 }

@@ -6,7 +6,8 @@ export const maxKeptBytes = 65_536;
 /** The approximate size of a reply, without its revision. */
 export function replyBytes({ value, results }: Reply): number {
   return (
-    (value?.length ?? 0) + (results === undefined ? 0 : results.reduce((sum, one) => sum + 32 + replyBytes(one), 0))
+    (value?.length ?? 0) +
+    (results === undefined ? 0 : results.reduce((sum, result) => sum + 32 + replyBytes(result), 0))
   );
 }
 

@@ -40,7 +40,7 @@ export class SessionTable {
     return this.#sessions.size;
   }
 
-  /** `id` is the revision of the log entry that opens the session, so it is unique. */
+  /** Opens a session. `id` is the revision of the log entry that opens it, so it is unique. */
   open(id: number, ttlMs: number, nowMs: number): void {
     this.expire(nowMs);
     if (this.#sessions.size >= maxSessions) this.#dropOldest();

@@ -105,9 +105,9 @@ async function save(call: StreamCall, admin: AdminHandler, clock: Clock): Promis
     let moment: SavedMoment | undefined = snapshot.moment;
     for (const chunk of snapshot.chunks) {
       if (call.cancelled) return;
-      const hasRoom = call.write(grpcSnapshotChunk(chunk, moment));
+      const canWriteMore = call.write(grpcSnapshotChunk(chunk, moment));
       moment = undefined;
-      if (!hasRoom) await waitForDrain(call, clock);
+      if (!canWriteMore) await waitForDrain(call, clock);
       // Yield to other clients between chunks.
       else await new Promise((resolve) => setImmediate(resolve));
     }

@@ -9,7 +9,7 @@ import { withErrorTrailers } from './failure.js';
 export const maxCalls = 1_000;
 
 /** Creates the server for the calls of clients, in the main thread or in an I/O thread. */
-export function grpcServer(
+export function createGrpcServer(
   { limits, resources, authorize, metrics }: Pick<ApiOptions, 'limits' | 'resources' | 'authorize' | 'metrics'>,
   options: Pick<GrpcServerOptions, 'logger' | 'clock' | 'otherwise'>,
 ): GrpcServer {

@@ -94,7 +94,7 @@ export function addReflection(server: GrpcServer): void {
   }).addToServer(asLibraryServer(server));
 }
 
-/** These libraries only call `addService`. */
+/** Adapts our server for the reflection library, which only calls `addService`. */
 function asLibraryServer(server: GrpcServer): Server {
   const addService = (service: Service, calls: Implementation): void =>
     server.addService(withShortRequests(service), calls);

@@ -20,12 +20,12 @@ type GetNear =
 /** Maximum number of unread messages. The near cache of a client that exceeds it is closed. */
 const maxUnread = 1_000;
 
-/** `dcache.v1.Cache/Near`. */
+/** Returns the handler for `dcache.v1.Cache/Near`, the stream that carries a near cache's leases and invalidations. */
 export function nearCall(near: NearCaches | undefined, logger: Logger): (call: StreamCall) => void {
   return (call) => {
     const end = (thrown: unknown): void => void call.emit('error', toServiceError(thrown, logger));
     if (!near) {
-      end(unsupported());
+      end(unsupportedError());
       return;
     }
     let cache: NearCache;
@@ -61,7 +61,7 @@ export function nearCall(near: NearCaches | undefined, logger: Logger): (call: S
   };
 }
 
-/** `dcache.v1.Cache/GetNear`. */
+/** Returns the handler for `dcache.v1.Cache/GetNear`, a read whose result the client may cache. */
 export function nearReads(
   near: NearCaches | undefined,
   limits: Limits,
@@ -69,7 +69,7 @@ export function nearReads(
 ): { readonly getNear: GetNear } {
   return {
     getNear: async ({ key, cache }, { deadlineMs, admit }) => {
-      if (!near) throw unsupported();
+      if (!near) throw unsupportedError();
       v1Keys([key], limits);
       const { found, keep } = await near.read(Number(cache), key, { deadlineMs, admit });
       return v1GetNearResponse(found, nowMs(), keep);
@@ -77,6 +77,6 @@ export function nearReads(
   };
 }
 
-function unsupported(): DcacheError {
+function unsupportedError(): DcacheError {
   return new DcacheError('unsupported', 'this server does not support near caches with lease consistency');
 }

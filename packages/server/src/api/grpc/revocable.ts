@@ -1,6 +1,6 @@
 import type { Logger } from '@dcache/base';
 import type { StreamCall } from '@dcache/grpc';
-import { type HoldToken, isReadOnlyCall, revoked } from '../access.js';
+import { type HoldToken, isReadOnlyCall, revokedError } from '../access.js';
 import { toServiceError } from './unary.js';
 
 /** The handler of a streaming method. `callback` receives the response if it is a single message. */
@@ -18,7 +18,7 @@ export function revocable<Method extends Handler>(
   const access = isReadOnlyCall(path) ? 'read' : 'write';
   const wrapped: Handler = (call: StreamCall, callback) => {
     const release = hold(call.metadata.get('authorization')[0]?.toString(), access, () => {
-      call.finish(toServiceError(revoked(), logger));
+      call.finish(toServiceError(revokedError(), logger));
       call.cancel();
     });
     for (const event of ['finish', 'error', 'cancelled']) call.once(event, release);

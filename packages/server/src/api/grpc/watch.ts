@@ -6,7 +6,7 @@ import { toServiceError } from './unary.js';
 
 type WatchRequest = ReturnType<typeof cacheServiceV1.watch.requestDeserialize>;
 
-/** `dcache.v1.Cache/Watch`. */
+/** Returns the handler for `dcache.v1.Cache/Watch`, which streams changes until the client cancels. */
 export function watchCall(watches: WatchSource, limits: Limits, logger: Logger): (call: StreamCall) => void {
   return (call) => {
     const { prefix, keys, position } = call.request as WatchRequest;

@@ -67,7 +67,7 @@ export interface HttpExchange {
 }
 
 /** A body up to this size is joined with its headers, which is cheaper than a second buffer in the system call. */
-export const joinedBytes = 4_096;
+export const maxInlineBodyBytes = 4_096;
 
 /** A larger body is sent in parts of this size, so that the progress of a slow client is visible. In bytes. */
 const partBytes = 262_144;
@@ -165,7 +165,8 @@ export class NodeExchange implements HttpExchange {
     if (!this.#request.complete) return respondEarly(this.#request, this.#response, content);
     // A small body is sent as a Latin-1 string, so that node:http writes it and the headers as a single buffer. At 100
     // bytes, this reduces the processor time of a request from 27.1 µs to 21.4 µs.
-    if (content instanceof Uint8Array && content.length <= joinedBytes) this.#response.end(toLatin1(content), 'latin1');
+    if (content instanceof Uint8Array && content.length <= maxInlineBodyBytes)
+      this.#response.end(toLatin1(content), 'latin1');
     else if (content instanceof Uint8Array && this.#socketCopiesWrites)
       this.#response.end(content, () => returnBuffer(content));
     else this.#response.end(content);

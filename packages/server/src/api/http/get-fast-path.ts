@@ -2,7 +2,7 @@ import { type HttpHeaders, ReadLevel } from '@dcache/protocol/commands';
 import type { FindView } from '@dcache/state';
 import { hasExpired } from '@dcache/store';
 import type { RequestSeries } from '../../observe/metrics-requests.js';
-import { joinedBytes } from './exchange.js';
+import { maxInlineBodyBytes } from './exchange.js';
 import { isBrowser } from './origin.js';
 import type { PlainRequest } from './plain-request.js';
 import { PlainLines, passes, readTarget } from './plain-target.js';
@@ -37,7 +37,7 @@ export interface GetClient {
   settle(response: string | undefined, view: OpenView | undefined): void;
 }
 
-interface Waiting {
+interface WaitingRead {
   readonly client: GetClient;
   readonly key: Uint8Array;
   readonly startMs: number;
@@ -47,7 +47,7 @@ interface Waiting {
 interface Batch {
   readonly views: Promise<FindView>;
   readonly query: string;
-  readonly waiting: Waiting[];
+  readonly waiting: WaitingRead[];
 }
 
 const levels: Readonly<Record<string, ReadLevel | undefined>> = {
@@ -80,7 +80,7 @@ const generalPathHeaders = ['if-match', 'if-none-match', 'origin'] as const;
 export class HttpGetFastPath {
   readonly #options: HttpGetOptions;
   readonly #series: RequestSeries | undefined;
-  readonly #plain = new PlainLines((headers) => this.#asksOnlyForValue(headers));
+  readonly #eligibleHeaders = new PlainLines((headers) => this.#asksOnlyForValue(headers));
   #batch: Batch | undefined;
 
   constructor(options: HttpGetOptions) {
@@ -92,14 +92,14 @@ export class HttpGetFastPath {
    * Returns the response to a request in `bytes`, `later` if `client` will receive it, or undefined if the request
    * needs the general path. If `view` has the right consistency level, it is read without waiting.
    */
-  answer(
+  tryRead(
     { target, lines, start }: PlainRequest,
     bytes: Buffer,
     client: GetClient,
     view?: OpenView,
   ): string | 'later' | undefined {
     const { metrics, authorize, maxKeyBytes } = this.#options;
-    if (metrics?.tracesRequests || !this.#plain.has(lines)) return undefined;
+    if (metrics?.tracesRequests || !this.#eligibleHeaders.has(lines)) return undefined;
     const startMs = metrics ? performance.now() : 0;
     const parts = readTarget(target, maxKeyBytes);
     if (parts === undefined) return undefined;
@@ -126,7 +126,7 @@ export class HttpGetFastPath {
     return passes(() => checkHost(headers['host'] as string));
   }
 
-  #wait(views: Promise<FindView>, query: string, waiting: Waiting): void {
+  #wait(views: Promise<FindView>, query: string, waiting: WaitingRead): void {
     if (this.#batch?.views === views && this.#batch.query === query) {
       this.#batch.waiting.push(waiting);
       return;
@@ -150,20 +150,20 @@ export class HttpGetFastPath {
     const { nowMs } = this.#options;
     const found = find(key);
     if (found === undefined) {
-      this.#count(false, startMs, key);
+      this.#recordMetrics(false, startMs, key);
       return noSuchKeyResponse(this.#options.ending);
     }
-    if (found === 'ask' || found.length > joinedBytes) return undefined;
+    if (found === 'ask' || found.length > maxInlineBodyBytes) return undefined;
     const { expiresAtMs } = found;
     const now = expiresAtMs === 0 ? 0 : nowMs();
     // Only the log may expire an entry, and the reader may have to wait for that.
     if (hasExpired(expiresAtMs, now)) return undefined;
     const response = valueResponse(found, now, this.#options.ending);
-    this.#count(true, startMs, key);
+    this.#recordMetrics(true, startMs, key);
     return response;
   }
 
-  #count(isHit: boolean, startMs: number, key: Uint8Array): void {
+  #recordMetrics(isHit: boolean, startMs: number, key: Uint8Array): void {
     const { metrics } = this.#options;
     if (metrics === undefined) return;
     metrics.observeRead(isHit);

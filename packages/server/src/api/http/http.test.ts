@@ -6,7 +6,7 @@ import { until } from '@dcache/testing';
 import { Client, get, post, start } from '#test/http.js';
 import { RequestMetrics } from '../../observe/metrics-requests.js';
 import { SlowLog } from '../../observe/slow-log.js';
-import { hostCheck } from './origin.js';
+import { createHostCheck } from './origin.js';
 
 test('HEAD has the same headers as GET, without the value', async () => {
   const { port } = await start();
@@ -40,8 +40,8 @@ test('headers and keys above the limit are 431 or 414; the longest key is accept
 });
 
 test('every error is one line of text with its code in dcache-error, for keys, pages and invalid requests', async () => {
-  const refuseAll = { checkHost: hostCheck([]) };
-  const { port } = await start({ headersTimeoutMs: 100, ...refuseAll });
+  const rejectAll = { checkHost: createHostCheck([]) };
+  const { port } = await start({ headersTimeoutMs: 100, ...rejectAll });
   const variants = ['Connection: close\r\n', 'Host: localhost\r\n'];
   const line = (method: string, target: string, more = ''): string =>
     `${method} ${target} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n${more}\r\n`;
@@ -252,7 +252,7 @@ test('an Idempotency-Key identifies a write, and its fingerprint covers everythi
 });
 
 test('without a token, a server for this machine refuses a foreign Host name', async () => {
-  const { cache, port } = await start({ checkHost: hostCheck(['cache.example']) });
+  const { cache, port } = await start({ checkHost: createHostCheck(['cache.example']) });
   cache.values.set('k', { value: Buffer.from('secret'), revision: 1, expiresAtMs: 0, flags: 0 });
   const client = new Client(port);
   const hosts = ['localhost:9200', '127.0.0.1', '[::1]:9200', 'Cache.Example:9200', 'a.localhost', 'evil.example:9200'];
@@ -268,7 +268,7 @@ test('without a token, a server for this machine refuses a foreign Host name', a
 });
 
 test('without a token, a web page of another address cannot find out whether a key exists', async () => {
-  const { cache, port } = await start({ checkHost: hostCheck([]) });
+  const { cache, port } = await start({ checkHost: createHostCheck([]) });
   cache.values.set('k.js', { value: Buffer.from('secret'), revision: 1, expiresAtMs: 0, flags: 0 });
   const client = new Client(port);
   const ask = (key: string, headers: string) =>

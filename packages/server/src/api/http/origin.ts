@@ -10,7 +10,7 @@ import type { ResolvedOptions } from '../../settings/options.js';
  * localhost and its subdomains, IP addresses and the `advertised` names. It also allows requests without a Host, which
  * never come from a browser.
  */
-export function hostCheck(advertised: readonly string[]): (host: string | undefined) => void {
+export function createHostCheck(advertised: readonly string[]): (host: string | undefined) => void {
   const names = new Set(advertised.map((name) => name.toLowerCase()));
   // Most clients repeat the same value.
   let lastValidHost: string | undefined;
@@ -30,12 +30,12 @@ export function hostCheck(advertised: readonly string[]): (host: string | undefi
 /**
  * Returns the check of `Host` for a server with these options. Undefined if web pages cannot read this cache anyway.
  */
-export function checkHostOf(
+export function hostCheckFor(
   { serfAddress, insecure, advertise }: ResolvedOptions,
   { tokens, tls }: Pick<ClientSecurity, 'tls' | 'tokens'>,
-): ReturnType<typeof hostCheck> | undefined {
+): ReturnType<typeof createHostCheck> | undefined {
   const isOpenToPages = isLoopback(serfAddress.host) && !tokens && !tls && !insecure;
-  return isOpenToPages ? hostCheck(advertise ? [advertise.host] : []) : undefined;
+  return isOpenToPages ? createHostCheck(advertise ? [advertise.host] : []) : undefined;
 }
 
 function insecureAdvice(): string {

@@ -14,7 +14,7 @@ export interface PlainPathOptions
 }
 
 /** Assembles the HTTP fast path, for the main thread or an I/O thread. */
-export function plainPath(service: HttpService, options: PlainPathOptions): HttpFastPath {
+export function createFastPath(service: HttpService, options: PlainPathOptions): HttpFastPath {
   const { views, idleMs } = options;
   const { maxKeyBytes, maxValueBytes } = options.limits;
   return new HttpFastPath({

@@ -92,7 +92,7 @@ const maxRepeatBytes = 2_048;
 const maxLengthDigits = 15;
 const lengthDigits = /^\d{1,15}$/;
 
-/** RFC 9110 §5.6.2. */
+/** Matches a valid header name (RFC 9110 §5.6.2). */
 const token = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 
 /**
@@ -189,7 +189,7 @@ function isDigit(code: number): boolean {
   return code >= 0x30 && code <= 0x39;
 }
 
-/** Undefined if a line is not simple. */
+/** Parses header lines. Returns undefined if any of them needs the full parser. */
 function readLines(text: string): HeaderLines | undefined {
   const headers: Record<string, string> = Object.create(null);
   let count = 0;

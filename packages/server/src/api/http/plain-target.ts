@@ -12,13 +12,13 @@ export interface PlainTarget {
   readonly query: string;
 }
 
-/** Undefined if the key has escaped bytes or the path belongs to the server itself. */
+/** Splits a request target into key and query. Returns undefined if the key has escapes or the path is internal. */
 export function readTarget(target: string, maxKeyBytes: number): PlainTarget | undefined {
-  const question = target.indexOf('?');
-  const end = question === -1 ? target.length : question;
+  const queryStart = target.indexOf('?');
+  const end = queryStart === -1 ? target.length : queryStart;
   const key = target.slice(1, end);
   if (key.length > maxKeyBytes || !plainKey.test(key) || key[0] === '-') return undefined;
-  return { keyBytes: key.length, query: question === -1 ? '' : target.slice(end) };
+  return { keyBytes: key.length, query: queryStart === -1 ? '' : target.slice(end) };
 }
 
 /** Caches, for each `HeaderLines` object, whether a fast path can handle requests with those headers. */

@@ -20,11 +20,11 @@ export interface HttpSetOptions
   readonly service: HttpService;
 }
 
-/** The connection that writes. Exactly one of the two methods is called, after `take` has returned. */
+/** The connection that writes. Exactly one of the two methods is called, after `tryWrite` has returned. */
 export interface SetClient {
-  written(revision: number): void;
+  onWritten(revision: number): void;
   /** Call `refuse` to send the error. */
-  failed(refuse: (exchange: HttpExchange) => void): void;
+  onFailed(refuse: (exchange: HttpExchange) => void): void;
 }
 
 /** Headers that change the effect of a write. */
@@ -36,7 +36,7 @@ const generalPathHeaders = ['if-match', 'if-none-match', 'idempotency-key', 'con
 export class HttpSetFastPath {
   readonly #options: HttpSetOptions;
   readonly #series: RequestSeries | undefined;
-  readonly #plain = new PlainLines((headers) => this.#onlyWrites(headers));
+  readonly #eligibleHeaders = new PlainLines((headers) => this.#isPlainWrite(headers));
   #lastQuery: { readonly text: string; readonly ttlMs: number | undefined } = { text: '', ttlMs: 0 };
 
   constructor(options: HttpSetOptions) {
@@ -45,9 +45,10 @@ export class HttpSetFastPath {
   }
 
   /** Starts the write in `bytes` if it qualifies, and returns whether it did. If so, `client` receives the result. */
-  take({ method, target, lines, start, bodyStart, end }: PlainRequest, bytes: Buffer, client: SetClient): boolean {
+  tryWrite({ method, target, lines, start, bodyStart, end }: PlainRequest, bytes: Buffer, client: SetClient): boolean {
     const { metrics, authorize, limits, handler } = this.#options;
-    if (metrics?.tracesRequests || (method !== 'POST' && method !== 'PUT') || !this.#plain.has(lines)) return false;
+    if (metrics?.tracesRequests || (method !== 'POST' && method !== 'PUT') || !this.#eligibleHeaders.has(lines))
+      return false;
     const startMs = metrics ? performance.now() : 0;
     const parts = readTarget(target, limits.maxKeyBytes);
     if (parts === undefined) return false;
@@ -69,33 +70,33 @@ export class HttpSetFastPath {
       idempotencyKey: undefined,
     } as const;
     handler.write(httpWriteCommand(request, bytes.subarray(bodyStart, end))).then(
-      (reply) => this.#done(reply, client, startMs, key),
-      (error: unknown) => this.#failed(error, client, startMs, key),
+      (reply) => this.#onReply(reply, client, startMs, key),
+      (error: unknown) => this.#onError(error, client, startMs, key),
     );
     return true;
   }
 
-  #onlyWrites(headers: HttpHeaders): boolean {
+  #isPlainWrite(headers: HttpHeaders): boolean {
     if (generalPathHeaders.some((name) => headers[name] !== undefined)) return false;
     const { checkHost } = this.#options;
     if (checkHost !== undefined && !passes(() => checkHost(headers['host'] as string))) return false;
     return passes(() => typedValue(headers['content-type'] as string | undefined, noBytes));
   }
 
-  #done(reply: Reply, client: SetClient, startMs: number, key: Uint8Array): void {
+  #onReply(reply: Reply, client: SetClient, startMs: number, key: Uint8Array): void {
     let revision: number;
     try {
       revision = checkReply(reply);
     } catch (error) {
-      this.#failed(error, client, startMs, key);
+      this.#onError(error, client, startMs, key);
       return;
     }
     this.#options.metrics?.doneTogether(this.#series!, startMs, 1, key);
-    client.written(revision);
+    client.onWritten(revision);
   }
 
-  #failed(error: unknown, client: SetClient, startMs: number, key: Uint8Array): void {
-    client.failed((exchange) => this.#options.service.refuseWrite(exchange, error, startMs, key));
+  #onError(error: unknown, client: SetClient, startMs: number, key: Uint8Array): void {
+    client.onFailed((exchange) => this.#options.service.refuseWrite(exchange, error, startMs, key));
   }
 
   /**

@@ -9,11 +9,11 @@ import type { HttpExchange, ResponseHeaders } from '../http/exchange.js';
  * buffered text does not count toward the shared budget, because requests that hold memory while their next reply waits
  * for more could deadlock.
  */
-const maxHeldLength = 262_144;
+const maxBufferedLength = 262_144;
 /** Interval of the comments that keep a subscription open in proxies, in milliseconds. */
 const keepAliveMs = 15_000;
 
-const statuses: Readonly<Record<string, number>> = { NOAUTH: 401, WRONGPASS: 401, NOPERM: 403, LOADING: 503 };
+const statusByErrorCode: Readonly<Record<string, number>> = { NOAUTH: 401, WRONGPASS: 401, NOPERM: 403, LOADING: 503 };
 
 function headersOf(contentType: string): ResponseHeaders {
   return { 'content-type': contentType, 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' };
@@ -24,7 +24,7 @@ export function respondWithError(exchange: HttpExchange, error: string): void {
   const code = error.split(' ', 1)[0]!;
   const body = Buffer.from(`${JSON.stringify({ error })}\n`);
   const headers = { ...headersOf('application/json; charset=utf-8'), 'content-length': body.length };
-  exchange.respond(Object.hasOwn(statuses, code) ? statuses[code]! : 400, headers, body);
+  exchange.respond(Object.hasOwn(statusByErrorCode, code) ? statusByErrorCode[code]! : 400, headers, body);
 }
 
 /** Sends the output of a `Format`: in one piece if it is small, and otherwise as fast as the client reads. */
@@ -45,39 +45,42 @@ export class RestResponse {
     const isEvents = format instanceof EventFormat;
     if (format.isDone || format.text === '') return undefined;
     if (!this.#stream) {
-      if (!isEvents && format.text.length <= maxHeldLength) return undefined;
+      if (!isEvents && format.text.length <= maxBufferedLength) return undefined;
       const stream = this.#exchange.stream(200, { ...headersOf(format.contentType), 'x-accel-buffering': 'no' });
       this.#stream = stream;
       if (isEvents)
-        this.#stopKeepAlive = systemClock.every(
-          keepAliveMs,
-          () => stream.writableNeedDrain || format.isInEvent || stream.write(':\n\n'),
-        );
+        this.#stopKeepAlive = systemClock.every(keepAliveMs, () => {
+          if (!stream.writableNeedDrain && !format.isInEvent) stream.write(':\n\n');
+        });
     }
-    const hasRoom = this.#stream.write(format.text, format.encoding);
+    const canWriteMore = this.#stream.write(format.text, format.encoding);
     format.text = '';
-    if (hasRoom) return void this.#exchange.reservation.release();
-    this.#hold(this.#stream.writableLength);
+    if (canWriteMore) return void this.#exchange.reservation.release();
+    this.#chargeUnread(this.#stream.writableLength);
     return once(this.#stream, 'drain').then(() => this.#exchange.reservation.release());
   }
 
   /** Charges the unread bytes to the shared response budget. */
-  #hold(bytes: number): void {
+  #chargeUnread(bytes: number): void {
     this.#exchange.reservation.hold(bytes);
     this.#exchange.reservation.moved();
   }
 
-  /** Sends the rest. Returns false, and sends nothing, if replies are missing. */
+  /** Finishes the response. Returns false without sending anything if some commands have no reply yet. */
   end(): boolean {
     const exchange = this.#exchange;
     const format = this.#format;
     this.#stopKeepAlive?.();
-    if (!format.isDone && !this.#stopKeepAlive) return false;
-    if (this.#stream) this.#hold(this.#stream.end(format.text, format.encoding).writableLength);
-    else if (format.error !== undefined) respondWithError(exchange, format.error);
+    // An event stream has no last reply, so it may end at any time.
+    const isEventStream = this.#stopKeepAlive !== undefined;
+    if (!format.isDone && !isEventStream) return false;
+    if (this.#stream) {
+      this.#stream.end(format.text, format.encoding);
+      this.#chargeUnread(this.#stream.writableLength);
+    } else if (format.error !== undefined) respondWithError(exchange, format.error);
     else {
       const body = Buffer.from(format.text, format.encoding);
-      this.#hold(body.length);
+      this.#chargeUnread(body.length);
       exchange.respond(200, { ...headersOf(format.contentType), 'content-length': body.length }, body);
     }
     return true;

@@ -15,7 +15,7 @@ import {
   type FailoverState,
   finishReading,
   hasUnsavedTail,
-  isLed,
+  isMemberWithLeader,
   isStandby,
   joinWriter,
   type Restart,
@@ -57,7 +57,7 @@ export class FailoverController {
   #isNewProcess: boolean;
   #isStopping = false;
   /** The number of operators who wait for a failover. */
-  #permits = 0;
+  #waitingOperators = 0;
   #logRank: LogRank = 'unknown';
   readonly #warnedMs = new Map<string, number>();
   #fullPollMs = Number.NEGATIVE_INFINITY;
@@ -70,7 +70,7 @@ export class FailoverController {
     this.#probe = new LivenessProbe(context);
     this.#state = options.restart?.state ?? { name: 'reading' };
     this.#isNewProcess = options.restart?.isNewProcess ?? !context.hooks.hasServed;
-    context.changes.listen(() => this.#observe());
+    context.changes.listen(() => this.#updateDiscovery());
   }
 
   get state(): FailoverState {
@@ -96,9 +96,10 @@ export class FailoverController {
       hasNewerFormat: chain.newerFormat !== undefined,
       isRequested: chain.isRequested,
       hasWritten: chain.wasWrittenBy(node.cluster()),
-      isSeparate: !this.#location.isShared || (this.#permits === 0 && chain.hasAlwaysBeenEmpty(node.cluster())),
+      isSeparate:
+        !this.#location.isShared || (this.#waitingOperators === 0 && chain.hasAlwaysBeenEmpty(node.cluster())),
       hasDiverged: uploader.hasDiverged,
-      leads: node.leaderTerm() !== undefined,
+      isLeader: node.leaderTerm() !== undefined,
       probe: this.#probe.result,
       takeoverMs: timing.takeoverMs,
       usesDiscovery: localNode.discovery !== undefined,
@@ -109,7 +110,7 @@ export class FailoverController {
       voters: voters.length,
       isVolatile: (settings.inMemory || settings.isForOneBoot === true) && settings.lostMajority === 'renew',
       isUnadmitted: this.#options.restart !== undefined && !hasHistory,
-      isPermitted: this.#permits > 0,
+      isPermitted: this.#waitingOperators > 0,
       logRank: this.#state.name === 'member' ? this.#logRank : 'unknown',
       lacksVolume: chain.head !== undefined && this.#context.hosts.lacksVolumeOf(chain.head),
     };
@@ -132,7 +133,7 @@ export class FailoverController {
     const isOver = (): boolean => tasks.signal.aborted || node.cluster() !== undefined;
     const verdictNow = (): Verdict | undefined =>
       this.#isStopping || localNode.isJoining ? undefined : this.#verdictOf(localNode.action());
-    this.#observe();
+    this.#updateDiscovery();
     while (!isOver() && !verdictNow()) await changes.until(() => isOver() || verdictNow() !== undefined);
     this.#enter(isOver() ? joinWriter(this.#state) : beginClaim(this.#state, verdictNow()));
     return this.#state.name === 'claiming';
@@ -191,9 +192,9 @@ export class FailoverController {
     const preconditionError = (why: string): Error =>
       new DcacheError('precondition-failed', `${why}; nothing was done`);
     const withinMs = electionMs + checkMs + 3 * timing.takeoverMs;
-    this.#permits++;
+    this.#waitingOperators++;
     await changes.until(() => this.isStandby || group.hasLeader || tasks.signal.aborted, withinMs);
-    this.#permits--;
+    this.#waitingOperators--;
     if (hasUnsavedTail(this.#state)) return;
     if (this.isStandby) throw preconditionError('another cluster has taken over the backup');
     if (group.hasLeader) throw preconditionError('the cluster has a leader, so it has not lost its majority');
@@ -218,9 +219,10 @@ export class FailoverController {
     changes.notify();
   }
 
-  #observe(): void {
+  /** Records whether this process has served or joined a cluster, and updates the addresses that discovery contacts. */
+  #updateDiscovery(): void {
     const { group, localNode, chain } = this.#context;
-    const hasLeader = isLed(this.#state) && group.hasLeader;
+    const hasLeader = isMemberWithLeader(this.#state) && group.hasLeader;
     if (hasLeader && group.requests.state === 'open') this.#isNewProcess = false;
     if (hasLeader && !group.log.isLeader) this.#context.hosts.isNetworkProven = true;
     // The addresses of a writer that has shut down may belong to other programs by now.
@@ -233,7 +235,7 @@ export class FailoverController {
   /** Whether discovery can stop. A leader is not enough, because Raft can reconnect before gossip does. */
   #hasFoundCluster(): boolean {
     const { group, localNode, node } = this.#context;
-    if (!isLed(this.#state)) return false;
+    if (!isMemberWithLeader(this.#state)) return false;
     return !localNode.discovery || group.log.isLeader || localNode.membersOf(node.cluster()).length > 0;
   }
 
@@ -244,22 +246,23 @@ export class FailoverController {
     return leftMs > 0 ? Math.min(pollMs, leftMs + 1) : pollMs;
   }
 
+  /** Reads the object store once, and executes the resulting action. */
   async #poll(): Promise<void> {
     const { localNode, chain, lease, tasks, timing, clock } = this.#context;
-    const { state, hasWritten, leads: isLeader } = this.facts();
+    const { state, hasWritten, isLeader } = this.facts();
     if (state.name === 'claiming') return;
-    const leads = state.name === 'member' && isLeader;
+    const isActiveLeader = state.name === 'member' && isLeader;
     const isSteady = hasWritten && this.#hasFoundCluster() && !this.#handover.isSealed;
     // The leader polls for its followers.
-    if (isSteady && !leads) return this.#probe.end();
-    if (state.name === 'member' && !isLed(state) && localNode.discovery)
+    if (isSteady && !isActiveLeader) return this.#probe.end();
+    if (state.name === 'member' && !isMemberWithLeader(state) && localNode.discovery)
       this.#logRank = this.#context.group.recovery.rank();
-    const isFull = !isSteady || lease.isNeeded() || clock.monotonicMs() - this.#fullPollMs >= timing.idlePollMs;
-    if (isFull) this.#fullPollMs = clock.monotonicMs();
+    const isFullPoll = !isSteady || lease.isNeeded() || clock.monotonicMs() - this.#fullPollMs >= timing.idlePollMs;
+    if (isFullPoll) this.#fullPollMs = clock.monotonicMs();
     try {
-      await Promise.all([chain.poll(isFull), leads && isFull && hasWritten && lease.poll()]);
-      if (leads && this.#needsRecord() && !tasks.errors.has('upload')) tasks.wake('upload');
-      if (!tasks.signal.aborted) await this.#execute(localNode.decide(), leads);
+      await Promise.all([chain.poll(isFullPoll), isActiveLeader && isFullPoll && hasWritten && lease.poll()]);
+      if (isActiveLeader && this.#needsRecord() && !tasks.errors.has('upload')) tasks.wake('upload');
+      if (!tasks.signal.aborted) await this.#execute(localNode.decide(), isActiveLeader);
     } catch (error) {
       this.#probe.reset();
       const isReplaced = this.enterStandbyIfReplaced() && error instanceof ForeignBackupError;
@@ -276,13 +279,13 @@ export class FailoverController {
     return head !== undefined && hasMoved({ addresses: node.addresses(head.cluster), hosts: node.hosts() }, head);
   }
 
-  async #execute(action: ClusterAction, leads: boolean): Promise<void> {
+  async #execute(action: ClusterAction, isActiveLeader: boolean): Promise<void> {
     const { kind } = action;
     if (kind === 'enter-standby') return void this.enterStandbyIfReplaced();
-    if (kind === 'hand-over') return leads ? this.#handover.release() : undefined;
+    if (kind === 'hand-over') return isActiveLeader ? this.#handover.release() : undefined;
     // Upload even without a leader, because a new instance may replace a cluster that is waiting for its majority.
     if (kind === 'continue' && this.view().hasLostLeader) await this.#uploadCommitted();
-    if (kind === 'continue' || kind === 'refuse') return this.#keepServing(leads);
+    if (kind === 'continue' || kind === 'refuse') return this.#keepServing(isActiveLeader);
     if (this.#isStopping) return;
     const { name } = this.#state;
     if (name === 'retired' && (kind !== 'probe' || this.#shouldStartEmpty())) return this.#leaveRetirement(action);
@@ -291,10 +294,10 @@ export class FailoverController {
     if (kind === 'request-handover' && name === 'member') this.#retire('unreachable');
   }
 
-  async #keepServing(leads: boolean): Promise<void> {
+  async #keepServing(isActiveLeader: boolean): Promise<void> {
     const { uploader, lease } = this.#context;
-    if (leads && this.#handover.isSealed) await this.#handover.reopen();
-    if (leads && lease.hasExpired()) await lease.regain(() => uploader.upload({ isForced: true }));
+    if (isActiveLeader && this.#handover.isSealed) await this.#handover.reopen();
+    if (isActiveLeader && lease.hasExpired()) await lease.regain(() => uploader.upload({ isForced: true }));
     await this.#probe.end();
   }
 
@@ -350,6 +353,7 @@ export class FailoverController {
     return this.#isNewProcess && !hasUnsavedTail(this.#state) && (bootstrap || bootstrapExpect > 1);
   }
 
+  /** Uploads the tail of the old log if that is still allowed, and then replaces this node with an empty node. */
   async #leaveRetirement(action: ClusterAction): Promise<void> {
     const { chain, uploader, lease, hooks, node } = this.#context;
     const state = this.#state;
@@ -371,6 +375,9 @@ export class FailoverController {
     this.#restart(startsEmpty ? { name: 'reading' } : { name: 'standby', verdict }, isSaved);
   }
 
+  /**
+   * Converts an action to the justification for claiming the backup. Returns undefined if the action makes no claim.
+   */
   #verdictOf({ kind }: ClusterAction): Verdict | undefined {
     const { head } = this.#context.chain;
     if (kind === 'promote') return { kind: 'vacant', after: head?.hash };

@@ -26,18 +26,18 @@ type Context = Pick<BackupContext, 'group' | 'localNode' | 'chain' | 'node' | 't
  */
 export class LocationCheck {
   readonly lookup: ObjectLookup;
-  /** Keeps `#separate` across a restart, which may happen during a partition. */
+  /** Keeps `#mismatched` across a restart, which may happen during a partition. */
   readonly file: IdFile;
   readonly #context: Context;
   readonly #isMember: () => boolean;
   /** The members that have another location, or none. */
-  readonly #separate = new Set<number>();
+  readonly #mismatched = new Set<number>();
   /** The members that have shown the same location since they last connected. */
-  readonly #shared = new Set<number>();
+  readonly #confirmed = new Set<number>();
   /** Members whose test object this node did not find. It may have been deleted, so this node's own test decides. */
   readonly #suspects = new Set<number>();
   /** When each member was last asked since it connected. */
-  readonly #askedMs = new Map<number, number>();
+  readonly #lastLookupMs = new Map<number, number>();
   #checkedMs = Number.NEGATIVE_INFINITY;
   #isChecking = false;
   #error: Error | undefined;
@@ -52,7 +52,7 @@ export class LocationCheck {
 
   async load(): Promise<void> {
     await this.file.load();
-    for (const id of this.file.ids) this.#separate.add(id);
+    for (const id of this.file.ids) this.#mismatched.add(id);
   }
 
   start(): void {
@@ -64,21 +64,21 @@ export class LocationCheck {
 
   /** Rechecks a member that has connected. A durable member may have restarted with the same ID but a new location. */
   onConnect(id: number): void {
-    this.#shared.delete(id);
-    this.#askedMs.delete(id);
+    this.#confirmed.delete(id);
+    this.#lastLookupMs.delete(id);
     this.#context.tasks.wake('location');
   }
 
   /** False if another member could lead without this node seeing its records and heartbeats. */
   get isShared(): boolean {
-    return this.#separate.size === 0;
+    return this.#mismatched.size === 0;
   }
 
   /** Whether all other voters have shown the same location. Version 0.9.0 cannot be asked. */
   get isConfirmed(): boolean {
     const { log, links } = this.#context.group;
     const isConfirmed = (id: number): boolean =>
-      id === log.id || this.#shared.has(id) || (links.featureOf(id) ?? healthLevel) < healthLevel;
+      id === log.id || this.#confirmed.has(id) || (links.featureOf(id) ?? healthLevel) < healthLevel;
     return this.isShared && log.status().confState.voters.every(isConfirmed);
   }
 
@@ -97,7 +97,7 @@ export class LocationCheck {
     if (this.isShared) return undefined;
     const { chain, group } = this.#context;
     // A node that has restarted without its data has two IDs.
-    const names = [...new Set([...this.#separate].map((id) => group.nameOf(id) ?? id))].sort();
+    const names = [...new Set([...this.#mismatched].map((id) => group.nameOf(id) ?? id))].sort();
     return (
       `${chain.archive.url} is not shared with ${names.join(', ')}. Backups continue, but failover is ` +
       `disabled. Use the same ${settingName('backup')} on all nodes: one bucket and prefix, or a directory on ` +
@@ -114,8 +114,8 @@ export class LocationCheck {
     const nowMs = clock.monotonicMs();
     const usualMs = isFollowingVoter && voters.length === 2 ? pairCompareMs : compareMs;
     const isDue = (id: number): boolean => {
-      const isKnown = this.#shared.has(id) || this.#separate.has(id);
-      return nowMs - (this.#askedMs.get(id) ?? Number.NEGATIVE_INFINITY) >= (isKnown ? usualMs : readMs);
+      const isKnown = this.#confirmed.has(id) || this.#mismatched.has(id);
+      return nowMs - (this.#lastLookupMs.get(id) ?? Number.NEGATIVE_INFINITY) >= (isKnown ? usualMs : readMs);
     };
     const isReadDue = nowMs - this.#checkedMs >= readMs;
     // After an error, only a successful write proves that access is restored.
@@ -135,17 +135,17 @@ export class LocationCheck {
       const isVoter = voters.includes(id);
       known.add(id);
       // It will not lead, so its location does not matter.
-      if (declinesVote && learners.includes(id)) this.#separate.delete(id);
+      if (declinesVote && learners.includes(id)) this.#mismatched.delete(id);
       else if (!hasBackup) {
-        if (isVoter || learners.includes(id)) this.#separate.add(id);
-      } else if (isVoter || voters.length === 0 || this.#suspects.has(id) || this.#separate.has(id)) {
+        if (isVoter || learners.includes(id)) this.#mismatched.add(id);
+      } else if (isVoter || voters.length === 0 || this.#suspects.has(id) || this.#mismatched.has(id)) {
         if (!group.links.ensureConnected(id, member.name)) continue;
         if (group.links.featureOf(id)! >= healthLevel) peers.push(id);
       }
     }
     // Without a leader, a node does not know the current members.
     if (group.hasLeader && group.isMember)
-      for (const ids of [this.#separate, this.#shared, this.#suspects, this.#askedMs])
+      for (const ids of [this.#mismatched, this.#confirmed, this.#suspects, this.#lastLookupMs])
         for (const id of ids.keys()) if (!known.has(id)) ids.delete(id);
     return peers;
   }
@@ -160,9 +160,10 @@ export class LocationCheck {
     this.#isChecking = false;
   }
 
+  /** Writes a test object, and asks each peer whether it can read that object. */
   #compare(peers: readonly number[]): Promise<void> {
     const { chain, tasks } = this.#context;
-    for (const id of peers) this.#askedMs.set(id, this.#checkedMs);
+    for (const id of peers) this.#lastLookupMs.set(id, this.#checkedMs);
     return chain.archive.testWrite(async (name) => {
       if (tasks.signal.aborted) return;
       const reading = chain.archive.storage.get(name);
@@ -180,7 +181,7 @@ export class LocationCheck {
 
   #onLookup(from: number, result: LookupResult): void {
     if (result === 'found') this.#record(from, true);
-    else if (result === 'missing' && !this.#separate.has(from) && !this.#suspects.has(from)) {
+    else if (result === 'missing' && !this.#mismatched.has(from) && !this.#suspects.has(from)) {
       this.#suspects.add(from);
       this.onConnect(from);
     }
@@ -188,15 +189,15 @@ export class LocationCheck {
 
   #record(id: number, isShared: boolean): void {
     this.#suspects.delete(id);
-    (isShared ? this.#shared : this.#separate).add(id);
-    (isShared ? this.#separate : this.#shared).delete(id);
+    (isShared ? this.#confirmed : this.#mismatched).add(id);
+    (isShared ? this.#mismatched : this.#confirmed).delete(id);
     this.#context.group.health.update();
   }
 
   #report(): void {
     const { tasks, clock, logger } = this.#context;
     if (tasks.signal.aborted) return;
-    this.file.update([...this.#separate]);
+    this.file.update([...this.#mismatched]);
     const problem = this.mismatch ?? this.accessError;
     const atMs = clock.monotonicMs();
     // Deduplicate access errors under one key, because each message contains a different test object name.

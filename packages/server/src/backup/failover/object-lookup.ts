@@ -49,7 +49,7 @@ export class ObjectLookup {
     for (const { end } of this.#pending.values()) end('failed');
   }
 
-  /** Throws a `BytesError`. */
+  /** Handles a peer's lookup request or reply. Throws a `BytesError` if it is malformed. */
   receive(from: number, payload: Uint8Array): void {
     const reader = new ByteReader(payload);
     const kind = kinds[reader.u8()];

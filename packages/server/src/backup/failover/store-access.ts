@@ -41,7 +41,9 @@ export class StoreAccess {
   start(): void {
     const { tasks, timing, node } = this.#context;
     const intervalMs = (): number => timing.pollMs;
-    void tasks.repeat('access', intervalMs, () => (node.leaderTerm() === undefined ? this.#follow() : this.#lead()));
+    void tasks.repeat('access', intervalMs, () =>
+      node.leaderTerm() === undefined ? this.#checkAsFollower() : this.#checkAsLeader(),
+    );
   }
 
   /**
@@ -74,7 +76,8 @@ export class StoreAccess {
     return leader && announcementOf(leader);
   }
 
-  async #lead(): Promise<void> {
+  /** Announces this leader's access, and transfers leadership if it is failing while another member has access. */
+  async #checkAsLeader(): Promise<void> {
     const { group, localNode, node, chain, lease, tasks, timing, clock, logger } = this.#context;
     const nowMs = clock.monotonicMs();
     // A pause of the process does not count.
@@ -101,7 +104,7 @@ export class StoreAccess {
       logger.warn({}, `this node cannot use ${chain.archive.url}, so it transferred leadership to ${successor.name}`);
   }
 
-  async #follow(): Promise<void> {
+  async #checkAsFollower(): Promise<void> {
     const { group, localNode, clock } = this.#context;
     const isNeeded = group.requests.state === 'open' && this.#hasLeaderLostAccess;
     const canLead = isNeeded && (await this.#testAccess().catch(() => false));

@@ -60,7 +60,9 @@ export class Witness {
     void tasks.repeat('vote', intervalMs, () => this.#requestVoteIfNeeded());
   }
 
-  /** False until the object store has passed its test, and while a request to it fails. */
+  /**
+   * Whether the backup can vote. It cannot until the object store has passed its test, or while requests to it fail.
+   */
   get canVote(): boolean {
     return this.#isAtomic === true && this.#context.tasks.errors.size === 0;
   }

@@ -77,7 +77,7 @@ export class WriterLease {
     return term === undefined ? Number.POSITIVE_INFINITY : this.#leftMs;
   }
 
-  /** False for some time after a pause of this process. */
+  /** Whether the process has been running without pauses recently. */
   get isSteady(): boolean {
     return this.#time.nowMs() - this.#time.steadyMs <= 2 * this.#timing.tickMs;
   }
@@ -109,8 +109,8 @@ export class WriterLease {
 
   /** Updates and publishes the possible successors. Also call this before stopping, as members may have just left. */
   observe(): void {
-    if (Number.isFinite(this.remainingMs())) this.#lead();
-    else this.#follow();
+    if (Number.isFinite(this.remainingMs())) this.#observeAsLeader();
+    else this.#observeAsFollower();
     const unknown = this.#mayHaveUnknownSuccessor ? [unknownSuccessor] : [];
     const sorted = (ids: number[]): number[] => [...new Set([...unknown, ...ids])].sort((a, b) => a - b);
     this.#holder.publish(sorted(this.#successors.ids), sorted(this.#successors.missingAt(this.#time.nowMs())));
@@ -183,10 +183,10 @@ export class WriterLease {
 
   #enterTerm(term: number | undefined): void {
     this.#term = term;
-    if (term !== undefined) this.#lead();
+    if (term !== undefined) this.#observeAsLeader();
   }
 
-  #lead(): void {
+  #observeAsLeader(): void {
     const followers = this.#holder.followers();
     for (const { address, isAccountedFor } of followers) if (isAccountedFor && address) this.#probers.delete(address);
     this.#successors.lead(followers, this.#time.nowMs(), this.#provenMs - this.#timing.probeDueMs);
@@ -194,7 +194,7 @@ export class WriterLease {
     this.#assumedMs = this.#mayHaveUnknownSuccessor ? Number.NEGATIVE_INFINITY : assumedMs;
   }
 
-  #follow(): void {
+  #observeAsFollower(): void {
     const report = this.#holder.leaderReport();
     if (!report) return;
     // The leader answers the probes now, and reports them.
@@ -206,6 +206,7 @@ export class WriterLease {
     if (report.missing.length === 0) this.#prove(steadyMs);
   }
 
+  /** Renews the lease from `atMs`, a time at which there was provably no successor. */
   #prove(atMs: number): void {
     assert(atMs <= this.#time.nowMs(), 'the writer lease cannot begin in the future');
     this.#provenMs = Math.max(this.#provenMs, atMs);

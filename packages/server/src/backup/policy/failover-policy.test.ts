@@ -27,7 +27,7 @@ const learner: FailoverFacts = {
   isRequested: false,
   hasWritten: true,
   hasDiverged: false,
-  leads: false,
+  isLeader: false,
   usesDiscovery: true,
   hasPeers: false,
   seesWriter: false,

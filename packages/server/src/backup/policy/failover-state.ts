@@ -86,7 +86,7 @@ export function isStandby({ name }: FailoverState): boolean {
   return name === 'standby' || name === 'retired';
 }
 
-export function isLed(state: FailoverState): boolean {
+export function isMemberWithLeader(state: FailoverState): boolean {
   return state.name === 'member' && state.leaderlessSinceMs === undefined;
 }
 

@@ -38,7 +38,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   const { chain, machine, lease, hooks, timing, clock, logger } = context;
   const { archive } = chain;
   const { url } = archive;
-  let replay = replayOf(context);
+  let replay = createReplay(context);
   const overtakenError = (): Error => new BackupError('foreign', `another instance has written to the backup ${url}`);
   let hasWaited = false;
   let waitsForVolume = false;
@@ -49,7 +49,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
     takeoverMs: timing.takeoverMs,
     follow: async () => {
       // Start over after the time was set back, because the state no longer matches any record.
-      if (setsTimeBack) replay = replayOf(context);
+      if (setsTimeBack) replay = createReplay(context);
       await replay.run();
       // The new writer may be reachable, or another instance has joined the old writer during the download.
       const isJoinable = !hasWaited && replay.head !== undefined && hasNetwork(replay.head);
@@ -74,12 +74,12 @@ export async function startFromBackup(context: Context, cluster: string, verdict
     begin: async (head) => {
       setsTimeBack = (head?.timeMs ?? 0) > clock.wallMs() + maxAheadMs;
       if (setsTimeBack) await setTimeBack(context, head!);
-      return firstRecord(context, cluster, head, setsTimeBack);
+      return buildFirstRecord(context, cluster, head, setsTimeBack);
     },
   };
-  const claiming = (): Promise<Head | undefined> =>
+  const tryClaim = (): Promise<Head | undefined> =>
     verdict?.kind === 'vacant' ? claimAfter(archive, verdict.after, options) : claim(archive, options);
-  const claimRecord = await pruneIfFull(context, claiming).catch((error) => {
+  const claimRecord = await pruneIfFull(context, tryClaim).catch((error) => {
     if (!(error instanceof BackupError)) throw error;
     throw new BackupError(error.code, `cannot start from the backup: ${error.message}`, { cause: error });
   });
@@ -116,7 +116,7 @@ function reportRestore({ chain, machine, hooks, logger }: Context, head: Head): 
   }
 }
 
-function replayOf({ chain, machine, clock, logger }: Context): Replay {
+function createReplay({ chain, machine, clock, logger }: Context): Replay {
   let loggedMs = clock.monotonicMs();
   return new Replay(chain.archive, machine, {
     onDamage: (error) => logger.warn({}, `${error.message}; trying an earlier snapshot`),
@@ -128,7 +128,7 @@ function replayOf({ chain, machine, clock, logger }: Context): Replay {
   });
 }
 
-async function firstRecord(
+async function buildFirstRecord(
   { chain, machine, node, timing, clock }: Context,
   cluster: string,
   head: Head | undefined,

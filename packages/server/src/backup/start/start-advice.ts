@@ -16,7 +16,9 @@ export function handoverWarning(url: string, head: Head, usesDiscovery: boolean)
   return `${cost}. Failed to join it at ${head.addresses.join(', ')}. Give all instances the same secret, ${networkAdvice()}`;
 }
 
-/** `fault` is the last error of gossip, or undefined if gossip reaches the writer. */
+/**
+ * Explains why the writer cannot be joined. `fault` is gossip's last error, or undefined if gossip reaches the writer.
+ */
 export function cannotJoinWarning({ cluster, addresses = [] }: Head, fault: Discovery['fault']): string {
   const cause = !fault
     ? `Gossip works, so the port of ${settingName('rpc-port')} (TCP) is probably blocked, or the address of this instance is unreachable; check ${settingName('advertise')}`

@@ -67,6 +67,7 @@ export class Chain {
     this.polls++;
   }
 
+  /** Reads the last record from the object store, and detects whether the known head was lost or replaced. */
   async read(): Promise<void> {
     const known = this.head;
     const found = await this.archive.head().catch(async (error) => {

@@ -51,6 +51,7 @@ export type UploadPlan =
   | 'append-entries'
   | 'append-snapshot';
 
+/** Decides what the next upload must contain, by comparing the last record with this node's buffered entries. */
 export function planUpload(view: UploadView, upload: Upload): UploadPlan {
   const { role, head, entries } = view;
   const isBackupAhead = head !== undefined && entries === 'unknown' && !precedesBuffer(head, view);

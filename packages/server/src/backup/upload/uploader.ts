@@ -63,7 +63,7 @@ export class Uploader {
   readonly id: string = randomUUID();
   /** The term in which this node has read or written `head` as the leader. In any other, it reads the head again. */
   #headTerm: number | undefined;
-  #owesCheckpoint = false;
+  #needsCheckpointRetry = false;
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(chain: Chain, machine: BufferingMachine, node: UploadingNode, logger: Logger) {
@@ -150,7 +150,9 @@ export class Uploader {
     if (plan === 'leave-to-leader') return 'skipped';
     node.onCompared(entries ? undefined : head);
     if (plan === 'up-to-date') return 'skipped';
-    const isAdded = await (plan === 'append-entries' ? this.#extend(entries!, upload) : this.#replace(upload));
+    const isAdded = await (plan === 'append-entries'
+      ? this.#appendEntries(entries!, upload)
+      : this.#appendSnapshot(upload));
     return isAdded ? 'added' : 'conflict';
   }
 
@@ -186,13 +188,13 @@ export class Uploader {
     return hash === saved.hash && revision === saved.revision ? entries : undefined;
   }
 
-  async #extend(
+  async #appendEntries(
     entries: Uint8Array[],
     { isReleased = false, isCheckpoint: isRequested, changesKey = false }: Upload,
   ): Promise<boolean> {
     const machine = this.#machine;
     const { weight, position: saved } = this.head!;
-    const isDue = this.#owesCheckpoint || isCheckpointDue(weight, machine.sizeBytes);
+    const isDue = this.#needsCheckpointRetry || isCheckpointDue(weight, machine.sizeBytes);
     const isCheckpoint = !this.checkpoint && !isReleased && (isRequested || isDue);
     const position = entries.length > 0 ? machine.position : saved;
     // Before the first `await`, so that the snapshot has exactly the state of the record.
@@ -222,12 +224,12 @@ export class Uploader {
     } catch (error) {
       failure = error as Error;
     }
-    this.#owesCheckpoint = failure !== undefined;
+    this.#needsCheckpointRetry = failure !== undefined;
     this.checkpoint = undefined;
     this.#node.onCheckpoint(failure);
   }
 
-  async #replace({ isReleased = false, changesKey = false }: Upload): Promise<boolean> {
+  async #appendSnapshot({ isReleased = false, changesKey = false }: Upload): Promise<boolean> {
     const { archive, missing } = this.#chain;
     const after = this.head && `this node no longer has the entries that follow ${formatTime(this.head.timeMs)}`;
     const why = missing ? `the backup has lost ${missing}` : (after ?? 'the backup location was empty');
@@ -249,7 +251,7 @@ export class Uploader {
     return true;
   }
 
-  /** Returns false if another node was first. */
+  /** Appends a record. Returns false if another node appended one first. */
   async #append(addition: Omit<Addition, 'cluster' | 'term'>): Promise<boolean> {
     const { takeoverMs } = this.#node;
     const cluster = this.#node.cluster()!;

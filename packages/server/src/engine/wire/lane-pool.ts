@@ -12,7 +12,9 @@ export class LanePool {
     this.#openLane = openLane;
   }
 
-  /** Closes the connection if `run` fails, because its state is then unknown. */
+  /**
+   * Runs `run` with exclusive use of a connection. Closes the connection on failure, because its state is then unknown.
+   */
   async use<Result>(run: (lane: Lane) => Promise<Result>): Promise<Result> {
     const lane = this.#idle.pop() ?? this.#openLane();
     try {

@@ -79,7 +79,7 @@ async function clusterFrom(node: EngineNode, nodeAt: NodeAt): Promise<Topology> 
   const replicas: Address[] = [];
   const addressOf = (server: EngineReply | undefined): Address => {
     const fields = server as readonly EngineReply[];
-    return redirected(hostInSlots(fields) ?? '', Number(fields[1]), node);
+    return resolveReportedAddress(hostInSlots(fields) ?? '', Number(fields[1]), node);
   };
   for (const [first, last, primary, ...others] of ranges as readonly (readonly EngineReply[])[]) {
     const owner = nodeAt(addressOf(primary));
@@ -100,7 +100,7 @@ async function query(node: EngineNode, ...args: readonly string[]): Promise<Engi
 }
 
 /** An address that `from` has reported. If the host is empty or unknown there, it is the host of `from`. */
-export function redirected(host: string, port: number, from: EngineNode): Address {
+export function resolveReportedAddress(host: string, port: number, from: EngineNode): Address {
   return { host: host === '' || host === '?' ? from.address.host : host, port };
 }
 

@@ -18,7 +18,7 @@ export interface EngineWait {
  * connection from the pool, because the engine runs nothing else on a blocked connection. CLIENT UNBLOCK is sent on
  * `control`. `onWait` receives the handle before the command can block.
  */
-export async function runWaiting(
+export async function runBlocking(
   pool: LanePool,
   control: Lane,
   commands: readonly EngineArguments[],

@@ -11,12 +11,12 @@ import {
   ReplyType,
 } from '@dcache/protocol/commands';
 import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type SetResult, type Store } from '@dcache/store';
-import { timedFields, timesFields } from './collections/fields.js';
+import { isFieldsOperation, timedFields } from './collections/fields.js';
 import { isFilledByLibraries } from './kept-libraries.js';
 import { nameOf } from './key-name.js';
-import type { Room, Written } from './keyspace.js';
+import type { MemoryLimiter, Written } from './keyspace.js';
 import { PatchedValue } from './patched-value.js';
-import { refused } from './refused.js';
+import { toRefusal } from './refused.js';
 
 /**
  * Maximum number of keys that one log entry expires, or evicts after the limit is lowered. This takes a few
@@ -31,7 +31,7 @@ const bulkValueBytes = 4_096;
 const bulkItemBytes = 16_384;
 
 /** The parts of `CacheContent` that decide whether a write fits. */
-interface RoomHost {
+interface LimiterHost {
   readonly store: Store;
   readonly eviction: EvictionPolicy;
   readonly stampMs: number;
@@ -43,13 +43,13 @@ const full: Reply = { type: ReplyType.full, revision: 0, count: 0 };
  * Keeps the store within its limit. Without eviction, expired entries are removed before the cache counts as full,
  * because readers no longer see them.
  */
-export class StoreRoom implements Room {
-  readonly #host: RoomHost;
+export class StoreLimiter implements MemoryLimiter {
+  readonly #host: LimiterHost;
   /** Caches `isFilledByLibraries` at the start of the log entry, which saves a lookup on each write. */
-  wasFilled = false;
+  wasFilledByLibraries = false;
   #bulkBytes = 0;
 
-  constructor(host: RoomHost) {
+  constructor(host: LimiterHost) {
     this.#host = host;
   }
 
@@ -62,7 +62,7 @@ export class StoreRoom implements Room {
 
   put(key: Uint8Array, written: Written, revision: number): SetResult {
     for (;;) {
-      const isFull = this.#isFilled() && !isLibrariesKey(key);
+      const isFull = this.#isFilledByLibraries() && !isLibrariesKey(key);
       const result = isFull ? 'full' : this.#write(key, written, revision);
       if (result !== 'full' || !this.#expireMore()) return result;
     }
@@ -77,33 +77,37 @@ export class StoreRoom implements Room {
     return store.set(key, value, { revision, expiresAtMs, flags });
   }
 
-  forItems(key: Uint8Array, { collection, operation }: ItemsUpdate, timed?: readonly Uint8Array[]): Reply | undefined {
+  reserveForItems(
+    key: Uint8Array,
+    { collection, operation }: ItemsUpdate,
+    timed?: readonly Uint8Array[],
+  ): Reply | undefined {
     const { store, stampMs } = this.#host;
     const added = addedBy(store, key, operation);
     for (const { value } of added) if (value.length >= bulkItemBytes) this.#bulkBytes += value.length;
     const target = operation.type === ItemsOperationType.transfer ? operation.to : key;
-    if (timesFields(operation)) timed ??= finish(timedFields(store.get(key)?.collection, operation, stampMs));
+    if (isFieldsOperation(operation)) timed ??= finish(timedFields(store.get(key)?.collection, operation, stampMs));
     const timesBytes = timed ? store.growthOfTimes(key, timed) : 0;
     const bytes = timesBytes + (added.length === 0 ? 0 : store.growthOf(target, collection, added));
     return bytes === 0 ? undefined : this.#makeRoom(bytes);
   }
 
-  /** The replaced entry's memory counts as available. */
-  forCollection(key: Uint8Array, collection: Collection): Reply | undefined {
+  /** Makes room for a collection, counting the memory of the entry that it replaces as available. */
+  reserveForCollection(key: Uint8Array, collection: Collection): Reply | undefined {
     const { store } = this.#host;
     const bytes = store.growthOfNew(key, collection);
-    if (bytes > store.stats().maxBytes) return refused('too-large');
+    if (bytes > store.stats().maxBytes) return toRefusal('too-large');
     const oldBytes = store.sizeOf(key);
     const refusal = this.#makeRoom(Math.max(0, bytes - oldBytes));
     // If the old entry was evicted, its memory was counted twice, so make room for the full size.
     return !refusal && oldBytes > 0 && !store.has(key) ? this.#makeRoom(bytes) : refusal;
   }
 
-  forMove(key: Uint8Array, to: Uint8Array, keeps: boolean): Reply | undefined {
+  reserveForMove(key: Uint8Array, to: Uint8Array, keeps: boolean): Reply | undefined {
     return this.#makeRoom(Math.max(0, to.length - key.length) + (keeps ? this.#host.store.sizeOf(key) : 0));
   }
 
-  /** If the entries did not fit together, the last one would evict the first. */
+  /** Finds the first entry that does not fit with those before it, and so would evict them. */
   firstTooLarge(sets: readonly EntryWrite[]): number {
     let leftBytes = this.#host.store.stats().maxBytes;
     return sets.findIndex((entry) => {
@@ -112,9 +116,9 @@ export class StoreRoom implements Room {
     });
   }
 
-  forAll(sets: readonly EntryWrite[]): Reply | undefined {
+  reserveForAll(sets: readonly EntryWrite[]): Reply | undefined {
     const { store, eviction } = this.#host;
-    if (this.#isFilled()) return full;
+    if (this.#isFilledByLibraries()) return full;
     if (!canBeFull(eviction)) return undefined;
     const newBytes = sets.reduce((sum, entry) => sum + sizeOf(entry), 0);
     let oldBytes = 0;
@@ -127,16 +131,16 @@ export class StoreRoom implements Room {
 
   /** Evicts entries until `growth` more bytes fit. */
   #makeRoom(growth: number): Reply | undefined {
-    if (growth > 0 && this.#isFilled()) return refused('full');
+    if (growth > 0 && this.#isFilledByLibraries()) return toRefusal('full');
     for (;;) {
       const result = this.#host.store.makeRoom(growth);
       if (result === 'stored') return undefined;
-      if (result !== 'full' || !this.#expireMore()) return refused(result);
+      if (result !== 'full' || !this.#expireMore()) return toRefusal(result);
     }
   }
 
-  #isFilled(): boolean {
-    return this.wasFilled && isFilledByLibraries(this.#host.store);
+  #isFilledByLibraries(): boolean {
+    return this.wasFilledByLibraries && isFilledByLibraries(this.#host.store);
   }
 
   /** Removes some expired entries. Returns false if there are none. */
