@@ -36,7 +36,7 @@ export async function audit(archive: Archive, head: Head): Promise<Audit> {
   }
 }
 
-/** `names` are in ascending order. */
+/** Returns the first of `names` that is not in the directory. The names must be sorted. */
 async function firstMissing(
   { storage }: Archive,
   directory: string,

@@ -13,7 +13,7 @@ const providerTimeoutMs = 10_000;
  * are never mixed. Throws a `TypeError` if the backup's key pair is incomplete, to avoid silently using the
  * application's account.
  */
-export function credentialsIn(env: Environment): Credentials | undefined {
+export function credentialsFromEnv(env: Environment): Credentials | undefined {
   // Files with secrets often end with a line break, which gets into the variable.
   const read = (name: string): string | undefined => env[name]?.trim() || undefined;
   const hasOwnKeys = read('DCACHE_BACKUP_ACCESS_KEY_ID') ?? read('DCACHE_BACKUP_SECRET_ACCESS_KEY');

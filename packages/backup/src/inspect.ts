@@ -8,7 +8,7 @@ export interface SavedState {
   readonly kind: 'snapshot' | 'latest';
   readonly timeMs: number;
   readonly cluster: string;
-  /** Undefined if it is not encrypted. */
+  /** The ID of the encryption key, or undefined if the state is not encrypted. */
   readonly keyId?: string | undefined;
   /** The size, for a snapshot. */
   readonly bytes?: number | undefined;
@@ -49,11 +49,11 @@ export async function rebuild(archive: Archive, options: ReplayOptions = {}): Pr
 export async function listBackup(archive: Archive, onUnreadable: (error: BackupError) => void): Promise<SavedState[]> {
   const states: SavedState[] = [];
   for (const { name } of await archive.checkpoints())
-    await reporting(onUnreadable, async () => {
+    await tryRead(onUnreadable, async () => {
       const { timeMs, cluster, snapshot, keyId } = (await archive.read<Head>(name)).header;
       states.push({ kind: 'snapshot', timeMs, cluster, keyId, bytes: snapshot?.bytes });
     });
-  await reporting(onUnreadable, async () => {
+  await tryRead(onUnreadable, async () => {
     const head = await archive.head();
     if (head)
       states.push({
@@ -79,7 +79,7 @@ export async function verifyObjects(
   const checkpoints = await archive.checkpoints();
   const reads: (() => Promise<unknown>)[] = [];
   for (const { name } of checkpoints)
-    await reporting(onUnreadable, async () => {
+    await tryRead(onUnreadable, async () => {
       const { snapshot } = (await archive.read<Head>(name)).header;
       for (const part of snapshot?.parts.keys() ?? []) reads.push(() => archive.part(snapshot!, part));
     });
@@ -89,7 +89,7 @@ export async function verifyObjects(
   let next = 0;
   const work = async (): Promise<void> => {
     while (next < reads.length) {
-      await reporting(onUnreadable, reads[next++]!);
+      await tryRead(onUnreadable, reads[next++]!);
       onProgress(`read ${next} of ${reads.length} objects`, next / reads.length);
     }
   };
@@ -97,7 +97,7 @@ export async function verifyObjects(
   return checkpoints.length + reads.length;
 }
 
-async function reporting(onUnreadable: (error: BackupError) => void, read: () => Promise<unknown>): Promise<void> {
+async function tryRead(onUnreadable: (error: BackupError) => void, read: () => Promise<unknown>): Promise<void> {
   try {
     await read();
   } catch (error) {

@@ -24,7 +24,10 @@ export class BackupKeys {
   readonly #keys: readonly (BackupKey | undefined)[];
   readonly #option: string;
 
-  /** Spaces and commas separate keys, too. Throws a `TypeError` that names `option`, but contains no key. */
+  /**
+   * Parses the keys. Each string may hold several, separated by spaces or commas. Throws a `TypeError` that mentions
+   * `option`, but never a key.
+   */
   constructor(given: readonly (string | undefined)[] = [], option = 'the backup key') {
     const words = given.join(' ').match(/[^\s,]+/g) ?? ['none'];
     this.#keys = words.map((word, index) => {

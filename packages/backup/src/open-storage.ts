@@ -1,9 +1,9 @@
 import { setMaxListeners } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { ArgumentError } from '@dcache/base';
-import { cachedCredentials, credentialsIn, type Environment } from './credentials.js';
+import { cachedCredentials, credentialsFromEnv, type Environment } from './credentials.js';
 import { DirectoryStorage } from './directory-storage.js';
-import { roleIn } from './role-credentials.js';
+import { roleProviderFromEnv } from './role-credentials.js';
 import { S3Client } from './s3-client.js';
 import { S3Storage } from './s3-storage.js';
 import type { CredentialsProvider, ObjectStorage } from './storage.js';
@@ -60,8 +60,8 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
       'has an invalid endpoint',
       'use https://host or http://host:port, without credentials; style=virtual requires a DNS name',
     );
-  const fixed = credentialsIn(env);
-  const renewed = credentials ?? (fixed ? undefined : roleIn(env, awsEndpoint('sts', region), signal));
+  const fixed = credentialsFromEnv(env);
+  const renewed = credentials ?? (fixed ? undefined : roleProviderFromEnv(env, awsEndpoint('sts', region), signal));
   if (!renewed && !fixed)
     throw invalid('has no credentials', 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an ECS or EKS role');
   // Each request in progress listens to it.

@@ -13,8 +13,8 @@ export interface ReplayOptions {
 }
 
 /** Records are read ahead up to this size and number. */
-const aheadBytes = 16 * 1_048_576;
-const aheadRecords = 32;
+const maxReadAheadBytes = 16 * 1_048_576;
+const maxReadAheadRecords = 32;
 /** Yield to the event loop after applying this many bytes. */
 const sliceBytes = 262_144;
 
@@ -113,10 +113,13 @@ export class Replay {
       // record.
       const mayEnd = this.head!.timeMs >= this.#untilMs;
       while (ahead.length < readAhead && sequence + ahead.length <= last)
-        ahead.push(handledLater(this.#archive.record(sequence + ahead.length)));
+        ahead.push(deferRejection(this.#archive.record(sequence + ahead.length)));
       const record = await (mayEnd ? ahead.shift()!.catch(undefinedIfDamaged) : ahead.shift()!);
       if (!record || (mayEnd && record.header.previous !== this.head!.hash)) return;
-      readAhead = Math.max(2, Math.min(readAhead + 1, aheadRecords, aheadBytes / (record.entries.length + 1)));
+      readAhead = Math.max(
+        2,
+        Math.min(readAhead + 1, maxReadAheadRecords, maxReadAheadBytes / (record.entries.length + 1)),
+      );
       await this.#apply(record);
       const done = sequence - first + 1;
       const all = last - first + 1;
@@ -130,13 +133,13 @@ export class Replay {
     this.#hasEnded = snapshot !== undefined && Math.max(timeMs, this.head?.timeMs ?? 0) > this.#untilMs;
     if (this.#hasEnded) return;
     if (snapshot) await this.#restore(snapshot);
-    let turnAt = sliceBytes;
+    let yieldAt = sliceBytes;
     for (const { stampMs, data, end } of entriesIn(record.entries)) {
       this.#hasEnded = stampMs > this.#untilMs;
       if (this.#hasEnded) return;
       this.#machine.apply({ data });
-      if (end < turnAt) continue;
-      turnAt = end + sliceBytes;
+      if (end < yieldAt) continue;
+      yieldAt = end + sliceBytes;
       this.#machine.tidy();
       await turn();
     }
@@ -165,7 +168,7 @@ export class Replay {
     let read = 0;
     for (let part = 1; part <= snapshot.parts.length; part++) {
       const bytes = await next;
-      if (part < snapshot.parts.length) next = handledLater(this.#archive.part(snapshot, part));
+      if (part < snapshot.parts.length) next = deferRejection(this.#archive.part(snapshot, part));
       for (let at = 0; at < bytes.length; at += sliceBytes) {
         yield bytes.subarray(at, at + sliceBytes);
         await turn();
@@ -189,7 +192,7 @@ function undefinedIfDamaged(error: unknown): undefined {
 }
 
 /** Suppresses the unhandled rejection of a promise that is awaited later or never. */
-function handledLater<Value>(promise: Promise<Value>): Promise<Value> {
+function deferRejection<Value>(promise: Promise<Value>): Promise<Value> {
   promise.catch(() => {});
   return promise;
 }

@@ -14,8 +14,11 @@ const ecsAgent = '169.254.170.2';
 /** The agents of ECS and EKS run on the machine itself, so a token may go there without TLS. */
 const agents = [ecsAgent, '169.254.170.23', 'fd00:ec2::23'];
 
-/** Undefined if the variables name no role. `sts` is the default address of the token service. Throws a `TypeError`. */
-export function roleIn(
+/**
+ * Returns a provider for the role that the environment configures, or undefined if there is none. `sts` is the default
+ * address of the token service. Throws a `TypeError` for an invalid or insecure URL.
+ */
+export function roleProviderFromEnv(
   env: Environment,
   sts: string,
   signal: AbortSignal | undefined,

@@ -12,7 +12,7 @@ import { Archive } from './archive.js';
 import { isFull } from './errors.js';
 import { agentFor, proxyAdvice } from './http-exchange.js';
 import { awsEndpoint, openStorage } from './open-storage.js';
-import { roleIn } from './role-credentials.js';
+import { roleProviderFromEnv } from './role-credentials.js';
 import { hasAtomicCondition } from './write-race.js';
 
 type Answer = readonly [status: number, body?: string, headers?: Record<string, string>];
@@ -114,7 +114,7 @@ for (const source of ['a container', 'a web identity'])
     await assert.rejects(storage.get('a'), /have expired/);
     writeFileSync(file, 'broken');
     await assert.rejects(
-      async () => roleIn(env, issuer, undefined)!(),
+      async () => roleProviderFromEnv(env, issuer, undefined)!(),
       /: http:\S+ returned 200 without credentials; [a-z ]+$/,
     );
   });
@@ -142,8 +142,8 @@ test('a web identity token goes to the most specific endpoint', async (t) => {
     AWS_ENDPOINT_URL: await issuer('General'),
   };
   const specific = { ...general, AWS_ENDPOINT_URL_STS: await issuer('Specific') };
-  await assert.rejects(async () => roleIn(general, byDefault, undefined)!(), /General/);
-  await assert.rejects(async () => roleIn(specific, byDefault, undefined)!(), /Specific/);
+  await assert.rejects(async () => roleProviderFromEnv(general, byDefault, undefined)!(), /General/);
+  await assert.rejects(async () => roleProviderFromEnv(specific, byDefault, undefined)!(), /Specific/);
 });
 
 test('each AWS partition has its domain', () => {

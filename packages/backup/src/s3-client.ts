@@ -50,7 +50,7 @@ export class S3Client {
     let rejected: Credentials | undefined;
     for (let attempt = 0; ; attempt++) {
       let used: Credentials | undefined;
-      let fault: string;
+      let problem: string;
       let status = 0;
       let isRetryable = true;
       let isFull = false;
@@ -65,20 +65,20 @@ export class S3Client {
         const summary = [status, code, elementsOf(text, 'Message')[0]].join(' ').replace(/[\p{C}\s]+/gu, ' ');
         const region = response.headers['x-amz-bucket-region']?.toString() ?? elementsOf(text, 'Region')[0];
         const advice = adviceOf({ status, code, region }, request, this.#options);
-        fault = `${base.origin} returned ${summary.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
+        problem = `${base.origin} returned ${summary.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
         isFull = status === 507 || /QuotaExceeded/.test(code ?? '');
         // Outdated credentials get one more attempt, with new ones.
-        isRetryable = isTransient(status, code) || (isOutdated(code) && !rejected);
-        if (isOutdated(code)) rejected = used;
+        isRetryable = isTransient(status, code) || (isCredentialError(code) && !rejected);
+        if (isCredentialError(code)) rejected = used;
       } catch (error) {
         const { message, code } = error as NodeJS.ErrnoException;
-        fault = used
+        problem = used
           ? `${base.origin} did not respond: ${message || code}${proxyAdvice(base)}`
           : `failed to get credentials: ${message || code}`;
       }
       const pauseMs = retryMs[attempt];
       if (!isRetryable || pauseMs === undefined || signal?.aborted)
-        throw new BackupError(status === 501 ? 'unsupported' : 'storage', `${place}: cannot ${operation}: ${fault}`, {
+        throw new BackupError(status === 501 ? 'unsupported' : 'storage', `${place}: cannot ${operation}: ${problem}`, {
           isFull,
         });
       const minPauseMs = status === 429 ? throttledMs : 0;
@@ -121,7 +121,7 @@ function isTransient(status: number, code: string | undefined): boolean {
   return [408, 409, 429].includes(status) || (status >= 500 && status !== 501) || code === 'RequestTimeout';
 }
 
-function isOutdated(code: string | undefined): boolean {
+function isCredentialError(code: string | undefined): boolean {
   return ['ExpiredToken', 'TokenRefreshRequired', 'InvalidToken', 'InvalidAccessKeyId'].includes(code ?? '');
 }
 
@@ -136,7 +136,7 @@ function adviceOf(
   if (status >= 300 && status < 400) return 'redirects are not followed, so check the region and the endpoint';
   if (status === 501)
     return 'backups require an object store that supports conditional writes with If-None-Match (docs/hosts.md)';
-  if (isOutdated(code))
+  if (isCredentialError(code))
     return 'the credentials are invalid or have expired; credentials from environment variables are never renewed';
   if (code === 'RequestTimeTooSkewed') return "correct this machine's clock";
   const style =

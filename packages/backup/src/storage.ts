@@ -15,7 +15,7 @@ export interface Content {
 export interface ObjectStorage {
   /** The location, for messages. It contains no secret. */
   readonly url: string;
-  /** Undefined if the object does not exist. */
+  /** Reads an object. Resolves to undefined if it does not exist. */
   get(name: string): Promise<Uint8Array | undefined>;
   put(name: string, content: Content): Promise<void>;
   /**

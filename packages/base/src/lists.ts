@@ -15,6 +15,6 @@ export function times<T>(count: number, make: (at: number) => T): T[] {
 /** The elements of all lists in one list. */
 export function flatten<T>(lists: readonly (readonly T[])[]): T[] {
   const result: T[] = [];
-  for (const list of lists) for (const one of list) result.push(one);
+  for (const list of lists) for (const element of list) result.push(element);
   return result;
 }

@@ -5,15 +5,12 @@ const runItems = 256;
 const stepItems = 1_024;
 
 /** Sorts items in steps, and returns a new array. Yields when other clients may be served. */
-export function* mergeSort<T>(items: readonly T[], compare: (one: T, other: T) => number): Steps<readonly T[]> {
+export function* mergeSort<T>(items: readonly T[], compare: (a: T, b: T) => number): Steps<readonly T[]> {
   // The array has its final length from the beginning. Growing would copy all of it, in one long step.
   let sorted = new Array<T>(items.length);
   for (let at = 0; at < items.length; at += runItems) {
-    for (const [i, one] of items
-      .slice(at, at + runItems)
-      .sort(compare)
-      .entries())
-      sorted[at + i] = one;
+    const run = items.slice(at, at + runItems).sort(compare);
+    for (const [i, item] of run.entries()) sorted[at + i] = item;
     yield;
   }
   for (let length = runItems; length < items.length; length *= 2) {

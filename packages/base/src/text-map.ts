@@ -58,7 +58,7 @@ export class TextMap<Value> {
   delete(text: string): boolean {
     const key = this.#keyOf(text);
     if (typeof key !== 'string') {
-      const others = this.#long!.get(hashOf(text))!.filter((one) => one !== key);
+      const others = this.#long!.get(hashOf(text))!.filter((candidate) => candidate !== key);
       if (others.length > 0) this.#long!.set(hashOf(text), others);
       else this.#long!.delete(hashOf(text));
     }
@@ -87,7 +87,7 @@ export class TextMap<Value> {
   /** Returns the internal key for a string, which is the string itself if it is short or not in the map. */
   #keyOf(text: string): string | LongText {
     if (text.length <= maxHashedLength) return text;
-    return this.#long?.get(hashOf(text))?.find((one) => one.text === text) ?? text;
+    return this.#long?.get(hashOf(text))?.find((candidate) => candidate.text === text) ?? text;
   }
 }
 

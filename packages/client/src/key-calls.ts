@@ -118,7 +118,10 @@ export class KeyCalls {
       yield page.map(({ key }) => keyName(key));
   }
 
-  /** A single key uses `Delete`, which can share a batch with the call that waits for it. */
+  /**
+   * Deletes keys for `deletePrefix`. A single key uses `Delete`, which can share a batch with the call that waits for
+   * it.
+   */
   async #remove(names: readonly string[], options: TracedOptions): Promise<number> {
     const keys = names.map((name) => Buffer.from(name, 'latin1'));
     const method = keys.length === 1 ? 'delete' : 'deleteMany';

@@ -14,13 +14,13 @@ export class ConsoleLogger implements Logger {
   info(): void {}
 
   warn(fields: object, message: string): void {
-    const line = lineOf(fields, message);
+    const line = formatLine(fields, message);
     if (this.#held && 'waitsForPeers' in fields) this.#held.push(line);
     else console.warn(line);
   }
 
   error(fields: object, message: string): void {
-    console.error(lineOf(fields, message));
+    console.error(formatLine(fields, message));
   }
 
   /** Prints the held warnings, which explain why the node is waiting. */
@@ -36,12 +36,12 @@ export class ConsoleLogger implements Logger {
   }
 }
 
-function lineOf(fields: object, message: string): string {
+function formatLine(fields: object, message: string): string {
   const {
     err,
     waitsForPeers: _,
-    ...facts
+    ...otherFields
   } = fields as { readonly waitsForPeers?: true; readonly err?: { readonly message?: unknown } };
   const cause = err === undefined ? '' : `: ${printable(err?.message ?? err)}`;
-  return `dcache: ${printable(message)}${cause} (${fieldsAsText({ ...facts, at: new Date().toISOString() })})`;
+  return `dcache: ${printable(message)}${cause} (${fieldsAsText({ ...otherFields, at: new Date().toISOString() })})`;
 }

@@ -27,7 +27,7 @@ export class CredentialsLink {
     this.#report = report;
   }
 
-  readonly ask: CredentialsProvider = () =>
+  readonly request: CredentialsProvider = () =>
     new Promise((resolve, reject) => {
       this.#settle = ({ credentials, failure }) =>
         credentials ? resolve(credentials) : reject(new Error(`backupCredentials failed: ${failure}`));

@@ -7,14 +7,14 @@ import type { CallSite } from './call-site.js';
 import { ConsoleLogger } from './console-logger.js';
 import { provideCredentials } from './credentials-link.js';
 import { addExitHook } from './exit-hooks.js';
-import { leaving } from './leaving.js';
+import { createLeaveHook } from './leaving.js';
 import type { EmbeddedOptions, EmbeddedRedis, EmbeddedStatus, FetchHandler, NodeHandler } from './options.js';
 import { unpackError, withError } from './packed-error.js';
 import { keepOrStart, type Reloadable } from './reload.js';
 import {
   type EntryPoint,
   type FromWorker,
-  type Question,
+  type NodeQuery,
   type ResolvedOptions,
   resolveOptions,
   type ToWorker,
@@ -85,9 +85,9 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     this.#thread = thread;
     // An exit hook is needed only if there is a cluster to leave or a backup to upload.
     if (config.listen !== undefined || config.backup !== undefined) {
-      const expectEnd = (): void => thread.postMessage({ kind: 'expect-end' } satisfies ToWorker);
-      const hook = leaving(config, {
-        expectEnd,
+      const expectKill = (): void => thread.postMessage({ kind: 'expect-kill' } satisfies ToWorker);
+      const hook = createLeaveHook(config, {
+        expectKill,
         abandon: () => this.abandon(),
         nextReport,
         logger: () => this.#logger,
@@ -127,7 +127,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     else if (report.kind === 'backup') this.emit('backup', report.status);
     else if (report.kind === 'needs-credentials')
       void provideCredentials(this.#credentials).then((reply) => this.#thread.postMessage(reply));
-    else if (report.kind === 'answer') this.#pendingRequests.get(report.id)?.(report.text);
+    else if (report.kind === 'response') this.#pendingRequests.get(report.id)?.(report.text);
     else if (report.kind === 'ended') this.#failure ??= unpackError(report.error);
     else if (report.kind === 'ready') {
       this.port = report.port;
@@ -182,13 +182,13 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   }
 
   async status(): Promise<EmbeddedStatus> {
-    const text = await this.#query('status');
+    const text = await this.#sendQuery('status');
     const status = text === undefined ? { isReady: false } : (JSON.parse(text) as EmbeddedStatus);
     return { ...status, isReady: status.isReady && !this.#isStopping };
   }
 
   async metrics(): Promise<string> {
-    const text = await this.#query('metrics');
+    const text = await this.#sendQuery('metrics');
     if (text === undefined) throw new Error('cannot get metrics: the embedded Redis has stopped or is not responding');
     return text;
   }
@@ -202,7 +202,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   }
 
   /** Sends a request to the worker thread. Resolves to undefined if no node responds in time. */
-  async #query(question: Question): Promise<string | undefined> {
+  async #sendQuery(query: NodeQuery): Promise<string | undefined> {
     if (this.#thread.threadId === -1) return undefined;
     const id = ++this.#lastId;
     let timer: NodeJS.Timeout | undefined;
@@ -210,14 +210,14 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
       this.#pendingRequests.set(id, resolve);
       // Wait one more turn, because after the application has blocked, the timer fires before the response is read.
       timer = setTimeout(() => setImmediate(resolve, undefined), responseTimeoutMs);
-      this.#thread.postMessage({ kind: 'ask', id, question } satisfies ToWorker);
+      this.#thread.postMessage({ kind: 'query', id, query } satisfies ToWorker);
     });
     clearTimeout(timer);
     this.#pendingRequests.delete(id);
     return text;
   }
 
-  /** Call it before the shutdown if the application ends with an error. */
+  /** Tells the node that the application is exiting with an error. Call this before the shutdown. */
   noteCrash(): void {
     this.#thread.postMessage({ kind: 'crashed' } satisfies ToWorker);
   }

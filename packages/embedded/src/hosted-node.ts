@@ -9,16 +9,19 @@ import type { Server } from 'dcache/embedding/worker';
 import type { ClientListener } from './client-listener.js';
 import { type LocalPort, openLocalPort } from './local-port.js';
 import type { EventFeed } from './node-events.js';
-import { queryHandlerOf } from './questions.js';
+import { queryHandlerOf } from './queries.js';
 import type { ResolvedOptions } from './resolved-options.js';
 
 /** Timeout for a connection that sends no request, in milliseconds. */
 const idleMs = 5_000;
 
+/** The client address and the query port, under the names that they have in the owner file. */
+export type HostedPorts = Pick<Owner, 'address' | 'questions'>;
+
 /**
  * Makes this process's node available to other processes and to `dcache-client` (docs/design/embedded.md#local-access).
  *
- * One loopback port accepts their clients. A second port reads a line `KEY QUESTION` from each connection:
+ * One loopback port accepts their clients. A second port reads a line `KEY QUERY` from each connection:
  * - `status`, `metrics`: returns that text.
  * - `open PORT HOST`: opens another process's fixed port, and returns an error message or an empty string.
  * - `tls ONLY NAME...`: adds another process's `tlsOnly` and `tlsNames`.
@@ -45,12 +48,7 @@ export class HostedNode {
 
   readonly accept = (socket: Socket): void => this.#server.acceptRedisClient(socket, this.#servesHttp);
 
-  async open({
-    secret,
-    otherSecrets,
-    dataDir,
-    backup,
-  }: ResolvedOptions): Promise<Pick<Owner, 'address' | 'questions'>> {
+  async open({ secret, otherSecrets, dataDir, backup }: ResolvedOptions): Promise<HostedPorts> {
     const { address } = await this.#openPort(this.accept);
     const { port } = await this.#openPort((socket) => this.#readQuery(socket));
     const ports = { address, questions: { port, key: this.#key } };
@@ -89,22 +87,22 @@ export class HostedNode {
   #readQuery(socket: Socket): void {
     socket.setTimeout(idleMs, () => socket.destroy()).resume();
     socket.once('data', (line) => {
-      const [key, question, ...args] = String(line).trimEnd().split(' ');
+      const [key, query, ...args] = String(line).trimEnd().split(' ');
       if (key !== this.#key) socket.destroy();
-      else if (question === 'events') this.#events.subscribe(socket.setTimeout(0), Number(args[0]));
+      else if (query === 'events') this.#events.subscribe(socket.setTimeout(0), Number(args[0]));
       else
-        this.#handleQuery(question, args).then(
+        this.#handleQuery(query, args).then(
           (body) => socket.end(JSON.stringify(body)),
           () => socket.destroy(),
         );
     });
   }
 
-  async #handleQuery(question: string | undefined, args: readonly string[]): Promise<string> {
-    switch (question) {
+  async #handleQuery(query: string | undefined, args: readonly string[]): Promise<string> {
+    switch (query) {
       case 'status':
       case 'metrics':
-        return queryHandlerOf(this.#server)(question);
+        return queryHandlerOf(this.#server)(query);
       case 'open':
         return this.#listener.open(Number(args[0]), args[1]).then(
           () => '',

@@ -6,7 +6,7 @@ import type { FromWorker, LogLevel, ResolvedOptions } from './resolved-options.j
 
 export interface LeavingNode {
   /** Makes the node upload its writes immediately from now on. */
-  expectEnd(): void;
+  expectKill(): void;
   /** Lets the node stop without waiting for clients. */
   abandon(): void;
   nextReport(): FromWorker | undefined;
@@ -18,7 +18,10 @@ export interface LeavingNode {
  * meantime, so that none of its code except its logger runs after the signal. The event loop never runs again, so log
  * lines are fetched with `nextReport`.
  */
-export function leaving(config: ResolvedOptions, { expectEnd, abandon, nextReport, logger }: LeavingNode): ExitHook {
+export function createLeaveHook(
+  config: ResolvedOptions,
+  { expectKill, abandon, nextReport, logger }: LeavingNode,
+): ExitHook {
   const log = (level: LogLevel, fields: object, message: string): void => {
     // Also print errors to the console, because an asynchronous logger would drop the report of lost writes.
     if (level === 'error' && !(logger() instanceof ConsoleLogger)) new ConsoleLogger().error(fields, message);
@@ -29,7 +32,7 @@ export function leaving(config: ResolvedOptions, { expectEnd, abandon, nextRepor
     }
   };
   return {
-    prepare: expectEnd,
+    prepare: expectKill,
     begin: abandon,
     wait(ms) {
       const hasEnded = Atomics.wait(config.hasEnded, 0, 0, ms) !== 'timed-out';

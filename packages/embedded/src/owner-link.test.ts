@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
 import type { Owner } from '@dcache/base/data-directory';
-import { linkTo } from './owner-link.js';
+import { connectToOwner } from './owner-link.js';
 
 test('a process uses the node of its host also while that has no leader, but not while it starts', async () => {
   for (const [answer, isLinked] of [
@@ -15,7 +15,10 @@ test('a process uses the node of its host also while that has no leader, but not
       socket.on('error', () => {}).once('data', () => socket.end(`${answer}\r\n`)),
     );
     await once(server.listen(0, '127.0.0.1'), 'listening');
-    const link = await linkTo({ address: `127.0.0.1:${(server.address() as AddressInfo).port}` } as Owner, undefined);
+    const link = await connectToOwner(
+      { address: `127.0.0.1:${(server.address() as AddressInfo).port}` } as Owner,
+      undefined,
+    );
     link?.close();
     server.close();
     assert.equal(link !== undefined, isLinked, answer);

@@ -2,7 +2,7 @@ import { connect, type Socket } from 'node:net';
 import { type Address, isUnspecified, type Logger, parseAddress, StartError, settingName } from '@dcache/base';
 import { isInOtherContainer, type Owner, relay } from '@dcache/base/data-directory';
 import { differingOptions } from './node-options.js';
-import { askOwner } from './questions.js';
+import { ownerQueryHandler } from './queries.js';
 import type { ResolvedOptions } from './resolved-options.js';
 
 /** A link to the node that another process on this machine hosts. */
@@ -18,7 +18,7 @@ export interface OwnerLink {
 const responseTimeoutMs = 5_000;
 
 /** Connects to the owner's node. Resolves to undefined if it does not respond, and rejects if its secret differs. */
-export async function linkTo(owner: Owner, secret: string | undefined): Promise<OwnerLink | undefined> {
+export async function connectToOwner(owner: Owner, secret: string | undefined): Promise<OwnerLink | undefined> {
   const dial = (allowHalfOpen: boolean): Socket => connect({ ...localAddressOf(owner), noDelay: true, allowHalfOpen });
   const monitor = dial(false).on('error', () => {});
   const closed = new Promise<void>((resolve) => monitor.once('close', () => resolve()));
@@ -66,7 +66,7 @@ export async function negotiateWith(
       'unsupported',
       `${prefix} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version can read its data`,
     );
-  const ask = askOwner(owner.questions);
+  const queryOwner = ownerQueryHandler(owner.questions);
   if (owner.listen !== listen)
     throw new StartError(
       'conflict',
@@ -80,15 +80,15 @@ export async function negotiateWith(
       `${prefix} with a different value for ${differing.join(', ')}. Only the options of the process that hosts the node apply, and any ` +
         'process can become the host, so use the same options in all of them',
     );
-  if (config.http && (await ask('http').catch(() => undefined)) === undefined) return false;
+  if (config.http && (await queryOwner('http').catch(() => undefined)) === undefined) return false;
   // This process opens its fixed port itself, also with TLS.
   if (isInOtherContainer(owner)) return true;
   if (config.tlsNames.length > 0) {
-    const question = `tls ${config.tlsOnly} ${config.tlsNames.join(' ')}` as const;
-    if ((await ask(question).catch(() => undefined)) === undefined) return false;
+    const query = `tls ${config.tlsOnly} ${config.tlsNames.join(' ')}` as const;
+    if ((await queryOwner(query).catch(() => undefined)) === undefined) return false;
   }
   if (port === 0) return true;
-  const fault = await ask(`open ${port} ${host ?? ''}`).catch(() => undefined);
-  if (fault) throw new StartError('conflict', fault);
-  return fault !== undefined;
+  const errorMessage = await queryOwner(`open ${port} ${host ?? ''}`).catch(() => undefined);
+  if (errorMessage) throw new StartError('conflict', errorMessage);
+  return errorMessage !== undefined;
 }

@@ -31,7 +31,7 @@ export class Routes {
   readonly #base: string;
   readonly #port: number;
 
-  /** Throws an `ArgumentError` if the node cannot serve under `path`. */
+  /** Creates the handlers for a route. Throws an `ArgumentError` if the node cannot serve under `path`. */
   constructor(path: string, config: ResolvedOptions, port: number) {
     if (typeof path !== 'string' || !/^\/[^?#]*$/.test(path))
       throw new ArgumentError(`path must be the full path of the route, such as '/admin/redis', got ${show(path)}`);

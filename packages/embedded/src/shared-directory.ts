@@ -84,10 +84,13 @@ export class SharedDirectory {
   async announce(owner: Owner): Promise<void> {
     this.#stopSharing = await shareWithContainers(this.path, owner);
     const files = ownerFiles.slice(1).map((name) => join(this.path, name));
-    const draft = 'dcache.owner.part';
-    await rm(join(this.path, draft), { force: true });
-    await this.#create(draft, JSON.stringify({ ...owner, hasSocketLock: true, network: networkId() }));
-    await nodeFileSystem.rename(join(this.path, draft), files.find((file) => !existsSync(file)) ?? files.at(-1)!);
+    const temporaryName = 'dcache.owner.part';
+    await rm(join(this.path, temporaryName), { force: true });
+    await this.#create(temporaryName, JSON.stringify({ ...owner, hasSocketLock: true, network: networkId() }));
+    await nodeFileSystem.rename(
+      join(this.path, temporaryName),
+      files.find((file) => !existsSync(file)) ?? files.at(-1)!,
+    );
   }
 
   /** Removes the owner files, but not user files that happen to have the same names. */
@@ -127,11 +130,13 @@ export class SharedDirectory {
   async #checkNames(): Promise<void> {
     // A user's empty `lock` file would be removed as stale, so catch it here. Locking rejects any other foreign file.
     const hasEmptyLock = (await lstat(join(this.path, 'lock')).catch(() => undefined))?.size === 0;
-    const taken = hasEmptyLock ? 'lock' : (await readdir(this.path)).find((name) => reservedNames.includes(name));
-    if (taken !== undefined && !this.isTemporary && !existsSync(join(this.path, 'dcache.json')))
+    const conflictingName = hasEmptyLock
+      ? 'lock'
+      : (await readdir(this.path)).find((name) => reservedNames.includes(name));
+    if (conflictingName !== undefined && !this.isTemporary && !existsSync(join(this.path, 'dcache.json')))
       throw new StartError(
         'foreign',
-        `it contains ${taken}, a name reserved by the node; move it elsewhere, or use a subdirectory`,
+        `it contains ${conflictingName}, a name reserved by the node; move it elsewhere, or use a subdirectory`,
       );
   }
 

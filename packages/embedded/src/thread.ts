@@ -39,15 +39,21 @@ const logger: Logger = {
 };
 
 const credentials = new CredentialsLink(report);
-const instance = new Instance(config, logger, report, application, config.hasCredentials ? credentials.ask : undefined);
+const instance = new Instance(
+  config,
+  logger,
+  report,
+  application,
+  config.hasCredentials ? credentials.request : undefined,
+);
 parentPort!.on('message', (command: ToWorker | null) => {
   if (command?.kind === 'stop') instance.stop(config.drainMs);
   else if (command?.kind === 'leave-now') instance.stop(0);
-  else if (command?.kind === 'expect-end') instance.expectEnd();
+  else if (command?.kind === 'expect-kill') instance.expectKill();
   else if (command?.kind === 'crashed') instance.noteCrash();
   else if (command?.kind === 'credentials') credentials.receive(command);
-  else if (command?.kind === 'ask')
-    void instance.query(command.question).then((text) => report({ kind: 'answer', id: command.id, text }));
+  else if (command?.kind === 'query')
+    void instance.handleQuery(command.query).then((text) => report({ kind: 'response', id: command.id, text }));
 });
 process.on('exit', () => {
   Atomics.store(config.hasEnded, 0, 1);

@@ -11,7 +11,7 @@ export interface TlsOptions {
 const maxNames = 50;
 const hostName = /^(?=.{1,253}$)(\*\.)?[\w-]+(\.[\w-]+)*$/;
 
-/** Throws an `ArgumentError` that names the option. */
+/** Validates and normalizes the TLS options. Throws an `ArgumentError` that names the option. */
 export function tlsOptionsOf(options: Pick<EmbeddedOptions, keyof TlsOptions>, hasSecret: boolean): TlsOptions {
   const { tlsOnly = false } = options;
   const namesOption = settingName('tls-names');

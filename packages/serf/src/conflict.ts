@@ -20,7 +20,7 @@ export interface ConflictReport {
 }
 
 export interface ConflictVoteSetup {
-  readonly ask: (name: string, payload: Uint8Array) => QueryHandle;
+  readonly query: (name: string, payload: Uint8Array) => QueryHandle;
   readonly endpoint: () => Endpoint;
   /** Whether this member has only just joined. It is then the second one with this name. */
   readonly isNewcomer: () => boolean;
@@ -29,16 +29,14 @@ export interface ConflictVoteSetup {
   /** Whether this member keeps its name, regardless of the vote. */
   readonly keepsName: (report: ConflictReport) => boolean;
   readonly report: (report: ConflictReport) => void;
-  readonly lost: (reason: SerfError) => void;
+  readonly onLost: (reason: SerfError) => void;
   readonly nowMs: () => number;
   readonly logger: Logger;
 }
 
-/**
- * A known conflict is logged again after this time, in milliseconds. The second constant limits how many are
- * remembered.
- */
+/** A known conflict is logged again after this time, in milliseconds. */
 const logAgainMs = 300_000;
+/** The maximum number of logged conflicts to remember. */
 const maxLogged = 64;
 /**
  * How long all members may take to notice a dead member, in milliseconds. A member that restarted at a new address
@@ -66,7 +64,7 @@ export class ConflictVote {
   onConflict(event: Extract<SerfEvent, { type: 'conflict' }>): void {
     const { name, mine, tags } = event;
     const conflict = { name, mine, existing: describe(event.existing), other: describe(event.other) };
-    if (this.#isNew(`${name} ${conflict.other}`))
+    if (this.#shouldLog(`${name} ${conflict.other}`))
       this.#setup.logger.warn(
         conflict,
         'member name seen at two addresses; either the member moved or two members share the name',
@@ -85,7 +83,7 @@ export class ConflictVote {
   }
 
   /** Whether to log this conflict now. If both members stay, it is reported again with every push/pull. */
-  #isNew(line: string): boolean {
+  #shouldLog(line: string): boolean {
     const nowMs = this.#setup.nowMs();
     for (const [old, atMs] of this.#loggedAtMs) if (nowMs - atMs >= logAgainMs) this.#loggedAtMs.delete(old);
     if (this.#loggedAtMs.has(line) || this.#loggedAtMs.size >= maxLogged) return false;
@@ -95,7 +93,7 @@ export class ConflictVote {
 
   async #vote(report: ConflictReport, other: Endpoint): Promise<void> {
     const { name } = report;
-    const { keepsName, lost, isReachable, nowMs } = this.#setup;
+    const { keepsName, onLost, isReachable, nowMs } = this.#setup;
     const sinceMs = nowMs();
     for (;;) {
       const fault = await this.#collectVotes(name);
@@ -103,18 +101,18 @@ export class ConflictVote {
       if (fault === undefined || keepsName(report)) return;
       // The loop needs no delay, because each vote takes a few seconds.
       if ((await isReachable(other, name)) || nowMs() - sinceMs >= detectionMs)
-        return lost(new SerfError('conflict', fault));
+        return onLost(new SerfError('conflict', fault));
     }
   }
 
   /** Returns why this member loses its name, or undefined if it keeps it. */
   async #collectVotes(name: string): Promise<string | undefined> {
-    const { ask, endpoint, logger } = this.#setup;
+    const { query, endpoint, logger } = this.#setup;
     const own = endpoint();
     const isNewcomer = this.#setup.isNewcomer();
     let answers = 0;
     let matching = 0;
-    for await (const item of ask('_serf_conflict', utf8(name))) {
+    for await (const item of query('_serf_conflict', utf8(name))) {
       if (item.type !== 'response') continue;
       try {
         const votedEndpoint = decodeConflictResponse(item.payload);

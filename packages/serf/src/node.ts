@@ -14,7 +14,7 @@ import type { KeyManager } from './keys.js';
 import { OpenQueries } from './open-queries.js';
 import { checkTags, type ResolvedOptions, resolveOptions, type SerfOptions } from './options.js';
 import { type IncomingQuery, incomingQuery, type QueryHandle, type QueryOptions } from './query.js';
-import { assemble, type RunningNode } from './running-node.js';
+import { createRunningNode, type RunningNode } from './running-node.js';
 import { Seeker, type SeekOptions } from './seeker.js';
 import { collectStats, type SerfStats } from './stats.js';
 import { CachingCodec, encodeTags } from './wire/codec.js';
@@ -59,7 +59,7 @@ export class Serf extends EventEmitter<SerfEvents> {
   /** When this member last joined others while it was alone. */
   #joinedMs = Number.NEGATIVE_INFINITY;
 
-  /** Throws a `TypeError` that names an invalid option. */
+  /** Creates a node without starting it. Throws a `TypeError` that names an invalid option. */
   constructor(options: SerfOptions) {
     super();
     this.#options = resolveOptions(options);
@@ -67,13 +67,13 @@ export class Serf extends EventEmitter<SerfEvents> {
     this.#tags = this.#options.tags;
     this.#checkMeta(this.#tags);
     this.#vote = new ConflictVote({
-      ask: (name, payload) => this.query(name, payload),
+      query: (name, payload) => this.query(name, payload),
       endpoint: () => this.#requireRunning().endpoint,
       isNewcomer: () => this.#options.clock.monotonicMs() - this.#joinedMs < newcomerMs,
       isReachable: (to, name) => this.#requireRunning().driver.isReachable(to, name),
       keepsName: this.#options.keepsName,
       report: (report) => this.emit('conflict', report),
-      lost: (reason) => this.#loseName(reason),
+      onLost: (reason) => this.#loseName(reason),
       nowMs: () => this.#options.clock.monotonicMs(),
       logger: this.#options.logger,
     });
@@ -184,7 +184,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     const checked = checkTags(tags);
     this.#checkMeta(checked);
     this.#tags = checked;
-    await this.#gossiped((done) => driver.run((_, nowMs) => core.setTags(nowMs, checked, done)));
+    await this.#waitForGossip((done) => driver.run((_, nowMs) => core.setTags(nowMs, checked, done)));
   }
 
   get tags(): ReadonlyMap<string, string> {
@@ -208,13 +208,13 @@ export class Serf extends EventEmitter<SerfEvents> {
 
   /** Sends a query. Iterate over the result for acks and responses. Throws `SerfError` `too-large`. */
   query(name: string, payload: Uint8Array | string = '', options: QueryOptions = {}): QueryHandle {
-    return this.#queries.ask(this.#requireRunning(), name, payload, options);
+    return this.#queries.send(this.#requireRunning(), name, payload, options);
   }
 
   /** Marks a failed member as left, so that no member waits for it. `prune` removes it immediately. */
   async forceLeave(name: string, options: { readonly prune?: boolean } = {}): Promise<void> {
     const { driver, core } = this.#requireRunning();
-    await this.#gossiped((done) =>
+    await this.#waitForGossip((done) =>
       driver.run((_, nowMs) => core.forceLeave(nowMs, name, options.prune === true, done)),
     );
   }
@@ -282,7 +282,7 @@ export class Serf extends EventEmitter<SerfEvents> {
 
   async #start(): Promise<void> {
     const { clock, logger, name } = this.#options;
-    const node = await assemble({
+    const node = await createRunningNode({
       options: this.#options,
       codec: this.#codec,
       tags: this.#tags,
@@ -360,7 +360,7 @@ export class Serf extends EventEmitter<SerfEvents> {
   }
 
   /** Waits until a change has been gossiped, but not longer than `broadcastTimeoutMs`. */
-  #gossiped(start: (done: () => void) => void): Promise<void> {
+  #waitForGossip(start: (done: () => void) => void): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#options.clock.after(this.#options.timing.broadcastTimeoutMs, resolve);
       start(() => {

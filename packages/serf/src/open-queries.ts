@@ -17,7 +17,7 @@ export class OpenQueries {
     this.#maxBytes = maxBytes;
   }
 
-  ask({ core, driver }: RunningNode, name: string, payload: Uint8Array | string, options: QueryOptions): QueryHandle {
+  send({ core, driver }: RunningNode, name: string, payload: Uint8Array | string, options: QueryOptions): QueryHandle {
     const { filters, timeoutMs = core.defaultQueryTimeoutMs, ack = false, relayFactor = 0 } = options;
     if (!Number.isInteger(relayFactor) || relayFactor < 0 || relayFactor > 255)
       throw new TypeError(`relayFactor must be an integer from 0 to 255, got ${relayFactor}`);

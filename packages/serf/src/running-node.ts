@@ -35,7 +35,7 @@ export interface NodeSetup {
 }
 
 /** Binds the sockets and creates the components. Sends nothing yet. Leaves nothing open if it fails. */
-export async function assemble({ options, codec, tags, onEvent, query }: NodeSetup): Promise<RunningNode> {
+export async function createRunningNode({ options, codec, tags, onEvent, query }: NodeSetup): Promise<RunningNode> {
   const {
     bind,
     clock,

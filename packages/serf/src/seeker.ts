@@ -136,7 +136,7 @@ export class Seeker {
     this.#options.onStop();
   }
 
-  /** Returns undefined if the address was reached, otherwise the error. */
+  /** Tries once to join a target. Returns the error message, or undefined on success. */
   async #try(target: Target): Promise<string | undefined> {
     target.state = 'trying';
     const { isSelf, isMember, onFault } = this.#options;

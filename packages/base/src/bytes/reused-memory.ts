@@ -11,7 +11,7 @@
 
 const isChecked = globalThis.process?.env?.['OVERWRITE_REUSED_MEMORY'] === '1';
 
-/** Call it when the first `length` bytes become free for another use. It only has an effect in tests. */
+/** Declares that the first `length` bytes may be reused. In tests, this overwrites them; otherwise, it does nothing. */
 export function markReusable(bytes: Uint8Array, length?: number): void {
   if (isChecked) bytes.fill(0xdb, 0, length);
 }

@@ -25,10 +25,12 @@ export class FairLimit {
     return true;
   }
 
+  /** Releases everything that a client has reserved. */
   giveAll(client: object): void {
     this.give(client, this.#bytesOf.get(client) ?? 0);
   }
 
+  /** Releases bytes that were reserved with `take`. */
   give(client: object, bytes: number): void {
     const left = (this.#bytesOf.get(client) ?? 0) - bytes;
     if (left > 0) this.#bytesOf.set(client, left);

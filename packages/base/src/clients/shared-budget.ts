@@ -13,17 +13,17 @@ export interface SharedBudgetOptions {
   readonly clock: Clock;
 }
 
-interface Waiting {
+interface PendingReservation {
   readonly bytes: number;
-  readonly settle: (isTaken: boolean) => void;
+  readonly settle: (isGranted: boolean) => void;
 }
 
 const tickMs = 1_000;
 /**
- * A client that holds less than 1/`smallestPart` of the budget is not evicted, because that would free too little
+ * A client that holds less than 1/`minEvictionDivisor` of the budget is not evicted, because that would free too little
  * memory.
  */
-const smallestPart = 16_384;
+const minEvictionDivisor = 16_384;
 
 /**
  * Memory that all clients of a server share. A client may hold as many bytes as are free for the others (the dynamic
@@ -79,7 +79,7 @@ export class SharedBudget {
     return new Share(this, evict);
   }
 
-  /** Only `Share` calls the following methods. */
+  /** Records that a share's size changed by `bytes`. Only `Share` calls this method, `fits`, `wait` and `closed`. */
 
   changed(share: Share, bytes: number): void {
     this.#usedBytes += bytes;
@@ -156,7 +156,7 @@ export class SharedBudget {
   #evictStalled(): void {
     const stalled = [...this.#holders]
       .filter((share) => this.ticks - share.movedAt >= this.#stallTicks && !share.isPaused)
-      .filter((share) => !(this.pausesWaiting && share.next) && share.bytes * smallestPart >= this.#maxBytes)
+      .filter((share) => !(this.pausesWaiting && share.next) && share.bytes * minEvictionDivisor >= this.#maxBytes)
       .sort((a, b) => a.movedAt - b.movedAt);
     for (const share of stalled) {
       this.#admit();
@@ -171,7 +171,7 @@ export class SharedBudget {
 export class Share {
   readonly #budget: SharedBudget;
   readonly #evict: () => void;
-  readonly #waiting: Waiting[] = [];
+  readonly #waiting: PendingReservation[] = [];
   #bytes = 0;
   #isClosed = false;
   /** The tick of the last progress. */
@@ -204,7 +204,7 @@ export class Share {
   }
 
   /** The first request of the share that waits for memory. */
-  get next(): Waiting | undefined {
+  get next(): PendingReservation | undefined {
     return this.#waiting[0];
   }
 
@@ -241,6 +241,7 @@ export class Share {
     this.#budget.changed(this, bytes);
   }
 
+  /** Releases reserved memory. */
   give(bytes: number): void {
     if (this.#isClosed || bytes === 0) return;
     this.#bytes -= bytes;

@@ -26,7 +26,7 @@ export class SocketWriter {
     return this.#writtenBytes - this.#socket.writableLength;
   }
 
-  /** Returns whether there is room for more. */
+  /** Writes or queues the parts. Returns false if the caller should wait for the socket to drain. */
   write(parts: readonly Uint8Array[]): boolean {
     if (parts.length === 1 && this.#parts.length === 0 && parts[0]!.length <= maxBufferedBytes)
       return this.#writePart(parts[0]!);
@@ -38,7 +38,7 @@ export class SocketWriter {
     return this.flush();
   }
 
-  /** Must be called when the socket has drained. Returns whether there is room for more. */
+  /** Writes queued parts, and returns whether the socket accepts more. Call this when the socket has drained. */
   flush(maxBytes: number = maxBufferedBytes): boolean {
     let canWrite = !this.#socket.writableNeedDrain;
     let at = 0;

@@ -24,7 +24,7 @@ export const completionShells: readonly string[] = ['bash', 'zsh', 'fish'];
  * after a command. If the values of a flag are unknown, completes file names.
  */
 export function completionScript(shell: string, program: CompletedCommand): string {
-  return shell === 'fish' ? fish(program) : shell === 'zsh' ? zsh(program) : bash(program);
+  return shell === 'fish' ? fishScript(program) : shell === 'zsh' ? zshScript(program) : bashScript(program);
 }
 
 /** Puts text in single quotes. Works in all these shells. */
@@ -32,48 +32,48 @@ function quote(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-function flagsOf(program: CompletedCommand): readonly CompletedFlag[] {
+/** Returns the flags of the program and all its commands, without duplicates. */
+function allFlags(program: CompletedCommand): readonly CompletedFlag[] {
   const seen = new Set<string>();
-  return [...program.flags, ...program.commands.flatMap((one) => one.flags)].filter(
+  return [...program.flags, ...program.commands.flatMap((command) => command.flags)].filter(
     ({ name }) => !seen.has(name) && seen.add(name),
   );
 }
 
-/**
- * Words after a command that are not flags. Only the command for completion scripts has them: the names of the shells.
- */
-function wordsAfter(command: CompletedCommand): readonly string[] {
+/** Returns the choices for a command's positional argument. Only `completion` has any: the shell names. */
+function argumentChoices(command: CompletedCommand): readonly string[] {
   return command.name === 'completion' ? completionShells : [];
 }
 
 /**
- * If no word fits, `-o default` makes bash offer files. It quotes their names. Names that the function returned itself
- * would be inserted without quotes, and the shell would then execute a name such as `$(…)`.
+ * Generates the bash script. File names are left to `-o default`, which quotes them. Names returned by the completion
+ * function would be inserted unquoted, so the shell would execute a name such as `$(…)`.
  */
-function bash(program: CompletedCommand): string {
+function bashScript(program: CompletedCommand): string {
   const { name, flags, commands } = program;
-  const words = (list: readonly CompletedFlag[]): string => list.map((one) => one.name).join(' ');
-  const withValue = flagsOf(program).filter((one) => one.takesValue);
-  const listed = withValue.filter((one) => one.choices.length > 0);
-  const others = withValue.filter((one) => one.choices.length === 0);
-  const values = listed.map(
-    (one) => `    ${one.name}) COMPREPLY=($(compgen -W ${quote(one.choices.join(' '))} -- "$cur")); return ;;`,
+  const joinNames = (list: readonly CompletedFlag[]): string => list.map((flag) => flag.name).join(' ');
+  const withValue = allFlags(program).filter((flag) => flag.takesValue);
+  const withChoices = withValue.filter((flag) => flag.choices.length > 0);
+  const withoutChoices = withValue.filter((flag) => flag.choices.length === 0);
+  const valueCases = withChoices.map(
+    (flag) => `    ${flag.name}) COMPREPLY=($(compgen -W ${quote(flag.choices.join(' '))} -- "$cur")); return ;;`,
   );
-  if (others.length > 0) values.push(`    ${others.map((one) => one.name).join('|')}) COMPREPLY=(); return ;;`);
-  const own = commands.map((one) => {
-    const offered = [...wordsAfter(one), words([...one.flags, ...flags])].join(' ');
-    return `      ${one.name}) words=${quote(offered)}; break ;;`;
+  if (withoutChoices.length > 0)
+    valueCases.push(`    ${withoutChoices.map((flag) => flag.name).join('|')}) COMPREPLY=(); return ;;`);
+  const commandCases = commands.map((command) => {
+    const offered = [...argumentChoices(command), joinNames([...command.flags, ...flags])].join(' ');
+    return `      ${command.name}) words=${quote(offered)}; break ;;`;
   });
   return `# ${name} completion for bash: eval "$(${name} completion bash)"
 _${identifier(name)}() {
   local cur="\${COMP_WORDS[COMP_CWORD]}" prev="\${COMP_WORDS[COMP_CWORD-1]}" word
-  local words=${quote([...commands.map((one) => one.name), ...flags.map((one) => one.name)].join(' '))}
+  local words=${quote([...commands.map((command) => command.name), ...flags.map((flag) => flag.name)].join(' '))}
   case "$prev" in
-${values.join('\n')}
+${valueCases.join('\n')}
   esac
   for word in "\${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
     case "$word" in
-${own.join('\n')}
+${commandCases.join('\n')}
     esac
   done
   COMPREPLY=($(compgen -W "$words" -- "$cur"))
@@ -82,24 +82,24 @@ complete -o default -F _${identifier(name)} ${name}
 `;
 }
 
-function zsh(program: CompletedCommand): string {
-  const { name, flags, commands } = program;
+function zshScript(program: CompletedCommand): string {
+  const { name, commands } = program;
   const spec = ({ name: flag, description, takesValue, choices }: CompletedFlag): string => {
     const value = !takesValue ? '' : choices.length > 0 ? `:value:(${choices.join(' ')})` : ':value:_files';
     return `    ${quote(`${flag}[${description.replace(/[[\]:\\]/g, '\\$&')}]${value}`)}`;
   };
-  const all = [...flags, ...flagsOf({ ...program, flags: [] })].filter(
-    (one, at, list) => list.findIndex((other) => other.name === one.name) === at,
+  const flagSpecs = allFlags(program).map((flag) => `${spec(flag)} \\`);
+  const commandSpecs = commands.map(
+    (command) => `    ${quote(`${command.name}:${command.description.replaceAll(':', '\\:')}`)}`,
   );
-  const described = commands.map((one) => `    ${quote(`${one.name}:${one.description.replaceAll(':', '\\:')}`)}`);
   return `#compdef ${name}
 # ${name} completion for zsh: source <(${name} completion zsh)
 _${identifier(name)}() {
   local -a commands=(
-${described.join('\n')}
+${commandSpecs.join('\n')}
   )
   _arguments \\
-${all.map((one) => `${spec(one)} \\`).join('\n')}
+${flagSpecs.join('\n')}
     '1: :{_describe command commands}' \\
     '*: :_files'
 }
@@ -107,7 +107,7 @@ compdef _${identifier(name)} ${name}
 `;
 }
 
-function fish(program: CompletedCommand): string {
+function fishScript(program: CompletedCommand): string {
   const { name, flags, commands } = program;
   const flagLine = (condition: string, { name: flag, description, takesValue, choices }: CompletedFlag): string => {
     const value = !takesValue ? '' : choices.length > 0 ? ` -x -a ${quote(choices.join(' '))}` : ' -r -F';
@@ -115,13 +115,13 @@ function fish(program: CompletedCommand): string {
   };
   return [
     `# ${name} completion for fish: ${name} completion fish | source`,
-    ...flags.map((one) => flagLine('', one)),
+    ...flags.map((flag) => flagLine('', flag)),
     ...commands.flatMap((command) => [
       `complete -c ${name} -n __fish_use_subcommand -f -a ${command.name} -d ${quote(command.description)}`,
-      ...wordsAfter(command).map(
+      ...argumentChoices(command).map(
         (word) => `complete -c ${name} -n '__fish_seen_subcommand_from ${command.name}' -f -a ${word}`,
       ),
-      ...command.flags.map((one) => flagLine(` -n '__fish_seen_subcommand_from ${command.name}'`, one)),
+      ...command.flags.map((flag) => flagLine(` -n '__fish_seen_subcommand_from ${command.name}'`, flag)),
     ]),
     '',
   ].join('\n');

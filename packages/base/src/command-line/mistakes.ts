@@ -33,7 +33,7 @@ export function withFlagAdvice(error: string, program: ParsedCommand): string {
   if (flag === undefined) return error;
   const name = flag.replace(/^--?/, '');
   const own = optionsOf(program).map(({ long }) => long);
-  const ours = equivalentsOf(flagHabits, name).find((one) => own.includes(`--${one.split('=')[0]}`));
+  const ours = equivalentsOf(flagHabits, name).find((equivalent) => own.includes(`--${equivalent.split('=')[0]}`));
   const isClient = program.name() === 'dcache-client';
   if (ours) return `${unknown}; use --${ours}\n`;
   const usage = flagsAsCommands.find(([theirs]) => theirs.split(' ').includes(name))?.[1];
@@ -89,9 +89,9 @@ export function helpMistake(
   const valueFlags = optionsOf(program).flatMap(({ long, required }) => (required ? long : []));
   const words = own.filter((_, at) => !valueFlags.includes(own[at - 1] ?? ''));
   const flag = words.find((word) => ['-h', '--help', '-V', '--version'].includes(word));
-  const names = [...commands, ...program.commands.map((one) => one.name())];
+  const names = [...commands, ...program.commands.map((command) => command.name())];
   if (flag === undefined || words.every((word) => word.startsWith('-') || names.includes(word))) return undefined;
-  const address = equivalentsOf(flagHabits, 'h').find((one) => valueFlags.includes(`--${one}`));
+  const address = equivalentsOf(flagHabits, 'h').find((equivalent) => valueFlags.includes(`--${equivalent}`));
   const shows = /^-(h|-help)$/.test(flag) ? 'help' : 'version';
   const error = `error: ${flag} only shows the ${shows}, so nothing was done`;
   if (flag === '-h' && address && own.at(-1) !== flag) return `${error}; to set the address, use --${address}`;

@@ -4,7 +4,7 @@
  */
 export function similar(given: string, names: readonly string[]): string | undefined {
   const completions = names.filter((name) => given.length > 1 && name.startsWith(given));
-  if (completions.length > 0) return completions.find((name) => completions.every((one) => one.startsWith(name)));
+  if (completions.length > 0) return completions.find((name) => completions.every((other) => other.startsWith(name)));
   const [nearest] = names
     .filter((name) => Math.abs(name.length - given.length) < name.length)
     .map((name) => ({ name, distance: editDistance(given, name) }))

@@ -22,6 +22,7 @@ export interface Owner {
   readonly port?: number;
   /** A hash of the option `backup`. Missing up to version 0.4.0, which opens no port for other processes. */
   readonly backupId?: string;
+  /** The query port. Other versions read this property, so its name must not change. */
   readonly questions?: QuestionPort;
   /** Missing for version 0.3.0, whose lock says nothing about a process in another container. */
   readonly hasSocketLock?: boolean;
@@ -44,7 +45,9 @@ export interface QuestionPort {
  */
 export const ownerFiles = ['owner.json', 'owner', 'dcache.owner'] as const;
 
-/** Undefined if the file is missing, unreadable, or belongs to the user. */
+/**
+ * Parses an owner file. Returns undefined if it is missing or unreadable, or is an unrelated file with the same name.
+ */
 export async function readOwnerFile(path: string): Promise<Owner | undefined> {
   try {
     const owner = JSON.parse(await readFile(path, 'utf8')) as Owner;
@@ -83,9 +86,9 @@ export async function shareWithContainers(directory: string, { address, question
 }
 
 /** Sends a one-line query to the owner. Rejects if the owner has exited or does not reply within 5 seconds. */
-export async function askAt({ port, key }: QuestionPort, question: string): Promise<string> {
+export async function askAt({ port, key }: QuestionPort, query: string): Promise<string> {
   const socket = connect(port, '127.0.0.1').setTimeout(5_000, () => socket.destroy());
-  socket.write(`${key} ${question}\n`);
+  socket.write(`${key} ${query}\n`);
   // Replies are JSON, so that a truncated reply causes an error.
   return JSON.parse(await text(socket)) as string;
 }

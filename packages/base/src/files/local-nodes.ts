@@ -23,7 +23,10 @@ export function proofOf(secret: string, { address, questions }: Pick<LocalNodeEn
   return createHmac('sha256', secret).update(`local node ${address} ${questions.key}`).digest('hex');
 }
 
-/** Returns the path of the entry, which the caller removes. Undefined if no temporary directory is writable. */
+/**
+ * Writes a node's entry and returns its path, or undefined if no temporary directory is writable. The caller must
+ * remove the file.
+ */
 export async function registerNode(entry: LocalNodeEntry): Promise<string | undefined> {
   for (const parent of parents())
     try {

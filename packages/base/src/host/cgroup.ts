@@ -22,7 +22,10 @@ export function cgroupBytes(read: ReadFile, reportedBytes: number): number {
   ]);
 }
 
-/** In a container, the mount point is the container's own group, and the directories below it may not exist. */
+/**
+ * Lists the directories of a cgroup and its ancestors. In a container, the mount point is the container's own group,
+ * and the directories below it may not exist.
+ */
 function ancestry(mountPoint: string, path: string): string[] {
   const names = [mountPoint, ...path.split('/').filter(Boolean)];
   return names.map((_, depth) => names.slice(0, depth + 1).join('/'));

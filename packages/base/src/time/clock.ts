@@ -46,15 +46,15 @@ export function pause(
   });
 }
 
-/** Settles like a promise, or rejects with `late()` if that takes longer than `ms`. */
+/** Settles like a promise, or rejects with `timeoutError()` if that takes longer than `ms`. */
 export function inTime<Value>(
   clock: Pick<Clock, 'after'>,
   ms: number,
   promise: Promise<Value>,
-  late: () => Error,
+  timeoutError: () => Error,
 ): Promise<Value> {
   return new Promise((resolve, reject) => {
-    const cancel = clock.after(ms, () => reject(late()));
+    const cancel = clock.after(ms, () => reject(timeoutError()));
     promise.then(
       (value) => {
         cancel();

@@ -28,7 +28,7 @@ export function writeItem(writer: ByteWriter, type: CollectionType, { member, va
   }
 }
 
-/** The arrays of the item are views of the input. Throws a `BytesError` for an invalid item. */
+/** Reads an item, whose arrays are views of the input. Throws a `BytesError` if it is invalid. */
 export function readItem(reader: ByteReader, type: CollectionType): Item {
   switch (type) {
     case CollectionType.hash:
@@ -51,7 +51,7 @@ export function readItem(reader: ByteReader, type: CollectionType): Item {
 /** NaN has no place in the order of a sorted set. */
 const notNumber = 'a score is not a number';
 
-/** Throws a `BytesError` for NaN. */
+/** Writes a sorted set score. Throws a `BytesError` for NaN. */
 export function writeScore(writer: ByteWriter, score: number): void {
   if (Number.isNaN(score)) throw new BytesError(notNumber);
   writer.f64(score);

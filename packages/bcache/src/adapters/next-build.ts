@@ -20,9 +20,9 @@ const fileCacheModule = 'next/dist/server/lib/incremental-cache/file-system-cach
 
 /** The output of `next build` that this server runs. */
 export class NextBuild {
-  /** Empty if there is no finished build. */
+  /** Identifies the build. Empty if there is no finished build. */
   readonly id: string = '';
-  /** Next.js writes BUILD_ID before it prerenders pages. */
+  /** The modification time of BUILD_ID, which Next.js writes before it prerenders pages. */
   readonly builtMs: number = 0;
   readonly #directory: string;
   readonly #revalidationSecret: string | undefined;

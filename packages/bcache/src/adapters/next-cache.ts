@@ -16,7 +16,7 @@ export interface NextCache {
   readonly synced: Promise<void>;
 }
 
-/** An application has two handlers, which share one cache. */
+/** The open caches by source, so that an application's two handlers share one cache. */
 const opened = new WeakMap<NextCacheSource, Promise<NextCache>>();
 
 /** The entries of a build expire if no server reads them for this long. That removes the entries of retired builds. */
@@ -49,7 +49,10 @@ async function open(source: NextCacheSource): Promise<NextCache> {
   return { cache: root.namespace('next'), tags, synced: root.ready({ timeout: '5s' }).catch(() => {}) };
 }
 
-/** Next.js's keys contain URLs and function arguments, so they can exceed the cache's limit. */
+/**
+ * Replaces a long key with its hash. Next.js's keys contain URLs and function arguments, so they can exceed the cache's
+ * limit.
+ */
 export function shortKey(key: string): string {
   return key.length <= maxPlainKeyLength ? key : digestOf(key);
 }

@@ -22,6 +22,7 @@ export class NextTags {
   readonly #states: Namespace<TagState>;
   /** Prerendered files are never evicted, so these records have their own limit. The oldest are evicted first. */
   readonly #marks: Namespace<Mark>;
+  /** Marks up to the time `ms` may have been evicted. Recomputed when the eviction count reaches `untilEvictions`. */
   #horizon = { ms: 0, untilEvictions: 0 };
 
   constructor(cache: Namespace<unknown>) {

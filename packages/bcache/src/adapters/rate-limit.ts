@@ -49,11 +49,11 @@ export class ExpressRateLimitStore {
 
   async get(key: string): Promise<Hits | undefined> {
     const counter = this.#counters.get(key);
-    return counter && hits(counter);
+    return counter && toExpressHits(counter);
   }
 
   async increment(key: string): Promise<Hits> {
-    return hits(await take(this.#counters, key, this.#windowMs, this.#limit));
+    return toExpressHits(await take(this.#counters, key, this.#windowMs, this.#limit));
   }
 
   async decrement(key: string): Promise<void> {
@@ -121,7 +121,7 @@ export function fastifyRateLimitStore(
         throw new ArgumentError(
           'fastifyRateLimitStore supports only fixed-length windows; remove continueExceeding and exponentialBackoff',
         );
-      this.#counters = routeInfo === undefined ? shared : new RateCounters(cache, `${name}:${limiterOf(options)}`);
+      this.#counters = routeInfo === undefined ? shared : new RateCounters(cache, `${name}:${limiterName(options)}`);
       this.#isBanning = ban >= 0;
     }
 
@@ -149,7 +149,7 @@ export function fastifyRateLimitStore(
  * limiter. Limiters from `createRateLimit` share counters if their options are equal; the `nameSpace` option separates
  * them.
  */
-function limiterOf({ routeInfo, max, timeWindow, keyGenerator, nameSpace }: FastifyOptions): string {
+function limiterName({ routeInfo, max, timeWindow, keyGenerator, nameSpace }: FastifyOptions): string {
   const { method, url } = routeInfo ?? {};
   if (method !== undefined || url !== undefined) return `${method ?? ''}${url ?? ''}`;
   const parts = [nameSpace, max, timeWindow, keyGenerator].map((part) => String(part));
@@ -191,7 +191,7 @@ async function take(counters: RateCounters, key: string, windowMs: number, limit
   return { total: isCounted ? total : total + 1, leftMs };
 }
 
-function hits({ total, leftMs }: Total): Hits {
+function toExpressHits({ total, leftMs }: Total): Hits {
   return { totalHits: total, resetTime: new Date(Date.now() + leftMs) };
 }
 

@@ -31,7 +31,7 @@ export type Frame =
   | { readonly kind: 'probe' | 'ack'; readonly position: number }
   | { readonly kind: 'leave' };
 
-/** `instance` has 16 hexadecimal digits. */
+/** Encodes a frame. `instance` identifies the sender, as 16 hexadecimal digits. */
 export function encodeFrame(instance: string, frame: Frame): Buffer {
   const head = Buffer.allocUnsafe(headerBytes + 14);
   head[0] = version;
@@ -55,7 +55,7 @@ export function senderOf(message: Buffer): string {
   return message.toString('hex', 2, headerBytes);
 }
 
-/** Returns undefined if the message is invalid. */
+/** Decodes a frame, or returns undefined if the message is invalid. */
 export function decodeFrame(message: Buffer): Frame | undefined {
   const kind = kinds[message[1] ?? -1];
   if (message[0] !== version || kind === undefined) return undefined;

@@ -39,7 +39,7 @@ export class Lane {
     return this.#queue.length === 0;
   }
 
-  /** Returns false if the queue is full. */
+  /** Queues a message. Returns false if the queue is full. */
   send(bytes: Uint8Array): boolean {
     const isExempt = this.#kind === 'direct' && bytes.length > partBytes && this.#exempt < exemptMessages;
     if (isExempt) this.#exempt++;
@@ -55,7 +55,10 @@ export class Lane {
     this.#drain();
   }
 
-  /** Call it periodically, because a probe or its acknowledgment can be lost. */
+  /**
+   * Probes the receiver again if messages are waiting. Call it periodically, because a probe or its acknowledgment can
+   * be lost.
+   */
   tick(): void {
     if (!this.isEmpty) this.#probe();
   }

@@ -107,7 +107,7 @@ export class Session {
     // Of two processes with one ID, the newer process wins.
     const isNewerThan = (other: BusMember, otherInstance: string): boolean =>
       member.startedMs === other.startedMs ? instance > otherInstance : member.startedMs! > other.startedMs!;
-    if (member.id === own.id && isNewerThan(own, this.#setup.instance)) this.#stepAside();
+    if (member.id === own.id && isNewerThan(own, this.#setup.instance)) this.#onDuplicateId();
     if (member.id === own.id || this.#replacedTicks > 0) return;
     const existing = this.#byId.get(member.id);
     if (existing === undefined ? this.#byId.size >= maxPeers : !isNewerThan(existing.member, existing.instance)) return;
@@ -122,13 +122,13 @@ export class Session {
     this.#setup.onPeersChanged();
   }
 
-  /** The peer ignores this node's messages until it has received a heartbeat. */
+  /** Sends a heartbeat to a new peer, which ignores this node's messages until it has received one. */
   #greet({ instance, member }: Peer): void {
     this.#setup.publish(instance, { kind: 'heartbeat', member: this.#setup.own });
     this.#setup.handlers.connected(member.id);
   }
 
-  #stepAside(): void {
+  #onDuplicateId(): void {
     const { own, handlers } = this.#setup;
     const message = `another node uses the id '${own.id}'. This node runs standalone until that node stops; give each node its own peerId`;
     if (this.#replacedTicks === 0) handlers.error(new CacheError('duplicate-id', message));

@@ -121,7 +121,7 @@ test('cleared values do not return after the namespace was freed', async () => {
   clock.pass(110_000);
   assert.deepEqual(Object.keys(b.stats().namespaces), ['']);
   for (const { replica } of [a['driver'], b['driver']]) {
-    replica.replicator.takeOutOfSequence(record);
+    replica.replicator.mergeOutOfSequence(record);
     assert.equal(replica.store.entries.size, 0);
   }
   await Promise.all([a.close(), b.close()]);

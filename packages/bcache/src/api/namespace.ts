@@ -2,7 +2,7 @@ import { ArgumentError, redactKey, show } from '@dcache/base';
 import { checkWellFormed, kindOf, oneOf } from '../arguments/argument.js';
 import type { Duration } from '../arguments/duration.js';
 import { noLimits, resolveLimits } from '../arguments/limits.js';
-import { versionMark } from '../arguments/version-mark.js';
+import { versionSuffix } from '../arguments/version-mark.js';
 import type { ManyFiller } from '../fill/batch.js';
 import {
   type Filler,
@@ -192,7 +192,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     const defaults = resolveDefaults(options, this.defaults, namespaceNames, 'namespace');
     const mode = options.mode === undefined ? undefined : oneOf('mode', options.mode, ['replicate', 'invalidate']);
     const { maxKeys, maxBytes, version } = options;
-    const versionedName = `${name}${versionMark(version)}`;
+    const versionedName = `${name}${versionSuffix(version)}`;
     const fullName = detachedCopy(this.name === '' ? versionedName : `${this.name}:${versionedName}`);
     const limits =
       maxKeys === undefined && maxBytes === undefined ? undefined : resolveLimits({ maxKeys, maxBytes }, noLimits);
@@ -201,7 +201,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     return namespace;
   }
 
-  /** Not async: each async function would delay the result by three more promises. */
+  /** The slow path of `getOrSet`. It is not async, because that would delay the result by three microtasks. */
   #getOrSet(
     key: string,
     value: V | undefined,

@@ -1,7 +1,7 @@
 import { ArgumentError, show } from '@dcache/base';
 
 /** Validates a version, and returns the suffix to append to a name. */
-export function versionMark(version: number | string | undefined): string {
+export function versionSuffix(version: number | string | undefined): string {
   if (version === undefined) return '';
   if ((typeof version !== 'number' && typeof version !== 'string') || !/^[\w.-]{1,64}$/.test(String(version)))
     throw new ArgumentError(

@@ -36,6 +36,7 @@ export class Contacts {
     this.#options = options;
   }
 
+  /** Starts watching a new member. */
   joined(member: BusMember): void {
     if (this.#silent.has(member.id)) return;
     const cancel = this.#options.clock.after(silentMs, () => {
@@ -46,13 +47,13 @@ export class Contacts {
     if (this.#silent.size > maxSilent) this.#forget(this.#silent.keys().next().value!);
   }
 
-  /** A stream to the member is open. */
+  /** Records that a stream to the member has opened. */
   reached(id: string): void {
     const contact = this.#silent.get(id);
     if (contact !== undefined) contact.isReached = true;
   }
 
-  /** A stream to a member cannot be opened. */
+  /** Records why a stream to the member failed to open. */
   failed(id: string, fault: Error): void {
     const contact = this.#silent.get(id);
     if (contact !== undefined) contact.fault = fault;

@@ -17,10 +17,12 @@ export class MemoryHub {
   /** Members that are separated from the rest by a partition. They still reach each other. */
   readonly #partitioned = new Set<string>();
 
+  /** Moves a member to the other side of a simulated network partition. */
   cut(id: string): void {
     this.#change(() => this.#partitioned.add(id));
   }
 
+  /** Reconnects a member that was isolated with `cut`. */
   heal(id: string): void {
     this.#change(() => this.#partitioned.delete(id));
   }
@@ -36,7 +38,7 @@ export class MemoryHub {
     if (this.holds(bus)) this.#change(() => this.#buses.delete(bus.id));
   }
 
-  /** As in a network, a later node takes over an id, and the earlier one works alone. */
+  /** Disconnects the bus that has this ID, if any. As on a real network, the newer node keeps a duplicate ID. */
   #replace(id: string): void {
     const existing = this.#buses.get(id);
     if (existing === undefined) return;
@@ -48,6 +50,7 @@ export class MemoryHub {
     existing.handlers.alone();
   }
 
+  /** Returns the IDs of the members that this member can reach. */
   others(id: string): string[] {
     if (!this.#buses.has(id)) return [];
     return [...this.#buses.keys()].filter(

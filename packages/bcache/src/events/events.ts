@@ -3,7 +3,7 @@ import type { Known } from '@dcache/base';
 import type { BusMember } from '../bus/bus.js';
 import type { EvictReason } from '../core/record/entry.js';
 import { CacheError } from '../errors.js';
-import { afterThisCall } from '../time/turn.js';
+import { inMicrotask } from '../time/turn.js';
 import { callSafely } from './foreign.js';
 
 /** A key and its namespace. The root namespace is `''`. */
@@ -87,7 +87,7 @@ export class Events extends EventEmitter<CacheEvents> {
     const emitter = this as unknown as EventEmitter;
     emitter.on('newListener', (event: string) => {
       if (event === 'hit' || event === 'miss') this.watchesReads = true;
-      afterThisCall(() => this.#updateWatchesReads());
+      inMicrotask(() => this.#updateWatchesReads());
     });
     emitter.on('removeListener', () => this.#updateWatchesReads());
   }

@@ -8,7 +8,9 @@ import { TinyLfuPolicy } from './tinylfu.js';
 export type EvictionName = 'lru' | 'sieve' | 's3fifo' | 'w-tinylfu';
 export const evictionNames: readonly EvictionName[] = ['lru', 'sieve', 's3fifo', 'w-tinylfu'];
 
-/** `capacity` is the maximum number of entries. There can be far fewer if bytes are limited. */
+/**
+ * Creates an eviction policy. `capacity` is the maximum number of entries. There can be far fewer if bytes are limited.
+ */
 export function createPolicy(name: EvictionName, slots: Slots, capacity: number): Policy {
   switch (name) {
     case 'lru':

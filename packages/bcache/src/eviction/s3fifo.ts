@@ -15,8 +15,8 @@ const smallShare = 0.25;
  * on promotion. With that scheme, one write can skip a whole main queue of abandoned entries and evict the newly
  * promoted entries.
  *
- * (Yang, Zhang, Qiu, Yue, Rashmi: FIFO queues are all you need for cache eviction, SOSP 2023, §4. Its small queue of 10
- * % and its two reads for a promotion lose sessions, so here they are 25 % and one read.)
+ * (Yang, Zhang, Qiu, Yue, Rashmi: FIFO queues are all you need for cache eviction, SOSP 2023, §4. Its small queue of
+ * 10% and its two reads for a promotion lose sessions, so here they are 25% and one read.)
  */
 export class S3FifoPolicy implements Policy {
   readonly #slots: Slots;

@@ -28,7 +28,7 @@ interface Member {
 
 /**
  * Combines the fills of many keys into one filler call. Each key still has its own flight, and either joins the call
- * (`take`) or leaves because its value comes from elsewhere (`leave`). The filler is called once every key has done one
+ * (`join`) or leaves because its value comes from elsewhere (`leave`). The filler is called once every key has done one
  * or the other. Keys that join later, because another node's filler failed, trigger another call.
  */
 export class Batch<V> {
@@ -61,8 +61,8 @@ export class Batch<V> {
     return isKnown;
   }
 
-  /** Returns the value of the key from the filler. */
-  take(key: string, flight: Flight): Promise<V | undefined> {
+  /** Adds a key to the upcoming filler call, and resolves to its value. */
+  join(key: string, flight: Flight): Promise<V | undefined> {
     return new Promise((settle) => {
       this.#members.push({ key, flight, settle: settle as (value: unknown) => void });
       this.#undecided.delete(key);
@@ -82,7 +82,7 @@ export class Batch<V> {
     if (first === undefined) return;
     const { flight } = first;
     for (const other of members.slice(1)) other.flight.follow(flight);
-    const signal = abortOfAll(members.map((member) => member.flight.signal));
+    const signal = signalAfterAll(members.map((member) => member.flight.signal));
     const keys = members.map(({ key }) => key);
     const filled = this.#activities.run(flight, async () => {
       const values = valuesOf(await this.#filler(keys, { signal }));
@@ -105,7 +105,7 @@ function valuesOf<V>(given: Iterable<readonly [string, V]>): ReadonlyMap<string,
 }
 
 /** A signal that aborts when all of `signals` have, with the reason of the last one. */
-function abortOfAll(signals: readonly AbortSignal[]): AbortSignal {
+function signalAfterAll(signals: readonly AbortSignal[]): AbortSignal {
   const all = new AbortController();
   let waiting = signals.length;
   const onAbort = (event: Event): void => {

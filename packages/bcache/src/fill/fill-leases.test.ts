@@ -34,7 +34,7 @@ class Coordinators {
           watch,
           send: (to, bytes) => this.wire.push({ from: node, to, bytes: bytes.slice() }),
           recordOf: () => undefined,
-          take: () => {},
+          mergeRecord: () => {},
           expiredOf: () => ({ stamp: 1, graceMs: 0 }),
         }),
       );

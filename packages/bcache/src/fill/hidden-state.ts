@@ -12,7 +12,7 @@ const privateState =
   /\.#[\p{L}_$]|[{;}\n]\s*#[\p{L}_$][\w$]*\s*[=;}]|_(?:classPrivateField|privateAdd|privateGet|class_private_field)|\.[gs]et\(this\s*[,)]/u;
 
 /** Finds a symbol-keyed or non-enumerable property, which the key would omit. */
-export function hiddenProperty(value: object): string | undefined {
+export function findHiddenProperty(value: object): string | undefined {
   for (const key of Reflect.ownKeys(value)) {
     if (typeof key === 'symbol') return `a property with the key ${String(key)}`;
     if (!Object.prototype.propertyIsEnumerable.call(value, key)) return `the non-enumerable property ${key}`;
@@ -21,7 +21,7 @@ export function hiddenProperty(value: object): string | undefined {
 }
 
 /** Finds extra state on an array, map or other container, whose key includes only its content. */
-export function extraProperty(value: object): string | undefined {
+export function findExtraProperty(value: object): string | undefined {
   if (value instanceof RegExp && value.lastIndex !== 0) return 'a regular expression with a lastIndex';
   if (ArrayBuffer.isView(value) && !(value instanceof DataView)) {
     // Listing the keys would create a string for each element.
@@ -43,17 +43,20 @@ export function extraProperty(value: object): string | undefined {
   return keys.length === value.length + 1 ? undefined : 'an array with holes';
 }
 
-const faults = new WeakMap<object, string | undefined>();
+const hiddenStateByPrototype = new WeakMap<object, string | undefined>();
 
 /** Finds hidden state that all objects with this prototype have. */
-export function hiddenInClass(prototype: object | null): string | undefined {
+export function findHiddenClassState(prototype: object | null): string | undefined {
   if (prototype === null) return undefined;
-  if (!faults.has(prototype))
-    faults.set(prototype, faultOf(prototype) ?? hiddenInClass(Object.getPrototypeOf(prototype)));
-  return faults.get(prototype);
+  if (!hiddenStateByPrototype.has(prototype))
+    hiddenStateByPrototype.set(
+      prototype,
+      findInPrototype(prototype) ?? findHiddenClassState(Object.getPrototypeOf(prototype)),
+    );
+  return hiddenStateByPrototype.get(prototype);
 }
 
-function faultOf(prototype: object): string | undefined {
+function findInPrototype(prototype: object): string | undefined {
   const own = Object.getOwnPropertyDescriptors(prototype);
   const type: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value;
   if (typeof type !== 'function') {
@@ -74,7 +77,7 @@ export function isNative(type: unknown): boolean {
  * Fields that start with `_` or `$` are internal by convention, and are ignored. A primitive result can represent the
  * fields in another form, as with a decimal, so only string fields are checked in that case.
  */
-export function omittedField(value: object, json: unknown, text: string): string | undefined {
+export function findOmittedField(value: object, json: unknown, text: string): string | undefined {
   const isRecord = typeof json === 'object' && json !== null;
   for (const [key, field] of Object.entries(value)) {
     if (/^[_$]/.test(key) || field === undefined || (isRecord && key in json)) continue;

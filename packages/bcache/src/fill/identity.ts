@@ -1,9 +1,15 @@
 import { createHash } from 'node:crypto';
 import { ArgumentError } from '@dcache/base';
-import { extraProperty, hiddenInClass, hiddenProperty, isNative, omittedField } from './hidden-state.js';
+import {
+  findExtraProperty,
+  findHiddenClassState,
+  findHiddenProperty,
+  findOmittedField,
+  isNative,
+} from './hidden-state.js';
 
 /** A function whose results are cached by its arguments. */
-export type Loading = (...args: never[]) => unknown;
+export type LoadFunction = (...args: never[]) => unknown;
 
 /** Longer arguments are replaced by their hash. */
 const maxTextLength = 1_000;
@@ -14,7 +20,7 @@ const maxDepth = 100;
  * same source can still capture different variables, so this throws if `wrapped` already has a different function with
  * that identity.
  */
-export function identityOf(load: Loading, wrapped: Map<string, Loading>): string {
+export function identityOf(load: LoadFunction, wrapped: Map<string, LoadFunction>): string {
   if (load.name === '') throw new ArgumentError('wrap requires the key or name option for an anonymous function');
   const identity = `${load.name}#${digest(Function.prototype.toString.call(load)).slice(0, 10)}`;
   const known = wrapped.get(identity);
@@ -32,7 +38,7 @@ export function identityOf(load: Loading, wrapped: Map<string, Loading>): string
  */
 export function textOf(name: string, args: readonly unknown[], classes: Classes = new Map()): string {
   const given = args.slice(0, args.findLastIndex((arg) => arg !== undefined) + 1);
-  const text = given.map((arg, index) => write(arg, { name, index, classes, ancestors: [] })).join();
+  const text = given.map((arg, index) => serialize(arg, { name, index, classes, ancestors: [] })).join();
   return text.length > maxTextLength ? `[#${digest(text)}]` : `[${text}]`;
 }
 
@@ -49,7 +55,7 @@ interface ArgumentContext {
   readonly ancestors: readonly object[];
 }
 
-function write(value: unknown, context: ArgumentContext): string {
+function serialize(value: unknown, context: ArgumentContext): string {
   switch (typeof value) {
     case 'string':
       return JSON.stringify(value);
@@ -61,55 +67,55 @@ function write(value: unknown, context: ArgumentContext): string {
     case 'undefined':
       return String(value);
     case 'object':
-      return value === null ? 'null' : writeObject(value, context);
+      return value === null ? 'null' : serializeObject(value, context);
     default:
       throw unsupportedArgumentError(context, `a ${typeof value}`);
   }
 }
 
-function writeObject(value: object, context: ArgumentContext): string {
+function serializeObject(value: object, context: ArgumentContext): string {
   const { ancestors } = context;
   if (ancestors.includes(value)) throw unsupportedArgumentError(context, 'a circular reference');
   if (ancestors.length > maxDepth)
     throw unsupportedArgumentError(context, `an object nested more than ${maxDepth} levels deep`);
   const inner: ArgumentContext = { ...context, ancestors: [...ancestors, value] };
-  const list = (values: Iterable<unknown>): string => Array.from(values, (item) => write(item, inner)).join();
+  const list = (values: Iterable<unknown>): string => Array.from(values, (item) => serialize(item, inner)).join();
   const rejectIf = (problem: string | undefined): void => {
     if (problem !== undefined) throw unsupportedArgumentError(context, problem);
   };
   const prototype = Object.getPrototypeOf(value) as object | null;
   const fields = (): string => {
-    rejectIf(hiddenProperty(value));
+    rejectIf(findHiddenProperty(value));
     return Object.keys(value)
       .sort()
-      .map((key) => `${JSON.stringify(key)}:${write((value as Record<string, unknown>)[key], inner)}`)
+      .map((key) => `${JSON.stringify(key)}:${serialize((value as Record<string, unknown>)[key], inner)}`)
       .join();
   };
   if (Array.isArray(value)) {
     // The text of an array does not name its class.
     if (prototype !== Array.prototype && !isNative(prototype?.constructor))
       rejectIf('an instance of a subclass of Array');
-    rejectIf(extraProperty(value));
+    rejectIf(findExtraProperty(value));
     return `[${list(value)}]`;
   }
   if (prototype === Object.prototype || prototype === null) return `{${fields()}}`;
   const type = (value.constructor as { name?: string } | undefined)?.name ?? 'object';
-  rejectIf(otherClass(type, prototype, context.classes));
+  rejectIf(findClassConflict(type, prototype, context.classes));
   const content = contentOf(value, list);
   if (content !== undefined) {
-    rejectIf(extraProperty(value) ?? hiddenInClass(prototype));
+    rejectIf(findExtraProperty(value) ?? findHiddenClassState(prototype));
     return `${type}(${content})`;
   }
   const { toJSON } = value as { toJSON?: unknown };
   if (typeof toJSON === 'function') {
     const json: unknown = toJSON.call(value);
-    const text = write(json, inner);
-    rejectIf(omittedField(value, json, text));
+    const text = serialize(json, inner);
+    rejectIf(findOmittedField(value, json, text));
     return `${type}(${text})`;
   }
   // The text of an instance without own properties would not contain its data.
   if (Object.keys(value).length === 0) rejectIf(`a ${type} without fields`);
-  rejectIf(hiddenInClass(prototype));
+  rejectIf(findHiddenClassState(prototype));
   return `${type}{${fields()}}`;
 }
 
@@ -125,7 +131,7 @@ function contentOf(value: object, list: (values: Iterable<unknown>) => string): 
 }
 
 /** Detects a second class with the same name. Built-in classes from different realms count as the same class. */
-function otherClass(type: string, prototype: object, classes: Classes): string | undefined {
+function findClassConflict(type: string, prototype: object, classes: Classes): string | undefined {
   const known = classes.get(type);
   if (known === prototype) return undefined;
   const identity = isNative(prototype.constructor) ? 'native' : prototype;

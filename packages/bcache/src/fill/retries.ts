@@ -83,7 +83,7 @@ export class Retries {
     return failure?.stamp === stamp ? failure : undefined;
   }
 
-  /** The oldest failure is forgotten if there are too many. */
+  /** Stores a failure, and drops the oldest one if there are too many. */
   #set(space: string, key: string, failure: Failure): void {
     const name = fullKey(space, key);
     this.#failures.delete(name);

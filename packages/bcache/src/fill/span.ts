@@ -32,7 +32,7 @@ export class FillSpan {
     this.#clock = clock;
   }
 
-  /** Call it once for each key, followed by `end`. */
+  /** Adds a key to the span, starting the span if necessary. Each call must be followed by `end`. */
   begin(isBackground: boolean): void {
     if (this.#running++ === 0) {
       const attributes = { 'bcache.fill.background': isBackground, 'bcache.fill.local': false };

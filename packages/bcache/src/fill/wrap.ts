@@ -1,8 +1,8 @@
 import { ArgumentError, type Known, show } from '@dcache/base';
 import { checkKnown, checkWellFormed, showRedacted } from '../arguments/argument.js';
 import type { Duration } from '../arguments/duration.js';
-import { versionMark } from '../arguments/version-mark.js';
-import { type Classes, identityOf, type Loading, textOf } from './identity.js';
+import { versionSuffix } from '../arguments/version-mark.js';
+import { type Classes, identityOf, type LoadFunction, textOf } from './identity.js';
 import { checkTags, type Filler, type FillOptions, fillNames } from './options.js';
 
 export interface WrapOptions<A extends readonly unknown[], V> extends Omit<FillOptions, 'ttl' | 'tags'> {
@@ -37,10 +37,10 @@ export interface Wrapped<A extends readonly unknown[], V> {
 /** The namespace methods that `wrap` uses. */
 export interface WrapTarget<V> {
   /** Functions that are identified by their names and sources. */
-  readonly wrapped: Map<string, Loading>;
+  readonly wrapped: Map<string, LoadFunction>;
   getOrSet(key: string, filler: Filler<V>, options: FillOptions): Promise<V | undefined>;
   delete(key: string): boolean;
-  /** Throws an `ArgumentError` for a wrong option. */
+  /** Validates the options, and throws an `ArgumentError` if one is invalid. */
   check(options: FillOptions): void;
 }
 
@@ -64,9 +64,9 @@ export function wrapFunction<A extends readonly unknown[], V>(
     ...(tags === undefined || typeof tags === 'function' ? {} : { tags }),
   };
   target.check(fill);
-  const mark = versionMark(version);
-  const nameOf = keysOf(target.wrapped, load, name, key);
-  const keyOf = mark === '' ? nameOf : (...args: A) => `${mark.slice(1)}:${nameOf(...args)}`;
+  const mark = versionSuffix(version);
+  const baseKeyOf = createKeyBuilder(target.wrapped, load, name, key);
+  const keyOf = mark === '' ? baseKeyOf : (...args: A) => `${mark.slice(1)}:${baseKeyOf(...args)}`;
   const isComputed = typeof ttl === 'function' || typeof tags === 'function';
   const fillerOf = (args: A): Filler<V> => {
     if (!isComputed) return () => load(...args);
@@ -83,8 +83,8 @@ export function wrapFunction<A extends readonly unknown[], V>(
   return Object.assign(wrapped, { delete: (...args: A) => target.delete(keyOf(...args)) });
 }
 
-function keysOf<A extends readonly unknown[]>(
-  wrapped: Map<string, Loading>,
+function createKeyBuilder<A extends readonly unknown[]>(
+  wrapped: Map<string, LoadFunction>,
   load: (...args: A) => unknown,
   name: string | undefined,
   key: ((...args: A) => string) | undefined,

@@ -26,7 +26,7 @@ export class Activities {
     this.#running.add(flight);
   }
 
-  /** Returns false if the flight had ended before. */
+  /** Records that a flight has ended. Returns false if that was already recorded. */
   ended(flight: Flight): boolean {
     if (!this.#running.delete(flight)) return false;
     if (this.#running.size === 0 && !this.#isDisableScheduled) this.#scheduleDisable();

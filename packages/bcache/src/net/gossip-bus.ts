@@ -13,7 +13,7 @@ import type { ResolvedNetwork } from './options.js';
 import { OwnPool } from './own-pool.js';
 import { onFirstFree, readListen, withPort } from './port-range.js';
 import { FormerMembers, searchOnce, slowMs } from './search.js';
-import { startFault } from './start-fault.js';
+import { toListenError } from './start-fault.js';
 import { incarnationTag, portTag, protocolTag, startedMsOf, startOf } from './tags.js';
 
 export interface GossipBusOptions extends ResolvedNetwork {
@@ -43,7 +43,7 @@ export class GossipBus implements Bus {
   readonly #options: GossipBusOptions;
   readonly #clock: Clock;
   readonly #listener: Listener;
-  #running: Serf | undefined;
+  #serf: Serf | undefined;
   #streamPort = 0;
   #handlers!: BusHandlers;
   readonly #links = new Map<string, { link: Link; instance: string; member: BusMember }>();
@@ -67,7 +67,7 @@ export class GossipBus implements Bus {
     this.#clock = options.clock;
     this.#former = new FormerMembers(options.clock);
     this.#ports = readListen(options.listen).ports;
-    this.#pool = new OwnPool(options.peers, this.#ports.length > 1, () => this.#running);
+    this.#pool = new OwnPool(options.peers, this.#ports.length > 1, () => this.#serf);
     this.#listener = new Listener({
       own: this.#identity,
       tls: options.tls,
@@ -93,22 +93,22 @@ export class GossipBus implements Bus {
       const [host] = await listenAddresses(readListen(this.#options.listen).host);
       const port = await this.#listener.listen(host!, this.#options.streamPort, this.#ports);
       this.#streamPort = port;
-      this.#running = await this.#startGossip(port);
+      this.#serf = await this.#startGossip(port);
     } catch (error) {
       await this.#listener.close().catch(() => {});
-      throw startFault(error as Error, this.#options);
+      throw toListenError(error as Error, this.#options);
     }
-    await this.#join(this.#running);
+    await this.#join(this.#serf);
   }
 
-  /** Call it when the cache contains data. */
+  /** Reports that the cache contains data, so that this node no longer announces itself as an empty seed. */
   onData(): void {
     this.#pool.onData();
   }
 
   /** The given peers, and the other ports of the `listen` range. */
-  get #listed(): string[] {
-    const { address } = this.#running!;
+  get #configuredAddresses(): string[] {
+    const { address } = this.#serf!;
     const range = this.#ports.length > 1 ? this.#ports.map((port) => withPort(address, port)) : [];
     return [...this.#options.peers, ...range.filter((other) => other !== address)];
   }
@@ -150,19 +150,19 @@ export class GossipBus implements Bus {
   async #restartGossip(port: number): Promise<void> {
     if (this.#isStopped) return;
     try {
-      this.#running = await this.#startGossip(port);
+      this.#serf = await this.#startGossip(port);
     } catch (error) {
       this.#report('restart', error as Error);
       this.#clock.after(restartMs, () => void this.#restartGossip(port));
       return;
     }
     // `stop` was called while the sockets opened.
-    if (this.#isStopped) await this.#running.stop();
-    else await this.#join(this.#running);
+    if (this.#isStopped) await this.#serf.stop();
+    else await this.#join(this.#serf);
   }
 
   members(): readonly BusMember[] {
-    const serf = this.#running;
+    const serf = this.#serf;
     if (serf === undefined) return [];
     const others = [...this.#links.values()].map(({ member }) => member);
     const { node, incarnation } = this.#options;
@@ -184,7 +184,7 @@ export class GossipBus implements Bus {
 
   search(): void {
     this.#pool.isClosing = true;
-    if (this.#hasHadPeers) this.#searchAt(this.#former.addresses, this.#listed);
+    if (this.#hasHadPeers) this.#searchAt(this.#former.addresses, this.#configuredAddresses);
   }
 
   #searchAt(former: readonly string[], listed: readonly string[] = []): void {
@@ -194,13 +194,13 @@ export class GossipBus implements Bus {
       !this.members().some((member) => member.address === address);
     const end = this.#beginSearch();
     const search = (addresses: readonly string[], checksPool: boolean): Promise<void> =>
-      searchOnce(this.#running!, this.#clock, addresses, { isMissing, checksPool });
+      searchOnce(this.#serf!, this.#clock, addresses, { isMissing, checksPool });
     const unlisted = former.filter((address) => !listed.includes(address));
     // Ignore the rejection, which means that gossip has stopped.
     this.#lastSearch = Promise.all([search(listed, false), search(unlisted, true)]).then(end, end);
   }
 
-  /** The returned function ends the search. */
+  /** Reports that a search has started. Call the returned function when it ends. */
   #beginSearch(): () => void {
     this.#searches++;
     this.#handlers.searching?.(true);
@@ -224,7 +224,7 @@ export class GossipBus implements Bus {
     while (leftMs() > 0 && [...this.#links.values()].some(({ link }) => link.queuedBytes > 0))
       await pause(this.#clock, Math.min(5, leftMs()));
     this.#isStopped = true;
-    const serf = this.#running;
+    const serf = this.#serf;
     if (serf !== undefined) {
       await Promise.race([serf.leave(), pause(this.#clock, leftMs())]).catch(() => {});
       await serf.stop().catch(() => {});
@@ -346,7 +346,7 @@ export class GossipBus implements Bus {
     const own = new Set<string>();
     const faults = new Map<string, PeerFault>();
     const end = this.#beginSearch();
-    this.#seeker = serf.seek(this.#listed, {
+    this.#seeker = serf.seek(this.#configuredAddresses, {
       repeatMs,
       slowMs,
       onAllTried: () => {

@@ -2,19 +2,21 @@ import { createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto';
 import { ByteReader, ByteWriter, concatBytes, utf8 } from '@dcache/base';
 import { CacheError } from '../errors.js';
 
-/**
- * The client sends `hello`. The server replies with a proof that it has the key, and the client sends its own proof.
- * Both proofs cover all previous messages, which contain random numbers of both sides, so they cannot be reused.
+/*
+ * The handshake of a stream between two nodes. The client sends a hello. The server replies with a proof that it has
+ * the key, and the client sends its own proof. Both proofs cover the nonces of both sides, so they cannot be replayed.
  *
- * ```
- * hello text 'bcache', u8 version, text cluster, text node, text incarnation, bytes nonce 16, bytes key id 0 or 8
- * answer u8 0, text node, text incarnation, bytes nonce 16, bytes proof 0 or 32
- *          u8 1, text reason
- * proof bytes proof 0 or 32
- * ```
+ *   hello      'bcache':text | version:u8 | cluster:text | node:text | incarnation:text | nonce:bytes | key ID:bytes
+ *   reply      0:u8 | node:text | incarnation:text | nonce:bytes | proof:bytes
+ *   rejection  1:u8 | reason:text
+ *   proof      the client's proof, without a length prefix
  *
- * After that, only the client sends messages. If there is a key, each is encrypted with a key for this stream.
+ * A nonce has 16 bytes, a key ID 8, and a proof 32. Without a key, the key ID and the proofs are empty.
+ *
+ * After the handshake, only the client sends messages. If there is a key, they are encrypted with a derived stream key.
  */
+
+/** The identity and keys that this node presents in a handshake. */
 export interface Identity {
   readonly cluster: string;
   readonly node: string;
@@ -23,6 +25,7 @@ export interface Identity {
   readonly keys: () => readonly Uint8Array[];
 }
 
+/** A client's validated hello. `bytes` is the encoded message, which the proofs cover. */
 export interface Hello {
   readonly node: string;
   readonly incarnation: string;

@@ -17,7 +17,7 @@ export interface ListenerOptions {
   readonly own: Identity;
   readonly tls: TlsMaterial | undefined;
   readonly clock: Clock;
-  /** If it throws, the connection to the peer is closed. */
+  /** Called with each message. If it throws, the connection to the peer is closed. */
   readonly onMessage: (from: string, message: Uint8Array) => void;
   readonly onError: (error: Error) => void;
 }
@@ -52,7 +52,7 @@ export class Listener {
     return server.on('tlsClientError', () => this.refusals++);
   }
 
-  /** Returns the port. If the system chooses it, it is not one of the `reserved` ports. */
+  /** Starts listening, and returns the port. With port 0, it selects a free port that is not in `reserved`. */
   async listen(host: string, port: number, reserved: readonly number[] = []): Promise<number> {
     const bound = await this.#bind(host, port);
     if (port !== 0 || !reserved.includes(bound)) return bound;
@@ -93,7 +93,7 @@ export class Listener {
     this.#unauthenticated++;
     this.#sockets.add(socket);
     socket.setKeepAlive(true, 10_000);
-    const stream: Incoming = new Incoming(
+    const stream: IncomingStream = new IncomingStream(
       socket,
       this.#options.own,
       () => {
@@ -126,13 +126,13 @@ export class Listener {
     });
   }
 
-  #reject(socket: Socket, stream: Incoming, error: Error): void {
+  #reject(socket: Socket, stream: IncomingStream, error: Error): void {
     this.refusals++;
-    const isPeerFault = error instanceof CacheError || error instanceof BytesError;
-    if (!stream.isAuthenticated && isPeerFault)
+    const isPeerError = error instanceof CacheError || error instanceof BytesError;
+    if (!stream.isAuthenticated && isPeerError)
       socket.end(frame(writeRejection(error.message)), () => socket.destroy());
     else socket.destroy();
-    const code = error instanceof CacheError ? error.code : isPeerFault ? 'nonsense' : undefined;
+    const code = error instanceof CacheError ? error.code : isPeerError ? 'nonsense' : undefined;
     const sender = stream.peer === '' ? `a peer at ${socket.remoteAddress}` : `peer '${stream.peer}'`;
     const message = `dropped the connection from ${sender}: ${error.message}`;
     this.#options.onError(code === undefined ? error : new CacheError(code, message, { cause: error }));
@@ -140,7 +140,7 @@ export class Listener {
 }
 
 /** An incoming stream: first the handshake, then messages. */
-class Incoming {
+class IncomingStream {
   readonly #own: Identity;
   readonly #socket: Socket;
   readonly #onAuthenticated: () => void;

@@ -44,7 +44,7 @@ export class OwnPool implements PoolRule {
     this.#announce(hashOf(endpoints));
   }
 
-  /** Call it when the cache contains data. */
+  /** Stops announcing this node as an empty seed. Call it when the cache contains data. */
   onData(): void {
     if (this.#tag === emptySeed && this.#serf() !== undefined) this.#announce(usedSeed);
   }

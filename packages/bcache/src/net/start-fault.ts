@@ -13,7 +13,7 @@ const reloadAdvice =
   '. If a development server has reloaded your module, the previous cache is still using the address; see "Vite and other development servers" in docs/recipes.md';
 
 /** Converts a socket error to the error that `createCache` rejects with. Other errors are returned unchanged. */
-export function startFault(
+export function toListenError(
   error: Error & { readonly code?: unknown },
   { listen, streamPort }: { readonly listen: string; readonly streamPort: number },
 ): Error {

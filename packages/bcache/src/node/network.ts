@@ -97,7 +97,7 @@ export class Network {
     return this.#bus?.stats() ?? noStats;
   }
 
-  /** Call it when the cache contains data. */
+  /** Tells the gossip transport that the cache contains data. */
   onData(): void {
     if (this.#bus instanceof GossipBus) this.#bus.onData();
   }

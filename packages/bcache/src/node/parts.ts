@@ -11,7 +11,7 @@ import { decodeWait, encodeWait } from '../locks/wait-message.js';
 import { Waits } from '../locks/waits.js';
 import { Replica } from '../replica/replica.js';
 import { Tier } from '../tier/tier.js';
-import { afterThisCall } from '../time/turn.js';
+import { inMicrotask } from '../time/turn.js';
 import { Coordinator } from '../update/coordinator.js';
 import { decodeUpdate } from '../update/message.js';
 import { Updates } from '../update/updates.js';
@@ -59,7 +59,7 @@ export class Parts {
       // A node that is still syncing must not serve values to peers, because they may have been deleted.
       recordOf: (space, key) =>
         replicator.isSyncing || space.startsWith(storedMark) ? undefined : store.recordOf(store.space(space), key),
-      take: (record) => replicator.takeOutOfSequence(record),
+      mergeRecord: (record) => replicator.mergeOutOfSequence(record),
     });
     this.#waits = new Waits({
       node,
@@ -133,7 +133,7 @@ export class Parts {
       onTooLarge: (namespace, key, bytes) => {
         const message = `the value of ${show(redactKey(key))} needs ${bytes} bytes of memory and would evict everything else, so this node did not store it. Increase maxBytes for the cache or namespace, or store a smaller value`;
         // Listeners must not run during the write.
-        afterThisCall(() => reporter.report(new CacheError('too-large', message), { namespace, key }));
+        inMicrotask(() => reporter.report(new CacheError('too-large', message), { namespace, key }));
       },
       onEvict: tier && ((space, key, record) => tier.evicting(space, key, record)),
       onMark: (change) => {

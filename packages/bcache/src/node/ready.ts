@@ -33,35 +33,35 @@ const maxMembers = 100_000;
 export async function waitUntilReady(source: ReadySource, options: ReadyOptions): Promise<void> {
   checkKnown(options, optionNames, 'ready');
   const { members, timeout, signal } = options;
-  const wanted = members === undefined ? 1 : checkInteger('members', members, 1, maxMembers);
+  const minMembers = members === undefined ? 1 : checkInteger('members', members, 1, maxMembers);
   const timeoutMs = toTimerMs(timeout ?? (members === undefined ? Infinity : 30_000), 'timeout', 0, true);
   if (signal !== undefined) checkSignal(signal);
-  if (wanted > 1 && !source.network.isShared)
+  if (minMembers > 1 && !source.network.isShared)
     throw new ArgumentError(
       `ready cannot wait for ${show(members)} members, because a cache without listen has no peers`,
     );
   signal?.throwIfAborted();
-  let isOver = false;
-  const onTimeout = (): Promise<never> => Promise.reject(timeoutError(source, wanted, timeoutMs));
+  let hasStoppedWaiting = false;
+  const onTimeout = (): Promise<never> => Promise.reject(timeoutError(source, minMembers, timeoutMs));
   const waitForMembers = async (): Promise<void> => {
     await source.ready;
     for (;;) {
       if (source.isClosed) throw new CacheError('closed', 'the cache was closed');
-      if (source.joined >= wanted || isOver) return;
+      if (source.joined >= minMembers || hasStoppedWaiting) return;
       await source.changes.next();
     }
   };
   try {
     await untilAborted(within(source.options.clock, timeoutMs, waitForMembers(), onTimeout), signal);
   } finally {
-    isOver = true;
+    hasStoppedWaiting = true;
   }
 }
 
-function timeoutError({ joined, network }: ReadySource, wanted: number, timeoutMs: number): CacheError {
+function timeoutError({ joined, network }: ReadySource, minMembers: number, timeoutMs: number): CacheError {
   const { joinFault } = network;
   const reason =
     joinFault?.message ?? 'check that the other nodes are running and that peers lists at least one of them';
-  const message = `synchronized with only ${joined} of ${wanted} members after ${timeoutMs} ms: ${reason}`;
+  const message = `synchronized with only ${joined} of ${minMembers} members after ${timeoutMs} ms: ${reason}`;
   return new CacheError('join-failed', message, { cause: joinFault });
 }

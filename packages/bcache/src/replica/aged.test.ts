@@ -45,7 +45,7 @@ test('a cleared value does not return after the namespace was freed and its tomb
   pool.pass(3_000);
   churn(pool, 'a');
   const { store, replicator } = pool.now('b');
-  replicator.takeOutOfSequence(late);
+  replicator.mergeOutOfSequence(late);
   assert.equal(store.entries.get(store.space('tenant'), 'k'), undefined);
 });
 
@@ -140,7 +140,7 @@ test('a sender cannot vouch against a write that this node has received outside 
     return store.recordOf(store.space(''), 'k')!;
   });
   const { replicator, store } = pool.now('b');
-  replicator.takeOutOfSequence(newer!);
+  replicator.mergeOutOfSequence(newer!);
   pool.pass(400);
   churn(pool, 'b');
   const voucher = voucherOf(replicator, [statusEntry({ ...replicator.status, vouchesSince: 1 })]);

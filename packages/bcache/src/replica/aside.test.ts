@@ -32,7 +32,7 @@ test('a record that one node received with a lease reaches all nodes, even if it
   pool.loses = (from, to) => [from, to].includes('a');
   pool.set('a', 'k', 'filled');
   const { store } = pool.get('a');
-  pool.now('b').replicator.takeOutOfSequence(store.recordOf(store.space(''), 'k')!);
+  pool.now('b').replicator.mergeOutOfSequence(store.recordOf(store.space(''), 'k')!);
   pool.collect();
   pool.replicas.delete('a');
   pool.meet();

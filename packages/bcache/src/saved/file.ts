@@ -5,18 +5,17 @@ import { crc32 } from 'node:zlib';
 import { syncFile } from '@dcache/base/sync-file';
 import { CacheError } from '../errors.js';
 
-/**
- * The format of a saved file, which consists of chunks:
+/*
+ * The format of a saved file:
  *
- * ```
- * 0 'bcache\0' magic
- * 7 u8 version, 1
- * 8 (u32 length, u32 CRC-32, bytes)*
- *     u32 0, u32     the end, and the number of chunks
- * ```
+ *   0  7 bytes  "bcache\0"
+ *   7  u8       version: 1
+ *   8  chunks   { length:u32 | CRC-32:u32 | bytes }*
+ *      trailer  0:u32 | number of chunks:u32
  */
+
 const magic = Buffer.from('bcache\0\x01', 'latin1');
-const headBytes = 8;
+const headerBytes = 8;
 const maxChunkBytes = 2 ** 28;
 
 /** Overlapping writes to one file, numbered in the order of their start. */
@@ -46,11 +45,11 @@ export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array
       await file.appendFile(magic);
       let count = 0;
       for await (const chunk of chunks) {
-        await file.appendFile(head(chunk.length, crc32(chunk)));
+        await file.appendFile(encodeHeader(chunk.length, crc32(chunk)));
         await file.appendFile(chunk);
         count++;
       }
-      await file.appendFile(head(0, count));
+      await file.appendFile(encodeHeader(0, count));
       await syncFile(file);
     } finally {
       await file.close();
@@ -89,7 +88,7 @@ export async function* readChunks(path: string, file: FileHandle): AsyncGenerato
   const damagedError = (reason: string): CacheError =>
     new CacheError('damaged-file', `cannot load ${path}: ${reason}; nothing was loaded`);
   let at = 0;
-  const next = async (length: number): Promise<Buffer> => {
+  const readBytes = async (length: number): Promise<Buffer> => {
     if (at + length > size)
       throw damagedError(`the file is truncated at offset ${size}: expected ${length} bytes at offset ${at}`);
     const bytes = Buffer.allocUnsafe(length);
@@ -101,30 +100,31 @@ export async function* readChunks(path: string, file: FileHandle): AsyncGenerato
     }
     return bytes;
   };
-  const start = await next(magic.length);
+  const start = await readBytes(magic.length);
   if (!start.subarray(0, 7).equals(magic.subarray(0, 7))) throw damagedError('not a saved cache file');
   if (start[7] !== magic[7])
     throw damagedError(`the file has format ${start[7]}, but this version supports format ${magic[7]}`);
   for (let count = 0; ; count++) {
-    const [length, check] = numbersOf(await next(headBytes));
+    const { length, check } = decodeHeader(await readBytes(headerBytes));
     if (length === 0) {
       if (check !== count) throw damagedError(`expected ${check} parts, got ${count}`);
       return;
     }
     if (length > maxChunkBytes) throw damagedError(`the part at offset ${at} has an invalid length of ${length} bytes`);
-    const chunk = await next(length);
+    const chunk = await readBytes(length);
     if (crc32(chunk) !== check) throw damagedError(`checksum mismatch in ${length} bytes at offset ${at - length}`);
     yield chunk;
   }
 }
 
-function head(length: number, check: number): Buffer {
-  const bytes = Buffer.alloc(headBytes);
+/** Encodes a chunk header. `check` is the chunk's CRC-32 or, in the trailer, the number of chunks. */
+function encodeHeader(length: number, check: number): Buffer {
+  const bytes = Buffer.alloc(headerBytes);
   bytes.writeUInt32BE(length, 0);
   bytes.writeUInt32BE(check, 4);
   return bytes;
 }
 
-function numbersOf(bytes: Buffer): [length: number, check: number] {
-  return [bytes.readUInt32BE(0), bytes.readUInt32BE(4)];
+function decodeHeader(bytes: Buffer): { length: number; check: number } {
+  return { length: bytes.readUInt32BE(0), check: bytes.readUInt32BE(4) };
 }

@@ -56,7 +56,10 @@ export class Breaker {
     this.#options.onClose();
   }
 
-  /** `admission` is the result of `admits` for this call. `count` is the number of failures that it stands for. */
+  /**
+   * Records a failed call. `admission` is the result of `admits` for this call. `count` is the number of failures that
+   * it stands for.
+   */
   failed(cause: Error, admission: 'call' | 'trial', count = 1): void {
     // A lost connection fails all pending calls. Ignore those failures once the breaker is open.
     if (admission === 'call' && this.isOpen) return;

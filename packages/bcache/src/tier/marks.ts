@@ -22,7 +22,7 @@ export class Marks {
   /** All entries up to this stamp count as deleted. */
   #floor = 0;
 
-  /** Returns whether the change is newer than the known one. */
+  /** Records a mark. Returns false if the same or a newer mark is already known. */
   add(change: Change): boolean {
     const name = nameOf(change);
     const known = this.#marks.get(name);
@@ -45,8 +45,8 @@ export class Marks {
   }
 
   /**
-   * A list of records, and then the floor with the old marks, if there are any. The stamp of the first record is the
-   * floor for a reader that does not understand the old marks.
+   * Serializes the marks as comma-separated records, followed by the floor and the old marks if there are any. The
+   * first record's stamp is the floor for versions that cannot read old marks.
    */
   toText(): string {
     const stamp = Math.max(this.#floor, this.old.latest);
@@ -68,7 +68,7 @@ export class Marks {
     return changes.reduce((latest, change) => Math.max(latest, change?.stamp ?? 0), first?.stamp ?? 0);
   }
 
-  /** Returns the floor, or undefined if the part has no valid old marks. */
+  /** Merges serialized old marks. Returns the floor, or undefined if the part has no valid old marks. */
   #mergeOld(part: string): number | undefined {
     if (!part.startsWith(oldSign)) return undefined;
     try {

@@ -1,7 +1,7 @@
 import type { ByteReader, ByteWriter } from '@dcache/base';
 import { keyHash, tagHash } from '../core/deletions/hashed-tombstones.js';
 import { type Change, ChangeKind, prefixOf, prefixTag } from '../core/record/change.js';
-import { isOwnTag } from '../core/record/counter.js';
+import { isUserTag } from '../core/record/counter.js';
 
 const maxHashes = 16_384;
 const familiesOfKind = 1_024;
@@ -54,7 +54,7 @@ export class OldMarks {
   covers({ space, key, stamp, tags }: Change): boolean {
     if (stamp > this.latest) return false;
     const isMarked = (kind: number, tag: string): boolean => stamp <= this.#stampOf(idOf(kind, space, tag));
-    if (isMarked(Kind.clear, '') || tags.some((tag) => isOwnTag(tag) && isMarked(Kind.tag, tag))) return true;
+    if (isMarked(Kind.clear, '') || tags.some((tag) => isUserTag(tag) && isMarked(Kind.tag, tag))) return true;
     return [...this.#prefixLengths].some(
       (length) => length <= key.length && isMarked(Kind.prefix, prefixTag(key.slice(0, length))),
     );

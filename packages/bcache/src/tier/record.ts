@@ -24,8 +24,8 @@ export function writeRecord(change: Change): string {
 }
 
 /**
- * Undefined if the text is from another program or a later version. The value is a view of a larger buffer, so decode
- * it instead of keeping it.
+ * Parses a stored record, or returns undefined if another program or a later version wrote it. The value is a view of a
+ * larger buffer, so decode it instead of keeping it.
  */
 export function readRecord(text: unknown): Change | undefined {
   if (typeof text !== 'string' || text[0] !== version) return undefined;

@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
 import { KeepAlive } from '../time/wait.js';
 
-interface Waiting {
+interface PendingTimeout {
   readonly untilMs: number;
   readonly run: () => void;
 }
@@ -15,7 +15,7 @@ export class TimeLimit {
   readonly #clock: Clock;
   readonly #keepAlive: KeepAlive;
   /** In the order in which they are due. */
-  readonly #waiting = new Set<Waiting>();
+  readonly #waiting = new Set<PendingTimeout>();
   /** When the timer is due. This is in the past if no timer is set, or if it was discarded with a test's fake clock. */
   #timerDueMs = Number.NEGATIVE_INFINITY;
 
@@ -35,7 +35,7 @@ export class TimeLimit {
     return () => this.#remove(waiting);
   }
 
-  #remove(waiting: Waiting): boolean {
+  #remove(waiting: PendingTimeout): boolean {
     const isRemoved = this.#waiting.delete(waiting);
     if (this.#waiting.size === 0) this.#keepAlive.end();
     return isRemoved;

@@ -26,22 +26,22 @@ export function readClock(clock: Clock): { now: ReadTime; set: (nowMs: number) =
   let nowMs = 0;
   /** Reads for which the cached time may still be used. */
   let readsLeft = 0;
-  let isTimed = false;
+  let hasTimer = false;
   const expire = (): void => {
-    isTimed = false;
+    hasTimer = false;
     readsLeft = 0;
   };
   // Caches a time that was read for another purpose. This starts no timer, because an application that awaits between
   // calls would start a timer for every call. The time is therefore used only while `readNow`'s timer is running.
   const set = (currentMs: number): void => {
     nowMs = currentMs;
-    readsLeft = isTimed && isSystemTime() ? readsPerTime : 0;
+    readsLeft = hasTimer && isSystemTime() ? readsPerTime : 0;
   };
   const readNow = (): number => {
     nowMs = clock.monotonicMs();
     readsLeft = isSystemTime() ? readsPerTime : 0;
-    if (isTimed || readsLeft === 0) return nowMs;
-    isTimed = true;
+    if (hasTimer || readsLeft === 0) return nowMs;
+    hasTimer = true;
     setTimeout(expire, resolutionMs).unref();
     return nowMs;
   };

@@ -15,6 +15,6 @@ export function atEndOfTurn(run: () => void): void {
   queueMicrotask(() => nextTick(run));
 }
 
-export function afterThisCall(run: () => void): void {
+export function inMicrotask(run: () => void): void {
   queueMicrotask(run);
 }

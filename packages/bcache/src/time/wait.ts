@@ -34,7 +34,7 @@ export function withTimeout<T>(clock: Clock, delayMs: number, promise: Promise<T
 }
 
 /** Returns a function that calls `run`. Calls during a run share its result. */
-export function shared<T>(run: () => Promise<T>): () => Promise<T> {
+export function singleFlight<T>(run: () => Promise<T>): () => Promise<T> {
   let running: Promise<T> | undefined;
   const end = (): void => {
     running = undefined;

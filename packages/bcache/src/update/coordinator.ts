@@ -21,7 +21,7 @@ export interface CoordinatorOptions {
   readonly loader: Loader;
 }
 
-/** The right to change a key. Its coordinator accepts one `write` with it. */
+/** Permission to change a key. Its coordinator accepts one `write` per lock. */
 export interface Lock {
   readonly owner: string;
   readonly id: number;
@@ -124,7 +124,7 @@ export class Coordinator {
       await pause(this.#host.options.clock, disagreementMs);
       return undefined;
     }
-    if (reply.record !== undefined) replicator.takeOutOfSequence(reply.record);
+    if (reply.record !== undefined) replicator.mergeOutOfSequence(reply.record);
     // A later write of this node wins over the update.
     replicator.observe(reply.stamp);
     return { owner, id, space, key, stamp: reply.stamp, floor: reply.floor };

@@ -19,7 +19,7 @@ const unsupportedClasses = [
  * Describes an object whose data is not in its properties, so that a copy would be empty: a Response, a URL, an
  * iterator, or an instance with only private fields. Undefined for other objects.
  */
-export function hiddenData(value: object): string | undefined {
+export function describeHiddenData(value: object): string | undefined {
   const unsupported = unsupportedClasses.find((type) => value instanceof type);
   if (unsupported !== undefined) return `a ${unsupported.name}`;
   // If an object has methods or accessors but no visible properties, its data must be hidden.

@@ -18,9 +18,9 @@ import {
 import type { CallLimit, CallOptions, TracedOptions } from '../connection/call-limit.js';
 import type { Caller } from '../connection/caller.js';
 import { AttemptError } from '../connection/link.js';
-import { again } from '../connection/session.js';
+import { sessionExpired } from '../connection/session.js';
 import { ClientError } from '../errors/errors.js';
-import { finalError, leavesDoubt } from '../errors/final-error.js';
+import { finalError, isOutcomeUncertain } from '../errors/final-error.js';
 import { checkAddress } from '../options/address.js';
 import { callOptions, checkBoolean, checkBytes, checkCall, checkText } from '../options/argument.js';
 import type { RunningCalls } from './running-calls.js';
@@ -81,7 +81,7 @@ export class Admin {
       );
     const limit = this.#caller.limit(options, false);
     const response = await this.#caller.call(adminService.status, request, 'any', 'read', limit);
-    assert(response !== again, 'a read must not use a session');
+    assert(response !== sessionExpired, 'a read must not use a session');
     return fromGrpcStatus(response);
   }
 
@@ -101,7 +101,7 @@ export class Admin {
         limit,
       );
     });
-    assert(response !== again, 'this call must not use a session');
+    assert(response !== sessionExpired, 'this call must not use a session');
     void this.#caller.refresh();
     return response.leader;
   }
@@ -202,7 +202,7 @@ export class Admin {
       if (!(error instanceof AttemptError)) throw error;
       const { kind, error: cause } = error.failure;
       // The server writes nothing before it has the end of the file.
-      if (isComplete && leavesDoubt(error.failure))
+      if (isComplete && isOutcomeUncertain(error.failure))
         throw new ClientError('unknown-outcome', `${cause.message}; part of the snapshot may have been restored`, {
           cause,
         });

@@ -40,8 +40,8 @@ export async function* scanPages(
         if (!(error instanceof AttemptError)) throw error;
         const { failure } = error;
         const isCursorRejected = failure.error.code === 'bad-argument' && cursor !== '';
-        const isOver = options.signal?.aborted || caller.isClosed || limit.deadlineMs - performance.now() < 1;
-        if (isOver || (failure.kind === 'final' && !isCursorRejected))
+        const shouldStop = options.signal?.aborted || caller.isClosed || limit.deadlineMs - performance.now() < 1;
+        if (shouldStop || (failure.kind === 'final' && !isCursorRejected))
           throw finalError(failure, 'read', false, link.address);
         link = undefined;
         cursor = '';

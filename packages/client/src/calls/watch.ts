@@ -57,7 +57,7 @@ const maxUnsupported = 10;
 /** Temporary errors, after which a watch continues. */
 const transientCodes: ReadonlySet<ClientErrorCode> = new Set(['unavailable', 'timeout', 'busy', 'not-leader']);
 
-/** Throws an `ArgumentError`. */
+/** Validates the options and returns the stream of changes. Throws an `ArgumentError` for an invalid option. */
 export function watch(
   caller: Servers,
   calls: RunningCalls,
@@ -115,7 +115,7 @@ export async function* watchNews(
     let link: ServerLink | undefined;
     try {
       link = await caller.reach({ signal });
-      for await (const news of receiveNews(link, filter, position, signal, clock)) {
+      for await (const news of watchServer(link, filter, position, signal, clock)) {
         position = news.position;
         hasStarted = true;
         waitMs = initialWaitMs;
@@ -124,9 +124,9 @@ export async function* watchNews(
         isNewCluster = false;
       }
     } catch (error) {
-      const isOver = signal?.aborted || caller.isClosed;
+      const isStopped = signal?.aborted || caller.isClosed;
       if (error instanceof ClientError) {
-        if (isOver || !hasStarted || !transientCodes.has(error.code)) throw error;
+        if (isStopped || !hasStarted || !transientCodes.has(error.code)) throw error;
       } else if (!(error instanceof AttemptError)) throw error;
       else {
         const { failure } = error;
@@ -135,7 +135,7 @@ export async function* watchNews(
         const isFromEarlierCluster = hasStarted && code === 'bad-argument';
         const isUpgrading = code === 'unsupported' && ++unsupported < maxUnsupported;
         const isTransient = hasStarted && transientCodes.has(code);
-        if (isOver || (failure.kind === 'final' && !isFromEarlierCluster && !isUpgrading && !isTransient))
+        if (isStopped || (failure.kind === 'final' && !isFromEarlierCluster && !isUpgrading && !isTransient))
           throw finalError(failure, 'read', false, link!.address);
         if (isFromEarlierCluster) {
           position = '';
@@ -150,7 +150,7 @@ export async function* watchNews(
 }
 
 /** Returns the changes from one server. Rejects with an `AttemptError`, even if the server is silent for too long. */
-async function* receiveNews(
+async function* watchServer(
   link: ServerLink,
   filter: WatchFilter,
   position: string,

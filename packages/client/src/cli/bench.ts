@@ -16,7 +16,7 @@ export interface BenchOptions {
 }
 
 /** Latencies in microseconds, from the call to its response. */
-interface BenchFigures {
+interface BenchStats {
   readonly operations: number;
   readonly operationsPerSecond: number;
   readonly p50Us: number;
@@ -26,8 +26,8 @@ interface BenchFigures {
 
 export interface BenchResult {
   readonly seconds: number;
-  readonly reads: BenchFigures;
-  readonly writes: BenchFigures;
+  readonly reads: BenchStats;
+  readonly writes: BenchStats;
   /** Number of reads without a value. */
   readonly misses: number;
   /** Number of failed operations by error code. */
@@ -87,12 +87,12 @@ export async function bench(
     }
   });
   const seconds = (performance.now() - startMs) / 1_000;
-  return { seconds, reads: figures(reads, seconds), writes: figures(writes, seconds), misses, errors, keys, ttlMs };
+  return { seconds, reads: summarize(reads, seconds), writes: summarize(writes, seconds), misses, errors, keys, ttlMs };
 }
 
 /** Formats the result as human-readable text. */
 export function formatBench(result: BenchResult): string[] {
-  const row = (name: string, stats: BenchFigures): string =>
+  const row = (name: string, stats: BenchStats): string =>
     [
       name.padEnd(7),
       String(Math.round(stats.operationsPerSecond)).padStart(10),
@@ -112,7 +112,7 @@ export function formatBench(result: BenchResult): string[] {
   return lines;
 }
 
-function figures(histogram: RecordableHistogram, seconds: number): BenchFigures {
+function summarize(histogram: RecordableHistogram, seconds: number): BenchStats {
   const isEmpty = histogram.count === 0;
   return {
     operations: histogram.count,

@@ -1,7 +1,10 @@
 import type { Action } from '../command-line/command-line.js';
 import { listOf, textOf, type Wire } from '../redis/wire.js';
 
-/** `bulk` changes or copies many keys. With `unknown`, only the node can tell: see `onlyReads`. */
+/**
+ * What a command does to the data. `bulk` changes or copies many keys. With `unknown`, only the node can tell: see
+ * `onlyReads`.
+ */
 export type Effect = 'read' | 'write' | 'bulk' | 'unknown';
 
 const effects: Readonly<Record<Action['kind'], Effect>> = {
@@ -40,6 +43,7 @@ export function effectOf(action: Action): Effect {
   return effects[action.kind];
 }
 
+/** Whether a Redis command is read-only, according to the node's `COMMAND INFO`. */
 export async function onlyReads(wire: Wire, words: readonly string[]): Promise<boolean> {
   if (informationalCommands.test(words.join(' '))) return true;
   const [description] = listOf(await wire.call('COMMAND', 'INFO', words[0]!));

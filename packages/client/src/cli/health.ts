@@ -35,13 +35,13 @@ export function faultOf(
   // An isolated leader may not know of its successor yet.
   const [leader] = responses.filter(({ role }) => role === 'leader').sort((a, b) => b.appliedIndex - a.appliedIndex);
   if (!leader?.faultTolerance || partialAssessmentVersions.test(leader.version ?? ''))
-    return missingQuorum(servers, responses) ?? missingSpace(servers, responses) ?? outageOf(leader ?? {});
+    return checkQuorum(servers, responses) ?? checkDiskSpace(servers, responses) ?? outageOf(leader ?? {});
   const outage = outageOf(leader);
-  return outage?.code === 'unavailable' ? (missingQuorum(servers, responses) ?? outage) : outage;
+  return outage?.code === 'unavailable' ? (checkQuorum(servers, responses) ?? outage) : outage;
 }
 
-/** Undefined if a leader and a majority of the voters respond. */
-function missingQuorum(
+/** Explains a missing leader or quorum. Returns undefined if a leader and a majority of the voters respond. */
+function checkQuorum(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
   responses: readonly StatusReply[],
 ): ClusterFault | undefined {
@@ -70,8 +70,8 @@ function missingQuorum(
   return undefined;
 }
 
-/** Undefined if a majority of the voters reports free disk space. */
-function missingSpace(
+/** Reports that too many disks are full. Returns undefined if a majority of the voters have free space. */
+function checkDiskSpace(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
   responses: readonly StatusReply[],
 ): ClusterFault | undefined {
@@ -131,7 +131,7 @@ function describeRestarted(names: readonly string[], restartedNodes: ReadonlyMap
     : `${formatList(names)} are no longer members of ${clusterName}: they were restarted without their data`;
 }
 
-/** A server that is not in a cluster yet, or has just started, does not know the members. */
+/** Explains an empty member list, which a server reports until it has joined a cluster. */
 function noMembers(responses: readonly StatusReply[]): ClusterFault {
   if (responses.length === 0) return noLeader("no server reported the cluster's members");
   const isSingle = responses.length === 1;

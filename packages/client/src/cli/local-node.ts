@@ -10,7 +10,7 @@ import type { NodeStatus } from '@dcache/protocol';
 import type { Action, Connection } from '../command-line/command-line.js';
 import { ClientError } from '../errors/errors.js';
 import { splitAddress } from '../options/address.js';
-import { hint } from '../output/output.js';
+import { printHint } from '../output/output.js';
 import { parseSourceUrl } from '../redis/source-url.js';
 import { effectOf } from './effects.js';
 import { evidenceFor, isSameDirectory, type Shell } from './node-evidence.js';
@@ -33,13 +33,13 @@ export async function withLocalNode(given: Connection, action: Action): Promise<
   if (ownershipError && (effect === 'write' || effect === 'bulk')) throw ownershipError;
   const isImplicit = given.isDefaultAddress || process.env['DCACHE_CLIENT_ADDR'] === addresses.join();
   if (effect === 'bulk' && isImplicit && !given.isJson)
-    hint(`running ${action.kind} against ${addresses.join()}${description ? ` (${description})` : ''}`);
+    printHint(`running ${action.kind} against ${addresses.join()}${description ? ` (${description})` : ''}`);
   return destination;
 }
 
 async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBulk: boolean): Promise<Destination> {
   const { dataDir, isDefaultAddress } = given;
-  const connectionTo = (address: string, secret = secretOfShell()): Connection => ({
+  const connectionTo = (address: string, secret = secretFromEnv()): Connection => ({
     ...given,
     addresses: [address],
     token: given.token ?? secret,
@@ -52,17 +52,17 @@ async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBul
   }
   const candidates = maySearch || purpose === 'ui' ? await matchingNodes(given) : [];
   // Scripts rely on the default address, so a server there has priority.
-  if (candidates.length > 0 && purpose === 'clients' && (await isOpen(given.addresses[0]!))) {
+  if (candidates.length > 0 && purpose === 'clients' && (await isListening(given.addresses[0]!))) {
     const shell = shellOf(given);
     if (isBulk && (shell.dataDir || shell.backup) && !ownershipErrorOf(candidates[0]!, given))
       throw new ClientError(
         'bad-argument',
         `a server is listening at the default address, but the environment variables refer to an embedded node; choose --addr ${given.addresses[0]} or --addr ${candidates[0]!.address}`,
       );
-    hint(`using ${given.addresses[0]}; the local embedded node is at --addr ${candidates[0]!.address}`);
+    printHint(`using ${given.addresses[0]}; the local embedded node is at --addr ${candidates[0]!.address}`);
     return given;
   }
-  const node = dataDir === undefined ? chosenNode(candidates) : await nodeIn(dataDir);
+  const node = dataDir === undefined ? chooseNode(candidates) : await findNodeIn(dataDir);
   if (node && purpose === 'ui' && isInOtherContainer(node))
     throw new ClientError(
       'unavailable',
@@ -84,21 +84,21 @@ async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBul
   // The secret must not cross a network as plain text.
   const isPrivate =
     given.isTls || given.addresses.every((address) => /^(localhost|127(\.\d+){3}|\[::1\]):/.test(address));
-  return isPrivate && !isDefaultAddress ? { ...given, token: given.token ?? secretOfShell() } : given;
+  return isPrivate && !isDefaultAddress ? { ...given, token: given.token ?? secretFromEnv() } : given;
 }
 
 /** The backup location of the application in whose environment this command runs. Throws a `TypeError` without one. */
 export async function localBackup(given: Connection, action: Action): Promise<string> {
   const { backup } = shellOf(given);
   if (backup) return backup;
-  const node = chosenNode(await matchingNodes(given));
+  const node = chooseNode(await matchingNodes(given));
   const isDoubtful = node && given.isDefaultAddress && effectOf(action) !== 'read' && ownershipErrorOf(node, given);
   if (node?.backup && !isDoubtful) return node.backup;
   throw new ArgumentError('the backup location is missing; pass its URL as an argument, or set DCACHE_BACKUP');
 }
 
 function shellOf({ token, dataDir = process.env['DCACHE_DATA_DIR'] }: Connection): Shell {
-  return { dataDir, backup: process.env['DCACHE_BACKUP'], secret: token ?? secretOfShell() };
+  return { dataDir, backup: process.env['DCACHE_BACKUP'], secret: token ?? secretFromEnv() };
 }
 
 function ownershipErrorOf(node: LocalNodeEntry, given: Connection): ClientError | undefined {
@@ -119,8 +119,8 @@ function describe({ pid, cwd, dataDir, backup }: LocalNodeEntry): string {
   return facts.filter(Boolean).join(', ');
 }
 
-/** The first secret, because there are several during a rotation. */
-function secretOfShell(): string | undefined {
+/** Returns the secret from the environment. During a rotation there are several, and the first is used. */
+function secretFromEnv(): string | undefined {
   const { DCACHE_SECRET: secrets, DCACHE_SECRET_FILE: file } = process.env;
   try {
     return file ? readSecretFile(file, `DCACHE_SECRET_FILE ${file}`, () => {})[0] : secrets?.match(/\S+/)?.[0];
@@ -151,11 +151,11 @@ async function matchingNodes(given: Connection): Promise<RunningNode[]> {
   let nodes = queried.filter((node): node is RunningNode => node.status !== undefined);
   if (given.isDefaultAddress) {
     // A node in another container is not in the registry.
-    if (dataDir && !nodes.some(criteria[0]!)) nodes = nodes.concat(await nodeIn(dataDir).catch(() => []));
+    if (dataDir && !nodes.some(criteria[0]!)) nodes = nodes.concat(await findNodeIn(dataDir).catch(() => []));
     const [first] = nodes;
     nodes = nodes.filter((node) => evidenceFor(node, shell) !== 'other');
     if (first && nodes.length === 0 && !given.isJson)
-      hint(
+      printHint(
         `ignoring the embedded node at --addr ${first.address}, which has a different ${dataDir ? 'data directory' : 'backup location'}`,
       );
   }
@@ -163,7 +163,7 @@ async function matchingNodes(given: Connection): Promise<RunningNode[]> {
   return nodes;
 }
 
-function chosenNode(nodes: readonly RunningNode[]): RunningNode | undefined {
+function chooseNode(nodes: readonly RunningNode[]): RunningNode | undefined {
   if (new Set(nodes.map(({ status, backup }) => backup ?? status.cluster)).size > 1) {
     const choices = nodes.map(({ address, pid }) => `--addr ${address} (process ${pid})`).join(', ');
     throw new ClientError(
@@ -175,7 +175,7 @@ function chosenNode(nodes: readonly RunningNode[]): RunningNode | undefined {
   return ready.find(({ status }) => status.role === 'leader') ?? ready[0] ?? nodes[0];
 }
 
-async function nodeIn(directory: string): Promise<RunningNode> {
+async function findNodeIn(directory: string): Promise<RunningNode> {
   const owner = await ownerOf(directory);
   if (owner && (!owner.options || !owner.questions))
     throw new ClientError(
@@ -199,23 +199,26 @@ async function nodeIn(directory: string): Promise<RunningNode> {
   );
 }
 
-/** A copied data directory still refers to the original's node. */
+/** Whether the directory is a copy of another data directory, so that its owner file refers to the original's node. */
 async function isCopy(directory: string, owner: Owner): Promise<boolean> {
   if (isInOtherContainer(owner)) return false;
-  const original = (await registeredNodes(secretOfShell())).find(
+  const original = (await registeredNodes(secretFromEnv())).find(
     ({ questions }) => questions.key === owner.questions!.key,
   )?.dataDir;
   return !!original && existsSync(original) && !isSameDirectory(original, directory);
 }
 
-/** Always verify the node first: after a crash, another program may own the port, and must not receive the secret. */
+/**
+ * Queries a node's status, or returns undefined if it does not respond. Call this before connecting: after a crash,
+ * another program may own the port, and must not receive the secret.
+ */
 function statusOf({ questions }: Owner): Promise<NodeStatus | undefined> {
   return askAt(questions!, 'status')
     .then((text) => JSON.parse(text) as NodeStatus)
     .catch(() => undefined);
 }
 
-function isOpen(address: string): Promise<boolean> {
+function isListening(address: string): Promise<boolean> {
   const socket = connect(splitAddress(address));
   return once(socket, 'connect', { signal: AbortSignal.timeout(1_000) })
     .then(Boolean, () => false)

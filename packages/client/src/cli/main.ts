@@ -57,7 +57,7 @@ export async function main(args: readonly string[]): Promise<number> {
     if (action.kind === 'import' || action.kind === 'export') {
       const side = action.kind === 'import' ? 'source' : 'target';
       const urlTls = action.url?.isTls ? readTls(action.urlTls, side) : undefined;
-      if (urlTls) withFlags(action.urlTls, side, () => checkTls(urlTls));
+      if (urlTls) withFlagNames(action.urlTls, side, () => checkTls(urlTls));
       return await runCopy(action, { ...clusterSettings(connection, signal), urlTls });
     }
     await using client = connect(connection);
@@ -108,7 +108,7 @@ function connect(connection: Connection): Client {
   const { addresses, timeoutMs } = connection;
   const { token, tls } = readSecrets(connection);
   const options = { address: addresses, timeoutMs, ...(token === undefined ? {} : { token }), ...(tls ? { tls } : {}) };
-  return withFlags(connection, 'tls', () => new Client(options));
+  return withFlagNames(connection, 'tls', () => new Client(options));
 }
 
 function needsNode(action: Action): boolean {
@@ -119,7 +119,7 @@ function needsNode(action: Action): boolean {
 function clusterSettings(connection: Connection, signal: AbortSignal): ClusterSettings {
   const { addresses, timeoutMs, isJson } = connection;
   const { token, tls } = readSecrets(connection);
-  withFlags(connection, 'tls', () => {
+  withFlagNames(connection, 'tls', () => {
     for (const address of addresses.length > 0 ? addresses : ['']) checkAddress(address);
     if (tls) checkTls(tls);
   });
@@ -129,22 +129,22 @@ function clusterSettings(connection: Connection, signal: AbortSignal): ClusterSe
 function readSecrets(connection: Connection): Pick<ClusterSettings, 'token' | 'tls'> {
   const { token, tokenFile, isTls } = connection;
   return {
-    token: tokenFile === undefined ? token : tokenIn(tokenFile),
+    token: tokenFile === undefined ? token : readTokenFile(tokenFile),
     tls: isTls ? readTls(connection, 'tls') : undefined,
   };
 }
 
-/** `side` is the prefix of the flag names. */
+/** Reads the TLS files. `side` is the prefix of their flag names, for error messages. */
 function readTls({ caFile, certFile, keyFile, serverName }: TlsFiles, side: string): TlsOptions {
   return {
-    ca: readFlag(`--${side}-ca-file`, caFile),
-    cert: readFlag(`--${side}-cert-file`, certFile),
-    key: readFlag(`--${side}-key-file`, keyFile),
+    ca: readPemFile(`--${side}-ca-file`, caFile),
+    cert: readPemFile(`--${side}-cert-file`, certFile),
+    key: readPemFile(`--${side}-key-file`, keyFile),
     serverName,
   };
 }
 
-function readFlag(flag: string, file: string | undefined): string | undefined {
+function readPemFile(flag: string, file: string | undefined): string | undefined {
   return file === undefined ? undefined : readText(flag, file, 'PEM');
 }
 
@@ -159,7 +159,7 @@ function readText(flag: string, file: string, expected: string): string {
 }
 
 /** Replaces the option names of the library in the errors of `use` by flags and file names. */
-function withFlags<Result>({ caFile, certFile, keyFile }: TlsFiles, side: string, use: () => Result): Result {
+function withFlagNames<Result>({ caFile, certFile, keyFile }: TlsFiles, side: string, use: () => Result): Result {
   try {
     return use();
   } catch (error) {
@@ -175,7 +175,7 @@ function withFlags<Result>({ caFile, certFile, keyFile }: TlsFiles, side: string
   }
 }
 
-/** The user may have set the server's variable instead of the client's. */
+/** Returns a hint if the user has set the server's address variable instead of the client's. */
 function addressVariableHint({ code }: ClientError): string {
   const { DCACHE_ADDR: serverAddress, DCACHE_CLIENT_ADDR: clientAddress } = process.env;
   if (code !== 'unavailable' || serverAddress === undefined || clientAddress !== undefined) return '';
@@ -183,7 +183,7 @@ function addressVariableHint({ code }: ClientError): string {
 }
 
 /** Reads a file with a single token. */
-function tokenIn(file: string): string {
+function readTokenFile(file: string): string {
   const name = `--token-file ${file}`;
   const lines = wordLines(readText('--token-file', file, 'one token'));
   const [first, second] = lines
@@ -192,7 +192,7 @@ function tokenIn(file: string): string {
   const invalidLine = first && /^[!-~]+$/.test(first.text) ? second : first;
   if (!first || invalidLine)
     throw new ArgumentError(
-      `${name} must contain exactly one token, unlike a server's --auth-token-file${invalidLine ? ` (see line ${invalidLine.number})` : ''}`,
+      `${name} must contain exactly one token${invalidLine ? `, but line ${invalidLine.number} has other content` : ''}; the format of a server's --auth-token-file is not supported`,
     );
   const mistake = tokenMistake(first.text);
   if (mistake) throw new ArgumentError(`${name} line ${first.number} ${mistake}; the line must contain only the token`);

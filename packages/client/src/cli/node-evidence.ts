@@ -24,7 +24,7 @@ export function evidenceFor(node: LocalNodeEntry, { dataDir, backup, secret }: S
   return isSameDirectory(node.cwd, '.') && (secret === undefined || hasSecret(node, secret)) ? 'proven' : 'possible';
 }
 
-/** Follows links and mounts. Returns false if either path does not exist. */
+/** Whether two paths are equal, or lead to the same directory through links or mounts. */
 export function isSameDirectory(first: string | undefined, second: string | undefined): boolean {
   if (!first || !second) return false;
   if (resolve(first) === resolve(second)) return true;

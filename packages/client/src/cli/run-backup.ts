@@ -16,7 +16,7 @@ import type { BackupAction } from '../command-line/command-backup.js';
 import { ExitCode } from '../command-line/command-line.js';
 import { reportError } from '../output/error-report.js';
 import { formatBytes, formatEntryCount } from '../output/format.js';
-import { json, line } from '../output/output.js';
+import { printJson, printLine } from '../output/output.js';
 import { Progress } from '../output/progress.js';
 
 export interface BackupEnvironment {
@@ -74,11 +74,12 @@ class BackupRun {
     for (const error of this.#unknownKeyErrors) this.report(error);
     if (states.length === 0 && this.damage.size === 0)
       throw new BackupError('not-found', `${this.#archive.url} has no backup`);
-    if (this.#environment.isJson) return json(states.map((state) => ({ time: formatTime(state.timeMs), ...state })));
+    if (this.#environment.isJson)
+      return printJson(states.map((state) => ({ time: formatTime(state.timeMs), ...state })));
     for (const { kind, timeMs, cluster, bytes = 0, isReleased, keyId } of states) {
       const key = keyId === undefined ? '' : `key ${keyId}, `;
       const writer = isReleased ? 'which shut down cleanly' : 'which is running or has crashed';
-      line(
+      printLine(
         `${formatTime(timeMs)}  ${kind.padEnd(8)}  ${key}cluster ${cluster}, ${kind === 'latest' ? writer : formatBytes(bytes)}`,
       );
     }
@@ -108,7 +109,7 @@ class BackupRun {
     if (!replace && (await target.lastSequence()) > 0)
       throw new BackupError(
         'foreign',
-        `${target.url} already contains a backup; use --replace to make the restored state its latest state`,
+        `${target.url} already contains a backup; use --replace to supersede it with the restored data`,
       );
     const { machine, timeMs, entries } = await this.#rebuild(atMs);
     await rewind(target, machine, {
@@ -130,8 +131,8 @@ class BackupRun {
 
   #print(fields: object, text: string): void {
     this.progress.clear();
-    if (this.#environment.isJson) json(fields);
-    else line(text);
+    if (this.#environment.isJson) printJson(fields);
+    else printLine(text);
   }
 
   readonly #onProgress = (text: string, share: number): void => this.progress.show(text, share);

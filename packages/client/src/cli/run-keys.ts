@@ -5,7 +5,7 @@ import type { KeyAction } from '../command-line/command-keys.js';
 import { ExitCode } from '../command-line/command-line.js';
 import { ClientError } from '../errors/errors.js';
 import { formatKey } from '../output/format.js';
-import { hint, json, line, reportMissing, write } from '../output/output.js';
+import { printHint, printJson, printLine, reportMissing, write } from '../output/output.js';
 
 /** Runs the commands that increment, touch, scan, watch and delete keys. Resolves with the exit code. */
 export async function runKeys(
@@ -18,14 +18,14 @@ export async function runKeys(
       const { key, amount, ttlMs } = action;
       const value = await client.increment(key, amount, { ttlMs, signal });
       // As a string, because many JSON parsers lose bits of large integers.
-      if (isJson) json({ key, value: String(value) });
-      else line(String(value));
+      if (isJson) printJson({ key, value: String(value) });
+      else printLine(String(value));
       return ExitCode.ok;
     }
     case 'touch': {
       const { key, ttlMs } = action;
       const touched = await client.touch(key, ttlMs, { signal });
-      if (isJson) json({ key, touched });
+      if (isJson) printJson({ key, touched });
       else if (!touched) reportMissing(key);
       return touched ? ExitCode.ok : ExitCode.notFound;
     }
@@ -52,8 +52,8 @@ export async function runKeys(
     case 'delete-prefix': {
       const { prefix } = action;
       const deleted = await client.deletePrefix(prefix, { signal });
-      if (isJson) json({ prefix, deleted });
-      else line(String(deleted));
+      if (isJson) printJson({ prefix, deleted });
+      else printLine(String(deleted));
       if (deleted === 0 && !isJson) explainPattern(prefix);
       return ExitCode.ok;
     }
@@ -78,7 +78,7 @@ export async function printKeys(
 function explainPattern(prefix: string): void {
   const wildcard = prefix.search(/[*?]/);
   if (wildcard >= 0)
-    hint(
+    printHint(
       `the argument is a prefix, not a pattern, so ${prefix[wildcard]} matches only itself; did you mean '${prefix.slice(0, wildcard)}'?`,
     );
 }
@@ -95,7 +95,7 @@ function nameOf(key: Uint8Array): object {
   return isUtf8(key) ? { key: Buffer.from(key).toString() } : { keyBase64: Buffer.from(key).toString('base64') };
 }
 
-/** If a null byte follows each key, it is printed unchanged for other programs. Throws for a key with a null byte. */
+/** Formats a key for output. With `--null`, the key is printed unchanged, and must not contain a null byte. */
 function keyText(key: Uint8Array, isNull: boolean): Uint8Array | string {
   if (!isNull) return formatKey(key, process.stdout.isTTY === true);
   if (key.includes(0))

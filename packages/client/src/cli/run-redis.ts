@@ -7,8 +7,8 @@ import { ClientError } from '../errors/errors.js';
 import { type ClusterSettings, clusterAccess } from '../import/run-import.js';
 import { reportError } from '../output/error-report.js';
 import { formatValue } from '../output/format.js';
-import { json } from '../output/output.js';
-import { LostError, pagesOf, Wire } from '../redis/wire.js';
+import { printJson } from '../output/output.js';
+import { ConnectionLostError, scanKeyPages, Wire } from '../redis/wire.js';
 import { onlyReads } from './effects.js';
 import { printEntry } from './run.js';
 import { printKeys } from './run-keys.js';
@@ -53,20 +53,21 @@ async function openWire(settings: ClusterSettings): Promise<Wire> {
     try {
       return await Wire.open(address, clusterAccess(settings), settings.signal);
     } catch (error) {
-      if (!(error instanceof LostError)) throw error;
+      if (!(error instanceof ConnectionLostError)) throw error;
       failures.push(error.message);
     }
-  throw new LostError(
+  throw new ConnectionLostError(
     `${failures.join('; ')}; --addr must be the --redis-port of a node, or its --rpc-port with --resp`,
   );
 }
 
 async function* keysOf(wire: Wire, prefix: string): AsyncGenerator<{ readonly key: Uint8Array }> {
   const pattern = `${prefix.replace(/[*?[\]\\]/g, '\\$&')}*`;
-  for await (const page of pagesOf((args) => wire.call(...args, 'MATCH', pattern))) yield* page.map((key) => ({ key }));
+  for await (const page of scanKeyPages((args) => wire.call(...args, 'MATCH', pattern)))
+    yield* page.map((key) => ({ key }));
 }
 
-/** The command is never repeated, because it may be a write. */
+/** Sends a command and prints its replies. It is never retried, because it may be a write. */
 function send(wire: Wire, words: readonly string[], { isJson, timeoutMs }: ClusterSettings): Promise<ExitCode> {
   const isStreaming = streaming.test(words[0]!);
   if (!isStreaming && !blocking.test(words[0]!))
@@ -84,7 +85,7 @@ function send(wire: Wire, words: readonly string[], { isJson, timeoutMs }: Clust
         resolve(message.startsWith('UNKNOWN ') ? ExitCode.unknownOutcome : ExitCode.error);
         return true;
       }
-      if (isJson) json(toJson(reply));
+      if (isJson) printJson(toJson(reply));
       else process.stdout.write(Buffer.concat(linesOf(reply)));
       if (!isStreaming) resolve(ExitCode.ok);
       return true;

@@ -14,7 +14,7 @@ import {
   formatSummary,
   formatValue,
 } from '../output/format.js';
-import { json, line, reportMissing, write } from '../output/output.js';
+import { printJson, printLine, reportMissing, write } from '../output/output.js';
 import { Progress } from '../output/progress.js';
 import { bench, formatBench } from './bench.js';
 import { runKeys } from './run-keys.js';
@@ -53,7 +53,7 @@ export async function run(
         client.delete(key, { ifRevision, signal }),
         explainCondition('nothing was deleted'),
       );
-      if (isJson) json({ key, deleted });
+      if (isJson) printJson({ key, deleted });
       else if (!deleted) reportMissing(key);
       return deleted ? ExitCode.ok : ExitCode.notFound;
     }
@@ -68,28 +68,28 @@ export async function run(
       return ExitCode.ok;
     case 'servers': {
       const servers = await client.servers({ signal });
-      if (isJson) json(servers);
-      else for (const server of servers) line(formatServer(server));
+      if (isJson) printJson(servers);
+      else for (const server of servers) printLine(formatServer(server));
       return ExitCode.ok;
     }
     case 'ui': {
       const url = `http://${environment.addresses[0]}/-/`;
-      if (isJson) json({ url });
-      else line(url);
+      if (isJson) printJson({ url });
+      else printLine(url);
       return ExitCode.ok;
     }
     case 'status':
       return status(client, environment);
     case 'transfer-leadership': {
       const leader = await client.admin.transferLeadership(action.to, { signal });
-      if (isJson) json({ leader });
-      else line(`${leader} is now the leader`);
+      if (isJson) printJson({ leader });
+      else printLine(`${leader} is now the leader`);
       return ExitCode.ok;
     }
     case 'leave':
       await client.admin.leave(action.id, { signal });
-      if (isJson) json({ left: action.id });
-      else line(`${action.id} left`);
+      if (isJson) printJson({ left: action.id });
+      else printLine(`${action.id} left`);
       return ExitCode.ok;
     case 'snapshot-save':
       return save(client, action, environment);
@@ -114,8 +114,8 @@ export async function run(
       const result = await bench(client, { ...action, signal }, (share, text) => progress.show(text, share)).finally(
         () => progress.clear(),
       );
-      if (isJson) json(result);
-      else for (const text of formatBench(result)) line(text);
+      if (isJson) printJson(result);
+      else for (const text of formatBench(result)) printLine(text);
       return ExitCode.ok;
     }
   }
@@ -127,12 +127,12 @@ export async function printEntry(
   { isJson, signal }: Pick<RunEnvironment, 'isJson' | 'signal'>,
 ): Promise<ExitCode> {
   if (!entry) {
-    if (isJson) json({ key, found: false });
+    if (isJson) printJson({ key, found: false });
     else reportMissing(key);
     return ExitCode.notFound;
   }
   const { value, revision, ttlMs } = entry;
-  if (isJson) json({ key, found: true, value: Buffer.from(value).toString('base64'), revision, ttlMs });
+  if (isJson) printJson({ key, found: true, value: Buffer.from(value).toString('base64'), revision, ttlMs });
   else if (process.stdout.isTTY) {
     const { text, escaped } = formatValue(value);
     await write(process.stdout, Buffer.from(text), signal);
@@ -149,18 +149,19 @@ async function set(client: Client, action: ActionOf<'set'>, { isJson, signal }: 
   const value = action.value ?? (await readValue(file, signal));
   const writing = client.set(key, value, { ttlMs, signal, ...conditions });
   const revision = await withCliMessage(writing, explainCondition('nothing was written'));
-  if (isJson) json({ key, revision });
+  if (isJson) printJson({ key, revision });
   return ExitCode.ok;
 }
 
 /** Prints the status of every server, and why the cluster accepts no writes, if that is the case. */
 async function status(client: Client, { addresses, isJson, signal }: RunEnvironment): Promise<ExitCode> {
   const { views, unqueried, fault } = await statusOf(client, addresses, signal);
-  if (isJson) json(views.map((view) => ('error' in view ? view : { ...view, servers: undefined })));
-  else for (const text of formatStatus(views)) line(text);
+  if (isJson) printJson(views.map((view) => ('error' in view ? view : { ...view, servers: undefined })));
+  else for (const text of formatStatus(views)) printLine(text);
   if (unqueried && !isJson)
-    line(`other members: ${unqueried.join(', ')}; run this command on their machines for details`);
-  if (!isJson) for (const text of formatSummary(views.flatMap((view) => ('error' in view ? [] : view)))) line(text);
+    printLine(`other members: ${unqueried.join(', ')}; run this command on their machines for details`);
+  if (!isJson)
+    for (const text of formatSummary(views.flatMap((view) => ('error' in view ? [] : view)))) printLine(text);
   if (fault === undefined) return ExitCode.ok;
   reportError(isJson, `${fault.message} [${fault.reason ?? fault.code}]`, fault);
   return fault.code === 'unavailable' ? ExitCode.unavailable : ExitCode.error;
@@ -237,8 +238,8 @@ async function restore(
         : withReplace(error, replace),
     );
     progress.clear();
-    if (environment.isJson) json(result);
-    else line(formatRestored(result));
+    if (environment.isJson) printJson(result);
+    else printLine(formatRestored(result));
     return ExitCode.ok;
   } catch (error) {
     throw isSystemError(error) ? new FileError(file, 'read', error) : error;

@@ -16,7 +16,7 @@ export type BackupAction =
       readonly replace: boolean;
     };
 
-/** `command` adds a command to the program. `onAction` receives the requested action. */
+/** Defines the backup commands. `command` adds a command to the program. `onAction` receives the requested action. */
 export function addBackupCommands(
   command: (name: string, description: string) => Command,
   onAction: (action: BackupAction) => void,
@@ -25,7 +25,7 @@ export function addBackupCommands(
     new Option(
       '--at <time>',
       'point in time, such as 2030-01-31T14:05:00Z, or 10m for ten minutes ago (default: latest)',
-    ).argParser((text) => pointInTime(text, Date.now()));
+    ).argParser((text) => parsePointInTime(text, Date.now()));
   command(
     'backup-list [url]',
     'list the snapshots and latest state of the backup at s3://bucket/prefix or file:///directory',
@@ -50,8 +50,11 @@ export function addBackupCommands(
     );
 }
 
-/** A time needs its zone, because a server's log and an operator's shell often have different ones. */
-export function pointInTime(text: string, nowMs: number): number {
+/**
+ * Parses a timestamp or an age to Unix milliseconds. A timestamp must include its time zone, because a server's log and
+ * an operator's shell often use different zones.
+ */
+export function parsePointInTime(text: string, nowMs: number): number {
   const time = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?)$/i;
   const [, day, clock = '', hours = '+00', minutes = '00'] = time.exec(text.trim()) ?? [];
   const timeMs = Date.parse(`${day}T${clock.replace(',', '.')}${hours}:${minutes}`);

@@ -34,7 +34,7 @@ type Side = 'source' | 'target';
 type Flags = Partial<Record<'dryRun' | 'follow' | 'sync' | 'replace' | 'merge', boolean>> &
   Partial<Record<`${Side}${'CaFile' | 'CertFile' | 'KeyFile' | 'ServerName'}`, string>>;
 
-/** `command` adds a command to the program. `onAction` receives the requested action. */
+/** Defines the `import` command. `command` adds a command to the program. `onAction` receives the requested action. */
 export function addImportCommand(
   command: (name: string, description: string) => Command,
   onAction: (action: ImportAction) => void,

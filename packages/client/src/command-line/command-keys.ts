@@ -23,7 +23,10 @@ export type KeyAction =
 const nullDescription =
   'print keys unquoted and null-terminated, for xargs -0; by default, keys that contain a newline are quoted';
 
-/** `command` adds a command to the program. `onAction` receives the requested action. */
+/**
+ * Defines the commands in `KeyAction`. `command` adds a command to the program. `onAction` receives the requested
+ * action.
+ */
 export function addKeyCommands(
   command: (name: string, description: string) => Command,
   onAction: (action: KeyAction) => void,

@@ -22,7 +22,7 @@ import {
 import { addKeyCommands, type KeyAction } from './command-keys.js';
 import { count, durationOption, levelOption, revision, size, timeToLive } from './command-values.js';
 import { epilogue } from './help.js';
-import { checkedArguments } from './raw-arguments.js';
+import { normalizeArguments } from './raw-arguments.js';
 
 /** The options of every command. */
 export interface Connection extends TlsFiles {
@@ -104,9 +104,46 @@ export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 /** In a shorter time, a benchmark would mostly measure its own start. */
 const minBenchMs = 100;
 
+type AddCommand = (name: string, description: string) => Command;
+type OnAction = (action: Action) => void;
+
 /** Parses the command line. Throws a `CommanderError` after it has printed the help or an error. */
 export function parseCommandLine(args: readonly string[], version: string): Request {
   let action: Action | undefined;
+  const onAction: OnAction = (parsed) => {
+    action = parsed;
+  };
+  const program = createProgram(version, onAction);
+  const command = (name: string, description: string): Command =>
+    program.command(name).description(description).allowExcessArguments(true);
+
+  addEntryCommands(program, command, onAction);
+  addKeyCommands(command, onAction);
+  command(
+    'redis <command> [arguments...]',
+    'send a Redis command and print the reply; put any flags before the command',
+  ).action((name: string, rest: string[]) => {
+    onAction({ kind: 'redis', words: [name, ...rest] });
+  });
+  addAdminCommands(program, command, onAction);
+  addBackupCommands(command, onAction);
+  addImportCommand(command, onAction);
+  addExportCommand(command, onAction);
+  addBenchCommand(command, onAction);
+  command('completion <shell>', `print a shell completion script: ${completionShells.join(', ')}`).action(
+    (shell: string) => {
+      if (!completionShells.includes(shell))
+        program.error(`error: the shell must be one of ${completionShells.join(', ')}`);
+      onAction({ kind: 'completion', script: completionScript(shell, toCompletion(program)) });
+    },
+  );
+
+  program.parse(normalizeArguments(args, program), { from: 'user' });
+  return { connection: toConnection(program), action: action! };
+}
+
+/** Creates the program with its global options, but without commands. */
+function createProgram(version: string, onAction: OnAction): Command {
   const program: Command = new Command('dcache-client')
     .description('Reads and writes keys, and manages a dcache cluster.')
     .version(version)
@@ -154,18 +191,20 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
       const [unknown] = program.args;
       if (unknown !== undefined) program.error(`error: unknown command '${unknown}'; ${clientCommandAdvice(unknown)}`);
       const { getServers, key } = program.opts<{ getServers?: boolean; key?: string }>();
-      if (getServers && key === undefined) action = { kind: 'servers' };
+      if (getServers && key === undefined) onAction({ kind: 'servers' });
       else if (!getServers && key !== undefined)
-        action = { kind: 'set', key, value: undefined, file: '-', ttlMs: undefined, conditions: {} };
+        onAction({ kind: 'set', key, value: undefined, file: '-', ttlMs: undefined, conditions: {} });
       else program.error('error: specify a command, or either --get-servers or --key KEY; see --help');
     });
-  const command = (name: string, description: string): Command =>
-    program.command(name).description(description).allowExcessArguments(true);
+  return program;
+}
 
+/** Defines `get`, `set` and `delete`. */
+function addEntryCommands(program: Command, command: AddCommand, onAction: OnAction): void {
   command('get <key>', "print a key's value; exits with code 3 if the key does not exist")
     .addOption(levelOption())
     .action((key: string, { consistency }: { consistency?: ReadLevel }) => {
-      action = { kind: 'get', key, level: consistency };
+      onAction({ kind: 'get', key, level: consistency });
     });
   command(
     'set <key> [value]',
@@ -181,42 +220,36 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
       if (value !== undefined && file !== undefined) program.error('error: specify a value or --file, not both');
       if (Object.keys(conditions).length > 1)
         program.error('error: specify only one of --if-absent, --if-present and --if-revision');
-      action = { kind: 'set', key, value, file, ttlMs: ttl, conditions: conditions as ConditionOptions };
+      onAction({ kind: 'set', key, value, file, ttlMs: ttl, conditions: conditions as ConditionOptions });
     });
   command('delete <key>', 'delete a key; exits with code 3 if the key does not exist')
     .option('--if-revision <revision>', 'only if the key has this revision (compare-and-swap)', revision)
     .action((key: string, { ifRevision }: ConditionOptions) => {
-      action = { kind: 'delete', key, ifRevision };
+      onAction({ kind: 'delete', key, ifRevision });
     });
-  addKeyCommands(command, (parsed) => {
-    action = parsed;
-  });
-  command(
-    'redis <command> [arguments...]',
-    'send a Redis command and print the reply; put any flags before the command',
-  ).action((name: string, rest: string[]) => {
-    action = { kind: 'redis', words: [name, ...rest] };
-  });
+}
+
+function addAdminCommands(program: Command, command: AddCommand, onAction: OnAction): void {
   command('ui', "enable the local embedded node's web UI and print its URL").action(() => {
-    action = { kind: 'ui' };
+    onAction({ kind: 'ui' });
   });
   command('servers', 'list the servers in the cluster, one per line').action(() => {
-    action = { kind: 'servers' };
+    onAction({ kind: 'servers' });
   });
   command('status', 'print the state of each server: role, log indexes, entries, memory, backup lag').action(() => {
-    action = { kind: 'status' };
+    onAction({ kind: 'status' });
   });
   command(
     'transfer-leadership [id]',
     'transfer leadership to another voter; defaults to the voter with the most complete log',
   ).action((to: string | undefined) => {
-    action = { kind: 'transfer-leadership', to };
+    onAction({ kind: 'transfer-leadership', to });
   });
   command(
     'leave <id>',
     'remove a member from the cluster; a running member shuts down, and a failed member is forgotten',
   ).action((id: string) => {
-    action = { kind: 'leave', id };
+    onAction({ kind: 'leave', id });
   });
   command('snapshot-save <file>', 'save a consistent copy of all entries to a file; - for standard output')
     .addOption(
@@ -232,22 +265,16 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
       // server.
       if (consistency === ReadLevel.local && program.opts<{ addr: string }>().addr.includes(','))
         program.error('error: --consistency local saves the data of one server; specify only one address in --addr');
-      action = { kind: 'snapshot-save', file, level: consistency };
+      onAction({ kind: 'snapshot-save', file, level: consistency });
     });
   command('snapshot-restore <file>', 'restore a snapshot file to the cluster; - for standard input')
     .option('--replace', 'delete all existing entries first; otherwise the cluster must be empty')
     .action((file: string, { replace }: { replace?: boolean }) => {
-      action = { kind: 'snapshot-restore', file, replace: replace ?? false };
+      onAction({ kind: 'snapshot-restore', file, replace: replace ?? false });
     });
-  addBackupCommands(command, (parsed) => {
-    action = parsed;
-  });
-  addImportCommand(command, (parsed) => {
-    action = parsed;
-  });
-  addExportCommand(command, (parsed) => {
-    action = parsed;
-  });
+}
+
+function addBenchCommand(command: AddCommand, onAction: OnAction): void {
   command('bench', 'measure throughput and latency; writes expiring keys with the prefix dcache-bench-')
     .addOption(durationOption('--duration <time>', 'how long to run; at least 100ms', 5_000, minBenchMs))
     .option('--clients <count>', 'number of concurrent operations', count(10_000), 32)
@@ -257,19 +284,8 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     .addOption(levelOption())
     .action((options: { duration: number; clients: number; keys: number; valueBytes: number } & BenchReads) => {
       const { duration: durationMs, clients, keys, valueBytes, reads, consistency } = options;
-      action = { kind: 'bench', durationMs, clients, keys, valueBytes, readPercent: reads, level: consistency };
+      onAction({ kind: 'bench', durationMs, clients, keys, valueBytes, readPercent: reads, level: consistency });
     });
-
-  command('completion <shell>', `print a shell completion script: ${completionShells.join(', ')}`).action(
-    (shell: string) => {
-      if (!completionShells.includes(shell))
-        program.error(`error: the shell must be one of ${completionShells.join(', ')}`);
-      action = { kind: 'completion', script: completionScript(shell, toCompletion(program)) };
-    },
-  );
-
-  program.parse(checkedArguments(args, program), { from: 'user' });
-  return { connection: toConnection(program), action: action! };
 }
 
 function toCompletion(command: Command): CompletedCommand {

@@ -1,7 +1,7 @@
 import { missingUnitWarning, parseSize, usualTtlMs } from '@dcache/base';
 import { DcacheError, isInteger64, maxDurationMs, parseDuration, ReadLevel } from '@dcache/protocol';
 import { InvalidArgumentError, Option } from 'commander';
-import { hint } from '../output/output.js';
+import { printHint } from '../output/output.js';
 
 /** Parsers for the arguments and options of `dcache-client`. */
 
@@ -11,7 +11,7 @@ export function levelOption(): Option {
   );
 }
 
-/** `flags` is like `--timeout <time>`. */
+/** Creates an option whose value is a duration. `flags` uses Commander's syntax, such as `--timeout <time>`. */
 export function durationOption(flags: string, description: string, defaultMs: number, minMs?: number): Option {
   const parse = durationWithWarning(flags.split(' ')[0]!, defaultMs, minMs);
   return new Option(flags, description).argParser(parse).default(defaultMs, `${defaultMs / 1_000}s`);
@@ -25,7 +25,7 @@ function durationWithWarning(name: string, usualMs: number, minMs?: number): (te
   return (text) => {
     const ms = duration(minMs)(text);
     const warning = missingUnitWarning(name, text, usualMs);
-    if (warning) hint(warning);
+    if (warning) printHint(warning);
     return ms;
   };
 }

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 /**
  * Returns the arguments in the form that Commander expects. Throws a `CommanderError` after it has printed an error.
  */
-export function checkedArguments(args: readonly string[], program: Command): string[] {
+export function normalizeArguments(args: readonly string[], program: Command): string[] {
   const normalized = withTwoDashes(withLiteralRedisCommand(args, program), program);
   const mistake = helpMistake(normalized, program);
   if (mistake) program.error(mistake);
@@ -28,7 +28,7 @@ function withLiteralRedisCommand(args: readonly string[], program: Command): rea
   return args;
 }
 
-/** In `redis DEL key --db 1`, the flag could also be a key. */
+/** Rejects this program's flags after a Redis command. In `redis DEL key --db 1`, the flag could also be a key. */
 function rejectFlags(words: readonly string[], program: Command): void {
   const flags = ['--help', '-h', ...program.options.map(({ long }) => long)];
   const flag = words

@@ -36,7 +36,7 @@ export class CallQueue {
     return result;
   }
 
-  /** The next call takes over the slot. */
+  /** Frees a slot, or passes it to the next waiting call. */
   readonly #end = (): void => {
     if (!this.#waiting.wake()) this.#running--;
   };

@@ -18,7 +18,10 @@ export interface CallSpan {
 /** The part of a span that an attempt uses. */
 export type AttemptSpan = Pick<CallSpan, 'metadata' | 'onAttempt'>;
 
-/** Returns undefined if the application has registered no provider, or if the call is not part of a trace. */
+/**
+ * Starts a call's span. Returns undefined if the application has registered no provider, or if the call is not part of
+ * a trace.
+ */
 export function startSpan(operation: string, batchSize = 1): CallSpan | undefined {
   const tracing = findTracing(scope);
   if (!tracing) return undefined;
@@ -56,7 +59,10 @@ function toCallSpan(span: TraceSpan, operation: string, metadata: readonly strin
   };
 }
 
-/** Omits what could make the server reject the call: invalid headers, and baggage, which can be large. */
+/**
+ * Converts trace headers to gRPC metadata. Omits what could make the server reject the call: invalid headers, and
+ * baggage, which can be large.
+ */
 function toMetadata(carrier: Record<string, unknown>): string[] {
   return Object.entries(carrier)
     .map(([name, value]) => [name.toLowerCase(), String(value).trim()] as const)

@@ -38,7 +38,7 @@ export class Channel {
   /** The result of the test connection, after a connection was closed without a response. */
   #probing: Promise<ConnectFault | undefined> | undefined;
 
-  /** Throws OpenSSL's error for an invalid certificate or key. */
+  /** Creates the channel without connecting. Throws OpenSSL's error for an invalid certificate or key. */
   constructor(address: string, tls: TlsOptions | undefined) {
     const target = splitAddress(address);
     const name = tls?.serverName ?? target.host;

@@ -5,10 +5,10 @@ import { ClientSession, type PingInterval } from '@dcache/grpc/client';
 import {
   ConnectError,
   type ConnectFault,
+  closedAfterHandshake,
+  closedSilently,
   noAnswer,
   notGrpc,
-  silence,
-  silenceAtCertificate,
   socketFault,
   tlsFault,
 } from '../errors/connect-fault.js';
@@ -67,7 +67,7 @@ export async function handshake(
     await waitForConnect(plain, isAwaited);
     if (proxy) await openTunnel(plain, proxy, target);
     if (tls) {
-      socket = encrypt(plain, tls);
+      socket = startTls(plain, tls);
       await waitForEvent(socket, 'secureConnect', (error) => tlsFault(error, tls.name, tls.hasCertificate));
     }
     return await startSession(socket, tls, pingInterval, onClose);
@@ -85,7 +85,7 @@ export async function handshake(
  */
 let readBuffer: Buffer | undefined;
 
-/** With `sharesBuffer`, the bytes of a `data` event are valid only during that event. */
+/** Opens a TCP connection. With `sharesBuffer`, the bytes of a `data` event are valid only during that event. */
 function openSocket(address: Address, sharesBuffer: boolean): Socket {
   if (!sharesBuffer) return connect({ ...address, noDelay: true });
   readBuffer ??= Buffer.allocUnsafeSlow(262_144);
@@ -98,7 +98,10 @@ function openSocket(address: Address, sharesBuffer: boolean): Socket {
   return socket;
 }
 
-/** A pending TCP connection keeps the process alive despite `unref`, so it is abandoned if no call waits for it. */
+/**
+ * Waits for the socket to connect. A pending TCP connection keeps the process alive despite `unref`, so it is abandoned
+ * if no call waits for it.
+ */
 function waitForConnect(socket: Socket, isAwaited: () => boolean): Promise<void> {
   let timer: NodeJS.Timeout;
   return new Promise<void>((resolve, reject) => {
@@ -107,17 +110,17 @@ function waitForConnect(socket: Socket, isAwaited: () => boolean): Promise<void>
   }).finally(() => clearInterval(timer));
 }
 
-/** Keep the error listener, because an unhandled socket error would crash the process. */
+/** Waits for a socket event. The error listener stays installed, because an unhandled error would crash the process. */
 function waitForEvent(socket: Socket, event: string, faultOf: (error: Error) => ConnectFault): Promise<void> {
   return new Promise((resolve, reject) => {
     socket.once(event, resolve);
     socket.on('error', (cause) => reject(new ConnectError(faultOf(cause), cause)));
-    socket.once('close', () => reject(new ConnectError(silence)));
+    socket.once('close', () => reject(new ConnectError(closedSilently)));
   });
 }
 
-/** An IP address is not sent as the server name (RFC 6066 §3). */
-function encrypt(socket: Socket, { context, name }: RouteTls): Socket {
+/** Starts TLS on a socket. An IP address is not sent as the server name (RFC 6066 §3). */
+function startTls(socket: Socket, { context, name }: RouteTls): Socket {
   return tlsConnect({
     socket,
     secureContext: context,
@@ -142,7 +145,7 @@ function startSession(
       pingInterval,
       onReady: () => resolve(session),
       onClose: (violation) => {
-        const closed = tls?.hasCertificate ? silenceAtCertificate : { ...silence, isGuess: !tls };
+        const closed = tls?.hasCertificate ? closedAfterHandshake : { ...closedSilently, isGuess: !tls };
         reject(new ConnectError(violation ? notGrpc : closed, violation));
         onClose(session);
       },

@@ -22,7 +22,7 @@ const silenceMs = 500;
 export class OutageDetector {
   readonly #topology: Topology;
   readonly #closing: AbortSignal;
-  /** Undefined until a call needs it. Other clients send no probes. */
+  /** Aborted during an outage. Created on first use, so that clients that always wait for a server send no probes. */
   #outage: AbortController | undefined;
   #isProbing = false;
   #hasReply = false;

@@ -36,7 +36,7 @@ export function proxyFor(host: string, env: NodeJS.ProcessEnv = process.env): Ht
     return undefined;
   }
   const user = url.password ? `${url.username}:${url.password}` : url.username;
-  const credentials = url.username ? unescaped(user) : undefined;
+  const credentials = url.username ? percentDecode(user) : undefined;
   return { variable, host: url.hostname.replace(/^\[|\]$/g, ''), port: Number(url.port || 80), credentials };
 }
 
@@ -88,8 +88,8 @@ function isInSubnet(host: string, entry: string): boolean {
   return subnet.check(host);
 }
 
-/** A `%` that does not start an escape sequence is literal. */
-function unescaped(text: string): string {
+/** Decodes percent-encoding. Returns the text unchanged if it has an invalid escape sequence. */
+function percentDecode(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {

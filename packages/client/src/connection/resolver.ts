@@ -37,7 +37,7 @@ export class Resolver {
   }
 }
 
-/** One family may not work at all (RFC 8305 §4). */
+/** Interleaves IPv4 and IPv6 addresses, because one family may not work at all (RFC 8305 §4). */
 function alternateFamilies(addresses: readonly dns.LookupAddress[]): string[] {
   const first = addresses.filter(({ family }) => family === addresses[0]!.family);
   const others = addresses.filter(({ family }) => family !== addresses[0]!.family);

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { SessionStamp } from '@dcache/protocol';
 import { turn } from '@dcache/testing';
-import { again, Session } from './session.js';
+import { Session, sessionExpired } from './session.js';
 
 /** A session whose writes the test completes. */
 function make() {
   let opened = 0;
   const session = new Session(async () => ++opened * 100);
   const stamps: SessionStamp[] = [];
-  const ends: ((result: number | typeof again) => void)[] = [];
+  const ends: ((result: number | typeof sessionExpired) => void)[] = [];
   const write = (): Promise<number> =>
     session.run((stamp) => {
       stamps.push(stamp);
@@ -57,7 +57,7 @@ test('if a session has expired, its writes share one new session', async () => {
   const { stamps, ends, write, opened } = make();
   const writes = [write(), write(), write()];
   await turn();
-  for (const end of ends.splice(0)) end(again);
+  for (const end of ends.splice(0)) end(sessionExpired);
   while (ends.length < 3) await turn();
   assert.equal(opened(), 2);
   assert.deepEqual(

@@ -108,7 +108,7 @@ export class Topology {
     return [...this.#usable(), ...this.#options.seeds].some((address) => !tried.has(this.link(address)));
   }
 
-  /** False for an announced address whose current connection has not passed the check. */
+  /** Whether calls may use an address. An announced address must first be verified on its current connection. */
   mayUse(address: string): boolean {
     return !this.#discovered.has(address) || this.isVerified(address);
   }
@@ -162,7 +162,7 @@ export class Topology {
     this.#leader = undefined;
   }
 
-  /** If a seed now belongs to a different cluster, as after a restart without persistence, switch to that cluster. */
+  /** Records the seed's cluster. If it has changed, as after a restart without persistence, the client follows it. */
   async #identifySeed(link: Link): Promise<void> {
     try {
       const identity = (await identify(link)) ?? (await identifyWithToken(link));

@@ -76,7 +76,7 @@ export function proxyFault(what: string): ConnectFault {
   return temporary('unreachable', `cannot be reached: the proxy ${what}`);
 }
 
-/** `details` is the message of the node, which names the setting that it needs. */
+/** The node has gRPC disabled. `details` is its message, which explains how to enable gRPC. */
 export function grpcDisabled(details: string): ConnectFault {
   return permanent('grpc-disabled', details.replace(/^this node /, ''));
 }
@@ -108,12 +108,12 @@ export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertific
   // The received data is not a TLS record.
   if (/WRONG_VERSION_NUMBER|HTTP_REQUEST|PACKET_LENGTH_TOO_LONG|RECORD_LENGTH_MISMATCH/.test(code))
     return permanent('no-tls', 'does not use TLS, but this client does');
-  if (code === 'ECONNRESET' || code === 'EPIPE') return { ...silence, isGuess: true };
+  if (code === 'ECONNRESET' || code === 'EPIPE') return { ...closedSilently, isGuess: true };
   return temporary('tls-failed', `failed the TLS handshake: ${reasonOf(error)}`);
 }
 
 /** The server accepted the connection and closed it. */
-export const silence: ConnectFault = {
+export const closedSilently: ConnectFault = {
   reason: 'closed',
   text: 'closed the connection without responding',
   isPermanent: false,
@@ -123,9 +123,9 @@ export const silence: ConnectFault = {
  * A server that requires a certificate may close the connection without a TLS alert. But it may also be full, so the
  * reason is not certain.
  */
-export const silenceAtCertificate: ConnectFault = {
-  ...silence,
-  text: `${silence.text} after the handshake: it may have rejected the client certificate`,
+export const closedAfterHandshake: ConnectFault = {
+  ...closedSilently,
+  text: `${closedSilently.text} after the handshake: it may have rejected the client certificate`,
 };
 
 export const wantsTls: ConnectFault = permanent('wants-tls', 'uses TLS, but this client does not');

@@ -133,7 +133,8 @@ export function toFailure(error: CallFailure, address: string): Failure {
 }
 
 /**
- * A proxy may reject a batch for its method or its size, although it would accept the calls. The batch had no effect.
+ * Reclassifies the failure of a batch. A proxy may reject a batch for its method or size although it would accept the
+ * individual calls. Such a batch had no effect.
  */
 export function toBatchFailure(failure: Failure, address: string): Failure {
   const { error } = failure;

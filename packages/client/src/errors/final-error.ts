@@ -28,7 +28,7 @@ function isOutcome({ kind, isForeign, error }: Failure): boolean {
 }
 
 /** Whether an attempt may have changed something. A handler may have done so before an internal error. */
-export function leavesDoubt({ kind, isForeign, error }: Failure): boolean {
+export function isOutcomeUncertain({ kind, isForeign, error }: Failure): boolean {
   return kind === 'unknown' || (kind === 'final' && (isForeign || error.code === 'internal'));
 }
 
@@ -43,7 +43,7 @@ export function unknownOutcome(cause: Error, repeat: 'stamped' | 'once'): Client
  */
 export function finalError(failure: Failure, repeat: Repeat, mayBeApplied: boolean, address: string): ClientError {
   const { kind, error, stated } = failure;
-  if (isChange(repeat) && (mayBeApplied || kind === 'session-expired' || leavesDoubt(failure))) {
+  if (isChange(repeat) && (mayBeApplied || kind === 'session-expired' || isOutcomeUncertain(failure))) {
     if (isOutcome(failure)) return error;
     if (stated !== 'unknown') return unknownOutcome(error, repeat);
     return new ClientError('unknown-outcome', error.message, { cause: error });

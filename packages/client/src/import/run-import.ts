@@ -3,7 +3,7 @@ import { ExitCode } from '../command-line/command-line.js';
 import { ClientError } from '../errors/errors.js';
 import type { TlsOptions } from '../options/tls.js';
 import { formatBytes } from '../output/format.js';
-import { json, write } from '../output/output.js';
+import { printJson, write } from '../output/output.js';
 import type { SourceUrl } from '../redis/source-url.js';
 import { clusterTlsFlags, urlTlsFlags } from '../redis/tls-advice.js';
 import type { Access, Info } from '../redis/wire.js';
@@ -79,7 +79,7 @@ export async function runCopy(action: ImportAction | ExportAction, settings: Cop
     if (!signal.aborted || (error !== signal.reason && (error as Error).name !== 'AbortError')) throw error;
     throw new ClientError('aborted', plan.isDryRun ? 'nothing was written' : `the ${action.kind} is incomplete`);
   }
-  if (isJson) json(report);
+  if (isJson) printJson(report);
   else await write(process.stdout, Buffer.from(`${report.lines().join('\n')}\n`), new AbortController().signal);
   return report.isComplete ? ExitCode.ok : ExitCode.incomplete;
 }
@@ -127,7 +127,7 @@ function ignoreRepeatedSignal(signal: AbortSignal): void {
   }
 }
 
-/** A dry run needs no cluster. */
+/** Connects to the target. In a dry run, returns undefined if the cluster is unavailable. */
 async function openTarget(
   { isDryRun, target: { addresses, access } }: CopyPlan,
   report: Report,

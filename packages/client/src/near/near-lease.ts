@@ -10,7 +10,7 @@ import {
 } from '@dcache/protocol';
 import type { CallLimit } from '../connection/call-limit.js';
 import type { Servers } from '../connection/servers.js';
-import { again } from '../connection/session.js';
+import { sessionExpired } from '../connection/session.js';
 import { ClientError } from '../errors/errors.js';
 import type { ClockReading, Near, Read } from './near.js';
 import { nameOf } from './near-store.js';
@@ -69,7 +69,7 @@ export class NearLease {
     try {
       const request = v1GetNearRequest(key, cache);
       const response = await this.#caller.call(cacheServiceV1.getNear, request, 'leader', 'read', limit);
-      if (response === again) return undefined;
+      if (response === sessionExpired) return undefined;
       const { entry, keep } = fromV1GetNearResponse(response);
       return { entry: entry as EntryView | undefined, keep: keep && cache === this.#cacheId };
     } catch (error) {

@@ -122,8 +122,8 @@ export class Near {
   }
 
   /**
-   * Call it before this client writes these keys, so that later reads do not return old values. Call the returned
-   * function after the write.
+   * Stops caching keys that this client is about to write, so that later reads do not return old values. Call the
+   * returned function after the write.
    */
   write(keys: readonly Uint8Array[]): () => void {
     const names = keys.map(nameOf);

@@ -81,7 +81,7 @@ export function checkArray(name: string, value: unknown, subject: string): void 
     throw new ArgumentError(`${name} has ${value.length} elements; the limit is ${maxManyKeys}, so use several calls`);
 }
 
-/** Also accepts arrays of another realm, for example of a test runner. */
+/** Throws unless the value is a Uint8Array. Accepts arrays from another realm, such as a test runner's. */
 export function checkBytes(name: string, value: unknown): void {
   if (!types.isUint8Array(value)) throw new ArgumentError(`${name} is ${show(value)}; it must be a Uint8Array`);
 }

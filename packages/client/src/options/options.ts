@@ -107,15 +107,15 @@ export function resolveOptions(options: ClientOptions): ResolvedOptions {
   return {
     addresses,
     waitForReady,
-    timeoutMs: milliseconds('timeoutMs', options.timeoutMs ?? 10_000),
-    attemptTimeoutMs: milliseconds('attemptTimeoutMs', options.attemptTimeoutMs ?? 6_000),
+    timeoutMs: checkedDuration('timeoutMs', options.timeoutMs ?? 10_000),
+    attemptTimeoutMs: checkedDuration('attemptTimeoutMs', options.attemptTimeoutMs ?? 6_000),
     level,
     token: resolveToken(options.token),
     tls: resolveTls(options.tls),
     discover,
-    refreshMs: milliseconds('refreshMs', options.refreshMs ?? 15_000),
-    maxPendingWrites: integer('maxPendingWrites', options.maxPendingWrites ?? 250, 1, 4_000),
-    sessionTtlMs: integer('sessionTtlMs', options.sessionTtlMs ?? 300_000, 1_000, 86_400_000),
+    refreshMs: checkedDuration('refreshMs', options.refreshMs ?? 15_000),
+    maxPendingWrites: checkedInteger('maxPendingWrites', options.maxPendingWrites ?? 250, 1, 4_000),
+    sessionTtlMs: checkedInteger('sessionTtlMs', options.sessionTtlMs ?? 300_000, 1_000, 86_400_000),
     near: resolveNear(options.near),
   };
 }
@@ -133,7 +133,7 @@ function resolveAddresses(address: ClientOptions['address']): string[] {
   return copy;
 }
 
-/** The message does not contain the value, because it may be a mistyped secret. */
+/** Validates the token. Errors do not quote it, because it is a secret. */
 function resolveToken(token: string | undefined): string | undefined {
   if (token === undefined) return undefined;
   if (typeof token !== 'string') throw new ArgumentError('token must be a string of visible ASCII characters');
@@ -165,14 +165,14 @@ function resolveNear(near: ClientOptions['near']): NearOptions | undefined {
   if (prefix !== undefined) checkText('near.prefix', prefix, 'a string');
   if (level !== 'local' && level !== 'lease')
     throw new ArgumentError(`near.level is ${show(level)}; it must be local or lease`);
-  return { maxBytes: integer('near.maxBytes', maxBytes, 1_024, Number.MAX_SAFE_INTEGER), prefix, level };
+  return { maxBytes: checkedInteger('near.maxBytes', maxBytes, 1_024, Number.MAX_SAFE_INTEGER), prefix, level };
 }
 
-function milliseconds(name: string, value: number): number {
-  return integer(name, value, 1, maxTimeoutMs);
+function checkedDuration(name: string, value: number): number {
+  return checkedInteger(name, value, 1, maxTimeoutMs);
 }
 
-function integer(name: string, value: number, min: number, max: number): number {
+function checkedInteger(name: string, value: number, min: number, max: number): number {
   checkInteger(name, value, min, max);
   return value;
 }

@@ -14,13 +14,13 @@ export interface TlsOptions {
 
 const optionNames: Known<TlsOptions> = { ca: true, cert: true, key: true, serverName: true };
 
-/** Throws OpenSSL's error for an invalid certificate or key. */
+/** Creates the TLS context. Throws OpenSSL's error for an invalid certificate or key. */
 export function secureContext({ ca, cert, key }: TlsOptions): SecureContext {
   return createSecureContext({
     minVersion: 'TLSv1.2',
-    ...(ca === undefined ? {} : { ca: text(ca) }),
-    ...(cert === undefined ? {} : { cert: text(cert) }),
-    ...(key === undefined ? {} : { key: text(key) }),
+    ...(ca === undefined ? {} : { ca: pemText(ca) }),
+    ...(cert === undefined ? {} : { cert: pemText(cert) }),
+    ...(key === undefined ? {} : { key: pemText(key) }),
   });
 }
 
@@ -33,11 +33,11 @@ export function checkTls(tls: TlsOptions): void {
   if ((cert === undefined) !== (key === undefined))
     throw new ArgumentError('tls has only one of cert and key; set both or neither');
   // OpenSSL ignores unknown content in the list of authorities.
-  if (ca !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(text(ca)))
+  if (ca !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(pemText(ca)))
     throw new ArgumentError('tls.ca contains no certificate; it must be PEM, -----BEGIN CERTIFICATE-----');
-  if (cert !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(text(cert)))
+  if (cert !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(pemText(cert)))
     throw new ArgumentError('tls.cert contains no certificate; it must be PEM, -----BEGIN CERTIFICATE-----');
-  if (key !== undefined && !/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(text(key)))
+  if (key !== undefined && !/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pemText(key)))
     throw new ArgumentError('tls.key contains no private key; it must be PEM, -----BEGIN PRIVATE KEY-----');
   tryContext('tls.ca', 'certificates in PEM format', { ca });
   tryContext('tls.cert', 'a certificate in PEM format', { cert });
@@ -55,6 +55,6 @@ function tryContext(name: string, expected: string, tls: TlsOptions): void {
   }
 }
 
-function text(pem: Uint8Array | string): string {
+function pemText(pem: Uint8Array | string): string {
   return typeof pem === 'string' ? pem : Buffer.from(pem).toString('utf8');
 }

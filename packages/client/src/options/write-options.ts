@@ -58,7 +58,7 @@ export const entryOptionNames: Known<SetManyEntry> = {
   ...conditionOptions,
 };
 
-/** `prefix` is a prefix for the option names in error messages. */
+/** Validates and encodes the arguments of a write. `prefix` precedes option names in error messages. */
 export function toInit(key: Bytes, value: Bytes, options: EntryOptions, prefix = ''): WriteInit {
   return {
     key: toBytes(`${prefix}key`, key),
@@ -101,7 +101,7 @@ export function toTtl({ ttl, ttlMs }: TtlOptions, prefix = ''): number {
 
 let hasWarned = false;
 
-/** Redis clients count a TTL in seconds. */
+/** Warns once about a TTL that was probably meant in seconds, the unit that Redis clients use. */
 function warnOfSeconds(ttl: number): void {
   if (hasWarned) return;
   hasWarned = true;

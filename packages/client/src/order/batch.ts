@@ -53,7 +53,7 @@ export class Batch {
   }
 }
 
-/** Trace headers count too, because servers limit the number of fields in a request. */
+/** Counts a call's keys and trace headers, because servers limit the number of fields in a request. */
 function keyCount({ call }: QueuedCall): number {
   return call.names.length + (call.limit.span?.metadata.length ?? 0) / 2;
 }

@@ -54,7 +54,7 @@ export class PrefixDeletions {
     return deletion.count;
   }
 
-  /** Call this before queueing a call on these keys. It first deletes those that a running scan would delete. */
+  /** Immediately deletes those keys that a running scan would delete. Call this before queueing a call on them. */
   claim(names: readonly string[]): void {
     for (const deletion of this.#running)
       for (const name of names) {

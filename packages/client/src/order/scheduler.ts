@@ -35,7 +35,10 @@ export class Scheduler {
     );
   }
 
-  /** With `isFollowed`, even a call on an idle key is queued, so that it shares a request with the next call. */
+  /**
+   * Runs a call after the earlier calls on its keys. With `isFollowed`, even a call on an idle key is queued, so that
+   * it shares a request with the next call.
+   */
   run<Result>(call: Call<Result>, isFollowed = false): Promise<Result> {
     const position = this.#order.enter(call.names, call.isWrite);
     if (position.blocked === 0 && !isFollowed) return this.#sendAlone(position, call);
@@ -88,9 +91,9 @@ export class Scheduler {
   };
 
   /**
-   * After an unknown outcome, writes may be stalled while reads still work. A write therefore stays in the queue until
-   * its fences have finished. If it times out there, nothing was written, and the reads behind it are sent on their
-   * own.
+   * Returns whether a call must wait for fences. After an unknown outcome, writes may be stalled while reads still
+   * work. A write therefore stays in the queue until its fences have finished. If it times out there, nothing was
+   * written, and the reads behind it are sent on their own.
    */
   #awaitsFences(position: Position, queued: QueuedCall): boolean {
     const fences = !queued.hasAwaitedFences && this.#writer.startFences(queued.call.names);

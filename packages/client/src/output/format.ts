@@ -84,7 +84,7 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
   return lines.map(escapeLine);
 }
 
-/** Names and errors come from other nodes, and must not control the terminal. */
+/** Escapes control characters, so that names and errors from other nodes cannot control the terminal. */
 export function escapeLine(line: string): string {
   return formatValue(Buffer.from(line)).text.slice(0, -1);
 }

@@ -8,15 +8,15 @@ export function reportMissing(key: string): void {
   reportError(false, `key ${show(key)} does not exist [not-found]`, { code: 'not-found', message: '' });
 }
 
-export function line(text: string): void {
+export function printLine(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-export function json(value: unknown): void {
-  line(JSON.stringify(value));
+export function printJson(value: unknown): void {
+  printLine(JSON.stringify(value));
 }
 
-/** Waits until the stream has space, so that a slow reader does not cause a large buffer. */
+/** Writes a chunk with backpressure, so that a slow reader does not cause a large buffer. */
 export async function write(target: NodeJS.WritableStream, chunk: Uint8Array, signal: AbortSignal): Promise<void> {
   if (target.write(chunk)) return;
   try {
@@ -28,6 +28,6 @@ export async function write(target: NodeJS.WritableStream, chunk: Uint8Array, si
 }
 
 /** Prints a hint to standard error. */
-export function hint(text: string): void {
+export function printHint(text: string): void {
   process.stderr.write(`dcache-client: ${text}\n`);
 }

@@ -11,7 +11,7 @@ export class Progress {
     this.#output = output;
   }
 
-  /** `share` is the completed part, from 0 to 1. */
+  /** Redraws the line. `share` is the completed fraction, from 0 to 1. */
   show(text: string, share?: number): void {
     if (!this.#output.isTTY || performance.now() - this.#drawnMs < drawMs) return;
     this.#drawnMs = performance.now();

@@ -3,7 +3,7 @@ import { formatAddress } from '@dcache/base';
 import { hostInSlots, ServerError, type ServerReply } from '@dcache/protocol';
 import { ClientError } from '../errors/errors.js';
 import { splitAddress } from '../options/address.js';
-import { LostError, listOf, textOf } from './wire.js';
+import { ConnectionLostError, listOf, textOf } from './wire.js';
 
 /*
  * The primaries of a Redis Cluster. A primary without slots can still hold the keys of a slot that is migrating to it.
@@ -30,17 +30,20 @@ export function addressInSlots(server: readonly ServerReply[], from: string): st
   return addressOf(host, textOf(server[1]), from);
 }
 
-/** An empty host means the replying server's own host. Use it for `?` too, because a wrong server redirects again. */
+/**
+ * Formats an address that the server `from` has reported. An empty host means that server's host. So does `?`, which is
+ * safe because a wrong server redirects again.
+ */
 export function addressOf(host: string, port: string, from: string): string {
   return formatAddress(host === '' || host === '?' ? splitAddress(from).host : host, Number(port));
 }
 
 /** The addresses of all primaries, from the replies of `from` to `CLUSTER SLOTS` and `CLUSTER NODES`. */
-export function primariesIn(slots: ServerReply, nodes: ServerReply, from: string): string[] {
+export function parsePrimaries(slots: ServerReply, nodes: ServerReply, from: string): string[] {
   const owners = listOf(slots).map((range) => listOf(listOf(range)[2]));
-  if (owners.length === 0) throw new LostError(`${from} reports no slots for its cluster`);
+  if (owners.length === 0) throw new ConnectionLostError(`${from} reports no slots for its cluster`);
   const usesNames = isIP(textOf(owners[0]![0])) === 0;
-  const withoutSlots = membersIn(nodes).filter(
+  const withoutSlots = parseClusterNodes(nodes).filter(
     (member) => isPrimary(member) && member.slots.every((slot) => slot[0] === '['),
   );
   const all = [
@@ -68,7 +71,7 @@ export function unreadKeys(
     if (Number(/cluster_known_nodes:(\d+)/.exec(textOf(info))?.[1]) <= listed.size) return undefined;
     return 'the source rejected CLUSTER NODES, so nodes without slots were not read; such nodes can hold keys during a slot migration';
   }
-  const members = membersIn(nodes);
+  const members = parseClusterNodes(nodes);
   for (const text of members.find(({ flags }) => flags.includes('myself'))?.slots ?? []) {
     const [, slot, id] = /^\[(\d+)-[<>]-(\w+)\]$/.exec(text) ?? [];
     if (id && !members.some((member) => member.id === id && isPrimary(member)))
@@ -81,8 +84,8 @@ function isPrimary({ flags }: Member): boolean {
   return flags.includes('master') && !flags.some((flag) => ['fail', 'noaddr', 'handshake'].includes(flag));
 }
 
-/** A line is `id host:port@bus-port,hostname flags primary ping pong epoch link slot ...`. */
-function membersIn(nodes: ServerReply): Member[] {
+/** Parses `CLUSTER NODES`. A line is `id host:port@bus-port,hostname flags primary ping pong epoch link slot ...`. */
+function parseClusterNodes(nodes: ServerReply): Member[] {
   if (nodes instanceof ServerError) return [];
   return Array.from(
     textOf(nodes).matchAll(/^(\w+) (\S*?):(\d+)(?:@\d+(?:,([^,\s]*)\S*)?)? (\S+)(?: \S+){5}(.*)$/gm),

@@ -14,7 +14,7 @@ export function isUrl(source: string): boolean {
   return /^[a-z][a-z\d+.-]*:\/\//i.test(source);
 }
 
-/** Throws a `TypeError`, whose message does not contain the password. */
+/** Parses a Redis URL. Throws a `TypeError` if it is invalid; the message never contains the password. */
 export function parseSourceUrl(text: string, name = 'the source'): SourceUrl {
   try {
     const { protocol, hostname, port, username, password, pathname, search, hash } = new URL(text);

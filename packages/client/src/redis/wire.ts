@@ -19,7 +19,7 @@ export interface Access {
 }
 
 /** The connection has failed, or the server cannot serve now. Another attempt may succeed. */
-export class LostError extends ClientError {
+export class ConnectionLostError extends ClientError {
   constructor(message: string) {
     super('unavailable', message);
   }
@@ -37,15 +37,15 @@ export class Wire {
   readonly #reader = new ReplyReader();
   readonly #waiting: { count: number; replies: ServerReply[]; settle(error?: Error): void }[] = [];
   readonly #tlsFlags: TlsFlags;
-  /** Undefined after the first reply. */
+  /** How far the connection has progressed, for TLS advice. Undefined after the first reply. */
   #stage: Stage | undefined = 'connecting';
   /** Set when the connection has ended. */
-  failure: LostError | undefined;
+  failure: ConnectionLostError | undefined;
   /** Called first for each reply. Returns true for a push message, which belongs to no command. */
   interceptReply: ((reply: ServerReply) => boolean) | undefined;
   /** If set, it receives all bytes, and replies are not parsed. It can throw to close the connection. */
   onBytes: ((chunk: Buffer) => void) | undefined;
-  onClose: ((failure: LostError) => void) | undefined;
+  onClose: ((failure: ConnectionLostError) => void) | undefined;
 
   /** Connects and authenticates. Rejects with a `ClientError`. `signal` ends the attempt. */
   static async open(address: string, access: Access, signal?: AbortSignal): Promise<Wire> {
@@ -107,8 +107,8 @@ export class Wire {
   }
 
   /**
-   * Sends a pipeline, and returns error replies as values. Rejects with a `LostError` after a connection failure or a
-   * transient error.
+   * Sends a pipeline, and returns error replies as values. Rejects with a `ConnectionLostError` after a connection
+   * failure or a transient error.
    */
   async send(commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     if (this.failure) throw this.failure;
@@ -120,7 +120,7 @@ export class Wire {
     });
     for (const reply of replies)
       if (reply instanceof ServerError && transient.test(reply.message))
-        throw new LostError(`${this.address}: ${reply.message}`);
+        throw new ConnectionLostError(`${this.address}: ${reply.message}`);
     return replies;
   }
 
@@ -138,7 +138,7 @@ export class Wire {
 
   close(reason = 'the connection was closed', code = ''): void {
     const advice = this.#stage && tlsAdvice(this.#stage, code, this.#tlsFlags);
-    this.failure ??= new LostError(`${this.address}: ${reason}${advice ? `; ${advice}` : ''}`);
+    this.failure ??= new ConnectionLostError(`${this.address}: ${reason}${advice ? `; ${advice}` : ''}`);
     this.#socket.destroy();
     for (const { settle } of this.#waiting.splice(0)) settle(this.failure);
     this.onClose?.(this.failure);
@@ -177,7 +177,7 @@ export function fieldOf(row: readonly ServerReply[], name: string): ServerReply 
 }
 
 /** Each library's code, keyed by name, from the reply to `FUNCTION LIST WITHCODE`. */
-export function librariesIn(reply: ServerReply | undefined): Map<string, Uint8Array> {
+export function parseLibraries(reply: ServerReply | undefined): Map<string, Uint8Array> {
   const rows = listOf(reply).map(listOf);
   return new Map(rows.map((row) => [textOf(fieldOf(row, 'library_name')), fieldOf(row, 'library_code') as Uint8Array]));
 }
@@ -202,7 +202,7 @@ export function keyCounts(info: Info, kind: 'keys' | 'expires' = 'keys'): Map<nu
 }
 
 /** All keys of a database, in pages. `scan` sends a command to it. */
-export async function* pagesOf(
+export async function* scanKeyPages(
   scan: (args: RequestArguments) => Promise<ServerReply>,
 ): AsyncGenerator<readonly Uint8Array[]> {
   let cursor = '0';

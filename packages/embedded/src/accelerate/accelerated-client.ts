@@ -1,6 +1,6 @@
 import type { Clock } from '@dcache/base';
 import type { ApplicationRead } from '@dcache/redis/thread';
-import { type ApplicationCache, unknown } from './application-cache.js';
+import { type ApplicationCache, needsNode } from './application-cache.js';
 import { LocalReplies } from './local-replies.js';
 import { type ReplyShape, toClientReply } from './reply-shape.js';
 
@@ -68,8 +68,8 @@ export class AcceleratedClient {
   }
 
   /**
-   * Returns the reply as the library would decode it, or `unknown` if the command must go to the node. The client must
-   * be ready to send. The arguments are in `given` from the position `from` on.
+   * Returns the reply as the library would decode it, or `needsNode` if the command must go to the node. The client
+   * must be ready to send. The arguments are in `given` from the position `from` on.
    */
   tryRead(
     name: string,
@@ -79,14 +79,14 @@ export class AcceleratedClient {
   ): unknown {
     const { cache, reads } = this.#shared;
     const read = reads.get(name);
-    if (!read || !cache || this.#isInTransaction) return unknown;
+    if (!read || !cache || this.#isInTransaction) return needsNode;
     const state = this.#state;
     if (state === 'unknown' || (state === 'failed' && ++this.#readsSinceQuery > readsUntilRetry)) this.#queryState();
     // A read must see the earlier writes of its client, and nothing older than its earlier reads.
     if (typeof state !== 'string' && !(state instanceof Promise) && this.#library.isIdle())
       try {
         const reply = cache.read(read, given, from, state.database);
-        if (reply !== unknown) {
+        if (reply !== needsNode) {
           const value = toClientReply(reply, shapeOf(state));
           cache.countServed(read);
           return value;
@@ -95,7 +95,7 @@ export class AcceleratedClient {
         // Only the library can decode this reply.
       }
     cache.countSent();
-    return unknown;
+    return needsNode;
   }
 
   /** Tracks a command's effect on the connection. Call this before the command is sent to the node. */

@@ -22,7 +22,7 @@ const maxBytes = 1_048_576;
 const gcThresholdFactor = 4;
 
 /** Returned when a command must be sent to the node. */
-export const unknown: unique symbol = Symbol('this read must be served by the node');
+export const needsNode: unique symbol = Symbol('this read must be served by the node');
 
 /** The application thread's view of the cache. It reads the shared store under the node's lease. */
 export class ApplicationCache {
@@ -38,7 +38,7 @@ export class ApplicationCache {
   #arrived: SharingMessage | undefined;
   /** The keys that the current command has read. `isComplete` is false if the node must read any of them. */
   #access = { keys: [] as Uint8Array[], hits: 0, bytes: 0, isComplete: true };
-  /** Undefined if nothing was read since the last report. */
+  /** The read statistics since the last report, or undefined if there were no reads. */
   #counts: { calls: Map<string, number>; sent: number; hits: number; misses: number } | undefined;
 
   constructor(
@@ -71,26 +71,29 @@ export class ApplicationCache {
     storePort.unref();
   }
 
-  /** Call it when another cache replaces this one. The listener of the port would keep the whole store alive. */
+  /**
+   * Detaches from the store when another cache replaces this one. The port's listener would otherwise keep the whole
+   * store alive.
+   */
   close(): void {
     this.#storePort.off('message', this.#onMessage);
     this.#storePort.once('close', freeUnused).close();
   }
 
   /** Runs a read whose arguments are in `given` from the position `from` on. The caller counts it. */
-  read(read: ApplicationRead, given: readonly unknown[], from: number, database: number): RespReply | typeof unknown {
-    if (this.#numbers.load(Shared.needsAll) === 1) return unknown;
+  read(read: ApplicationRead, given: readonly unknown[], from: number, database: number): RespReply | typeof needsNode {
+    if (this.#numbers.load(Shared.needsAll) === 1) return needsNode;
     const access = { keys: [], hits: 0, bytes: 0, isComplete: true };
     this.#access = access;
     try {
       const args = read.argumentsOf(given, from, database);
-      if (!args) return unknown;
+      if (!args) return needsNode;
       const run = (): RespReply => read.run(args, database, this.#find, this.#reader);
       const outcome = read.hasOneKey ? ({ result: run() } as const) : this.#reader.together<RespReply>(run);
-      return outcome && access.isComplete ? outcome.result : unknown;
+      return outcome && access.isComplete ? outcome.result : needsNode;
     } catch {
       // The node will hit the same error and report it.
-      return unknown;
+      return needsNode;
     }
   }
 

@@ -1,11 +1,11 @@
 import type { EventEmitter } from 'node:events';
 import { AcceleratedClient, type Acceleration, type Connection } from './accelerated-client.js';
-import { unknown } from './application-cache.js';
+import { needsNode } from './application-cache.js';
 import type { ReplyShape } from './reply-shape.js';
 
 interface Command {
   readonly name: string;
-  /** With the key prefix. */
+  /** The arguments. Keys already include the client's `keyPrefix`. */
   readonly args: readonly unknown[];
   readonly promise: Promise<unknown>;
   /** Converts buffers to strings if the method returns text, and applies the reply transformers. */
@@ -72,8 +72,8 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
       socket = client.stream;
       accelerated.reset();
     }
-    const reply = !stream && isReady() ? accelerated.tryRead(command.name, command.args, 0, shapeOf) : unknown;
-    if (reply === unknown) {
+    const reply = !stream && isReady() ? accelerated.tryRead(command.name, command.args, 0, shapeOf) : needsNode;
+    if (reply === needsNode) {
       accelerated.beforeSend(command.name);
       return sendCommand.call(client, command, stream, ...rest);
     }

@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events';
 import { AcceleratedClient, type Acceleration, type Connection } from './accelerated-client.js';
-import { unknown } from './application-cache.js';
+import { needsNode } from './application-cache.js';
 import type { ReplyShape } from './reply-shape.js';
 
 interface CommandOptions {
@@ -30,7 +30,7 @@ interface NodeRedis extends EventEmitter {
 }
 
 /** The methods that use the connection without `sendCommand`, and the commands that they stand for. */
-const bypassing: Readonly<Record<string, string>> = {
+const bypassingMethods: Readonly<Record<string, string>> = {
   SUBSCRIBE: 'subscribe',
   subscribe: 'subscribe',
   PSUBSCRIBE: 'subscribe',
@@ -53,7 +53,7 @@ const bypassing: Readonly<Record<string, string>> = {
 };
 
 /** The key of bulk strings in a `typeMapping`. */
-const bulk = String('$'.charCodeAt(0));
+const bulkStringType = String('$'.charCodeAt(0));
 
 export function isNodeRedis(client: object): client is NodeRedis {
   const { sendCommand, _executeMulti, _executePipeline, duplicate, socketEpoch, _self } = client as Partial<NodeRedis>;
@@ -63,7 +63,7 @@ export function isNodeRedis(client: object): client is NodeRedis {
   return hasMethods && typeof socketEpoch === 'number' && _self !== undefined;
 }
 
-/** `base` is the `_self` of a client. */
+/** Patches a node-redis client to serve reads locally. `base` is the client's `_self`. */
 export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void {
   const { sendCommand, duplicate } = base;
   const query = (args: readonly string[]): Promise<unknown> => sendCommand.call(base, args, { typeMapping: {} });
@@ -100,8 +100,8 @@ export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void
       mapPrototype,
     });
     const mayRead = hasBuffers !== undefined && base.isOpen && base.isReady;
-    const reply = mayRead ? accelerated.tryRead(name, args, 1, shapeOf) : unknown;
-    if (reply !== unknown) return new Promise((resolve) => accelerated.replies.add(() => resolve(reply)));
+    const reply = mayRead ? accelerated.tryRead(name, args, 1, shapeOf) : needsNode;
+    if (reply !== needsNode) return new Promise((resolve) => accelerated.replies.add(() => resolve(reply)));
     accelerated.beforeSend(name);
     return track(sendCommand.call(this, args, options));
   };
@@ -113,7 +113,7 @@ export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void
     };
   }
   const methods = base as unknown as Record<string, (...args: unknown[]) => unknown>;
-  for (const [method, name] of Object.entries(bypassing)) {
+  for (const [method, name] of Object.entries(bypassingMethods)) {
     const run = methods[method];
     if (!run) continue;
     methods[method] = function (...args) {
@@ -135,15 +135,15 @@ function returnsBuffers(
   own: CommandOptions | undefined,
   defaults: readonly (CommandOptions | undefined)[],
 ): boolean | undefined {
-  if (isSpecial(own) || defaults.some(isSpecial)) return undefined;
+  if (preventsAcceleration(own) || defaults.some(preventsAcceleration)) return undefined;
   const mapping = own?.typeMapping;
   // The versions differ in which defaults apply to a command without options.
   if (!mapping) return defaults.some((options) => options?.typeMapping) ? undefined : false;
   const types = Object.keys(mapping);
   if (types.length === 0) return false;
-  return types.length === 1 && mapping[bulk] === Buffer ? true : undefined;
+  return types.length === 1 && mapping[bulkStringType] === Buffer ? true : undefined;
 }
 
-function isSpecial(options: CommandOptions | undefined): boolean {
+function preventsAcceleration(options: CommandOptions | undefined): boolean {
   return Boolean(options && (options.abortSignal?.aborted || options.asap || options.chainId || options.prelude));
 }

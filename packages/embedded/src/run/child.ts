@@ -2,13 +2,13 @@ import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import spawn from 'cross-spawn';
 import { repeatedSignalMs } from 'dcache/embedding/application';
-import type { RunLine } from './command-line.js';
+import type { RunCommandLine } from './command-line.js';
 import { GroupWatcher } from './group-watcher.js';
 import { printNotice } from './output.js';
 import { namesOf, ProcessTree } from './process-tree.js';
 
 /** An exit code, or the signal that has ended a process. */
-export type Ending = number | NodeJS.Signals;
+export type ExitStatus = number | NodeJS.Signals;
 
 const forwardedSignals: readonly NodeJS.Signals[] =
   process.platform === 'win32'
@@ -55,10 +55,10 @@ function isExecutable(path: string): boolean {
  * Aborting `stop` terminates it. Rejects with a `CommandError` if it cannot be started.
  */
 export async function runChild(
-  [file, ...args]: RunLine['command'],
+  [file, ...args]: RunCommandLine['command'],
   env: NodeJS.ProcessEnv,
   stop: AbortSignal,
-): Promise<Ending> {
+): Promise<ExitStatus> {
   const tree = new ProcessTree();
   const pending = new Set<NodeJS.Signals>();
   const forwardSignal = async (signal: NodeJS.Signals): Promise<void> => {
@@ -79,7 +79,7 @@ export async function runChild(
     else if (tree.root !== undefined) spawn.sync('taskkill', ['/f', '/t', '/pid', String(tree.root)]);
     setTimeout(() => tree.kill(), graceMs).unref();
   });
-  const ending = await new Promise<Ending>((resolve, reject) => {
+  const exitStatus = await new Promise<ExitStatus>((resolve, reject) => {
     child.once('error', (error: NodeJS.ErrnoException) => reject(new CommandError(file, error.code === 'ENOENT')));
     child.once('exit', (code, signal) => resolve(signal ?? code!));
   });
@@ -95,5 +95,5 @@ export async function runChild(
   watcher = undefined;
   // Let the user interrupt a long shutdown with Ctrl-C.
   setTimeout(() => process.off('SIGINT', forwardSignal), repeatedSignalMs).unref();
-  return ending;
+  return exitStatus;
 }

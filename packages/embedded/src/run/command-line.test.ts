@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { known } from '../resolved-options.js';
-import { parseRunLine } from './command-line.js';
+import { parseRunCommandLine } from './command-line.js';
 import { nodeFlags } from './flags.js';
 
-const parse = (line: string, env = {}) => parseRunLine(line.split(' '), env);
+const parse = (line: string, env = {}) => parseRunCommandLine(line.split(' '), env);
 
 test('each option of embedRedis that can be written is a flag and a variable', () => {
   const samples = nodeFlags.map(({ name, choices }) => [name, choices?.[0] ?? '1'] as const);

@@ -12,10 +12,10 @@ import {
 } from 'dcache/embedding/command-line';
 import type { EmbeddedOptions } from '../options.js';
 import { expandSettings, variablesInDotenv } from './env-files.js';
-import { overriddenVariables, parseVariables, usualVariables } from './environment.js';
+import { defaultVariables, overriddenVariables, parseVariables } from './environment.js';
 import { flags, nodeFlags } from './flags.js';
 
-export interface RunLine {
+export interface RunCommandLine {
   readonly options: EmbeddedOptions;
   /** The program and its arguments. */
   readonly command: readonly [string, ...string[]];
@@ -28,7 +28,7 @@ export interface RunLine {
 }
 
 const epilogue = `
-The command receives ${Object.keys(usualVariables).join(', ')}.
+The command receives ${Object.keys(defaultVariables).join(', ')}.
 Set the password with DCACHE_SECRET. You can also set each flag in the
 environment (--data-dir as DCACHE_DATA_DIR). Flags take precedence.
 
@@ -42,27 +42,12 @@ Examples:
   dcache run --backup s3://bucket/app \\
     --env 'QUEUE_BULL_REDIS_PORT={port}' -- n8n start`;
 
-/** Throws a `TypeError`, or a `CommanderError` after it has printed the help or an error. */
-export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessEnv): RunLine {
-  const { own, command } = splitArguments(args);
-  const [file, ...rest] = command;
-  if (own.some((arg) => /^--?(secret|password)(=|$)/.test(arg)))
-    throw new TypeError(
-      'command-line arguments are visible to all users of this machine; provide the secret in DCACHE_SECRET or --secret-file',
-    );
-  const program = newProgram('dcache run', epilogue)
-    .description('Starts a Redis-compatible node and runs a command that uses it.')
-    .usage('[options] [--] command [arguments]')
-    .allowExcessArguments()
-    .passThroughOptions();
-  addFlags(program, flags, () => 'Options:');
-  parseArguments(program, own.some((arg) => /^-(h|-help)$/.test(arg)) ? [...own, ...command] : own);
-  if (!file || program.args.length > 0)
-    throw new TypeError(
-      'the command is missing; specify it after the options, as in: dcache run --data-dir ./data -- node server.js',
-    );
-
-  const given = flagValues(program, flags);
+/**
+ * Parses the arguments and environment of `dcache run`. Throws a `TypeError`, or a `CommanderError` after it has
+ * printed the help or an error.
+ */
+export function parseRunCommandLine(args: readonly string[], inherited: NodeJS.ProcessEnv): RunCommandLine {
+  const { given, command } = parseFlags(args);
   const warnings: string[] = [];
   const warn = (text: string): void => void warnings.push(text);
   const { loaded, direct } = expandSettings(given, inherited, warn);
@@ -101,12 +86,35 @@ export function parseRunLine(args: readonly string[], inherited: NodeJS.ProcessE
   const quiet = flags.find(({ name }) => name === 'quiet')!;
   return {
     options,
-    command: [file, ...rest],
-    variables: { ...usualVariables, ...Object.fromEntries(named) },
+    command,
+    variables: { ...defaultVariables, ...Object.fromEntries(named) },
     loaded,
     isQuiet: parseSetting(quiet, values.get('quiet') ?? 'false') === true,
     warnings: [...warnings, ...variables.warnings, ...environmentWarnings(environment, given)],
   };
+}
+
+/** Returns the given flags and the command that follows them. */
+function parseFlags(args: readonly string[]) {
+  const { own, command } = splitArguments(args);
+  const [file, ...rest] = command;
+  if (own.some((arg) => /^--?(secret|password)(=|$)/.test(arg)))
+    throw new TypeError(
+      'command-line arguments are visible to all users of this machine; provide the secret in DCACHE_SECRET or --secret-file',
+    );
+  const program = newProgram('dcache run', epilogue)
+    .description('Starts a Redis-compatible node and runs a command that uses it.')
+    .usage('[options] [--] command [arguments]')
+    .allowExcessArguments()
+    .passThroughOptions();
+  addFlags(program, flags, () => 'Options:');
+  parseArguments(program, own.some((arg) => /^-(h|-help)$/.test(arg)) ? [...own, ...command] : own);
+  if (!file || program.args.length > 0)
+    throw new TypeError(
+      'the command is missing; specify it after the options, as in: dcache run --data-dir ./data -- node server.js',
+    );
+
+  return { given: flagValues(program, flags), command: [file, ...rest] as const };
 }
 
 /** The command begins after `--`, which PowerShell removes, or at the first word that belongs to no flag. */
@@ -137,10 +145,12 @@ function environmentWarnings(environment: NodeJS.ProcessEnv, given: ReadonlyMap<
   if (overridden.length > 0) warnings.push(`overriding ${overridden.join(', ')} so that the command uses this Redis`);
   if (environment['DCACHE_SECRET'] === '' && !hasFlag('DCACHE_SECRET') && !environment['DCACHE_SECRET_FILE'])
     warnings.push(
-      'DCACHE_SECRET is empty, so every user of this machine can read and change the data; set or unset it',
+      'DCACHE_SECRET is empty, so every user of this machine can read and change the data; provide a secret, or remove the variable if this is intended',
     );
   if (environment['DCACHE_BACKUP_KEY']?.trim() === '' && !hasFlag('DCACHE_BACKUP_KEY'))
-    warnings.push('DCACHE_BACKUP_KEY is empty, so the backup is not encrypted; set or unset it');
+    warnings.push(
+      'DCACHE_BACKUP_KEY is empty, so the backup is not encrypted; provide a key, or remove the variable if this is intended',
+    );
   return warnings;
 }
 

@@ -5,7 +5,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { temporaryDirectory } from '@dcache/testing';
-import { parseRunLine } from './command-line.js';
+import { parseRunCommandLine } from './command-line.js';
 
 const directory = temporaryDirectory('dcache-files-');
 const secret = '0123456789abcdef0123';
@@ -13,7 +13,7 @@ const secret = '0123456789abcdef0123';
 function parse(flag: string, content: string | Buffer, environment = {}) {
   const file = join(directory, 'file');
   writeFileSync(file, content);
-  const line = parseRunLine([flag, file, 'x'], environment);
+  const line = parseRunCommandLine([flag, file, 'x'], environment);
   return { ...line.options, loaded: line.loaded, warnings: line.warnings.join('\n') };
 }
 

@@ -24,7 +24,7 @@ interface Assignment {
 }
 
 /** Variables for which a deployment may depend on earlier versions not expanding placeholders in `--env-file`. */
-const identifying = ['DCACHE_SECRET', 'DCACHE_DATA_DIR', 'DCACHE_BACKUP'];
+const formerlyLiteralVariables = ['DCACHE_SECRET', 'DCACHE_DATA_DIR', 'DCACHE_BACKUP'];
 
 export interface Expanded {
   /**
@@ -54,8 +54,8 @@ export function expandSettings(
   const assignments = new Map(all.filter(([name, { flag }]) => flag === 'env-file' || isDcacheVariable(name)));
   const file = Object.fromEntries(all.map(([name, { text }]) => [name, text]));
   const overridden = new Set([...given.keys()].map(variableName));
-  const own = [...assignments].filter(([name]) => isDcacheVariable(name) && !overridden.has(name));
-  const fileSettings = own.flatMap(([name, assignment]) => valuesOf(name, assignment));
+  const nodeAssignments = [...assignments].filter(([name]) => isDcacheVariable(name) && !overridden.has(name));
+  const fileSettings = nodeAssignments.flatMap(([name, assignment]) => valuesOf(name, assignment));
   const { effective, warnings } = withoutPlaceholders([...fileSettings, ...directValues(given, environment)], {
     environment: Object.fromEntries(Object.entries(environment).filter(([name]) => !Object.hasOwn(file, name))),
     file,
@@ -63,7 +63,7 @@ export function expandSettings(
   });
   for (const warning of warnings) warn(warning);
   const loaded = Object.fromEntries(Array.from(assignments, ([name, { text }]) => [name, text]));
-  for (const [name, assignment] of own) {
+  for (const [name, assignment] of nodeAssignments) {
     loaded[name] = effective.flatMap(({ setting, written }) => (setting.name === name ? written : [])).join(' ');
     checkLoaded(name, assignment, loaded[name], warn);
   }
@@ -163,7 +163,12 @@ function checkLoaded(name: string, { text, place, flag }: Assignment, value: str
     const mistake = !secret.includes('${') && tokenMistake(secret);
     if (mistake) warn(`${name} (${place}) is used literally, but ${mistake}`);
   }
-  if (value !== text.trim().replace(/\s+/g, ' ') && value !== text && flag === 'env-file' && identifying.includes(name))
+  if (
+    value !== text.trim().replace(/\s+/g, ' ') &&
+    value !== text &&
+    flag === 'env-file' &&
+    formerlyLiteralVariables.includes(name)
+  )
     warn(
       `${name} (${place}) contains a placeholder that is now expanded; versions before 0.7.0 used it literally. ` +
         `To keep the literal text, set ${name} in the environment. To confirm the change, use --dotenv`,

@@ -5,7 +5,7 @@ import type { EmbeddedOptions, EmbeddedRedis } from '../options.js';
 
 type Variables = Readonly<Record<string, string>>;
 
-export const usualVariables: Variables = {
+export const defaultVariables: Variables = {
   REDIS_URL: '{url}',
   REDIS_HOST: '{host}',
   REDIS_PORT: '{port}',
@@ -36,7 +36,7 @@ export function parseVariables(list: string): [name: string, text: string][] {
 
 /** The variables that point to another Redis, and that the command does not inherit. */
 export function overriddenVariables(environment: NodeJS.ProcessEnv): string[] {
-  return [...Object.keys(usualVariables), ...conflicting].filter((name) => environment[name]);
+  return [...Object.keys(defaultVariables), ...conflicting].filter((name) => environment[name]);
 }
 
 /** Builds the command's environment. Without a secret, the password is set empty to override any inherited value. */

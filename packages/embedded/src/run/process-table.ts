@@ -25,7 +25,7 @@ export function listProcesses(mark: string): ProcessInfo[] {
   return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? (readProcess(Number(name), mark) ?? []) : []));
 }
 
-/** Undefined if the process has ended, and on systems other than Linux. */
+/** Looks up a process. Returns undefined if it has exited, and on systems other than Linux. */
 export function processWithId(pid: number): ProcessInfo | undefined {
   return hasOwnProc() ? readProcess(pid) : undefined;
 }

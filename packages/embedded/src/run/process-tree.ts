@@ -45,8 +45,8 @@ export class ProcessTree {
       return;
     }
     const targets = (root ? [root] : this.#orphans(all)).flatMap((entry) => applicationsBelow(entry, all, signal));
-    const ending = targets.filter(({ caught = -1 }) => isShutdown || !hasSignal(caught, signal));
-    for (const { pid } of new Set([...ending.flatMap((entry) => scriptsAbove(entry, all)), ...targets])) {
+    const terminating = targets.filter(({ caught = -1 }) => isShutdown || !hasSignal(caught, signal));
+    for (const { pid } of new Set([...terminating.flatMap((entry) => scriptsAbove(entry, all)), ...targets])) {
       send(pid, signal);
       if (isShutdown) this.#signalled.add(pid);
     }
@@ -65,7 +65,7 @@ export class ProcessTree {
   async settle(): Promise<ProcessInfo[]> {
     for (let waitedMs = 0; ; waitedMs += pollMs) {
       const all = this.#list();
-      const awaited = this.#awaited(all);
+      const awaited = this.#stopOrphans(all);
       if (all.length === 0 || (awaited.length === 0 && waitedMs >= settleMs)) return all;
       if (waitedMs === reportAfterMs)
         printNotice(`keeping Redis running until these processes exit: ${namesOf(awaited)}`);
@@ -76,7 +76,7 @@ export class ProcessTree {
   /**
    * Returns the orphans that are shutting down, and signals those whose launcher exited without forwarding the signal.
    */
-  #awaited(all: readonly ProcessInfo[]): ProcessInfo[] {
+  #stopOrphans(all: readonly ProcessInfo[]): ProcessInfo[] {
     if (!this.#shutdown) return [];
     const { signal, isForwarded } = this.#shutdown;
     // The background jobs of a script ignore Ctrl-C, and would never end.

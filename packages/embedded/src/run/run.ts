@@ -9,8 +9,8 @@ import cluster from 'node:cluster';
 import { constants } from 'node:os';
 import { askAt, ownerOf } from '@dcache/base/data-directory';
 import { embedWith } from '../embed.js';
-import { CommandError, checkCommand, type Ending, runChild } from './child.js';
-import { parseRunLine, type RunLine } from './command-line.js';
+import { CommandError, checkCommand, type ExitStatus, runChild } from './child.js';
+import { parseRunCommandLine, type RunCommandLine } from './command-line.js';
 import { checkNotNested, commandEnvironment } from './environment.js';
 import { outerLauncher } from './launchers.js';
 import { printNotice, startupLine } from './output.js';
@@ -18,30 +18,30 @@ import { printNotice, startupLine } from './output.js';
 /** The exit code for a fault of the wrapper, as with `env`, `timeout` and `docker run`. */
 const wrapperFailureCode = 125;
 const parentCheckMs = 200;
-const endingSignals = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
+const terminationSignals = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
 /**
  * Signals that the wrapper re-raises if they killed the command. Most others would overwrite the command's core dump.
  */
-const mirrored = new Set<string>([...endingSignals, 'SIGKILL', 'SIGUSR1', 'SIGUSR2', 'SIGALRM']);
+const reraisedSignals = new Set<string>([...terminationSignals, 'SIGKILL', 'SIGUSR1', 'SIGUSR2', 'SIGALRM']);
 
 /** Runs `dcache run` with the arguments after `run`. Returns the exit code, or re-raises the command's fatal signal. */
 export async function run(args: readonly string[]): Promise<number> {
   // A log collector that has closed its pipe must not end the node.
   process.stderr.on('error', () => {});
   try {
-    const line = parseRunLine(args, process.env);
+    const line = parseRunCommandLine(args, process.env);
     Object.assign(process.env, line.loaded);
     checkNotNested(line.options, process.env);
     for (const warning of line.warnings) printNotice(warning);
     checkCommand(line.command[0], line.variables['PATH'] ?? process.env['PATH']);
     checkLauncher(line);
-    const ending = await runWithNode(line);
-    if (typeof ending === 'number') return ending;
+    const exitStatus = await runWithNode(line);
+    if (typeof exitStatus === 'number') return exitStatus;
     // Re-raise the signal, because only that makes a calling shell abort its script. PID 1 survives and uses the exit
     // code.
-    if (mirrored.has(ending) && process.platform !== 'win32')
-      process.removeAllListeners(ending).kill(process.pid, ending);
-    return 128 + constants.signals[ending];
+    if (reraisedSignals.has(exitStatus) && process.platform !== 'win32')
+      process.removeAllListeners(exitStatus).kill(process.pid, exitStatus);
+    return 128 + constants.signals[exitStatus];
   } catch (error) {
     const { exitCode, message } = error as Error & { readonly exitCode?: number };
     // Commander has printed its message. It also throws for the help, with exit code 0.
@@ -51,11 +51,11 @@ export async function run(args: readonly string[]): Promise<number> {
   }
 }
 
-async function runWithNode(line: RunLine): Promise<Ending> {
+async function runWithNode(line: RunCommandLine): Promise<ExitStatus> {
   const { options, command } = line;
   const starting = new AbortController();
   const interrupt = (signal: NodeJS.Signals): void => starting.abort(signal);
-  for (const signal of endingSignals) process.on(signal, interrupt);
+  for (const signal of terminationSignals) process.on(signal, interrupt);
   const { signal } = starting;
   const redis = await embedWith({ ...options, signal }, 'dcache run').catch((error) => {
     if (!signal.aborted) throw error;
@@ -74,18 +74,18 @@ async function runWithNode(line: RunLine): Promise<Ending> {
   }
   const ended = runChild(command, commandEnvironment(line.variables, options, redis), failure.signal);
   // Remove these only after `runChild` has added its own, so that the process always has a listener.
-  for (const name of endingSignals) process.off(name, interrupt);
-  const noteCrash = (ending: Ending): Ending => {
-    if (ending !== 0 && !endingSignals.some((name) => name === ending)) redis.noteCrash();
-    return ending;
+  for (const name of terminationSignals) process.off(name, interrupt);
+  const noteCrash = (exitStatus: ExitStatus): ExitStatus => {
+    if (exitStatus !== 0 && !terminationSignals.some((name) => name === exitStatus)) redis.noteCrash();
+    return exitStatus;
   };
-  const ending = await ended.then(noteCrash).finally(() => redis.stop());
+  const exitStatus = await ended.then(noteCrash).finally(() => redis.stop());
   if (redis.hasLostWrites) printNotice(`acknowledged writes from ${command[0]} may be lost; see the messages above`);
-  return failure.signal.aborted || redis.hasLostWrites ? wrapperFailureCode : ending;
+  return failure.signal.aborted || redis.hasLostWrites ? wrapperFailureCode : exitStatus;
 }
 
 /** Warns if this process was started by a launcher with which it cannot work properly. */
-function checkLauncher({ options }: RunLine): void {
+function checkLauncher({ options }: RunCommandLine): void {
   if (cluster.isWorker)
     printNotice(
       "PM2's cluster mode and node:cluster cannot share a port with the command; start the process manager from dcache run, as in: " +
@@ -113,7 +113,7 @@ function stopWithParent(): void {
 
 /** For the health check of the image: whether the node of a `dcache run` with these arguments responds. */
 export async function isLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
-  const { dataDir } = parseRunLine(args, environment).options;
+  const { dataDir } = parseRunCommandLine(args, environment).options;
   // Without a data directory, the node cannot be found. Assume that it is live, as `dcache run` exits if it fails.
   if (!dataDir) return true;
   const questions = (await ownerOf(dataDir))?.questions;

@@ -86,7 +86,7 @@ export class Claims {
     record.addr = claim.addr;
     record.port = claim.port;
     record.vsn = claim.vsn;
-    record.heir = undefined;
+    record.pendingClaim = undefined;
     if (record.state !== NodeState.alive) this.#setState(record, NodeState.alive);
     if (cameBack) delegate.onAlive(record);
     else if (changed) delegate.onUpdate(record);
@@ -97,7 +97,7 @@ export class Claims {
     const { self, delegate } = this.#context;
     const order = delegate.compareStarts(claim, record);
     if (order === 0) {
-      if (record !== self) record.heir = { claim, heardMs: this.#context.nowMs };
+      if (record !== self) record.pendingClaim = { claim, heardMs: this.#context.nowMs };
       delegate.onConflict(record, claim);
     } else if (record === self) {
       if (order > 0) delegate.onReplaced(claim);
@@ -112,7 +112,7 @@ export class Claims {
    * The member that a claim is about. Undefined if the member is unknown or the claim is outdated. If this member is
    * the subject, its refutation is sent again.
    */
-  #subject(claim: Suspect | Dead): NodeRecord | undefined {
+  #findSubject(claim: Suspect | Dead): NodeRecord | undefined {
     const record = this.#context.table.get(claim.node);
     if (record === undefined || claim.incarnation >= record.incarnation) return record;
     this.#repeatRefutation(record);
@@ -121,7 +121,7 @@ export class Claims {
 
   suspect(claim: Suspect): void {
     const { table, self, timing } = this.#context;
-    const record = this.#subject(claim);
+    const record = this.#findSubject(claim);
     if (record === undefined) return;
     if (record.suspicion !== undefined) {
       if (record.suspicion.confirm(claim.from)) {
@@ -155,7 +155,7 @@ export class Claims {
 
   dead(claim: Dead): void {
     const { self, leaving, delegate } = this.#context;
-    const record = this.#subject(claim);
+    const record = this.#findSubject(claim);
     if (record === undefined) return;
     if (record.state === NodeState.dead || record.state === NodeState.left) return;
     if (record === self) {
@@ -167,10 +167,10 @@ export class Claims {
     record.incarnation = claim.incarnation;
     this.#setState(record, claim.from === claim.node ? NodeState.left : NodeState.dead);
     delegate.onDead(record);
-    const { heir } = record;
-    record.heir = undefined;
+    const { pendingClaim } = record;
+    record.pendingClaim = undefined;
     const { nowMs, timing } = this.#context;
-    if (heir && nowMs - heir.heardMs <= timing.gossipToTheDeadMs) this.alive(heir.claim);
+    if (pendingClaim && nowMs - pendingClaim.heardMs <= timing.gossipToTheDeadMs) this.alive(pendingClaim.claim);
   }
 
   /**
@@ -304,7 +304,7 @@ export function newRecord(name: string, nowMs: number): NodeRecord {
     stateChangeMs: nowMs,
     suspicion: undefined,
     suspicionTimer: undefined,
-    heir: undefined,
+    pendingClaim: undefined,
   };
 }
 

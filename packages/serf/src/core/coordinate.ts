@@ -42,7 +42,7 @@ export class CoordinateClient {
     return this.#own;
   }
 
-  /** Returns false if the coordinate or the round-trip time is invalid, and ignores the sample. */
+  /** Adjusts this member's coordinate with a round-trip sample. Ignores an invalid sample and returns false. */
   update(name: string, other: Coordinate, rttSeconds: number): boolean {
     if (!isValidCoordinate(other) || !(rttSeconds >= 0 && rttSeconds <= maxRttSeconds)) return false;
     const rtt = Math.max(epsilon, this.#median(name, rttSeconds));

@@ -31,7 +31,10 @@ export class EventBuffer {
     this.#minTime = Math.max(this.#minTime, lTime);
   }
 
-  /** Returns whether the event is new. `clockTime` is the clock after it has witnessed the event. */
+  /**
+   * Records an event for deduplication. Returns whether the event is new. `clockTime` is the clock after it has
+   * witnessed the event.
+   */
   add(event: UserEventMessage, clockTime: number): boolean {
     const size = this.#slots.length;
     if (event.lTime < this.#minTime) return false;

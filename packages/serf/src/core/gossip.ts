@@ -20,7 +20,7 @@ export class Gossip {
   readonly #context: SwimContext;
   readonly #gossipTo: (record: NodeRecord) => boolean;
   #stopped = false;
-  #isPlanned = false;
+  #isScheduled = false;
   #nextMs: number;
 
   constructor(context: SwimContext) {
@@ -52,7 +52,7 @@ export class Gossip {
     const messages: SwimMessage[] = [message];
     if (this.#hasQueued) {
       const budget = this.#budgetBytes - compoundPartBytes - codec.sizeOf(message);
-      this.#take(messages, budget);
+      this.#fillPacket(messages, budget);
     }
     effects.send(to, messages, false);
   }
@@ -79,8 +79,8 @@ export class Gossip {
    */
   plan(): void {
     // A member without peers keeps its messages queued.
-    if (this.#isPlanned || this.#stopped || !this.#hasQueued || this.#context.table.size === 1) return;
-    this.#isPlanned = true;
+    if (this.#isScheduled || this.#stopped || !this.#hasQueued || this.#context.table.size === 1) return;
+    this.#isScheduled = true;
     const { timers, timing, nowMs } = this.#context;
     // The times are multiples of the interval after the first one.
     const passed = Math.ceil(Math.max(0, nowMs - this.#nextMs) / timing.gossipIntervalMs);
@@ -89,20 +89,20 @@ export class Gossip {
   }
 
   #gossip(): void {
-    this.#isPlanned = false;
+    this.#isScheduled = false;
     if (this.#stopped) return;
     const { timing, table, effects } = this.#context;
     this.#nextMs += timing.gossipIntervalMs;
     for (const record of table.draw(timing.gossipNodes, this.#gossipTo)) {
       const messages: SwimMessage[] = [];
-      this.#take(messages, this.#budgetBytes);
+      this.#fillPacket(messages, this.#budgetBytes);
       if (messages.length === 0) return;
       effects.send(record, messages, supportsChecksum(record));
     }
   }
 
   /** Adds claims first, then messages of the upper layer if there is space. */
-  #take(into: SwimMessage[], budgetBytes: number): void {
+  #fillPacket(into: SwimMessage[], budgetBytes: number): void {
     const { queue, delegate } = this.#context;
     const used = queue.take(into, budgetBytes, compoundPartBytes, claimLimit(this.#context), maxCompoundParts);
     if (delegate.hasBroadcasts) delegate.takeBroadcasts(into, budgetBytes - used, compoundPartBytes, maxCompoundParts);

@@ -32,7 +32,7 @@ export class Intents {
     if (this.apply(intent)) queues.add(queues.intents, intent, raw);
   }
 
-  /** Returns whether the intent was new. */
+  /** Applies a received join or leave intent. Returns whether it was new. */
   apply(intent: JoinIntent | LeaveIntent): boolean {
     const { name, roster, timers, isLeaving } = this.#setup;
     this.clock.witness(intent.lTime);
@@ -48,7 +48,10 @@ export class Intents {
     return isNew;
   }
 
-  /** Call it after a join. The merged clock is higher than all known times for this name. */
+  /**
+   * Broadcasts this member's join intent. Call it after a join. The merged clock is higher than all known times for
+   * this name.
+   */
   announceJoin(): void {
     this.#announceJoin(this.clock.next());
   }

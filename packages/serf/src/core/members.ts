@@ -19,10 +19,10 @@ export interface NodeRecord extends Endpoint {
   /** Declares the member dead when the suspicion expires. */
   suspicionTimer: Timer | undefined;
   /** A member at another address that also uses this name. It gets the name if this one is declared dead soon. */
-  heir: Heir | undefined;
+  pendingClaim: PendingClaim | undefined;
 }
 
-export interface Heir {
+export interface PendingClaim {
   readonly claim: Alive;
   readonly heardMs: number;
 }

@@ -95,43 +95,43 @@ class Parser {
   }
 
   parse(): Pattern {
-    const pattern = this.#choices();
+    const pattern = this.#parseChoices();
     if (this.#at < this.#text.length) throw new PatternError(`unexpected ) at ${this.#at}`);
     return pattern;
   }
 
-  #choices(): Pattern {
+  #parseChoices(): Pattern {
     if (++this.#depth > maxDepth) throw new PatternError(`groups are nested more than ${maxDepth} levels deep`);
-    const choices = [this.#sequence()];
-    while (this.#take('|')) choices.push(this.#sequence());
+    const choices = [this.#parseSequence()];
+    while (this.#consume('|')) choices.push(this.#parseSequence());
     this.#depth--;
     return choices.length === 1 ? choices[0]! : { kind: 'alternation', choices };
   }
 
-  #sequence(): Pattern {
+  #parseSequence(): Pattern {
     const parts: Pattern[] = [];
     for (let next = this.#peek(); next !== undefined && next !== '|' && next !== ')'; next = this.#peek()) {
-      const part = this.#atom();
-      if (part !== undefined) parts.push(this.#repeated(part));
+      const part = this.#parseAtom();
+      if (part !== undefined) parts.push(this.#parseRepetition(part));
     }
     return parts.length === 1 ? parts[0]! : { kind: 'sequence', parts };
   }
 
-  #repeated(part: Pattern): Pattern {
+  #parseRepetition(part: Pattern): Pattern {
     for (let times = 0; ; times++) {
-      const counts = this.#counts();
+      const counts = this.#parseCounts();
       if (counts === undefined) return part;
       // RE2 rejects `a**`. `a*?` only prefers a shorter match, which does not matter here.
       if (times > 0) throw new PatternError('invalid nested repetition');
-      this.#take('?');
+      this.#consume('?');
       part = { kind: 'repeat', part, min: counts[0], max: counts[1] };
     }
   }
 
-  #counts(): [number, number] | undefined {
-    if (this.#take('*')) return [0, Number.POSITIVE_INFINITY];
-    if (this.#take('+')) return [1, Number.POSITIVE_INFINITY];
-    if (this.#take('?')) return [0, 1];
+  #parseCounts(): [number, number] | undefined {
+    if (this.#consume('*')) return [0, Number.POSITIVE_INFINITY];
+    if (this.#consume('+')) return [1, Number.POSITIVE_INFINITY];
+    if (this.#consume('?')) return [0, 1];
     const counts = /^\{(\d+)(,(\d*))?\}/.exec(this.#text.slice(this.#at, this.#at + 16).join(''));
     if (counts === null) return undefined;
     this.#at += counts[0].length;
@@ -142,7 +142,7 @@ class Parser {
     return [min, max];
   }
 
-  #atom(): Pattern | undefined {
+  #parseAtom(): Pattern | undefined {
     const character = this.#next();
     const { multiLine, dotAll } = this.#flags;
     switch (character) {
@@ -153,11 +153,11 @@ class Parser {
       case '$':
         return { kind: 'anchor', anchor: multiLine ? 'line-end' : 'text-end' };
       case '[':
-        return { kind: 'character', matches: this.#set() };
+        return { kind: 'character', matches: this.#parseSet() };
       case '(':
-        return this.#group();
+        return this.#parseGroup();
       case '\\':
-        return this.#escape();
+        return this.#parseEscape();
       case '*':
       case '+':
       case '?':
@@ -167,16 +167,16 @@ class Parser {
     }
   }
 
-  #group(): Pattern | undefined {
+  #parseGroup(): Pattern | undefined {
     const outer = this.#flags;
-    if (this.#take('?')) {
-      if (this.#take('P') || this.#peek() === '<') {
-        if (!this.#take('<')) throw new PatternError('missing group name after (?P');
+    if (this.#consume('?')) {
+      if (this.#consume('P') || this.#peek() === '<') {
+        if (!this.#consume('<')) throw new PatternError('missing group name after (?P');
         while (this.#next() !== '>');
       } else if (this.#setFlags()) return undefined;
     }
-    const inner = this.#choices();
-    if (!this.#take(')')) throw new PatternError('missing closing )');
+    const inner = this.#parseChoices();
+    if (!this.#consume(')')) throw new PatternError('missing closing )');
     this.#flags = outer;
     return inner;
   }
@@ -196,18 +196,18 @@ class Parser {
     }
   }
 
-  #escape(): Pattern {
+  #parseEscape(): Pattern {
     const character = this.#next();
     if (character === 'b') return { kind: 'anchor', anchor: 'word-boundary' };
     if (character === 'B') return { kind: 'anchor', anchor: 'no-word-boundary' };
     if (character === 'A') return { kind: 'anchor', anchor: 'text-start' };
     if (character === 'z') return { kind: 'anchor', anchor: 'text-end' };
-    if (character === 'Q') return this.#quoted();
+    if (character === 'Q') return this.#parseQuoted();
     const set = this.#escapedSet(character);
     return set === undefined ? this.#literal(this.#escapedCode(character)) : { kind: 'character', matches: set };
   }
 
-  #quoted(): Pattern {
+  #parseQuoted(): Pattern {
     const parts: Pattern[] = [];
     while (this.#peek() !== undefined && !(this.#peek() === '\\' && this.#text[this.#at + 1] === 'E'))
       parts.push(this.#literal(this.#next().codePointAt(0)!));
@@ -245,12 +245,12 @@ class Parser {
     return character.codePointAt(0)!;
   }
 
-  #set(): CharacterTest {
-    const isNegated = this.#take('^');
+  #parseSet(): CharacterTest {
+    const isNegated = this.#consume('^');
     const choices: CharacterTest[] = [];
     for (let isFirst = true; isFirst || this.#peek() !== ']'; isFirst = false) choices.push(this.#setMember());
     this.#at++;
-    const folded = this.#folded(either(choices));
+    const folded = this.#foldCase(either(choices));
     return isNegated ? not(folded) : folded;
   }
 
@@ -282,10 +282,10 @@ class Parser {
   }
 
   #literal(code: number): Pattern {
-    return { kind: 'character', matches: this.#folded(within(code, code)) };
+    return { kind: 'character', matches: this.#foldCase(within(code, code)) };
   }
 
-  #folded(matches: CharacterTest): CharacterTest {
+  #foldCase(matches: CharacterTest): CharacterTest {
     if (!this.#flags.ignoreCase) return matches;
     return (code) => {
       const character = String.fromCodePoint(code);
@@ -307,7 +307,7 @@ class Parser {
     return character;
   }
 
-  #take(character: string): boolean {
+  #consume(character: string): boolean {
     if (this.#text[this.#at] !== character) return false;
     this.#at++;
     return true;

@@ -5,8 +5,8 @@ import { endpointOf, type Gossip } from './gossip.js';
 import type { Suspicion } from './lifeguard.js';
 import { isUp, type NodeRecord, protocolMax } from './members.js';
 import { type Ack, type Endpoint, type IndirectPing, NodeState, type Ping } from './message.js';
-import { Strangers } from './strangers.js';
 import type { Timer } from './timers.js';
+import { UnknownMembers } from './unknown-members.js';
 
 /** The current probe. There is at most one. */
 interface Probe {
@@ -50,8 +50,8 @@ export class Prober {
   readonly #claims: Claims;
   readonly #gossip: Gossip;
   /** Whether pings to the suspected members are scheduled. */
-  #isPlanned = false;
-  readonly #strangers: Strangers;
+  #isScheduled = false;
+  readonly #unknownMembers: UnknownMembers;
   readonly #relayedProbes = new Map<number, RelayedProbe>();
   readonly #suspectPings = new Map<number, SuspectPing>();
   #seqNo = 0;
@@ -64,7 +64,7 @@ export class Prober {
     this.#context = context;
     this.#claims = claims;
     this.#gossip = gossip;
-    this.#strangers = new Strangers(context);
+    this.#unknownMembers = new UnknownMembers(context);
   }
 
   start(): void {
@@ -80,7 +80,7 @@ export class Prober {
 
   stop(): void {
     this.#stopped = true;
-    this.#strangers.stop();
+    this.#unknownMembers.stop();
     this.#endProbe();
   }
 
@@ -98,7 +98,7 @@ export class Prober {
       ping.source ?? from,
       coordinate === undefined ? { type: 'ack', seqNo } : { type: 'ack', seqNo, coordinate },
     );
-    if (!this.#stopped) this.#strangers.notice(ping);
+    if (!this.#stopped) this.#unknownMembers.notice(ping);
   }
 
   onIndirectPing(request: IndirectPing, from: Endpoint): void {
@@ -166,8 +166,8 @@ export class Prober {
    */
   plan(): void {
     const { timers, timing, nowMs, suspects } = this.#context;
-    if (this.#isPlanned || this.#stopped || suspects.size === 0) return;
-    this.#isPlanned = true;
+    if (this.#isScheduled || this.#stopped || suspects.size === 0) return;
+    this.#isScheduled = true;
     timers.at(nowMs + timing.probeTimeoutMs, () => this.#pingSuspects());
   }
 
@@ -177,7 +177,7 @@ export class Prober {
    * refute it. This does not delay the detection of dead members.
    */
   #pingSuspects(): void {
-    this.#isPlanned = false;
+    this.#isScheduled = false;
     if (this.#stopped) return;
     const { timers, timing, nowMs, suspects, effects, self } = this.#context;
     for (const record of suspects) {

@@ -17,7 +17,10 @@ export class QueryBuffer {
     this.#minTime = Math.max(this.#minTime, lTime);
   }
 
-  /** Returns whether the query is new. `clockTime` is the clock after it has witnessed the query. */
+  /**
+   * Records a query for deduplication. Returns whether the query is new. `clockTime` is the clock after it has
+   * witnessed the query.
+   */
   add(query: QueryMessage, clockTime: number): boolean {
     const size = this.#slots.length;
     if (query.lTime < this.#minTime) return false;
@@ -73,15 +76,13 @@ export class PendingQueries {
     this.#byTime.set(lTime, { id, acks: new Set(), responses: new Set() });
   }
 
-  /** Returns whether the query was still open. */
+  /** Stops accepting responses to a query. Returns whether it was still open. */
   close(lTime: number): boolean {
     return this.#byTime.delete(lTime);
   }
 
-  /**
-   * The kind of a response. Undefined if its query is closed or its sender has already sent a response of this kind.
-   */
-  take(response: QueryResponse): 'ack' | 'response' | undefined {
+  /** Records a response and returns its kind. Returns undefined for a duplicate, or if the query is closed. */
+  record(response: QueryResponse): 'ack' | 'response' | undefined {
     const pending = this.#byTime.get(response.lTime);
     if (pending === undefined || pending.id !== response.id) return undefined;
     const isAck = (response.flags & 1) !== 0;

@@ -53,7 +53,7 @@ export class QueryHandler {
   readonly #setup: QueryHandlerSetup;
   readonly #buffer: QueryBuffer;
   readonly #pending = new PendingQueries();
-  /** The key is `lTime:id`. */
+  /** Received queries that can still be answered, keyed by `lTime:id`. */
   readonly #open = new Map<string, QueryMessage>();
 
   constructor(setup: QueryHandlerSetup) {
@@ -134,7 +134,7 @@ export class QueryHandler {
 
   receiveResponse(response: QueryResponse): void {
     const { lTime, id, from, payload } = response;
-    const kind = this.#pending.take(response);
+    const kind = this.#pending.record(response);
     if (kind === 'ack') this.#setup.effects.event({ type: 'query-ack', lTime, id, from });
     else if (kind === 'response') this.#setup.effects.event({ type: 'query-response', lTime, id, from, payload });
   }

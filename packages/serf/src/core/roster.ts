@@ -132,7 +132,7 @@ export class Roster {
     }
   }
 
-  /** Returns whether the intent was new and must be rebroadcast. */
+  /** Applies a join intent. Returns whether it was new and must be rebroadcast. */
   join(intent: JoinIntent, nowMs: number): boolean {
     const row = this.#rows.get(intent.node);
     if (row === undefined) return this.#buffer(intent.node, { kind: 'join', lTime: intent.lTime, heardMs: nowMs });
@@ -142,7 +142,7 @@ export class Roster {
     return true;
   }
 
-  /** Returns whether the intent was new. The caller handles intents about itself, and `prune`. */
+  /** Applies a leave intent and returns whether it was new. The caller handles intents about itself, and `prune`. */
   leave(intent: LeaveIntent, nowMs: number): boolean {
     const row = this.#rows.get(intent.node);
     if (row === undefined) return this.#buffer(intent.node, { kind: 'leave', lTime: intent.lTime, heardMs: nowMs });

@@ -2,6 +2,7 @@ import type { Random } from '@dcache/base';
 import type { Timing } from './config.js';
 import type { MessageCodec, SwimCounters } from './context.js';
 import { CoordinateClient } from './coordinate.js';
+import { SerfDelegate } from './delegate.js';
 import { EffectSink, type Effects } from './effects.js';
 import { makeSerfState, mergeSerfState, type UpperLayer } from './exchange.js';
 import { Intents } from './intents.js';
@@ -9,7 +10,6 @@ import { Leaving } from './leaving.js';
 import type { NodeRecord } from './members.js';
 import type { Coordinate, Endpoint, PushPullState, SwimMessage, Tags } from './message.js';
 import { QueryHandler, type QueryRequest } from './query-handler.js';
-import { Reports } from './reports.js';
 import { type Member, Roster } from './roster.js';
 import { SerfQueues } from './serf-queues.js';
 import { Swim } from './swim.js';
@@ -60,7 +60,7 @@ export class SerfCore {
   readonly #queries: QueryHandler;
   readonly #coordinates: CoordinateClient;
   readonly #leaving: Leaving;
-  readonly #reports: Reports;
+  readonly #delegate: SerfDelegate;
   readonly #swim: Swim;
   #tags: Tags;
 
@@ -82,7 +82,7 @@ export class SerfCore {
     });
     this.#events = new UserEvents(timing, this.#queues, this.#effects);
     this.#coordinates = new CoordinateClient(random);
-    this.#reports = this.#createReports(setup);
+    this.#delegate = this.#createDelegate(setup);
     this.#swim = this.#createSwim(setup);
     this.#queries = this.#createQueryHandler(setup);
     this.#leaving = new Leaving({
@@ -105,8 +105,8 @@ export class SerfCore {
     });
   }
 
-  #createReports(setup: SerfCoreSetup): Reports {
-    return new Reports({
+  #createDelegate(setup: SerfCoreSetup): SerfDelegate {
+    return new SerfDelegate({
       name: setup.name,
       timers: this.#timers,
       codec: setup.codec,
@@ -130,7 +130,7 @@ export class SerfCore {
       timing: setup.timing,
       codec: setup.codec,
       random: setup.random,
-      delegate: this.#reports,
+      delegate: this.#delegate,
       effects: this.#effects,
       timers: this.#timers,
       packetOverheadBytes: setup.packetOverheadBytes ?? (() => 0),
@@ -306,7 +306,7 @@ export class SerfCore {
     return this.#roster.get(this.#setup.name)!;
   }
 
-  /** The object stays the same when `setAddress` changes it. */
+  /** This member's advertised address. `setAddress` updates the object in place. */
   get endpoint(): Endpoint {
     return this.#swim.self;
   }
@@ -333,7 +333,7 @@ export class SerfCore {
 
   /** Number of relayed responses. */
   get relays(): number {
-    return this.#reports.relays;
+    return this.#delegate.relays;
   }
 
   get queueLengths(): { claims: number; intents: number; queries: number; events: number } {

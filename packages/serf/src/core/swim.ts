@@ -157,7 +157,7 @@ export class Swim {
     this.#claims.announceSelf(meta, done);
   }
 
-  /** Call it before the first message about this member's leave. */
+  /** Marks this member as leaving. Call it before the first message about the leave. */
   depart(): void {
     this.#context.isDeparting = true;
   }

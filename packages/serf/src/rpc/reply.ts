@@ -73,7 +73,7 @@ function writeCounts(out: MsgpackWriter, counts: ReadonlyMap<string, number>): M
   return out;
 }
 
-/** The command line accepts both forms. Go stores IPv4 addresses in four or sixteen bytes. */
+/** Encodes an IP address. The `serf` command line accepts IPv4 addresses in four or sixteen bytes. */
 function addressBytes(address: string): Uint8Array {
   return parseAddress(address) ?? new Uint8Array(0);
 }

@@ -181,17 +181,17 @@ function emptyBody(): RpcBody {
 }
 
 function readTexts(reader: MsgpackReader): string[] {
-  const length = bounded(reader.array());
+  const length = checkLength(reader.array());
   return Array.from({ length }, () => reader.text());
 }
 
 function readTextMap(reader: MsgpackReader): Map<string, string> {
   const map = new Map<string, string>();
-  for (let left = bounded(reader.map()); left > 0; left--) map.set(reader.text(), reader.text());
+  for (let left = checkLength(reader.map()); left > 0; left--) map.set(reader.text(), reader.text());
   return map;
 }
 
-function bounded(length: number): number {
+function checkLength(length: number): number {
   if (length > maxElements) throw new WireError(`request has ${length} elements; the limit is ${maxElements}`);
   return length;
 }

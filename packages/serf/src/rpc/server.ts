@@ -3,7 +3,7 @@ import { formatAddress } from '@dcache/base';
 import { SerfError } from '../errors.js';
 import { parseHostPort } from '../host.js';
 import type { Serf } from '../node.js';
-import { QueryRegister } from './query-register.js';
+import { QueryRegistry } from './query-registry.js';
 import { RpcSession } from './session.js';
 
 export interface AgentRpcOptions {
@@ -33,7 +33,7 @@ export async function startAgentRpc(serf: Serf, options: AgentRpcOptions = {}): 
   const bind = parseHostPort(text, defaultPort);
   if (bind === undefined) throw new TypeError(`bind must be host:port, got ${JSON.stringify(text)}`);
   const sockets = new Set<Socket>();
-  const queries = new QueryRegister();
+  const queries = new QueryRegistry();
   const server = createServer({ noDelay: true }, (socket) => {
     if (sockets.size >= maxClients) {
       socket.destroy();

@@ -5,7 +5,7 @@ import type { Member } from '../core/roster.js';
 import type { KeyReport } from '../keys.js';
 import type { Serf } from '../node.js';
 import type { MsgpackWriter } from '../wire/msgpack.js';
-import type { QueryRegister } from './query-register.js';
+import type { QueryRegistry } from './query-registry.js';
 import { header, writeCoordinateReply, writeKeyReport, writeMembers, writeSections } from './reply.js';
 import { RequestReader, type RpcRequest } from './request.js';
 import { EventStream, LogStream, type RpcStream } from './streams.js';
@@ -21,7 +21,7 @@ const maxWaiting = 256;
 export interface SessionSetup {
   readonly serf: Serf;
   readonly authKey: string | undefined;
-  readonly queries: QueryRegister;
+  readonly queries: QueryRegistry;
 }
 
 /** The connection of one RPC client. */
@@ -92,7 +92,7 @@ export class RpcSession {
         this.#send(writeMembers(header(seq).map(1).text('Members'), serf.members()));
         break;
       case 'members-filtered': {
-        const members = serf.members().filter((member) => isWanted(member, body));
+        const members = serf.members().filter((member) => matchesFilters(member, body));
         this.#send(writeMembers(header(seq).map(1).text('Members'), members));
         break;
       }
@@ -155,7 +155,7 @@ export class RpcSession {
         this.#sendReport(seq, await serf.keys.list());
         break;
       case 'stats':
-        this.#send(writeSections(header(seq), sections(serf)));
+        this.#send(writeSections(header(seq), statsSections(serf)));
         break;
       case 'get-coordinate':
         this.#send(writeCoordinateReply(header(seq), serf.coordinate(body.node)));
@@ -165,7 +165,10 @@ export class RpcSession {
     }
   }
 
-  /** The first response confirms the query. Acks and responses follow with the same number, then `done`. */
+  /**
+   * Runs a query for the client. The first response confirms the query. Acks and responses follow with the same number,
+   * then `done`.
+   */
   async #query(seq: number, body: RpcRequest['body']): Promise<void> {
     if (body.name.startsWith('_serf_') && body.name !== '_serf_ping')
       throw new Error(`Queries cannot contain the '_serf_' prefix`);
@@ -208,8 +211,8 @@ export class RpcSession {
   }
 }
 
-/** The filters of `serf members` are anchored, unlike those of a query. */
-function isWanted(member: Member, body: RpcRequest['body']): boolean {
+/** Whether a member matches the filters of `serf members`. They are anchored, unlike those of a query. */
+function matchesFilters(member: Member, body: RpcRequest['body']): boolean {
   const matches = (expression: string, value: string): boolean =>
     expression === '' || matchesPattern(`^(?:${expression})$`, value);
   if (!matches(body.name, member.name) || !matches(body.status, member.status)) return false;
@@ -217,7 +220,7 @@ function isWanted(member: Member, body: RpcRequest['body']): boolean {
   return true;
 }
 
-function sections(serf: Serf): Record<string, Map<string, string>> {
+function statsSections(serf: Serf): Record<string, Map<string, string>> {
   const stats = serf.stats();
   const texts = (values: Record<string, unknown>): Map<string, string> =>
     new Map(Object.entries(values).map(([key, value]) => [key, String(value)]));

@@ -3,7 +3,7 @@ import type { Member } from '../core/roster.js';
 import type { Serf, SerfEvents } from '../node.js';
 import type { IncomingQuery } from '../query.js';
 import type { MsgpackWriter } from '../wire/msgpack.js';
-import type { QueryRegister } from './query-register.js';
+import type { QueryRegistry } from './query-registry.js';
 import { writeMembers, writeQuery, writeUserEvent } from './reply.js';
 
 export interface RpcStream {
@@ -22,7 +22,7 @@ export class EventStream implements RpcStream {
   constructor(
     serf: Serf,
     types: string,
-    queries: QueryRegister,
+    queries: QueryRegistry,
     send: (write: (out: MsgpackWriter) => MsgpackWriter) => void,
   ) {
     this.#subscriptions = new Subscriptions(serf);

@@ -4,7 +4,7 @@ import { MessageType } from './swim-message.js';
 
 const lzwAlgorithm = 0;
 
-/** `09` and the map {Algo, Buf}. The compressed message has its own type byte. */
+/** Compresses a message, including its type byte. The result is type `09` followed by the map {Algo, Buf}. */
 export function compressMessage(message: Uint8Array): Uint8Array {
   const out = new MsgpackWriter().u8(MessageType.compress).map(2);
   return out.text('Algo').int(lzwAlgorithm).text('Buf').raw(lzwEncode(message)).copy();

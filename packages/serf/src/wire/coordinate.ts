@@ -13,7 +13,7 @@ export function encodeCoordinate(coordinate: Coordinate): Uint8Array {
   return out.copy();
 }
 
-/** Undefined if the payload is empty, invalid or has another version. The ack is valid without it. */
+/** Decodes the optional coordinate in an ack. Returns undefined if it is missing, invalid or of another version. */
 export function decodeCoordinate(payload: Uint8Array): Coordinate | undefined {
   if (payload[0] !== payloadVersion) return undefined;
   try {

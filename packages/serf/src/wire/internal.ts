@@ -18,7 +18,7 @@ export interface KeyResponse {
 
 const maxListedKeys = 4096;
 
-/** `07` and {Key}. */
+/** Encodes a key request: type `07` followed by the map {Key}. */
 export function encodeKeyRequest(key: Uint8Array): Uint8Array {
   return new MsgpackWriter().u8(SerfType.keyRequest).map(1).text('Key').raw(key).copy();
 }
@@ -35,7 +35,7 @@ export function decodeKeyRequest(payload: Uint8Array): Uint8Array {
   return key;
 }
 
-/** `08` and {Keys, Message, PrimaryKey, Result}. */
+/** Encodes a key response: type `08` followed by the map {Keys, Message, PrimaryKey, Result}. */
 export function encodeKeyResponse(response: KeyResponse): Uint8Array {
   const out = new MsgpackWriter().u8(SerfType.keyResponse).map(4).text('Keys');
   if (response.keys.length === 0) out.nil();
@@ -67,7 +67,7 @@ export function decodeKeyResponse(payload: Uint8Array): KeyResponse {
   return { ok, message, keys, primary };
 }
 
-/** `06` and the member as this one knows it, or nil. */
+/** Encodes the response to a name conflict query: type `06` followed by the member, or nil if it is unknown. */
 export function encodeConflictResponse(member: Member | undefined, endpoint: Endpoint | undefined): Uint8Array {
   const out = new MsgpackWriter().u8(SerfType.conflictResponse);
   if (member === undefined || endpoint === undefined) return out.nil().copy();

@@ -83,7 +83,7 @@ export class Keyring {
     return Buffer.concat([Uint8Array.of(1), nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
   }
 
-  /** Throws a `WireError` if no key matches. */
+  /** Decrypts a message with any installed key. Throws a `WireError` if no key matches. */
   decrypt(sealed: Uint8Array, aad: Uint8Array = noAad): Uint8Array {
     const version = sealed[0];
     if (version === undefined || sealed.length < encryptionOverheadBytes)
@@ -137,7 +137,7 @@ function algorithm(key: Uint8Array): 'aes-128-gcm' | 'aes-192-gcm' | 'aes-256-gc
   return key.length === 16 ? 'aes-128-gcm' : key.length === 24 ? 'aes-192-gcm' : 'aes-256-gcm';
 }
 
-/** Base64 has at most two padding characters. */
+/** Removes Base64 padding, which is at most two characters. */
 function withoutPadding(text: string): string {
   return text.replace(/={1,2}$/, '');
 }

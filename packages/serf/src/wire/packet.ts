@@ -57,7 +57,10 @@ export function encodePacket(
   return packet;
 }
 
-/** Throws a `WireError` if no part of the datagram is valid. Otherwise returns the errors of invalid parts. */
+/**
+ * Decodes the messages in a datagram and collects the errors of invalid parts. Throws a `WireError` if no part is
+ * valid.
+ */
 export function decodePacket(datagram: Uint8Array, options: PacketOptions): DecodedPacket {
   const { keyring, label } = options;
   let packet = stripLabel(datagram, label);
@@ -110,7 +113,7 @@ function unpack(bytes: Uint8Array, depth: number, into: UnpackState): void {
   }
 }
 
-/** Complete parts are used, even if the last one is incomplete. */
+/** Unpacks a compound message. If it is truncated, the complete parts are still used. */
 function unpackCompound(bytes: Uint8Array, depth: number, into: UnpackState): void {
   const parts = bytes[1];
   if (parts === undefined || bytes.length < 2 + 2 * parts)

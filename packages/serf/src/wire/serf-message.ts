@@ -57,7 +57,7 @@ export function encodeSerf(out: MsgpackWriter, message: SerfMessage): void {
   }
 }
 
-/** The result may contain views of `bytes`, so pass a copy of a packet. */
+/** Decodes a Serf message. The result may contain views of `bytes`, so pass a copy of a packet. */
 export function decodeSerf(bytes: Uint8Array): SerfMessage {
   const reader = new MsgpackReader(bytes, 1);
   const type = bytes[0];

@@ -49,7 +49,7 @@ export function encodeStream(
     .finish();
 }
 
-/** `0d` and the reason. */
+/** Encodes the rejection of a stream: type `0d` followed by the map {Error}. */
 export function encodeRejection(error: string): Uint8Array {
   return new MsgpackWriter().u8(MessageType.error).map(1).text('Error').text(error).copy();
 }
@@ -99,7 +99,7 @@ export class StreamReader {
     const { keyring, label } = this.#options;
     const all = this.#buffer.subarray(0, this.#length);
     if (all.length === 0) return undefined;
-    const bytes = this.#part === 'response' && all[0] !== MessageType.label ? all : this.#unlabelled(all);
+    const bytes = this.#part === 'response' && all[0] !== MessageType.label ? all : this.#stripLabel(all);
     if (bytes === undefined) return undefined;
     if (bytes[0] === MessageType.encrypt) {
       if (keyring === undefined)
@@ -118,7 +118,7 @@ export class StreamReader {
   }
 
   /** The bytes after the label. Undefined until the label is complete. */
-  #unlabelled(all: Uint8Array): Uint8Array | undefined {
+  #stripLabel(all: Uint8Array): Uint8Array | undefined {
     const { label } = this.#options;
     // A label with the wrong length can be detected from the second byte.
     const headBytes = label.length === 0 ? 0 : 2 + label.length;
@@ -133,19 +133,19 @@ export class StreamReader {
       this.#pushPull ??= new PushPullReader();
       const read = this.#pushPull.read(bytes);
       if (read !== undefined) return { type: 'push-pull', state: read.state };
-      return this.#await(bytes, this.#pushPull.neededBytes);
+      return this.#waitForBytes(bytes, this.#pushPull.neededBytes);
     }
     try {
       return readWhole(bytes);
     } catch (error) {
       const isSmall = bytes[0] !== MessageType.compress && bytes[0] !== MessageType.user;
       if (!(error instanceof TruncatedError) || (isSmall && bytes.length > maxSmallBytes)) throw error;
-      return this.#await(bytes, isSmall ? 0 : error.neededBytes);
+      return this.#waitForBytes(bytes, isSmall ? 0 : error.neededBytes);
     }
   }
 
   /** Defers decoding until the message has `neededBytes` bytes. `bytes` is the message so far, without the label. */
-  #await(bytes: Uint8Array, neededBytes: number): undefined {
+  #waitForBytes(bytes: Uint8Array, neededBytes: number): undefined {
     this.#neededBytes = this.#length - bytes.length + neededBytes;
     return undefined;
   }

@@ -28,21 +28,21 @@ const noBytes: Uint8Array = new Uint8Array(0);
 /** Maximum length of a name. The host name of an agent is shorter than 256 bytes. */
 export const maxNameBytes = 1024;
 
-type Simple = Exclude<SwimMessage, { type: 'user' }>;
+type MembershipMessage = Exclude<SwimMessage, { type: 'user' }>;
 
 /** Writes the type byte and the map, with sorted keys as in Go. */
-export function encodeSwim(out: MsgpackWriter, message: Simple): void {
+export function encodeSwim(out: MsgpackWriter, message: MembershipMessage): void {
   switch (message.type) {
     case 'ping': {
       const { source, sourceNode } = message;
-      out.u8(MessageType.ping).map(2 + sourceFields(source, sourceNode));
+      out.u8(MessageType.ping).map(2 + countSourceFields(source, sourceNode));
       out.text('Node').text(message.node).text('SeqNo').int(message.seqNo);
       encodeSource(out, source, sourceNode);
       break;
     }
     case 'indirect-ping': {
       const { source, sourceNode, target } = message;
-      out.u8(MessageType.indirectPing).map(5 + sourceFields(source, sourceNode));
+      out.u8(MessageType.indirectPing).map(5 + countSourceFields(source, sourceNode));
       out.text('Nack').bool(message.nack).text('Node').text(message.node);
       out.text('Port').int(target.port).text('SeqNo').int(message.seqNo);
       encodeSource(out, source, sourceNode);
@@ -75,7 +75,7 @@ export function encodeSwim(out: MsgpackWriter, message: Simple): void {
   }
 }
 
-export function decodeSwim(bytes: Uint8Array): Simple {
+export function decodeSwim(bytes: Uint8Array): MembershipMessage {
   const reader = new MsgpackReader(bytes, 1);
   const type = bytes[0];
   switch (type) {
@@ -138,7 +138,7 @@ export function encodeRow(out: MsgpackWriter, row: NodeRow): void {
   out.text('Port').int(row.port).text('State').int(row.state).text('Vsn').bytes(row.vsn);
 }
 
-function decodePing(reader: MsgpackReader): Simple {
+function decodePing(reader: MsgpackReader): MembershipMessage {
   let node = '';
   let seqNo = 0;
   const source = new SourceReader(reader);
@@ -151,7 +151,7 @@ function decodePing(reader: MsgpackReader): Simple {
   return { type: 'ping', seqNo, node, ...source.fields() };
 }
 
-function decodeIndirectPing(reader: MsgpackReader): Simple {
+function decodeIndirectPing(reader: MsgpackReader): MembershipMessage {
   let node = '';
   let seqNo = 0;
   let nack = false;
@@ -172,7 +172,7 @@ function decodeIndirectPing(reader: MsgpackReader): Simple {
   return { type: 'indirect-ping', seqNo, node, nack, target: { addr, port }, ...source.fields() };
 }
 
-function decodeAck(reader: MsgpackReader): Simple {
+function decodeAck(reader: MsgpackReader): MembershipMessage {
   let seqNo = 0;
   let payload = noBytes;
   reader.struct((key) => {
@@ -236,7 +236,7 @@ class SourceReader {
   }
 }
 
-function sourceFields(source: Endpoint | undefined, sourceNode: string | undefined): number {
+function countSourceFields(source: Endpoint | undefined, sourceNode: string | undefined): number {
   return (source === undefined ? 0 : 2) + (sourceNode === undefined ? 0 : 1);
 }
 

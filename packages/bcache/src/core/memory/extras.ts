@@ -18,7 +18,7 @@ export class Extras {
   #fillTimes: Float64Array = noNumbers;
   #begun: Float64Array = noNumbers;
   #created: Float64Array = noNumbers;
-  /** A single tag needs no array. */
+  /** The tags of each slot. A single tag is stored without an array. */
   #tags: (string | readonly string[] | undefined)[] = [];
 
   constructor(slots: Slots) {
@@ -43,6 +43,7 @@ export class Extras {
     return this.#graces[slot] ?? 0;
   }
 
+  /** Returns the stamp at which this process started its part of the counter, or 0. */
   begunAt(slot: number): number {
     return this.#begun[slot] ?? 0;
   }

@@ -17,7 +17,7 @@ class Pair {
 
   add(key: string): void {
     if (this.map.has(key)) return;
-    const slot = this.slots.take();
+    const slot = this.slots.allocate();
     this.slots.pairs[slot * 2] = key;
     this.index.add(key, slot);
     this.map.set(key, slot);
@@ -27,7 +27,7 @@ class Pair {
     const slot = this.map.get(key);
     if (slot === undefined) return;
     this.index.remove(key, slot);
-    this.slots.give(slot);
+    this.slots.free(slot);
     this.map.delete(key);
   }
 

@@ -53,7 +53,7 @@ export class Slots {
     this.#limit = maxSlots;
   }
 
-  take(): number {
+  allocate(): number {
     if (this.#firstFree >= 0) {
       const slot = this.#firstFree;
       this.#firstFree = this.links[slot * 2]!;
@@ -66,7 +66,7 @@ export class Slots {
     return this.#highWater++;
   }
 
-  give(slot: number): void {
+  free(slot: number): void {
     this.pairs[slot * 2] = undefined;
     this.pairs[slot * 2 + 1] = undefined;
     this.marks[slot] = 0;

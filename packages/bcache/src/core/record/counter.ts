@@ -81,14 +81,14 @@ export function freshCounter(counter: Counter, nowMs: number): Counter {
 }
 
 /** Returns the start stamp of the newest part, or 0 if there is none. Ignores parts created by `set`. */
-export function lastBirthOf(counter: Counter): number {
+export function latestPartStart(counter: Counter): number {
   let last = 0;
   for (const [id, { born }] of counter.parts) if (!isSet(id) && born > last) last = born;
   return last;
 }
 
 /** When the first and the last part expire; 0 for never. */
-export function endsOf(counter: Counter): { readonly firstMs: number; readonly lastMs: number } {
+export function expiryRange(counter: Counter): { readonly firstMs: number; readonly lastMs: number } {
   const ends = [...counter.parts.values()].map(({ expiresAtMs }) => expiresAtMs || Number.POSITIVE_INFINITY);
   const finite = (ms: number): number => (Number.isFinite(ms) ? ms : 0);
   return { firstMs: finite(Math.min(...ends)), lastMs: finite(Math.max(...ends)) };
@@ -136,7 +136,7 @@ export function isCounter(tags: readonly string[]): boolean {
 }
 
 /** Whether this is an application tag rather than an internal tag. */
-export function isOwnTag(tag: string): boolean {
+export function isUserTag(tag: string): boolean {
   return !tag.startsWith(mark);
 }
 
@@ -146,7 +146,7 @@ export function writeCounter({ floor, parts }: Counter, tags: readonly string[])
     [partMark + id, toBase36(born), toBase36(changed - born), amount, toBase36(expiresAtMs)].join(':'),
   );
   const floorTags = floor.rank === 0 ? [] : [rankMark + toBase36(floor.rank)];
-  return tags.filter(isOwnTag).concat(partTags, floorTags, floorMark + toBase36(floor.stamp));
+  return tags.filter(isUserTag).concat(partTags, floorTags, floorMark + toBase36(floor.stamp));
 }
 
 /** Reads what `writeCounter` wrote. Throws a `BytesError` for anything else. */
@@ -155,28 +155,28 @@ export function readCounter(tags: readonly string[]): Counter {
   let rank = 0;
   const parts = new Map<string, Part>();
   for (const tag of tags) {
-    if (tag.startsWith(floorMark)) floor = integer(tag.slice(floorMark.length), tag);
-    else if (tag.startsWith(rankMark)) rank = integer(tag.slice(rankMark.length), tag);
+    if (tag.startsWith(floorMark)) floor = parseBase36(tag.slice(floorMark.length), tag);
+    else if (tag.startsWith(rankMark)) rank = parseBase36(tag.slice(rankMark.length), tag);
     else if (tag.startsWith(partMark)) {
       const [id = '', began, since, amount = '', expires] = tag.slice(partMark.length).split(':');
       if (amount === '' || !Number.isFinite(Number(amount))) throw invalidPartError(tag);
-      const born = integer(began, tag);
+      const born = parseBase36(began, tag);
       parts.set(id, {
         born,
-        changed: born + integer(since, tag),
+        changed: born + parseBase36(since, tag),
         amount: Number(amount),
-        expiresAtMs: integer(expires, tag),
+        expiresAtMs: parseBase36(expires, tag),
       });
     }
   }
   return { floor: { stamp: floor, rank }, parts };
 }
 
-function toBase36(integer: number): string {
-  return Math.ceil(integer).toString(36);
+function toBase36(value: number): string {
+  return Math.ceil(value).toString(36);
 }
 
-function integer(digits: string | undefined, tag: string): number {
+function parseBase36(digits: string | undefined, tag: string): number {
   const value = digits === undefined ? -1 : Number.parseInt(digits, 36);
   if (!Number.isSafeInteger(value) || value < 0) throw invalidPartError(tag);
   return value;

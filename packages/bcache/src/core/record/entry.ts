@@ -6,7 +6,10 @@ import type { Version } from './version.js';
 /** Converts values to bytes and back. */
 export interface ValueCodec {
   encode(value: unknown): Uint8Array;
-  /** Throws an `UnreadableValue` if the application's codec fails, or another error if the bytes are malformed. */
+  /**
+   * Decodes a value. Throws an `UnreadableValue` if the application's codec fails, or another error if the bytes are
+   * malformed.
+   */
   decode(bytes: Uint8Array): Stored;
   /** The memory that a valid encoded value takes once it is decoded, in bytes. At least its length. */
   measure(bytes: Uint8Array): number;
@@ -34,6 +37,7 @@ export interface Extra {
   readonly fillMs: number;
 }
 
+/** Everything that is needed to store an entry. */
 export interface Put extends Version, Stored, Extra {
   readonly bytes: number;
   /** Monotonic time at which the value expires. Infinity for never. */

@@ -28,7 +28,7 @@ export type Formats<M extends Typed> = {
 
 type Fields = Readonly<Record<string, Field<unknown>>>;
 
-/** `u8 type`, then the fields. */
+/** Encodes a message as its type byte followed by its fields. */
 export function encodeFields<M extends Typed>(formats: Formats<M>, message: M, capacityBytes = 64): Uint8Array {
   const writer = new ByteWriter(capacityBytes).u8(message.type);
   const fields = formats[message.type as M['type']] as Fields;
@@ -36,7 +36,7 @@ export function encodeFields<M extends Typed>(formats: Formats<M>, message: M, c
   return writer.finish();
 }
 
-/** Throws a `BytesError` for anything that `encodeFields` does not write. */
+/** Decodes a message. Throws a `BytesError` for anything that `encodeFields` does not write. */
 export function decodeFields<M extends Typed>(formats: Formats<M>, bytes: Uint8Array): M {
   const reader = new ByteReader(bytes);
   const type = reader.u8();

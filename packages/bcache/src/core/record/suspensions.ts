@@ -1,6 +1,6 @@
 import { type Change, maxTags } from './change.js';
 import { clockStepMs, msOf } from './cluster-time.js';
-import { isCounter, lastBirthOf, readCounter, writeCounter } from './counter.js';
+import { isCounter, latestPartStart, readCounter, writeCounter } from './counter.js';
 
 const maxRemembered = 64;
 
@@ -13,7 +13,10 @@ export class Suspensions {
   /** Oldest first. */
   readonly #all: { stamp: number; readonly offsetMs: number }[] = [];
 
-  /** Records up to `stamp` are from before this suspension. `offsetMs` was cluster time minus monotonic time then. */
+  /**
+   * Adds a suspension. Records up to `stamp` predate it. `offsetMs` was cluster time minus monotonic time when it
+   * began.
+   */
   add(stamp: number, offsetMs: number): void {
     // Merge the two oldest suspensions. Records written between them then expire early, which only causes a miss.
     if (this.#all.push({ stamp, offsetMs }) > maxRemembered) this.#all[0]!.stamp = this.#all.splice(1, 1)[0]!.stamp;
@@ -25,7 +28,7 @@ export class Suspensions {
    */
   missedMs({ tags, dot }: Change, currentOffsetMs: number): number {
     if (this.#all.length === 0) return 0;
-    const begun = isCounter(tags) ? lastBirthOf(readCounter(tags)) || dot : dot;
+    const begun = isCounter(tags) ? latestPartStart(readCounter(tags)) || dot : dot;
     const missedMs = (this.#all.find(({ stamp }) => begun <= stamp)?.offsetMs ?? currentOffsetMs) - currentOffsetMs;
     return missedMs > clockStepMs ? Math.round(missedMs) : 0;
   }
@@ -54,15 +57,15 @@ export function withoutLag(record: Change, lagMs: number, nowMs: number): Change
   if (!mark?.startsWith(lagMark)) return undefined;
   // If the writer's clock was wrong, a value still gets no more than its whole TTL.
   const shiftMs = Math.round(Math.min(Number(mark.slice(lagMark.length)) - lagMs, nowMs - msOf(record.dot)));
-  return Math.abs(shiftMs) > clockStepMs ? shifted({ ...record, tags }, shiftMs) : { ...record, tags };
+  return Math.abs(shiftMs) > clockStepMs ? shiftExpiry({ ...record, tags }, shiftMs) : { ...record, tags };
 }
 
 /** Moves all expiry times of a record. */
-export function shifted(record: Change, shiftMs: number): Change {
-  const moved = <Timed extends { readonly expiresAtMs: number }>(timed: Timed): Timed =>
+export function shiftExpiry(record: Change, shiftMs: number): Change {
+  const shift = <Timed extends { readonly expiresAtMs: number }>(timed: Timed): Timed =>
     timed.expiresAtMs === 0 ? timed : { ...timed, expiresAtMs: Math.max(1, timed.expiresAtMs + shiftMs) };
-  if (!isCounter(record.tags)) return moved(record);
+  if (!isCounter(record.tags)) return shift(record);
   const counter = readCounter(record.tags);
-  const parts = new Map(Array.from(counter.parts, ([id, part]) => [id, moved(part)]));
-  return { ...moved(record), tags: writeCounter({ ...counter, parts }, record.tags) };
+  const parts = new Map(Array.from(counter.parts, ([id, part]) => [id, shift(part)]));
+  return { ...shift(record), tags: writeCounter({ ...counter, parts }, record.tags) };
 }

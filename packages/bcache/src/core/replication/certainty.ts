@@ -16,7 +16,7 @@ import type { LastPosition, Position } from './positions.js';
 import { flush } from './send.js';
 
 /** Maximum number of updates that one voucher reads from the log. Each takes about a microsecond. */
-const maxRead = 65_536;
+const maxUpdatesRead = 65_536;
 
 /**
  * Returns a voucher for the records that a peer accepted after reaching these positions, or undefined if the peer does
@@ -30,11 +30,11 @@ export function voucherOf(
   const since = statusOf(entries)?.vouchesSince;
   if (since === undefined) return undefined;
   const { hashedTombstones } = context.store.deletions;
-  let unseen: Unseen | undefined;
+  let unseen: UnseenUpdates | undefined;
   let forgotten = -1;
   return (stamp) => {
     if (stamp < since) return undefined;
-    unseen ??= new Unseen(entries, except);
+    unseen ??= new UnseenUpdates(entries, except);
     // A tombstone dropped since the last call may belong to an update that has not been read yet.
     if (forgotten !== hashedTombstones.forgotten) unseen.catchUp(context);
     forgotten = hashedTombstones.forgotten;
@@ -43,7 +43,7 @@ export function voucherOf(
 }
 
 /** The updates that this node has seen, and a peer has not. */
-class Unseen {
+class UnseenUpdates {
   /** The tombstone hashes of these updates. */
   readonly #hashes = new Set<number>();
   /**
@@ -86,7 +86,7 @@ class Unseen {
     const done = this.#done.get(origin) ?? { seen: 0, dot: 0 };
     if (early.size === 0 && dot <= done.dot) return;
     this.#readCount += Math.max(0, latest - done.seen);
-    if (this.#readCount > maxRead) {
+    if (this.#readCount > maxUpdatesRead) {
       this.#markUnreadable(Infinity);
       return;
     }

@@ -160,7 +160,7 @@ export function encodeMessage(message: Message): Uint8Array {
   return encodeFields(formats, message, message.type === MessageType.stateChunk ? message.body.length + 16 : 64);
 }
 
-/** Throws a `BytesError` for anything that `encodeMessage` does not write. `readBatch` reads updates. */
+/** Decodes any message except updates, which `readBatch` reads. Throws a `BytesError` if it is invalid. */
 export function decodeMessage(bytes: Uint8Array): Message {
   return decodeFields(formats, bytes);
 }
@@ -174,7 +174,7 @@ export function encodeBatch(origin: string, first: number, count: number, run: U
   return { origin, first, count, bytes: writer.finish(), runAt };
 }
 
-/** The batch keeps `bytes`: pass a copy that nothing else uses. */
+/** Reads the header of a batch of updates. The batch retains `bytes`, so pass a copy that nothing else uses. */
 export function readBatch(bytes: Uint8Array): Batch {
   const reader = new ByteReader(bytes, 1);
   const origin = reader.text();

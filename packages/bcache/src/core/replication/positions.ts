@@ -112,12 +112,12 @@ export class Positions {
    * the record.
    */
   receivedOutOfSequence(origin: string, dot: number): void {
-    this.cameAhead(origin, dot);
+    this.noteAhead(origin, dot);
     if (this.#find(origin) !== undefined && !this.hasSeen(origin, dot)) this.get(origin).hasOutOfSequence = true;
   }
 
-  /** A record was merged without its update: from a full state, with a lease, or from the second tier. */
-  cameAhead(origin: string, dot: number): void {
+  /** Notes that a record was merged without its update: from a full state, with a lease, or from the second tier. */
+  noteAhead(origin: string, dot: number): void {
     if (this.hasSeen(origin, dot)) return;
     const name = this.#ahead.size < this.#maxLast || this.#ahead.has(origin) ? origin : otherOrigins;
     if (dot > (this.#ahead.get(name) ?? 0)) this.#ahead.set(name, dot);
@@ -167,7 +167,7 @@ export class Positions {
 
   /** No longer counts the updates above a gap as seen. */
   dropEarly({ origin, early }: Position): void {
-    for (const dot of early.values()) this.cameAhead(origin, dot);
+    for (const dot of early.values()) this.noteAhead(origin, dot);
     early.clear();
   }
 
@@ -183,7 +183,10 @@ export class Positions {
     return this.#table.get(origin) ?? this.#last.get(origin);
   }
 
-  /** If the list is full, the origin that wrote longest ago is dropped, so that all nodes drop the same. */
+  /**
+   * Stores a departed origin's final position. If the list is full, drops the origin with the oldest write, so that all
+   * nodes drop the same one.
+   */
   #rememberLast(origin: string, last: LastPosition): void {
     this.#last.set(origin, last);
     if (this.#last.size <= this.#maxLast) return;

@@ -26,7 +26,7 @@ export function receivePositions(context: ReplicatorContext, from: string, messa
   const voucher = voucherOf(context, entries, own);
   if (voucher !== undefined) context.vouchers.set(from, { origin: entries[0]!.origin, dot: entries[0]!.dot, voucher });
   let needsState = context.isStale;
-  for (const entry of entries) if (compare(context, from, entry)) needsState = true;
+  for (const entry of entries) if (pullMissing(context, from, entry)) needsState = true;
   const readiness = entries[0]?.readiness ?? Readiness.ready;
   const isSource = readiness === Readiness.ready && !isNewPeer;
   context.peerReports.set(from, { readiness, hasData: !isNewPeer, isSource, entries, status: statusOf(entries) });
@@ -45,7 +45,7 @@ export function receivePositions(context: ReplicatorContext, from: string, messa
 /**
  * Requests the updates from one origin that this node is missing. Returns true if only a full state can provide them.
  */
-function compare(context: ReplicatorContext, from: string, entry: PositionEntry): boolean {
+function pullMissing(context: ReplicatorContext, from: string, entry: PositionEntry): boolean {
   const { positions } = context;
   const { origin, seen, dot, reach } = entry;
   if (origin === context.own.origin) return false;

@@ -53,6 +53,7 @@ export class StateDonor {
     return this.#credit > 0;
   }
 
+  /** Allows one more chunk, at the receiver's request. */
   more(nowMs: number): void {
     this.#credit++;
     this.heardAtMs = nowMs;
@@ -95,6 +96,7 @@ export type StatePart = Extract<
   { readonly type: typeof MessageType.stateBegin | typeof MessageType.stateChunk | typeof MessageType.stateEnd }
 >;
 
+/** The receiving side of a full state. It reorders and decodes the chunks. */
 export class StateReceiver {
   readonly id: number;
   readonly from: string;

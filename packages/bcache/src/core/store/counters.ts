@@ -12,13 +12,13 @@ import { clockStepMs } from '../record/cluster-time.js';
 import {
   type Counter,
   cutCounter,
-  endsOf,
+  expiryRange,
   type Floor,
   freshCounter,
   higherFloor,
   isCounter,
-  isOwnTag,
-  lastBirthOf,
+  isUserTag,
+  latestPartStart,
   mergeCounters,
   noCounter,
   readCounter,
@@ -42,14 +42,14 @@ export interface CounterOptions {
 }
 
 /** The result of merging a record if it, or the current value of its key, is a counter. */
-export type Merged =
+export type MergeResult =
   /** The record should replace the current value, like any ordinary record. */
   | 'replace'
   /** The record contains nothing new. */
   | 'late'
   | 'merged';
 
-interface State {
+interface CounterState {
   readonly counter: Counter;
   /** Stamp of the last change; 0 if there is none. */
   readonly stamp: number;
@@ -92,7 +92,7 @@ export class Counters {
    */
   #offsetAt(slot: number, counter: Counter): number {
     const currentMs = this.#options.clusterOffset();
-    const earlierMs = endsOf(counter).firstMs - this.#options.entries.deadlineAt(slot);
+    const earlierMs = expiryRange(counter).firstMs - this.#options.entries.deadlineAt(slot);
     return earlierMs > currentMs + clockStepMs ? earlierMs : currentMs;
   }
 
@@ -108,7 +108,7 @@ export class Counters {
    * `slot` holds the previous version of the counter, or is -1.
    */
   #deadlineOf(counter: Counter, slot: number): number {
-    const { firstMs } = endsOf(counter);
+    const { firstMs } = expiryRange(counter);
     if (firstMs === 0) return Number.POSITIVE_INFINITY;
     const { entries, clusterOffset } = this.#options;
     const deadlineMs = exactOrBefore(firstMs - clusterOffset());
@@ -133,12 +133,12 @@ export class Counters {
    * Returns a key's current counter, which is empty if the key is missing. Returns undefined if the value is not a
    * number.
    */
-  read(space: Space, key: string): State | undefined {
+  read(space: Space, key: string): CounterState | undefined {
     const { entries } = this.#options;
     const slot = entries.findFresh(space, key);
     const current = slot < 0 ? undefined : this.#entryAt(slot);
     if (current?.value !== undefined && typeof current.value !== 'number') return undefined;
-    const tags = (current?.tags ?? []).filter(isOwnTag);
+    const tags = (current?.tags ?? []).filter(isUserTag);
     const state = current === undefined ? noCounter : stateOf(current);
     const expired = slot < 0 ? entries.find(space, key) : -1;
     let floor = this.#options.deletions.floorOf(space, key, tags);
@@ -154,7 +154,7 @@ export class Counters {
   }
 
   /** Merges a record. `slot` is the key's current slot, or -1. */
-  merge(space: Space, change: Change, slot: number): Merged {
+  merge(space: Space, change: Change, slot: number): MergeResult {
     const { entries, deletions, codec } = this.#options;
     const incoming: Mergeable = { ...change, value: codec.decode(change.value).value };
     const floor = deletions.floorOf(space, change.key, change.tags);
@@ -162,7 +162,7 @@ export class Counters {
     if (isPlain && isBelow(change, floor)) return 'late';
     const state = cutCounter(stateOf(incoming), floor);
     if (slot < 0) {
-      const fresh = this.#fresh(space, change.key, state);
+      const fresh = this.#dropExpiredParts(space, change.key, state);
       if (fresh.parts.size === 0) {
         // This may be the only record that still contains the deletion.
         this.#keepFloor(space, change.key, state.floor);
@@ -178,7 +178,7 @@ export class Counters {
     // The record adds nothing, for example because its increments predate the value that was set.
     if (isSame(merged, currentState)) return 'late';
     if (isPlain && isSame(merged, state)) return 'replace';
-    const fresh = this.#fresh(space, change.key, merged);
+    const fresh = this.#dropExpiredParts(space, change.key, merged);
     if (fresh.parts.size === 0) {
       // The increment expired before it arrived, but it still replaces a non-numeric value.
       if (merged.parts.size > 0) entries.remove(slot, 'expire');
@@ -191,7 +191,7 @@ export class Counters {
   }
 
   /** The counter without the parts that have expired. */
-  #fresh(space: Space, key: string, counter: Counter): Counter {
+  #dropExpiredParts(space: Space, key: string, counter: Counter): Counter {
     const fresh = freshCounter(counter, this.#nowMs());
     if (fresh !== counter) this.#keepCounts(space, key, counter);
     return fresh;
@@ -199,7 +199,7 @@ export class Counters {
 
   /** Leaves a counter tombstone for the key, which `hides` checks. */
   #keepCounts(space: Space, key: string, counter: Counter): void {
-    this.#options.deletions.hashedTombstones.addCount(space.name, key, lastBirthOf(counter));
+    this.#options.deletions.hashedTombstones.addCount(space.name, key, latestPartStart(counter));
   }
 
   /**
@@ -230,9 +230,9 @@ export class Counters {
     if (!this.has(slot)) return false;
     const current = this.#entryAt(slot);
     const key = entries.slots.keyAt(slot)!;
-    const counter = this.#fresh(entries.spaceAt(slot), key, this.#stateAt(slot));
+    const counter = this.#dropExpiredParts(entries.spaceAt(slot), key, this.#stateAt(slot));
     if (counter.parts.size === 0) return false;
-    entries.put(entries.spaceAt(slot), key, this.#putOf(current, counter, entries.begunAt(slot), key, slot));
+    entries.put(entries.spaceAt(slot), key, this.#toPut(current, counter, entries.begunAt(slot), key, slot));
     return true;
   }
 
@@ -240,7 +240,7 @@ export class Counters {
   cut(space: Space, slot: number, floor: Floor): boolean {
     const { entries } = this.#options;
     const current = this.#entryAt(slot);
-    const counter = this.#fresh(space, entries.slots.keyAt(slot)!, cutCounter(this.#stateAt(slot), floor));
+    const counter = this.#dropExpiredParts(space, entries.slots.keyAt(slot)!, cutCounter(this.#stateAt(slot), floor));
     if (counter.parts.size === 0) {
       // Remember the deletion that the counter recorded.
       this.#keepFloor(space, entries.slots.keyAt(slot)!, this.floorAt(slot));
@@ -264,10 +264,10 @@ export class Counters {
     change: Change | undefined,
   ): void {
     const slot = this.#options.entries.find(space, key);
-    this.#options.put(space, key, this.#putOf(version, counter, begun, key, slot), change);
+    this.#options.put(space, key, this.#toPut(version, counter, begun, key, slot), change);
   }
 
-  #putOf({ stamp, dot, origin, tags }: Mergeable, counter: Counter, begun: number, key: string, slot: number): Put {
+  #toPut({ stamp, dot, origin, tags }: Mergeable, counter: Counter, begun: number, key: string, slot: number): Put {
     const value = totalOf(counter);
     const written = writeCounter(counter, tags);
     return {

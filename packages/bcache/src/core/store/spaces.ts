@@ -64,14 +64,14 @@ export class Spaces {
   }
 
   /** Whether a namespace can hold values. */
-  hasRoom(space: Space): boolean {
+  canHoldValues(space: Space): boolean {
     return space.id >= 0 || this.#free.length > 0 || this.#numbered.length < maxNumbers;
   }
 
   /** Assigns a number to a namespace before its first value is stored. */
   number(space: Space): void {
     if (space.id >= 0) return;
-    if (!this.hasRoom(space))
+    if (!this.canHoldValues(space))
       throw new ArgumentError(
         `reached the limit of ${maxNumbers} non-empty namespaces; close or clear unused namespaces`,
       );

@@ -1,5 +1,5 @@
 import { type KeyHead, PayloadError, ServerError, type ServerReply, visitDump } from '@dcache/protocol';
-import { librariesIn } from '../../redis/wire.js';
+import { parseLibraries } from '../../redis/wire.js';
 import { formatCount, lossText, type Report } from '../report/report.js';
 import type { Target } from '../target/target.js';
 import { Digest } from './digest.js';
@@ -49,7 +49,7 @@ export async function compareLibraries(
   report: Report,
 ): Promise<void> {
   if (expected.size === 0) return;
-  for (const actual of (await target.sendToShards(['FUNCTION', 'LIST', 'WITHCODE'])).map(librariesIn))
+  for (const actual of (await target.sendToShards(['FUNCTION', 'LIST', 'WITHCODE'])).map(parseLibraries))
     for (const [name, code] of expected)
       if (Buffer.compare(code, actual.get(name) ?? new Uint8Array()) !== 0)
         report.problems.add(
@@ -124,7 +124,7 @@ function digestOf(dump: ServerReply, expectedDigest: Digest): Digest | Error | S
   }
 }
 
-/** `actualExpiry` is the reply to `PEXPIRETIME`. */
+/** Describes how a key differs, or returns undefined if it is equal. `actualExpiry` is the reply to `PEXPIRETIME`. */
 function differenceOf(
   { digest, expiresAtMs }: Expected,
   actual: Digest | Error | ServerError,

@@ -32,7 +32,7 @@ export class Digest {
     this.horizonMs = horizonMs;
   }
 
-  /** Empty if nothing in the value is included. */
+  /** The digest as a comparable string. Empty if nothing in the value is included. */
   get text(): string {
     return this.items === 0 ? '' : `${this.type} ${this.items} ${this.#sumHigh} ${this.#sumLow}`;
   }
@@ -43,7 +43,7 @@ export class Digest {
   }
 
   add(part: ValuePart): void {
-    if ('value' in part) this.#addItem(0, [part.value]);
+    if ('value' in part) this.#hashItem(0, [part.value]);
     else if ('items' in part) for (const item of part.items) this.addItem(part.collection, item);
     else if ('entries' in part) for (const { id, fields } of part.entries) this.addEntry(idText(id), fields);
     else if ('end' in part) {
@@ -55,7 +55,7 @@ export class Digest {
     }
   }
 
-  /** The items of a list must arrive in order. */
+  /** Adds an item of a collection. The items of a list must arrive in order. */
   addItem(type: CollectionType, { member, value, score }: Item): void {
     this.type = type;
     const isTimed = type === CollectionType.hash && score !== 0;
@@ -67,28 +67,28 @@ export class Digest {
       }
       this.firstExpiryMs = Math.min(this.firstExpiryMs, score);
     }
-    if (type === CollectionType.list) this.#addItem(this.items, [value]);
-    else this.#addItem(score, type === CollectionType.hash ? [member, value] : [member], isTimed);
+    if (type === CollectionType.list) this.#hashItem(this.items, [value]);
+    else this.#hashItem(score, type === CollectionType.hash ? [member, value] : [member], isTimed);
   }
 
   addEntry(id: string, fields: readonly Uint8Array[]): void {
-    this.#addItem(-1, [utf8(id), ...fields]);
+    this.#hashItem(-1, [utf8(id), ...fields]);
   }
 
   addLastId(id: string): void {
     this.type = CollectionType.stream;
-    this.#addItem(-2, [utf8(id)]);
+    this.#hashItem(-2, [utf8(id)]);
   }
 
   addGroup(name: Uint8Array, lastId: string): void {
-    this.#addItem(-3, [name, utf8(lastId)]);
+    this.#hashItem(-3, [name, utf8(lastId)]);
   }
 
   addPending(group: Uint8Array, id: string, consumer: Uint8Array, deliveries: number): void {
-    this.#addItem(deliveries, [group, utf8(id), consumer]);
+    this.#hashItem(deliveries, [group, utf8(id), consumer]);
   }
 
-  #addItem(number: number, parts: readonly Uint8Array[], isTimed = false): void {
+  #hashItem(number: number, parts: readonly Uint8Array[], isTimed = false): void {
     this.isPermanent ||= !isTimed;
     // The addition converts -0 to 0.
     score[0] = number + 0;

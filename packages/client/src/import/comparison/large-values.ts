@@ -59,7 +59,9 @@ class Pager {
     return listOf(reply);
   }
 
-  /** Some items can be far larger than the average, so a rejected page is requested again with fewer. */
+  /**
+   * Reads one page. Some items can be far larger than the average, so a rejected page is requested again with fewer.
+   */
   async page(request: (count: number) => RequestArguments): Promise<Row> {
     for (; this.count > 1; this.count = Math.ceil(this.count / 8)) {
       const reply = await this.#send(request(this.count));
@@ -81,7 +83,7 @@ class Pager {
 
 const bytesOf = (reply: ServerReply | undefined): Uint8Array => reply as Uint8Array;
 
-function idIn(reply: ServerReply | undefined): StreamId {
+function parseStreamId(reply: ServerReply | undefined): StreamId {
   const [ms, sequence] = textOf(reply ?? '0-0').split('-');
   return idOf(BigInt(ms!), BigInt(sequence!));
 }
@@ -122,15 +124,15 @@ async function* readStream(pager: Pager, value: LargeValue): AsyncGenerator<Valu
   const { key } = value;
   for await (const rows of pager.range((from, count) => ['XRANGE', key, from, '+', 'COUNT', count]))
     yield {
-      entries: rows.map(([id, fields]) => ({ id: idIn(id), fields: listOf(fields).map(bytesOf) })),
+      entries: rows.map(([id, fields]) => ({ id: parseStreamId(id), fields: listOf(fields).map(bytesOf) })),
       raw: noBytes,
     };
   const groups: Group[] = [];
   for (const row of await pager.call('XINFO', 'GROUPS', key)) groups.push(await readGroup(pager, value, listOf(row)));
   const info = await pager.call('XINFO', 'STREAM', key);
   const about = {
-    lastId: idIn(fieldOf(info, 'last-generated-id')),
-    highestDeletedId: idIn(fieldOf(info, 'max-deleted-entry-id')),
+    lastId: parseStreamId(fieldOf(info, 'last-generated-id')),
+    highestDeletedId: parseStreamId(fieldOf(info, 'max-deleted-entry-id')),
     added: Number(fieldOf(info, 'entries-added')),
   };
   if (!pager.error) yield { end: { about, groups, hasProducers: false }, type: streamTypes.current, raw: noBytes };
@@ -144,7 +146,7 @@ async function readGroup(pager: Pager, { key, nowMs }: LargeValue, info: Row): P
   for await (const rows of pager.range((from, count) => ['XPENDING', key, name, from, '+', count]))
     for (const [id, consumer, idleMs, deliveries] of rows)
       pending.push({
-        id: idIn(id),
+        id: parseStreamId(id),
         consumer: bytesOf(consumer),
         deliveredMs: nowMs() - Number(idleMs),
         deliveries: Number(deliveries),
@@ -155,6 +157,6 @@ async function readGroup(pager: Pager, { key, nowMs }: LargeValue, info: Row): P
     activeMs: undefined,
   }));
   const read = fieldOf(info, 'entries-read');
-  const lastId = idIn(fieldOf(info, 'last-delivered-id'));
+  const lastId = parseStreamId(fieldOf(info, 'last-delivered-id'));
   return { name, lastId, read: typeof read === 'number' ? read : undefined, pending, consumers };
 }

@@ -83,7 +83,7 @@ export class CopiedKeys {
     return this.#isUnseenAt(this.#find(name));
   }
 
-  /** Returns whether the key was known. */
+  /** Removes a key, and returns whether it was known. */
   remove(name: KeyName): boolean {
     return this.#removeAt(this.#find(name));
   }

@@ -32,7 +32,7 @@ export class MemoryEstimate {
     this.#keyBytes += bytes;
   }
 
-  /** `expiringFieldBytes` is the length of the name of a field that expires, else -1. */
+  /** Adds a collection item. `expiringFieldBytes` is the length of the field name if the field expires, or else -1. */
   addItem(type: CollectionType, bytes: number, expiringFieldBytes: number): void {
     const isSorted = type === CollectionType.sortedSet;
     this.#add(bytes + (isSorted ? 9 : type === CollectionType.hash ? 2 : 1));

@@ -186,7 +186,7 @@ export class Mirror {
     return counts;
   }
 
-  /** Call it after a server has returned keys. */
+  /** Adds a note if `INFO` lists no databases. Call it only after the server has returned keys. */
   async #noteHiddenDatabases(source: Source, address: string): Promise<void> {
     if ((await source.keyCounts(address)).size > 0) return;
     this.#options.report.notes.add(
@@ -240,7 +240,7 @@ export class Mirror {
   }
 
   /**
-   * Records the checksum of the written value. Until the value is complete, the recorded checksum is deliberately
+   * Copies a large value and records its checksum. Until the copy is complete, the recorded checksum is deliberately
    * wrong, because the source may fail between two pages.
    */
   async #copyPages(entry: SourceKey, value: PagedValue): Promise<boolean> {
@@ -275,7 +275,9 @@ export class Mirror {
     return expected.map((entry, at) => [entry, faults[at]]);
   }
 
-  /** Only hashes are stored here, so the names of the keys that a pass has not seen must come from the target. */
+  /**
+   * Deletes keys that the source no longer has. Their names come from the target, because `CopiedKeys` has only hashes.
+   */
   async #deleteGone(source: Source): Promise<void> {
     for await (const { database, page } of this.#options.target!.pages()) {
       const unseen = page.filter((key) => this.#copied.isUnseen({ database, key }));
@@ -286,7 +288,7 @@ export class Mirror {
   }
 }
 
-/** A payload ends with its checksum. */
+/** Returns a value's checksum. For a `DUMP` payload, it is based on the CRC at the end. */
 function checksumOf({ payload, shiftMs }: SourceKey): number {
   if (payload instanceof PagedValue) return payload.checksum;
   return payload instanceof Uint8Array

@@ -9,7 +9,7 @@ import { PagedValue } from '../source/paged-value.js';
 import type { Source } from '../source/source.js';
 import { readLibraries } from '../source/source-extras.js';
 import type { RedisTarget } from './redis-target.js';
-import { type Ability, missingAbilities } from './target-probe.js';
+import { type Capability, findMissingCapabilities } from './target-probe.js';
 
 export interface ExportCheck extends Pick<ExportAction, 'existing'> {
   readonly source: Source;
@@ -20,7 +20,7 @@ export interface ExportCheck extends Pick<ExportAction, 'existing'> {
   readonly signal: AbortSignal;
 }
 
-const abilityOf: Readonly<Record<CollectionType, Ability>> = {
+const capabilityOf: Readonly<Record<CollectionType, Capability>> = {
   [CollectionType.list]: 'lists',
   [CollectionType.set]: 'sets',
   [CollectionType.sortedSet]: 'sorted sets',
@@ -60,7 +60,7 @@ export async function prepareExport(check: ExportCheck): Promise<void> {
       'the target already has functions; use --replace to delete them, or --merge to keep them',
     );
 
-  const missing = await missingAbilities(target, (await readLibraries(source)).libraries.size > 0);
+  const missing = await findMissingCapabilities(target, (await readLibraries(source)).libraries.size > 0);
   if (missing.has('keys'))
     throw new ClientError(
       missing.get('keys')!.startsWith('NOPERM') ? 'forbidden' : 'unsupported',
@@ -78,21 +78,21 @@ export async function prepareExport(check: ExportCheck): Promise<void> {
 }
 
 /** Reads the whole source first, so that the target's data is never replaced by a copy that cannot be completed. */
-async function checkReplacement(check: ExportCheck, missing: ReadonlyMap<Ability, string>): Promise<void> {
+async function checkReplacement(check: ExportCheck, missing: ReadonlyMap<Capability, string>): Promise<void> {
   const { source, target, signal } = check;
   const advice = 'nothing was deleted. To export what fits, empty the target yourself, or use --merge';
-  const requireAbility = (ability: Ability): void => {
-    if (missing.has(ability))
+  const requireCapability = (capability: Capability): void => {
+    if (missing.has(capability))
       throw new ClientError(
         'unsupported',
-        `the source has ${ability}, which the target rejects: ${missing.get(ability)}; ${advice}`,
+        `the source has ${capability}, which the target rejects: ${missing.get(capability)}; ${advice}`,
       );
   };
-  requireAbility('functions');
+  requireCapability('functions');
   const maxBytes = Number((await target.info()).get('maxmemory'));
   let minBytes = 0;
   const visit = (part: ValuePart): void => {
-    for (const ability of abilitiesFor(part)) requireAbility(ability);
+    for (const capability of capabilitiesFor(part)) requireCapability(capability);
     minBytes += sumOf(contentOf(part).map(({ length }) => (length > maxIntegerDigits ? length : 0)));
     if (maxBytes > 0 && minBytes > maxBytes)
       throw new ClientError('full', `the data exceeds the target's maxmemory of ${formatBytes(maxBytes)}; ${advice}`);
@@ -109,11 +109,11 @@ async function checkReplacement(check: ExportCheck, missing: ReadonlyMap<Ability
         }
 }
 
-function abilitiesFor(part: ValuePart): Ability[] {
+function capabilitiesFor(part: ValuePart): Capability[] {
   if ('end' in part) return part.end.groups.length > 0 ? ['streams', 'consumer groups'] : ['streams'];
   if (!('items' in part)) return [];
   const hasTimes = part.collection === CollectionType.hash && part.items.some(({ score }) => score !== 0);
-  return hasTimes ? ['hashes', 'expiring fields'] : [abilityOf[part.collection]];
+  return hasTimes ? ['hashes', 'expiring fields'] : [capabilityOf[part.collection]];
 }
 
 /** The strings that Redis must store. Redis can share field names between items. */

@@ -3,13 +3,13 @@ import { maxLimits, type RequestArguments, ServerError, type ServerReply } from 
 import { ClientError } from '../../errors/errors.js';
 import {
   type Access,
+  ConnectionLostError,
   type Info,
   infoOf,
   keyCounts,
-  LostError,
   listOf,
-  pagesOf,
   rejectionError,
+  scanKeyPages,
   sumOf,
 } from '../../redis/wire.js';
 import { directions } from '../report/direction.js';
@@ -43,7 +43,7 @@ export class RedisTarget extends Target {
       return target;
     } catch (error) {
       target[Symbol.dispose]();
-      if (!(error instanceof LostError)) throw error;
+      if (!(error instanceof ConnectionLostError)) throw error;
       throw new ClientError('unavailable', `${error.message}; ${target.direction.addressAdvice}`);
     }
   }
@@ -78,7 +78,7 @@ export class RedisTarget extends Target {
     return this.#repeat(() => this.#sendToShards(args, database));
   }
 
-  /** Functions belong to no database, so they stay if another application has keys here. */
+  /** Empties the exported databases. Functions are global, so they are kept if another database has keys. */
   async clear(): Promise<void> {
     for (const database of this.databases)
       if ((await this.sizeOf(database)) > 0) await this.#call(['FLUSHDB'], database);
@@ -104,7 +104,7 @@ export class RedisTarget extends Target {
           if (!this.#shards.primaries.includes(address)) return ['0', []];
           return throwOnError(args, await this.#shards.send(address, database, [args]))[0]!;
         };
-        for await (const page of pagesOf((args) => this.#repeat(() => scan(args)))) yield { database, page };
+        for await (const page of scanKeyPages((args) => this.#repeat(() => scan(args)))) yield { database, page };
       }
   }
 
@@ -117,7 +117,7 @@ export class RedisTarget extends Target {
     return keys;
   }
 
-  /** Uses `DBSIZE`, because a proxy's `INFO` may not list databases. */
+  /** Counts a database's keys with `DBSIZE`, because a proxy's `INFO` may not list databases. */
   async sizeOf(database: number): Promise<number> {
     return sumOf((await this.#call(['DBSIZE'], database)).map(Number));
   }
@@ -157,7 +157,7 @@ export class RedisTarget extends Target {
     this.#shards.close();
   }
 
-  /** With `--follow`, the source can start using a database after the initial checks. */
+  /** Adds a database to the export. With `--follow`, the source can start using a database after the initial checks. */
   async #claim(database: number): Promise<void> {
     if (!this.databases.has(database) && !this.isMerging && (await this.sizeOf(database)) > 0)
       throw new ClientError(
@@ -175,7 +175,7 @@ export class RedisTarget extends Target {
     });
   }
 
-  /** A primary that has restarted or was replaced may have lost acknowledged writes. */
+  /** Connects to all primaries. One that has restarted or was replaced counts as a loss of acknowledged writes. */
   async #connect(check?: (info: Info) => void): Promise<void> {
     const shards = this.#shards;
     await shards.discover(check);
@@ -207,10 +207,13 @@ function throwOnError([name]: RequestArguments, replies: ServerReply[]): ServerR
   return replies;
 }
 
-/** After a failover, a new connection to the same endpoint reaches the new primary. */
+/**
+ * Throws a `ConnectionLostError` if the server has become a replica, so that the export reconnects to the new primary.
+ */
 function checkPrimary(replies: ServerReply[]): ServerReply[] {
   for (const reply of replies)
-    if (reply instanceof ServerError && reply.message.startsWith('READONLY ')) throw new LostError(reply.message);
+    if (reply instanceof ServerError && reply.message.startsWith('READONLY '))
+      throw new ConnectionLostError(reply.message);
   return replies;
 }
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
 import { ReplyReader } from '@dcache/protocol';
-import { type Access, LostError } from '../../redis/wire.js';
+import { type Access, ConnectionLostError } from '../../redis/wire.js';
 import { Shards } from './shards.js';
 
 test('after a pipeline without a reply, the next connection ends the old one before it writes', async (t) => {
@@ -31,7 +31,7 @@ test('after a pipeline without a reply, the next connection ends the old one bef
     shards.close();
     server.close();
   });
-  await assert.rejects(shards.send(address, 0, [['SET', 'key', 'old']]), LostError);
+  await assert.rejects(shards.send(address, 0, [['SET', 'key', 'old']]), ConnectionLostError);
   await shards.send(address, 0, [['SET', 'key', 'new']]);
   assert.deepEqual(received, ['SET key old', 'CLIENT KILL ID 1 ADDR proxy:1', 'SET key new']);
 });

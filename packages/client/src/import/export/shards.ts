@@ -2,8 +2,8 @@ import { isIP } from 'node:net';
 import { type RequestArguments, ServerError, type ServerReply, slotCount, slotOf } from '@dcache/protocol';
 import { ClientError } from '../../errors/errors.js';
 import { splitAddress } from '../../options/address.js';
-import { addressInSlots, addressOf, primariesIn } from '../../redis/source-cluster.js';
-import { type Access, type Info, infoOf, LostError, listOf, textOf, Wire } from '../../redis/wire.js';
+import { addressInSlots, addressOf, parsePrimaries } from '../../redis/source-cluster.js';
+import { type Access, ConnectionLostError, type Info, infoOf, listOf, textOf, Wire } from '../../redis/wire.js';
 
 const maxRedirections = 5;
 
@@ -25,7 +25,7 @@ interface Route {
 
 /**
  * The connections to the target of an export: to one endpoint, or to each primary of a Redis Cluster. Methods reject
- * with a `LostError` if one fails. Calls must not overlap.
+ * with a `ConnectionLostError` if one fails. Calls must not overlap.
  */
 export class Shards {
   readonly #seed: string;
@@ -50,7 +50,7 @@ export class Shards {
         check?.(info);
         return await this.#readSlots(wire, info);
       } catch (error) {
-        if (!(error instanceof LostError) || address === known.at(-1)) throw error;
+        if (!(error instanceof ConnectionLostError) || address === known.at(-1)) throw error;
       }
   }
 
@@ -96,7 +96,7 @@ export class Shards {
     const replies = new Array<ServerReply>(commands.length);
     let routes = [...byKey.values()];
     for (let round = 0; routes.length > 0; round++) {
-      if (round > maxRedirections) throw new LostError("the target's servers disagree about slot ownership");
+      if (round > maxRedirections) throw new ConnectionLostError("the target's servers disagree about slot ownership");
       for (const address of new Set(routes.map((route) => route.address))) {
         // A position of -1 stands for ASKING.
         const positions = routes
@@ -109,7 +109,7 @@ export class Shards {
         );
         for (const [index, at] of positions.entries()) if (at >= 0) replies[at] = received[index]!;
       }
-      routes = routes.flatMap((route) => this.#redirected(route, replies) ?? []);
+      routes = routes.flatMap((route) => this.#findRedirect(route, replies) ?? []);
     }
     return replies;
   }
@@ -118,7 +118,7 @@ export class Shards {
     for (const { wire } of this.#connections.values()) wire.close();
   }
 
-  #redirected({ positions, address: from }: Route, replies: readonly ServerReply[]): Route | undefined {
+  #findRedirect({ positions, address: from }: Route, replies: readonly ServerReply[]): Route | undefined {
     for (const at of positions) {
       const reply = replies[at];
       const match = reply instanceof ServerError && /^(MOVED|ASK) (\d+) (.*):(\d+)$/.exec(reply.message);
@@ -146,8 +146,8 @@ export class Shards {
     for (const [first, last, primary] of slots.map(listOf))
       owners.fill(addressInSlots(listOf(primary), address), Number(first), Number(last) + 1);
     if (owners.includes(''))
-      throw new LostError(`no server in the cluster at ${address} owns slot ${owners.indexOf('')}`);
-    const primaries = primariesIn(slots, nodes!, address);
+      throw new ConnectionLostError(`no server in the cluster at ${address} owns slot ${owners.indexOf('')}`);
+    const primaries = parsePrimaries(slots, nodes!, address);
     // Behind a tunnel, the address that the only primary announces is unreachable.
     const isAlone = primaries.length === 1 && info.get('role') !== 'slave';
     this.#owners = isAlone ? owners.fill(address) : owners;
@@ -171,7 +171,10 @@ export class Shards {
     }
   }
 
-  /** Managed clusters announce IP addresses, but their certificate has only the name of the endpoint. */
+  /**
+   * Returns the connection settings for a shard. TLS expects the seed's host name, because managed clusters announce IP
+   * addresses that are not in their certificate.
+   */
   #accessTo(address: string): Access {
     const { tls } = this.#access;
     const { host } = splitAddress(this.#seed);

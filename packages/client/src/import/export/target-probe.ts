@@ -26,7 +26,7 @@ const probes = {
   'stream payloads': ['RESTORE KEY 0 PAYLOAD REPLACE'],
 } as const;
 
-export type Ability = keyof typeof probes | 'functions';
+export type Capability = keyof typeof probes | 'functions';
 
 /**
  * Errors to ignore: a full target supports the command, and `--replace` frees memory. The other errors are consequences
@@ -37,12 +37,15 @@ const outOfMemoryErrors = /^(OOM|NOGROUP) |no such key|requires the key to exist
 const probeTtlMs = 60_000;
 
 /** Tries the commands of an export on each shard. Returns what the target cannot do, with its errors. */
-export async function missingAbilities(target: RedisTarget, needsFunctions: boolean): Promise<Map<Ability, string>> {
-  const missing = new Map<Ability, string>();
-  const note = (ability: Ability, replies: readonly ServerReply[]): void => {
+export async function findMissingCapabilities(
+  target: RedisTarget,
+  needsFunctions: boolean,
+): Promise<Map<Capability, string>> {
+  const missing = new Map<Capability, string>();
+  const note = (capability: Capability, replies: readonly ServerReply[]): void => {
     for (const reply of replies)
-      if (reply instanceof ServerError && !outOfMemoryErrors.test(reply.message) && !missing.has(ability))
-        missing.set(ability, reply.message.replace(/, with args.*/s, ''));
+      if (reply instanceof ServerError && !outOfMemoryErrors.test(reply.message) && !missing.has(capability))
+        missing.set(capability, reply.message.replace(/, with args.*/s, ''));
   };
   const [database = 0] = target.databases;
   // No entries, no groups, and 0 in all ids and counters.
@@ -54,8 +57,9 @@ export async function missingAbilities(target: RedisTarget, needsFunctions: bool
       PAYLOAD: emptyStream,
     };
     const parse = (line: string): RequestArguments => line.split(' ').map((word) => words[word] ?? word);
-    for (const [ability, lines] of Object.entries(probes))
-      if (!missing.has('keys')) note(ability as Ability, await target.read(database, [...lines, 'DEL KEY'].map(parse)));
+    for (const [capability, lines] of Object.entries(probes))
+      if (!missing.has('keys'))
+        note(capability as Capability, await target.read(database, [...lines, 'DEL KEY'].map(parse)));
   }
   note('keys', await target.sendToShards(['SCAN', '0'], database));
   if (needsFunctions) {

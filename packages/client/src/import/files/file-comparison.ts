@@ -58,7 +58,7 @@ export class FileComparison implements FileVisitor {
     }
   }
 
-  /** Keys that cannot be compared are already listed in the report. */
+  /** Whether a key was copied completely and has not expired. The report already covers the other keys. */
   #isComparable(expected: Expected): boolean {
     const hasExpired = expected.expiresAtMs !== 0 && expected.expiresAtMs <= this.#target.nowMs;
     return !hasExpired && expected.digest.items > 0 && this.#report.isFullyCopied(expected);

@@ -26,7 +26,7 @@ export function isGzip(head: Uint8Array): boolean {
 }
 
 /** Describes a format other than RDB, with advice for the user. Undefined for RDB and for unknown formats. */
-export function otherFormat(head: Buffer): string | undefined {
+export function describeOtherFormat(head: Buffer): string | undefined {
   const text = fromLatin1(head.subarray(0, headBytes));
   if (/^(REDIS|VALKEY)\d{3}/.test(text)) return undefined;
   if (/^(\*\d+\r?\n\$|#TS:)/.test(text)) return `it is an append-only file (AOF); ${aofAdvice}`;

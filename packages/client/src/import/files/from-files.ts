@@ -76,7 +76,10 @@ export async function importFiles({
     );
 }
 
-/** The comparison only buffers digests for now, because the keys are not written yet. */
+/**
+ * Passes a file's content to both consumers. The comparison only buffers digests for now, because the keys are not
+ * written yet.
+ */
 function tee(writer: KeyWriter, comparison: FileComparison): FileConsumer {
   const consumers = [writer, comparison];
   return {

@@ -6,7 +6,7 @@ import { FileError, isSystemError } from '../../output/file-error.js';
 import { openFor, rejectTerminal } from '../../output/files.js';
 import { formatBytes } from '../../output/format.js';
 import type { Display } from '../report/display.js';
-import { directoryAdvice, headBytes, isGzip, otherFormat } from './file-formats.js';
+import { describeOtherFormat, directoryAdvice, headBytes, isGzip } from './file-formats.js';
 import { gunzipped } from './gunzipped.js';
 
 export interface FileConsumer extends FileVisitor {
@@ -60,7 +60,7 @@ export async function readFile(
 async function* contentOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let [head, chunks] = await withHead(stream);
   if (isGzip(head)) [head, chunks] = await withHead(gunzipped(chunks, chunkBytes));
-  const advice = otherFormat(head);
+  const advice = describeOtherFormat(head);
   if (advice) throw new PayloadError(advice);
   yield* chunks;
 }

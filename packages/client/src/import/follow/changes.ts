@@ -40,7 +40,7 @@ export class Changes {
     }
   }
 
-  /** Call it when a server is no longer followed. */
+  /** Discards the tracked keys and schedules a full pass. Call it when a server is no longer followed. */
   forget(): void {
     this.#keys = new Map();
     this.#bytes = 0;
@@ -50,7 +50,7 @@ export class Changes {
 
 /** Reports the changes of one server. */
 export interface Feed {
-  /** Resolves when all changes up to now were reported. Rejects with a `LostError`. */
+  /** Resolves when all changes up to now were reported. Rejects with a `ConnectionLostError`. */
   catchUp(): Promise<void>;
   close(): void;
 }

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { ServerError } from '@dcache/protocol';
 import { ClientError } from '../../errors/errors.js';
-import { LostError, sumOf } from '../../redis/wire.js';
+import { ConnectionLostError, sumOf } from '../../redis/wire.js';
 import type { Mirror } from '../copy/mirror.js';
 import type { Display } from '../report/display.js';
 import { formatCount, lossText, type Report } from '../report/report.js';
@@ -11,9 +11,9 @@ import type { Target } from '../target/target.js';
 import type { Clocks } from '../time/clocks.js';
 import { Changes, type Feed } from './changes.js';
 import { compareSides } from './final-comparison.js';
-import { replicaHarm } from './replica-harm.js';
+import { describeReplicaRisk } from './replica-harm.js';
 import { type Position, ReplicationFeed } from './replication-feed.js';
-import { trackingFeed } from './tracking-feed.js';
+import { openTrackingFeed } from './tracking-feed.js';
 
 export interface FollowOptions {
   readonly mirror: Mirror;
@@ -80,7 +80,7 @@ export class Follower {
     this.#options = options;
   }
 
-  /** Rejects with a `ClientError`. */
+  /** Runs the copy and the comparison, and reconnects if the source is lost. Rejects with a `ClientError`. */
   async run(first: Source): Promise<void> {
     const { display, reconnect, isFollowing, signal } = this.#options;
     let reconnects = 0;
@@ -98,7 +98,7 @@ export class Follower {
         await (isFollowing ? this.#follow(source) : this.#pass(source));
         return await this.#finish(source);
       } catch (error) {
-        if (!(error instanceof LostError)) throw error;
+        if (!(error instanceof ConnectionLostError)) throw error;
         if (this.#cancelSignal?.aborted || ((signal.aborted || !isFollowing) && ++reconnects > maxReconnects))
           throw new ClientError(
             'unknown-outcome',
@@ -118,7 +118,7 @@ export class Follower {
     return this.#syncedUntilMs === undefined ? this.#options.signal : undefined;
   }
 
-  /** A source that has restarted without its data must not empty the cluster. */
+  /** Throws if the source restarted and lost most of its keys, because following it would empty the target. */
   async #checkDataRetained(source: Source, last: Source): Promise<void> {
     if (source.primaries.join() !== last.primaries.join()) {
       this.#changes.forget();
@@ -143,7 +143,7 @@ export class Follower {
     this.#seesAll = true;
     for (const address of source.primaries) {
       display.progress(`requesting changes from ${address}`);
-      const risk = maySync ? await replicaHarm(source, address) : undefined;
+      const risk = maySync ? await describeReplicaRisk(source, address) : undefined;
       if (risk) display.printOnce(`not connecting as a replica of ${address}, because ${risk}`);
       const replica =
         maySync && !risk
@@ -157,7 +157,7 @@ export class Follower {
       }
       this.#seesAll = false;
       if (replica) display.printOnce(`${address} does not accept replicas: ${withoutArguments(replica)}`);
-      const feed = await trackingFeed(source, address, this.#changes);
+      const feed = await openTrackingFeed(source, address, this.#changes);
       if (feed instanceof ServerError) {
         display.printOnce(`${address} does not support key tracking: ${withoutArguments(feed)}`);
         this.#seesChanges = false;

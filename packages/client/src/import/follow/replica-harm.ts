@@ -1,13 +1,13 @@
 import { type Info, listOf } from '../../redis/wire.js';
 import type { Source } from '../source/source.js';
 
-/** `INFO` has this field only while `min-replicas-to-write` is set. */
+/** Whether `min-replicas-to-write` is set. Only then does `INFO` have this field. */
 export function needsGoodReplicas(info: Info): boolean {
   return info.has('min_slaves_good_slaves');
 }
 
 /** Explains how a replica that stores nothing would mislead this server. Undefined if there is no known risk. */
-export async function replicaHarm(source: Source, address: string): Promise<string | undefined> {
+export async function describeReplicaRisk(source: Source, address: string): Promise<string | undefined> {
   if (needsGoodReplicas(await source.infoOf(address, 'replication')))
     return 'the import would count toward min-replicas-to-write';
   // Each Sentinel subscribes to this channel on the servers that it watches.

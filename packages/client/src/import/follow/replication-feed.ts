@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { maxLimits, ReplyReader, ServerError } from '@dcache/protocol';
-import { type Info, infoOf, LostError, listOf, textOf, type Wire } from '../../redis/wire.js';
+import { ConnectionLostError, type Info, infoOf, listOf, textOf, type Wire } from '../../redis/wire.js';
 import type { Source } from '../source/source.js';
 import type { Changes, Feed } from './changes.js';
 import { needsGoodReplicas } from './replica-harm.js';
@@ -55,7 +55,7 @@ export class ReplicationFeed implements Feed {
   ): Promise<ReplicationFeed | ServerError> {
     const keyPositions = await keyPositionsOf(source, address);
     const info = await source.infoOf(address);
-    if (isShuttingDown(info)) throw new LostError(`${address} is shutting down`);
+    if (isShuttingDown(info)) throw new ConnectionLostError(`${address} is shutting down`);
     const position = from ?? {
       id: info.get('master_replid') ?? '?',
       offset: Number(info.get('master_repl_offset')) || 0,
@@ -138,7 +138,10 @@ export class ReplicationFeed implements Feed {
       this.#onCommand(listOf(command) as readonly Uint8Array[]);
   }
 
-  /** Returns the bytes after the line. While the server prepares the file, it sends empty lines. */
+  /**
+   * Parses a line of the `PSYNC` reply, and returns the remaining bytes. The server sends empty lines while it prepares
+   * the RDB file.
+   */
   #readLine(chunk: Buffer): Buffer {
     const end = chunk.indexOf('\n') + 1;
     this.#buffered = Buffer.concat([this.#buffered, chunk.subarray(0, end || chunk.length)]);
@@ -160,7 +163,9 @@ export class ReplicationFeed implements Feed {
     return chunk.subarray(end);
   }
 
-  /** Returns the bytes after the file. After an end mark, the server waits for an acknowledgement. */
+  /**
+   * Discards the RDB file, and returns the remaining bytes. After an end mark, the server waits for an acknowledgement.
+   */
   #dropFile(chunk: Buffer): Buffer {
     const end = this.#fileEnd;
     const taken = typeof end === 'number' ? Math.min(end, chunk.length) : chunk.length;

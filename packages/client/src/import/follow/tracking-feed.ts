@@ -9,7 +9,7 @@ const pingMs = 500;
  * Detects changed keys with `CLIENT TRACKING`, which requires Redis 6 but no admin permissions. Returns the server's
  * error if it rejects tracking.
  */
-export async function trackingFeed(source: Source, address: string, changes: Changes): Promise<Feed | ServerError> {
+export async function openTrackingFeed(source: Source, address: string, changes: Changes): Promise<Feed | ServerError> {
   const wire = await source.connect(address);
   wire.interceptReply = (reply) => {
     const [kind, , keys] = listOf(reply);

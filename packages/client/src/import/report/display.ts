@@ -28,7 +28,7 @@ export class Display {
     this.#progress = new Progress(output);
   }
 
-  /** `share` is the completed part, from 0 to 1. */
+  /** Shows a progress bar. `share` is the completed fraction, from 0 to 1. */
   progress(text: string, share?: number): void {
     const filled = '#'.repeat(Math.floor(Math.min(1, share || 0) * barWidth));
     this.#progress.show(share === undefined ? text : `[${filled.padEnd(barWidth, '-')}] ${text}`, share);

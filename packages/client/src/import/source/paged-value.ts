@@ -4,7 +4,7 @@ import { textOf } from '../../redis/wire.js';
 import { newDigest } from '../comparison/compare.js';
 import { Digest } from '../comparison/digest.js';
 import { type LargeValue, readLarge } from '../comparison/large-values.js';
-import { shiftedPart } from '../time/shifted-times.js';
+import { shiftPart } from '../time/shifted-times.js';
 
 /** For each reply of `TYPE`, the command that counts the items. */
 const collections = new Map<string, readonly [CollectionType, string]>([
@@ -26,7 +26,7 @@ export class PagedValue {
   digest: Digest | undefined;
   checksum = 0;
 
-  /** Returns undefined unless the key holds a collection. */
+  /** Looks up the key's type and size. Returns undefined unless the key holds a collection. */
   static async open(
     options: Pick<LargeValue, 'key' | 'bytes' | 'send' | 'nowMs'>,
     shiftMs: number,
@@ -44,13 +44,13 @@ export class PagedValue {
     this.#shiftMs = shiftMs;
   }
 
-  /** Each call reads the source again. Times use the target's clock. */
+  /** Reads the value from the source, with expiry times converted to the target's clock. */
   async *parts(): AsyncGenerator<ValuePart> {
     const digest = newDigest({ nowMs: this.#value.nowMs() });
     // Also covers what the comparison omits: consumers, and fields that expire soon.
     const fullDigest = new Digest(0);
     for await (const read of readLarge(this.#value)) {
-      const part = shiftedPart(read, this.#shiftMs);
+      const part = shiftPart(read, this.#shiftMs);
       digest.add(part);
       fullDigest.add(part);
       for (const group of 'end' in part ? part.end.groups : [])

@@ -1,5 +1,5 @@
 import { ServerError } from '@dcache/protocol';
-import { librariesIn, listOf, textOf } from '../../redis/wire.js';
+import { listOf, parseLibraries, textOf } from '../../redis/wire.js';
 import type { Source } from './source.js';
 
 /*
@@ -20,7 +20,7 @@ export async function readLibraries(source: Source): Promise<SourceLibraries> {
     const [reply] = await source.send(address, 0, [['FUNCTION', 'LIST', 'WITHCODE']]);
     if (reply instanceof ServerError && (await mayHaveLibraries(source, address)))
       faults.push(`cannot read functions, so none are copied: ${reply.message}`);
-    for (const [name, code] of librariesIn(reply))
+    for (const [name, code] of parseLibraries(reply))
       if (!libraries.has(name)) libraries.set(name, code);
       else if (Buffer.compare(code, libraries.get(name)!) !== 0)
         faults.push(

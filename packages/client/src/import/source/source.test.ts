@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { LostError, Wire } from '../../redis/wire.js';
+import { ConnectionLostError, Wire } from '../../redis/wire.js';
 import { Source, type SourceOptions } from './source.js';
 
 /** Opens a Redis cluster with a failover from port 1 to port 2. The first `staleAnswers` answers do not know of it. */
@@ -23,5 +23,5 @@ test('the import waits until the nodes of a Redis cluster agree about their prim
 
 test('a failover just after that agreement does not prevent the start, and the next check finds it', async (t) => {
   using source = await openDuringFailover(t, 2);
-  await assert.rejects(source.check(), LostError);
+  await assert.rejects(source.check(), ConnectionLostError);
 });

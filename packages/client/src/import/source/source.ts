@@ -1,19 +1,19 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
 import { ClientError } from '../../errors/errors.js';
-import { addressOf, primariesIn, unreadKeys } from '../../redis/source-cluster.js';
+import { addressOf, parsePrimaries, unreadKeys } from '../../redis/source-cluster.js';
 import {
   type Access,
+  ConnectionLostError,
   type Info,
   infoOf,
   keyCounts,
-  LostError,
-  pagesOf,
   rejectionError,
+  scanKeyPages,
   Wire,
 } from '../../redis/wire.js';
 import type { Clocks } from '../time/clocks.js';
-import { shifted } from '../time/shifted-times.js';
+import { shiftTime } from '../time/shifted-times.js';
 import { PagedValue } from './paged-value.js';
 import type { SourceKey } from './source-key.js';
 
@@ -43,8 +43,8 @@ const agreementAttempts = 60;
 const agreementPauseMs = 250;
 
 /**
- * The connections to a Redis or Valkey, or to all primaries of a cluster. Methods reject with a `LostError` if one
- * fails.
+ * The connections to a Redis or Valkey, or to all primaries of a cluster. Methods reject with a `ConnectionLostError`
+ * if one fails.
  */
 export class Source {
   readonly #options: SourceOptions;
@@ -59,7 +59,7 @@ export class Source {
   primaries: readonly string[] = [];
   /** The `INFO` of the first server. */
   info: Info = new Map();
-  /** Before Redis 7.0, an expiry time is known only from the remaining time. */
+  /** Whether the source supports `PEXPIRETIME`. Before Redis 7.0, only the remaining TTL is available. */
   #hasExactTimes = false;
 
   /** Uses the first of `seeds` that responds. */
@@ -71,7 +71,7 @@ export class Source {
         return source;
       } catch (error) {
         source[Symbol.dispose]();
-        if (!(error instanceof LostError) || at === seeds.length - 1) throw error;
+        if (!(error instanceof ConnectionLostError) || at === seeds.length - 1) throw error;
       }
     }
     throw new RangeError('no address');
@@ -95,7 +95,7 @@ export class Source {
 
   /** Sends a pipeline of reads. Errors are among the replies. */
   send(address: string, database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
-    return this.#use(address, async (wire) => {
+    return this.#withConnection(address, async (wire) => {
       if ((this.#selected.get(wire) ?? 0) !== database) await wire.call('SELECT', String(database));
       this.#selected.set(wire, database);
       return wire.send(commands);
@@ -103,7 +103,7 @@ export class Source {
   }
 
   async infoOf(address: string, ...section: string[]): Promise<Info> {
-    return infoOf(await this.#use(address, (wire) => wire.call('INFO', ...section)));
+    return infoOf(await this.#withConnection(address, (wire) => wire.call('INFO', ...section)));
   }
 
   async keyCounts(address: string): Promise<Map<number, number>> {
@@ -115,14 +115,14 @@ export class Source {
     return this.#hasExactTimes && this.#options.clocks.shiftOf(address) !== undefined;
   }
 
-  /** Reads the clocks again. Rejects with a `LostError` if the cluster has other primaries now. */
+  /** Reads the clocks again. Rejects with a `ConnectionLostError` if the cluster has other primaries now. */
   async check(): Promise<void> {
     const current = await this.#primariesOf(this.primaries[0]!);
-    if (current.join() !== this.primaries.join()) throw new LostError("the source's primaries have changed");
+    if (current.join() !== this.primaries.join()) throw new ConnectionLostError("the source's primaries have changed");
     await this.#readClocks();
   }
 
-  /** Undefined if a server does not count its writes. */
+  /** Reads the write counters of all primaries. Returns undefined if a server does not count its writes. */
   async counters(): Promise<Counters | undefined> {
     const infos: Info[] = [];
     for (const address of this.primaries) infos.push(await this.infoOf(address));
@@ -156,7 +156,7 @@ export class Source {
   }
 
   pages(address: string, database: number): AsyncGenerator<readonly Uint8Array[]> {
-    return pagesOf(async (args) => {
+    return scanKeyPages(async (args) => {
       const [reply] = await this.send(address, database, [args]);
       if (reply instanceof ServerError) throw rejectionError(address, 'SCAN', reply);
       return reply!;
@@ -183,10 +183,10 @@ export class Source {
   }
 
   /**
-   * A server may close an idle connection. Unless it has restarted, a new connection can continue with the same `SCAN`
-   * cursor.
+   * Runs `use` with a connection, and reconnects if the server has closed it. A `SCAN` cursor remains valid unless the
+   * server has restarted.
    */
-  async #use<Result>(address: string, use: (wire: Wire) => Promise<Result>): Promise<Result> {
+  async #withConnection<Result>(address: string, use: (wire: Wire) => Promise<Result>): Promise<Result> {
     const existing = this.#wires.get(address);
     try {
       if (existing) return await use(existing);
@@ -199,7 +199,7 @@ export class Source {
     try {
       const runId = infoOf(await wire.call('INFO', 'server')).get('run_id');
       if (!this.#runIds.has(address)) this.#runIds.set(address, runId);
-      if (runId !== this.#runIds.get(address)) throw new LostError(`${address} has restarted`);
+      if (runId !== this.#runIds.get(address)) throw new ConnectionLostError(`${address} has restarted`);
       await this.#options.clocks.measure(wire);
     } catch (error) {
       wire.close();
@@ -220,16 +220,19 @@ export class Source {
   }
 
   async #readClocks(): Promise<void> {
-    for (const address of this.primaries) await this.#use(address, (wire) => this.#options.clocks.measure(wire));
+    for (const address of this.primaries)
+      await this.#withConnection(address, (wire) => this.#options.clocks.measure(wire));
   }
 
-  /** The nodes of a Redis cluster learn of a failover or a new replica by gossip, so they can disagree for a while. */
+  /** Returns the primaries once two nodes agree on them. Gossip takes a while to spread a failover or a new replica. */
   async #agreedPrimaries(seed: string): Promise<string[]> {
     for (let attempt = 1; ; attempt++) {
       const primaries = await this.#primariesOf(seed);
       if ((await this.#primariesOf(primaries[0]!)).join() === primaries.join()) return primaries;
       if (attempt === agreementAttempts || this.#options.signal?.aborted)
-        throw new LostError(`${seed} and ${primaries[0]} disagree about the primaries; compare their CLUSTER NODES`);
+        throw new ConnectionLostError(
+          `${seed} and ${primaries[0]} disagree about the primaries; compare their CLUSTER NODES`,
+        );
       await delay(agreementPauseMs);
     }
   }
@@ -242,10 +245,10 @@ export class Source {
       ['SLOTS', 'NODES'].map((name) => ['CLUSTER', name]),
     );
     if (slots instanceof ServerError) throw rejectionError(address, 'CLUSTER SLOTS', slots);
-    return primariesIn(slots!, nodes!, address);
+    return parsePrimaries(slots!, nodes!, address);
   }
 
-  /** Check sizes first: a dcache node may have little memory, and it reports sizes cheaply. */
+  /** Reads keys in batches based on `MEMORY USAGE`. A dcache node may have little memory, and reports sizes cheaply. */
   async *#readBySize(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
     for (let at = 0; at < keys.length; at += maxRequestKeys) {
       const chunk = keys.slice(at, at + maxRequestKeys);
@@ -290,7 +293,8 @@ export class Source {
     needsAsking: boolean,
     redirections: number,
   ): Promise<SourceKey[]> {
-    if (redirections > maxRedirections) throw new LostError(`${address} and its cluster disagree about slot ownership`);
+    if (redirections > maxRedirections)
+      throw new ConnectionLostError(`${address} and its cluster disagree about slot ownership`);
     const isExact = this.hasExactTimes(address);
     const names = ['DUMP', isExact ? 'PEXPIRETIME' : 'PTTL'];
     const commands = keys.flatMap((key) =>
@@ -342,6 +346,6 @@ export class Source {
   }
 
   #expiryOf(time: ServerReply | undefined, shiftMs: number): number {
-    return Number(time) >= 0 ? shifted(Number(time), shiftMs) : 0;
+    return Number(time) >= 0 ? shiftTime(Number(time), shiftMs) : 0;
   }
 }

@@ -92,7 +92,7 @@ export class Batches {
     await this.#removeDefaultTtl(batch);
   }
 
-  /** A cluster with `--default-ttl` gives it to new keys. Imported keys keep the TTL that they had. */
+  /** Removes the TTL that a cluster with `--default-ttl` has given to keys that had none in the source. */
   async #removeDefaultTtl(batch: Batch): Promise<void> {
     const isPermanent = ({ owner }: Batch[number]): boolean =>
       owner.expiresAtMs === 0 && owner.isCounted && !owner.hasFailed;

@@ -2,13 +2,13 @@ import { defaultLimits, nullArray, type RequestArguments, ServerError, type Serv
 import { ClientError } from '../../errors/errors.js';
 import {
   type Access,
+  ConnectionLostError,
   type Info,
   infoOf,
   keyCounts,
-  LostError,
   listOf,
-  pagesOf,
   rejectionError,
+  scanKeyPages,
   sumOf,
   textOf,
   Wire,
@@ -29,7 +29,7 @@ export class NodeTarget extends Target {
   #isFenced = false;
   #isReleased = false;
 
-  /** Rejects with a `ClientError` if no node is available. `notify` receives messages for the user. */
+  /** Connects to the first available node, or rejects with a `ClientError`. `notify` receives messages for the user. */
   static async open(addresses: readonly string[], access: Access, notify: (text: string) => void): Promise<NodeTarget> {
     const failures: string[] = [];
     for (const address of addresses) {
@@ -41,7 +41,7 @@ export class NodeTarget extends Target {
         return target;
       } catch (error) {
         wire?.close();
-        if (!(error instanceof LostError)) throw error;
+        if (!(error instanceof ConnectionLostError)) throw error;
         failures.push(error.message);
       }
     }
@@ -64,7 +64,9 @@ export class NodeTarget extends Target {
     return database === this.#fence.database && key.length === fenceKey.length && textOf(key) === fenceKey;
   }
 
-  /** An abandoned attempt has no effect once the next attempt has started. */
+  /**
+   * Applies the writes in a fenced transaction. An abandoned attempt has no effect once the next attempt has started.
+   */
   async write(writes: readonly TargetWrite[]): Promise<ServerReply[]> {
     if (writes.length === 0) return [];
     const commands: RequestArguments[] = [['MULTI']];
@@ -115,7 +117,7 @@ export class NodeTarget extends Target {
 
   async *pages(): AsyncGenerator<TargetPage> {
     for (const database of keyCounts(await this.info()).keys())
-      for await (const page of pagesOf((args) => this.#call(args, database))) yield { database, page };
+      for await (const page of scanKeyPages((args) => this.#call(args, database))) yield { database, page };
   }
 
   async info(): Promise<Info> {
@@ -130,7 +132,7 @@ export class NodeTarget extends Target {
     return sumOf(keyCounts(info).values()) - fences - (kind === 'all' ? 0 : sumOf(keyCounts(info, 'expires').values()));
   }
 
-  /** Do not call it in a dry run, because it creates the fence. */
+  /** Updates `losses` and the clock. Do not call it in a dry run, because it creates the fence. */
   async check(): Promise<void> {
     this.#isFenced = true;
     // The first call detects that the key has changed, and the second call finds out why.

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { defaultLimits, type Limits, type RequestArguments, type ServerReply } from '@dcache/protocol';
 import { ClientError } from '../../errors/errors.js';
-import { type Info, LostError, type Wire } from '../../redis/wire.js';
+import { ConnectionLostError, type Info, type Wire } from '../../redis/wire.js';
 import type { Direction } from '../report/direction.js';
 import type { KeyName } from '../report/report.js';
 import { type ClockReading, readClock } from '../time/clocks.js';
@@ -82,14 +82,14 @@ export abstract class Target {
     this.#clock = (await readClock(wire)) ?? this.#clock;
   }
 
-  /** Runs `attempt` until it ends without a `LostError`. */
+  /** Runs `attempt` until it ends without a `ConnectionLostError`. */
   protected repeat<Result>(attempt: () => Promise<Result>, maxAttempts?: number): Promise<Result> {
     const result = this.#queue.then(async () => {
       for (let count = 1, failedAtMs: number | undefined; ; count++, await delay(retryMs))
         try {
           return await attempt();
         } catch (error) {
-          if (!(error instanceof LostError)) throw error;
+          if (!(error instanceof ConnectionLostError)) throw error;
           this[Symbol.dispose]();
           if (failedAtMs === undefined) this.#notify(`${error.message}; reconnecting to ${this.direction.target}`);
           failedAtMs ??= performance.now();

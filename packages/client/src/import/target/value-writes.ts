@@ -6,7 +6,7 @@ import type { Write } from './batches.js';
  * The commands that create a collection piece by piece. Each piece is idempotent.
  */
 
-/** `offset` is the number of items in earlier pieces. */
+/** Returns the commands for one piece of a collection. `offset` is the number of items in earlier pieces. */
 export function itemWrites(key: Uint8Array, type: CollectionType, items: readonly Item[], offset: number): Write[] {
   const args: (string | Uint8Array)[] = [commandOf(type), key];
   const writes: Write[] = [type === CollectionType.list ? { args, expects: offset + items.length } : { args }];
@@ -61,8 +61,8 @@ export function* streamEndWrites(
 }
 
 /**
- * Without `XSETID`: a stream keeps the id of a deleted entry as its last one, and outlives the group that has created
- * it.
+ * Sets a stream's last ID without `XSETID`, by adding and deleting an entry. For ID 0, it creates an empty stream
+ * through a temporary group.
  */
 function lastIdWrites(key: Uint8Array, id: StreamId): Write[] {
   if (id === 0n)

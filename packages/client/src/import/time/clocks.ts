@@ -12,7 +12,7 @@ const toleranceMs = 1_000;
 /** A reading with a larger error is repeated. */
 const maxErrorMs = 100;
 
-/** Undefined if the server does not report its time. */
+/** Measures a server's clock offset. Returns undefined if the server does not report its time. */
 export async function readClock(wire: Wire): Promise<ClockReading | undefined> {
   let best: ClockReading | undefined;
   for (let left = 3; left > 0 && !(best && best.errorMs < maxErrorMs); left--) {
@@ -57,7 +57,9 @@ export class Clocks {
     return this.#shifts.get(address);
   }
 
-  /** Keep a shift until it is certainly wrong, because changing it copies all keys again. */
+  /**
+   * Measures a server's shift. The old shift is kept unless it is certainly wrong, because a change recopies all keys.
+   */
   async measure(wire: Wire): Promise<void> {
     const theirs = await readClock(wire);
     const ours = this.#cluster();

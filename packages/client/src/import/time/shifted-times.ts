@@ -2,17 +2,17 @@ import { CollectionType, item } from '@dcache/base';
 import { type ValuePart, visitDump } from '@dcache/protocol';
 
 /** Converts a source expiry time to the cluster's clock. */
-export function shifted(timeMs: number, shiftMs: number): number {
+export function shiftTime(timeMs: number, shiftMs: number): number {
   return Math.max(1, Math.min(timeMs + shiftMs, Number.MAX_SAFE_INTEGER));
 }
 
 /** Like `visitDump`, but converts field expiry times to the cluster's clock. */
 export function visitShifted(payload: Uint8Array, shiftMs: number, visit: (part: ValuePart) => void): boolean {
-  return visitDump(payload, (part) => visit(shiftedPart(part, shiftMs)));
+  return visitDump(payload, (part) => visit(shiftPart(part, shiftMs)));
 }
 
-export function shiftedPart(part: ValuePart, shiftMs: number): ValuePart {
+export function shiftPart(part: ValuePart, shiftMs: number): ValuePart {
   if (shiftMs === 0 || !('items' in part) || part.collection !== CollectionType.hash) return part;
-  const items = part.items.map(({ member, value, score }) => item(member, value, score && shifted(score, shiftMs)));
+  const items = part.items.map(({ member, value, score }) => item(member, value, score && shiftTime(score, shiftMs)));
   return { collection: part.collection, items };
 }

@@ -11,7 +11,7 @@ import type { SerfQueues } from './serf-queues.js';
 import type { Timers } from './timers.js';
 import type { UserEvents } from './user-events.js';
 
-export interface ReportsSetup {
+export interface SerfDelegateSetup {
   readonly name: string;
   readonly timers: Timers;
   readonly codec: MessageCodec;
@@ -28,12 +28,12 @@ export interface ReportsSetup {
 }
 
 /** Receives the callbacks of the lower layer, and passes each to the responsible part of the upper layer. */
-export class Reports implements SwimDelegate {
-  readonly #setup: ReportsSetup;
+export class SerfDelegate implements SwimDelegate {
+  readonly #setup: SerfDelegateSetup;
   /** Number of relayed responses. */
   relays = 0;
 
-  constructor(setup: ReportsSetup) {
+  constructor(setup: SerfDelegateSetup) {
     this.#setup = setup;
   }
 

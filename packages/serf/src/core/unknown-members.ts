@@ -11,7 +11,7 @@ import type { Timer } from './timers.js';
  * is contacted at a time, because it knows all others. This also limits the cost of forged pings to one push/pull for
  * each `probeTimeoutMs`.
  */
-export class Strangers {
+export class UnknownMembers {
   readonly #context: SwimContext;
   #timer: Timer | undefined;
 
@@ -23,15 +23,15 @@ export class Strangers {
     this.#context.timers.cancel(this.#timer);
   }
 
-  /** Call it for each received ping. */
+  /** Checks whether a ping comes from an unknown member. Call it for each received ping. */
   notice({ node, source, sourceNode }: Ping): void {
     const { table, timers, timing, nowMs, effects } = this.#context;
     if (this.#timer !== undefined || node === '' || source === undefined || !sourceNode) return;
-    const isStranger = (): boolean => table.get(sourceNode) === undefined && table.size < timing.maxMembers;
-    if (!isStranger()) return;
+    const isUnknown = (): boolean => table.get(sourceNode) === undefined && table.size < timing.maxMembers;
+    if (!isUnknown()) return;
     this.#timer = timers.at(nowMs + timing.probeTimeoutMs, () => {
       this.#timer = undefined;
-      if (isStranger()) effects.pushPull({ to: source, node: sourceNode, join: true });
+      if (isUnknown()) effects.pushPull({ to: source, node: sourceNode, join: true });
     });
   }
 }

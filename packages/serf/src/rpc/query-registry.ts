@@ -2,7 +2,7 @@ import { QueueMap } from '@dcache/base';
 import type { IncomingQuery } from '../query.js';
 
 /** Received queries that were passed to clients, by the number that they use to respond. */
-export class QueryRegister {
+export class QueryRegistry {
   static readonly #maxQueries = 4096;
   readonly #byId = new QueueMap<number, IncomingQuery>();
   readonly #idByQuery = new WeakMap<IncomingQuery, number>();
@@ -15,7 +15,7 @@ export class QueryRegister {
     this.#idByQuery.set(query, id);
     this.#byId.set(id, query);
     // Removes the oldest query, which has most likely expired.
-    if (this.#byId.size > QueryRegister.#maxQueries) this.#byId.delete(this.#byId.oldestKey()!);
+    if (this.#byId.size > QueryRegistry.#maxQueries) this.#byId.delete(this.#byId.oldestKey()!);
     return id;
   }
 
