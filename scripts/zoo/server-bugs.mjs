@@ -67,8 +67,8 @@ export const serverBugs = [
     simulation: 'calm',
     edits: [
       [
-        "this.#doubt(request, this.#settleResults(request, payload) ? 'ended' : 'doubted');",
-        "if (this.#settleResults(request, payload)) this.#doubt(request, 'ended');",
+        "this.#fallBackToReceipts(request, this.#settleResults(request, payload) ? 'ended' : 'uncertain');",
+        "if (this.#settleResults(request, payload)) this.#fallBackToReceipts(request, 'ended');",
       ],
     ],
   },

@@ -19,7 +19,7 @@ function statesOf(...rows: (readonly [received: number, accepted: number, isWait
 
 test('after three silent ticks, the client gets a PING, and one tick later it is dead; any received or accepted byte resets this', () => {
   const silent = [1, 1] as const;
-  assert.deepEqual(statesOf(silent, silent, silent, silent, silent), ['alive', 'alive', 'alive', 'ask', 'dead']);
+  assert.deepEqual(statesOf(silent, silent, silent, silent, silent), ['alive', 'alive', 'alive', 'needs-ping', 'dead']);
   const reading = Array.from({ length: 50 }, (_, i) => [1, i, true] as const);
   assert.ok(statesOf(...reading).every((state) => state === 'alive'));
   const unread = Array.from({ length: 50 }, (_, i) => [1, i] as const);
@@ -31,7 +31,7 @@ test('after three silent ticks, the client gets a PING, and one tick later it is
     'alive',
     'alive',
     'alive',
-    'ask',
+    'needs-ping',
     'alive',
     'alive',
   ]);
@@ -40,7 +40,7 @@ test('after three silent ticks, the client gets a PING, and one tick later it is
 test('a client with megabytes to read before the PING gets more time, but not unlimited', () => {
   const rows = Array.from({ length: 60 }, () => [1, 4_000_000] as const);
   const states = statesOf([1, 0], ...rows);
-  assert.equal(states.indexOf('ask'), 3);
+  assert.equal(states.indexOf('needs-ping'), 3);
   // 4,000,000 bytes at 32 KiB per second take 122 seconds.
   assert.equal(states.indexOf('dead'), 3 + 12 + 1);
 });

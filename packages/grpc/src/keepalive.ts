@@ -2,10 +2,10 @@
 const maxInFlightBytes = 16 * 1_048_576;
 
 /** A client that reads more slowly is considered dead. */
-const slowestBytesPerSecond = 32_768;
+const minReadBytesPerSecond = 32_768;
 
-/** The result of a check: `ask` means that a PING is necessary. */
-export type ClientState = 'alive' | 'ask' | 'dead';
+/** The result of a liveness check. */
+export type ClientState = 'alive' | 'needs-ping' | 'dead';
 
 /**
  * Distinguishes slow clients from dead ones. A client is silent while it sends nothing and accepts no queued data. Data
@@ -20,7 +20,7 @@ export class KeepaliveWatch {
   #acceptedBytes = 0;
   /** Bytes that the operating system had accepted when the client last sent something. */
   #acceptedAtLastInput = 0;
-  #wasWaiting = false;
+  #hadQueuedOutput = false;
   #silentTicks = 0;
 
   constructor(tickMs: number, pingAfter: number) {
@@ -29,18 +29,18 @@ export class KeepaliveWatch {
   }
 
   /** Called once per tick, with the total bytes received and accepted for sending, and whether more are waiting. */
-  tick(receivedBytes: number, acceptedBytes: number, isWaiting: boolean): ClientState {
+  tick(receivedBytes: number, acceptedBytes: number, hasQueuedOutput: boolean): ClientState {
     const hasInput = receivedBytes !== this.#receivedBytes;
     if (hasInput) this.#acceptedAtLastInput = acceptedBytes;
-    if (hasInput || (this.#wasWaiting && acceptedBytes !== this.#acceptedBytes)) this.#silentTicks = 0;
+    if (hasInput || (this.#hadQueuedOutput && acceptedBytes !== this.#acceptedBytes)) this.#silentTicks = 0;
     else this.#silentTicks++;
-    this.#wasWaiting = isWaiting;
+    this.#hadQueuedOutput = hasQueuedOutput;
     this.#receivedBytes = receivedBytes;
     this.#acceptedBytes = acceptedBytes;
     if (this.#silentTicks < this.#pingAfter) return 'alive';
-    if (this.#silentTicks === this.#pingAfter) return 'ask';
+    if (this.#silentTicks === this.#pingAfter) return 'needs-ping';
     const inFlightBytes = Math.min(acceptedBytes - this.#acceptedAtLastInput, maxInFlightBytes);
-    const readingTicks = Math.floor((inFlightBytes * 1_000) / slowestBytesPerSecond / this.#tickMs);
+    const readingTicks = Math.floor((inFlightBytes * 1_000) / minReadBytesPerSecond / this.#tickMs);
     return this.#silentTicks > this.#pingAfter + readingTicks ? 'dead' : 'alive';
   }
 }

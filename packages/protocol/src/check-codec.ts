@@ -71,9 +71,9 @@ export function checksBytes(checks: readonly Check[], isCompact: boolean): numbe
   return bytes;
 }
 
-function sharedBytes(one: Uint8Array, other: Uint8Array): number {
-  const max = Math.min(one.length, other.length, maxSharedBytes);
+function sharedBytes(a: Uint8Array, b: Uint8Array): number {
+  const max = Math.min(a.length, b.length, maxSharedBytes);
   let count = 0;
-  while (count < max && one[count] === other[count]) count++;
+  while (count < max && a[count] === b[count]) count++;
   return count;
 }

@@ -10,7 +10,7 @@ export const maxTransactionBytes: number = 30 * 1_048_576;
 /** Returns the size limit for a log entry with these commands, or the highest possible limit if they are omitted. */
 export function maxEntryBytes(maxValueBytes: number, commands?: readonly Command[]): number {
   const baseLimit = maxValueBytes + defaultLimits.maxKeyBytes + 2 * 1_048_576;
-  const keys = commands?.reduce((sum, one) => sum + keyCountOf(one), 0);
+  const keys = commands?.reduce((sum, command) => sum + keyCountOf(command), 0);
   return Math.max(baseLimit, Math.min(maxTransactionBytes, baseLimit + bytesPerKey * (keys ?? maxTransactionBytes)));
 }
 

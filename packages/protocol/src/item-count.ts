@@ -10,7 +10,7 @@ export const manyItems = 50_000;
 /** The number of entries or items of collections that a write contains. */
 export function itemCount(command: Command | TransactionWrite): number {
   if (command.type === CommandType.setMany) return command.sets.length;
-  if (command.type === CommandType.transaction) return command.writes.reduce((sum, one) => sum + itemCount(one), 0);
+  if (command.type === CommandType.transaction) return command.writes.reduce((sum, write) => sum + itemCount(write), 0);
   if (command.type !== CommandType.update || command.update.type !== UpdateType.items) return 1;
   const { operation } = command.update;
   if ('items' in operation) return operation.items.length;

@@ -25,9 +25,9 @@ export function writeReply(writer: ByteWriter, reply: Reply): void {
   if (value !== undefined) writer.bytes(value);
   if (results === undefined) return;
   writer.varint(results.length);
-  for (const one of results) {
-    if (one.results) throw nestedResults();
-    writeReply(writer, one);
+  for (const result of results) {
+    if (result.results) throw nestedResults();
+    writeReply(writer, result);
   }
 }
 

@@ -69,13 +69,13 @@ export class RaftError extends Error {
    */
   readonly reason: 'locked' | 'state-lost' | undefined;
 
-  constructor(code: RaftErrorCode, message: string, more: RaftErrorDetails = {}) {
-    super(message, more.cause === undefined ? undefined : { cause: more.cause });
+  constructor(code: RaftErrorCode, message: string, details: RaftErrorDetails = {}) {
+    super(message, details.cause === undefined ? undefined : { cause: details.cause });
     this.code = code;
-    this.reason = more.reason;
-    this.leader = more.leader;
-    this.full = more.full ?? [];
-    this.silent = more.silent ?? [];
+    this.reason = details.reason;
+    this.leader = details.leader;
+    this.full = details.full ?? [];
+    this.silent = details.silent ?? [];
   }
 }
 
@@ -84,7 +84,7 @@ export function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
-export function unknownFormat(path: string, found: unknown, known: number): RaftError {
+export function unknownFormatError(path: string, found: unknown, known: number): RaftError {
   const problem = `${path} has format version ${String(found)}, but this program supports ${known}`;
   return new RaftError('foreign', `${problem}; run the version that wrote it, or use another directory`);
 }

@@ -5,7 +5,7 @@ import type { PeerStatus, Status } from './core/ready.js';
 import type { RaftError } from './errors.js';
 import type { LogStorage } from './log/storage.js';
 import { bestSuccessor } from './members/membership.js';
-import { diskFull, handingOver } from './write/refusals.js';
+import { diskFullError, handingOverError } from './write/refusals.js';
 
 export interface FullDiskPolicyOptions {
   readonly storage: Pick<LogStorage, 'isFull'>;
@@ -26,21 +26,21 @@ export interface FullDiskPolicyOptions {
  * Pauses between rounds of transfer attempts, in election timeouts. Each pause is twice as long as the last, up to the
  * maximum.
  */
-const firstPause = 2;
-const longestPause = 8;
+const initialPauseTimeouts = 2;
+const maxPauseTimeouts = 8;
 /** Writes wait this many election timeouts for the vote of a witness, which may be unreachable. */
-const witnessWait = 8;
+const witnessWaitTimeouts = 8;
 
 /**
  * How suitable a voter is as the next leader. `none`: its disk is full or unknown, or it was silent for an election
- * timeout. `some`: it has free space, but is missing entries. `good`: it has free space and the complete log.
+ * timeout. `lagging`: it has free space, but is missing entries. `upToDate`: it has free space and the complete log.
  */
-const Suitability = { none: 0, some: 1, good: 2 } as const;
+const Suitability = { none: 0, lagging: 1, upToDate: 2 } as const;
 type Suitability = (typeof Suitability)[keyof typeof Suitability];
 
 function suitabilityOf({ hasRoom, isSilent, matchIndex }: PeerStatus, { lastIndex }: Status): Suitability {
   if (hasRoom !== true || isSilent) return Suitability.none;
-  return matchIndex === lastIndex ? Suitability.good : Suitability.some;
+  return matchIndex === lastIndex ? Suitability.upToDate : Suitability.lagging;
 }
 
 /**
@@ -61,10 +61,10 @@ export class FullDiskPolicy {
   readonly #options: FullDiskPolicyOptions;
   #isFull = false;
   /**
-   * `open`: the leader accepts writes. `moving`: another node is about to become leader and will accept them. `closed`:
-   * no node can accept writes.
+   * `open`: the leader accepts writes. `transferring`: another node is about to become leader and will accept them.
+   * `closed`: no node can accept writes.
    */
-  #writes: 'open' | 'moving' | 'closed' = 'open';
+  #writeState: 'open' | 'transferring' | 'closed' = 'open';
   #hasLoggedRejection = false;
   /**
    * The voters that were tried since the last pause, with their suitability at that time. They are tried again only
@@ -86,12 +86,12 @@ export class FullDiskPolicy {
    */
   refusal(): RaftError | undefined {
     if (this.#isFull || this.#options.storage.isFull) this.poll();
-    if (this.#writes === 'open') return undefined;
-    return this.#writes === 'moving' ? handingOver() : diskFull(this.#options.core().status());
+    if (this.#writeState === 'open') return undefined;
+    return this.#writeState === 'transferring' ? handingOverError() : diskFullError(this.#options.core().status());
   }
 
   /** Calls `poll` if the state of the disk has changed. Call it in each turn. */
-  pollAgain(): void {
+  pollIfChanged(): void {
     if (this.#isFull !== this.#options.storage.isFull) this.poll();
   }
 
@@ -111,25 +111,25 @@ export class FullDiskPolicy {
       this.#pauses = 0;
       this.#pausedUntilMs = undefined;
     }
-    this.#writes = isLeader ? this.#evaluate(core) : 'open';
+    this.#writeState = isLeader ? this.#evaluate(core) : 'open';
     this.#logTransition(core);
   }
 
-  #evaluate(core: RawNode): 'open' | 'moving' | 'closed' {
-    const { room } = core;
+  #evaluate(core: RawNode): 'open' | 'transferring' | 'closed' {
+    const { room: spaceQuorum } = core;
     const { hasWitness, clock, electionTimeoutMs } = this.#options;
-    if (room === 'lost' && hasWitness && core.partner !== undefined) {
-      if (this.#isFull) return this.#offerLeadership(core) ? 'moving' : 'closed';
+    if (spaceQuorum === 'lost' && hasWitness && core.partner !== undefined) {
+      if (this.#isFull) return this.#offerLeadership(core) ? 'transferring' : 'closed';
       this.#awaitsWitnessSinceMs ??= clock.monotonicMs();
-      return clock.monotonicMs() - this.#awaitsWitnessSinceMs < witnessWait * electionTimeoutMs ? 'moving' : 'closed';
+      return clock.monotonicMs() - this.#awaitsWitnessSinceMs < witnessWaitTimeouts * electionTimeoutMs ? 'transferring' : 'closed';
     }
     this.#awaitsWitnessSinceMs = undefined;
-    if (room === 'lost') return 'closed';
+    if (spaceQuorum === 'lost') return 'closed';
     if (!this.#isFull) return 'open';
     // The next heartbeat responses will show which voters have space. After an election timeout, unresponsive voters
     // count as full.
-    if (room === 'pending') return 'moving';
-    return this.#offerLeadership(core) ? 'moving' : 'closed';
+    if (spaceQuorum === 'pending') return 'transferring';
+    return this.#offerLeadership(core) ? 'transferring' : 'closed';
   }
 
   /**
@@ -166,7 +166,7 @@ export class FullDiskPolicy {
     const canLead = (peer: PeerStatus): boolean => suitabilityOf(peer, status) !== Suitability.none;
     const to = bestSuccessor(status, (peer) => canLead(peer) && !this.#tried.has(peer.id));
     if (to === undefined) {
-      this.#pausedUntilMs ??= nowMs + Math.min(firstPause * 2 ** this.#pauses++, longestPause) * electionTimeoutMs;
+      this.#pausedUntilMs ??= nowMs + Math.min(initialPauseTimeouts * 2 ** this.#pauses++, maxPauseTimeouts) * electionTimeoutMs;
       return false;
     }
     this.#tried.set(to, suitabilityOf(status.peers.find(({ id }) => id === to)!, status));
@@ -179,11 +179,11 @@ export class FullDiskPolicy {
   /** Logs once when the leader starts rejecting writes, and once when it accepts them again. */
   #logTransition(core: RawNode): void {
     const { logger } = this.#options;
-    if (this.#writes === 'closed' && !this.#hasLoggedRejection) {
+    if (this.#writeState === 'closed' && !this.#hasLoggedRejection) {
       this.#hasLoggedRejection = true;
-      const { full, silent } = diskFull(core.status());
+      const { full, silent } = diskFullError(core.status());
       logger.error({ full, silent }, 'rejecting writes because disks are full');
-    } else if (this.#writes === 'open' && this.#hasLoggedRejection) {
+    } else if (this.#writeState === 'open' && this.#hasLoggedRejection) {
       this.#hasLoggedRejection = false;
       if (core.role === Role.leader) logger.info({}, 'accepting writes again because disk space is available');
     }

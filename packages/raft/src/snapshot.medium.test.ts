@@ -260,7 +260,7 @@ test('a durable follower keeps its old state until the new one is completely on 
   cluster.network.filter = (_, to, what) => !(to === 2 && 'sequence' in what && pieces++ > 50);
   cluster.network.heal();
   await until('the snapshot is cut off', () => pieces > 60);
-  assert.deepEqual(cluster.map(2).values, before, 'the old state is still whole');
+  assert.deepEqual(cluster.map(2).values, before, 'the old state is still intact');
   assert.equal(durable.status().isReadable, true);
   disk.crash();
   await cluster.stop(2);

@@ -33,7 +33,7 @@ export type { RespStream, StreamListener } from './node/message-stream.js';
 export type { RelayLinks, RespRelay } from './node/relay.js';
 export type { SendResults, TaskLink } from './node/task-link.js';
 export { dumpCollection, dumpLibraries, dumpString } from './rdb/payload.js';
-export { fill } from './rdb/streams.js';
+export { loadDumpedStream } from './rdb/streams.js';
 export { encodeCommand, RestBatch, type Words } from './rest/batch.js';
 export { EventFormat, type Format, JsonFormat, RespFormat, TransactionFormat } from './rest/formats.js';
 export { readCommands } from './rest/json-commands.js';

@@ -23,10 +23,10 @@ import { RespApi, type RespApiOptions, respServerOf } from '#src/connection/resp
 import { commands } from '#src/connection/table.js';
 import { ClockReading, classify, Step } from '#src/execution/step.js';
 import type { RespCache, Transact } from '#src/node/cache.js';
-import type { ReplyRoom, Resources } from '#src/node/resources.js';
+import type { ReplyReservation, Resources } from '#src/node/resources.js';
 
 const ignore = (): void => {};
-const endless: ReplyRoom = {
+const endless: ReplyReservation = {
   fits: () => true,
   hold: ignore,
   read: (read) => read(ignore),

@@ -93,7 +93,7 @@ export function visit(options: VisitOptions = {}): Visit {
       version: '0',
       status: () => ({ isReady: true }),
       notifyKeyspaceEvents: '',
-      relay: { send: () => {}, ask: async () => [], confirm, onMessage: () => {}, onQuestion: () => [] },
+      relay: { send: () => {}, ask: async () => [], confirm, onMessage: () => {}, onQuery: () => [] },
     } as never,
     new Map(),
   );

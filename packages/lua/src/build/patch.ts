@@ -106,7 +106,7 @@ function patchBody(body: Uint8Array, index: number, parameters: number): Code {
   while (!input.isAtEnd) {
     const instruction = input.instruction();
     const matches = (other: Code): boolean => other.every((byte, at) => instruction[at] === byte);
-    const edit = functionEdits.find((one) => matches(one.instruction));
+    const edit = functionEdits.find((candidate) => matches(candidate.instruction));
     if (edit) edit.found++;
     output.push(...(edit && (edit.found === 1 || !edit.isFirstOnly) ? edit.replacement : instruction));
     if (instruction[0] === op.loop) output.push(...inLoop);

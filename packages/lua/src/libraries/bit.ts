@@ -16,7 +16,7 @@ export function bitLibrary(vm: Vm): Library {
     return 1;
   };
   const combining =
-    (combine: (one: number, other: number) => number): LuaFunction =>
+    (combine: (a: number, b: number) => number): LuaFunction =>
     (L) => {
       const count = vm.count(L);
       let bits = bitsOf(L, 1);
@@ -31,9 +31,9 @@ export function bitLibrary(vm: Vm): Library {
   return library(vm, 'bit', {
     tobit: (L) => result(L, bitsOf(L, 1)),
     bnot: (L) => result(L, ~bitsOf(L, 1)),
-    band: combining((one, other) => one & other),
-    bor: combining((one, other) => one | other),
-    bxor: combining((one, other) => one ^ other),
+    band: combining((a, b) => a & b),
+    bor: combining((a, b) => a | b),
+    bxor: combining((a, b) => a ^ b),
     lshift: shifting((bits, count) => bits << count),
     rshift: shifting((bits, count) => bits >>> count),
     arshift: shifting((bits, count) => bits >> count),

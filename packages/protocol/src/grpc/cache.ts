@@ -172,13 +172,13 @@ export function v1GetResponse(found: Found | undefined, nowMs: number): GetRespo
 }
 
 export function v1GetManyResponse(found: readonly (Found | undefined)[], nowMs: number): GetManyResponse {
-  const bytes = found.reduce((sum, one) => sum + (one?.value.length ?? 0), 0);
+  const bytes = found.reduce((sum, entry) => sum + (entry?.value.length ?? 0), 0);
   if (bytes > maxManyBytes)
     throw new DcacheError(
       'too-large',
       `the values total ${bytes} bytes, but the response limit is ${maxManyBytes}; request fewer keys`,
     );
-  return create(GetManyResponseSchema, { results: found.map((one) => v1GetResponse(one, nowMs)) });
+  return create(GetManyResponseSchema, { results: found.map((entry) => v1GetResponse(entry, nowMs)) });
 }
 
 export function v1SetResponse(reply: Reply): SetResponse {

@@ -18,7 +18,7 @@ function fieldsLeft(schema: DescMessage, bytes: Uint8Array, left: number): numbe
   const reader = new BinaryReader(bytes);
   while (reader.pos < reader.len && --left >= 0) {
     const [number, type] = reader.tag();
-    const field = schema.fields.find((one) => one.number === number);
+    const field = schema.fields.find((candidate) => candidate.number === number);
     // The library parses known fields by their schema, so a wrong wire type could hide fields from this count.
     if (field && type !== wireTypeOf(field)) throw new Error(`field ${number} has unsupported wire type ${type}`);
     if (field?.message) left = fieldsLeft(field.message, reader.bytes(), left);

@@ -27,7 +27,7 @@ export function v1WatchRequest(filter: WatchFilter, position: string): WatchRequ
 
 export function v1WatchResponse({ changes, position, isCompacted }: WatchedNews): WatchResponse {
   return create(WatchResponseSchema, {
-    changes: changes.map((one) => ({ ...one, kind: numbers[one.kind], revision: BigInt(one.revision) })),
+    changes: changes.map((change) => ({ ...change, kind: numbers[change.kind], revision: BigInt(change.revision) })),
     position,
     compacted: isCompacted,
   });
@@ -36,11 +36,11 @@ export function v1WatchResponse({ changes, position, isCompacted }: WatchedNews)
 /** An unknown kind from a later version becomes `set`, so that clients read the key again. */
 export function fromV1WatchResponse({ changes, position, compacted }: WatchResponse): WatchedNews {
   return {
-    changes: changes.map((one) => ({
-      kind: kinds.get(one.kind) ?? 'set',
-      key: one.key,
-      revision: Number(one.revision),
-      position: one.position,
+    changes: changes.map((change) => ({
+      kind: kinds.get(change.kind) ?? 'set',
+      key: change.key,
+      revision: Number(change.revision),
+      position: change.position,
     })),
     position,
     isCompacted: compacted,

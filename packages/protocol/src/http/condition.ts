@@ -48,7 +48,7 @@ export function judgeRead(
   const etag = formatEtag(revision);
   if (ifMatch !== undefined && ifMatch !== '*' && !ifMatch.includes(etag)) return 'failed';
   if (ifNoneMatch === undefined) return 'found';
-  const isListed = ifNoneMatch === '*' || ifNoneMatch.some((one) => one === etag || one === `W/${etag}`);
+  const isListed = ifNoneMatch === '*' || ifNoneMatch.some((tag) => tag === etag || tag === `W/${etag}`);
   return isListed ? 'unchanged' : 'found';
 }
 

@@ -261,7 +261,7 @@ function readQuery(method: string, query: string): Parameters {
   if (allowed === undefined) return noParameters;
   const found: { -readonly [Name in keyof Parameters]: Parameters[Name] } = {};
   for (const [name, value] of new URLSearchParams(query)) {
-    const known = allowed.find((one) => one === name);
+    const known = allowed.find((candidate) => candidate === name);
     if (known === undefined)
       throw new DcacheError(
         'bad-argument',

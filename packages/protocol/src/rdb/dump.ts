@@ -64,7 +64,7 @@ export function readDump(payload: Uint8Array): Dumped | undefined {
     else if ('entries' in part) for (const entry of part.entries) entries.push(entry);
     else {
       dumped ??= { collection: part.collection, items };
-      for (const one of part.items) items.push(one);
+      for (const item of part.items) items.push(item);
     }
   });
   if (!isIntact) return undefined;

@@ -2,38 +2,40 @@ import { concatBytes, utf8 } from '@dcache/base';
 import { counted, PayloadError, type PayloadReader } from './payload-reader.js';
 
 /*
- * Redis packs small collections into one string. Each function returns the elements of such a string.
+ * Redis's compact encodings, which store a small collection in a single string. All four can be decoded, with integers
+ * returned as decimal text. Only listpacks can be encoded.
  */
 
 /** The first byte after the last element. */
 const endMarker = 0xff;
 
-const decimal = (value: bigint | number): Uint8Array => utf8(String(value));
+const toDecimal = (value: bigint | number): Uint8Array => utf8(String(value));
 
-/** Since Redis 7.0: total:u32 | count:u16 | elements, each followed by its length | ff */
-export function listpack(reader: PayloadReader): Uint8Array[] {
+/** Decodes a listpack (Redis 7.0 and later): `total:u32 | count:u16 | (element | backlen)* | 0xff`. */
+export function decodeListpack(reader: PayloadReader): Uint8Array[] {
   reader.take(6);
   const elements: Uint8Array[] = [];
   for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
-    const [element, bytes] = listpackElement(reader, first);
+    const [element, bytes] = readListpackElement(reader, first);
     elements.push(counted(element));
-    // Skip the trailing length. A leading 0 means that it has one extra byte (see `sizeLength`).
-    reader.take(sizeLength(bytes) - (reader.u8() === 0 ? 0 : 1));
+    // Skip the backlen. A leading 0 means that it has one extra byte (see `backlenSize`).
+    const isPadded = reader.u8() === 0;
+reader.take(backlenSize(bytes) - (isPadded ? 0 : 1));
   }
   return elements;
 }
 
 /**
- * Returns the byte count of an element's trailing length. Redis 7 uses one extra byte for the largest size in each
- * multi-byte range. Redis 8.8 and Valkey 9.1 do not.
+ * Returns the minimum size of the backlen for an element of `size` bytes. Redis 7 uses one extra byte for the largest
+ * size in each multi-byte range. Redis 8.8 and Valkey 9.1 do not.
  */
-function sizeLength(size: number): number {
+function backlenSize(size: number): number {
   return size < 2 ** 7 ? 1 : size < 2 ** 14 ? 2 : size < 2 ** 21 ? 3 : size < 2 ** 28 ? 4 : 5;
 }
 
-/** Encodes the length that follows each element, which lets a listpack be read backwards. */
-function sizeBytes(size: number, hasShortSizes: boolean): Uint8Array {
-  const count = sizeLength(size < 128 || hasShortSizes ? size : size + 1);
+/** Encodes a backlen: the size stored after each element, so that a listpack can be traversed backwards. */
+function encodeBacklen(size: number, hasShortBacklen: boolean): Uint8Array {
+  const count = backlenSize(size < 128 || hasShortBacklen ? size : size + 1);
   return Uint8Array.from({ length: count }, (_, at) => {
     const part = Math.floor(size / 128 ** (count - 1 - at)) % 128;
     return at === 0 ? part : part | 128;
@@ -41,33 +43,25 @@ function sizeBytes(size: number, hasShortSizes: boolean): Uint8Array {
 }
 
 /**
- * Creates a listpack of strings and integers, for Redis 7, or with `hasShortSizes` for later servers.
+ * Creates a listpack of strings and integers, for Redis 7, or with `hasShortBacklen` for later servers.
  * (docs/design/commands.md#copies-for-redis)
  */
-export function packed(elements: readonly (Uint8Array | bigint)[], hasShortSizes = false): Uint8Array {
+export function encodeListpack(elements: readonly (Uint8Array | bigint)[], hasShortBacklen = false): Uint8Array {
   const parts = elements.flatMap((element) => {
-    const encoded = typeof element === 'bigint' ? packedInteger(element) : packedString(element);
-    return [
-      ...encoded,
-      sizeBytes(
-        encoded.reduce((sum, part) => sum + part.length, 0),
-        hasShortSizes,
-      ),
-    ];
+    const encoded = typeof element === 'bigint' ? encodeInteger(element) : encodeString(element);
+    const size = encoded.reduce((sum, part) => sum + part.length, 0);
+return [...encoded, encodeBacklen(size, hasShortBacklen)];
   });
-  const head = new Uint8Array(6);
-  const view = new DataView(head.buffer);
-  view.setUint32(
-    0,
-    parts.reduce((sum, part) => sum + part.length, head.length + 1),
-    true,
-  );
+  const header = new Uint8Array(6);
+  const view = new DataView(header.buffer);
+  const totalBytes = parts.reduce((sum, part) => sum + part.length, header.length + 1);
+view.setUint32(0, totalBytes, true);
   // A count of 65,535 tells Redis to count the elements itself.
   view.setUint16(4, Math.min(elements.length, 65_535), true);
-  return concatBytes([head, ...parts, Uint8Array.of(endMarker)]);
+  return concatBytes([header, ...parts, Uint8Array.of(endMarker)]);
 }
 
-function packedInteger(value: bigint): readonly Uint8Array[] {
+function encodeInteger(value: bigint): readonly Uint8Array[] {
   if (value >= 0n && value < 128n) return [Uint8Array.of(Number(value))];
   const bytes = new Uint8Array(9);
   bytes[0] = 0xf4;
@@ -75,23 +69,23 @@ function packedInteger(value: bigint): readonly Uint8Array[] {
   return [bytes];
 }
 
-function packedString(value: Uint8Array): readonly Uint8Array[] {
+function encodeString(value: Uint8Array): readonly Uint8Array[] {
   const { length } = value;
   if (length < 64) return [Uint8Array.of(0x80 | length), value];
   if (length < 4_096) return [Uint8Array.of(0xe0 | (length >> 8), length & 0xff), value];
-  const head = new Uint8Array(5);
-  head[0] = 0xf0;
-  new DataView(head.buffer).setUint32(1, length, true);
-  return [head, value];
+  const header = new Uint8Array(5);
+  header[0] = 0xf0;
+  new DataView(header.buffer).setUint32(1, length, true);
+  return [header, value];
 }
 
-/** The element, and the bytes that it takes in the listpack. */
-function listpackElement(reader: PayloadReader, first: number): readonly [Uint8Array, bytes: number] {
-  if (first < 0x80) return [decimal(first), 1];
+/** Reads the element that starts with the byte `first`. Also returns its encoded size, excluding the backlen. */
+function readListpackElement(reader: PayloadReader, first: number): readonly [Uint8Array, bytes: number] {
+  if (first < 0x80) return [toDecimal(first), 1];
   if (first < 0xc0) return [reader.take(first & 0x3f), 1 + (first & 0x3f)];
   if (first < 0xe0) {
     const value = ((first & 0x1f) << 8) | reader.u8();
-    return [decimal(value >= 4_096 ? value - 8_192 : value), 2];
+    return [toDecimal(value >= 4_096 ? value - 8_192 : value), 2];
   }
   if (first < 0xf0) {
     const length = ((first & 0x0f) << 8) | reader.u8();
@@ -103,21 +97,22 @@ function listpackElement(reader: PayloadReader, first: number): readonly [Uint8A
   }
   const size = [2, 3, 4, 8][first - 0xf1];
   if (size === undefined) throw new PayloadError(`unknown listpack encoding ${first}`);
-  return [decimal(reader.integer(size)), 1 + size];
+  return [toDecimal(reader.integer(size)), 1 + size];
 }
 
-/** Until Redis 6.2: total:u32 | tail:u32 | count:u16 | elements, each after the length of the previous one | ff */
-export function ziplist(reader: PayloadReader): Uint8Array[] {
+/** Decodes a ziplist (up to Redis 6.2): `total:u32 | tail:u32 | count:u16 | (prevlen | element)* | 0xff`. */
+export function decodeZiplist(reader: PayloadReader): Uint8Array[] {
   reader.take(10);
   const elements: Uint8Array[] = [];
   for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
     if (first === 0xfe) reader.take(4);
-    elements.push(counted(ziplistElement(reader, reader.u8())));
+    const encoding = reader.u8();
+elements.push(counted(readZiplistElement(reader, encoding)));
   }
   return elements;
 }
 
-function ziplistElement(reader: PayloadReader, first: number): Uint8Array {
+function readZiplistElement(reader: PayloadReader, first: number): Uint8Array {
   if (first < 0x40) return reader.take(first);
   if (first < 0x80) return reader.take(((first & 0x3f) << 8) | reader.u8());
   if (first < 0xc0) return reader.take(reader.big(4));
@@ -128,29 +123,32 @@ function ziplistElement(reader: PayloadReader, first: number): Uint8Array {
     [0xf0, 3],
     [0xfe, 1],
   ]).get(first);
-  if (size !== undefined) return decimal(reader.integer(size));
+  if (size !== undefined) return toDecimal(reader.integer(size));
   if (first < 0xf1 || first > 0xfd) throw new PayloadError(`unknown ziplist encoding ${first}`);
-  return decimal((first & 0x0f) - 1);
+  return toDecimal((first & 0x0f) - 1);
 }
 
-/** A set of integers: the size of each one:u32 | count:u32 | integers */
-export function intset(reader: PayloadReader): Uint8Array[] {
+/** Decodes an intset: `bytes per integer:u32 | count:u32 | integer*`. */
+export function decodeIntset(reader: PayloadReader): Uint8Array[] {
   const size = reader.unsigned(4);
   if (size !== 2 && size !== 4 && size !== 8)
     throw new PayloadError(`intset elements must be 2, 4 or 8 bytes, got ${size}`);
   const elements: Uint8Array[] = [];
-  for (let left = reader.unsigned(4); left > 0; left--) elements.push(counted(decimal(reader.integer(size))));
+  for (let left = reader.unsigned(4); left > 0; left--) elements.push(counted(toDecimal(reader.integer(size))));
   return elements;
 }
 
-/** A hash until Redis 2.4: count:u8 | (length | field | length | unused:u8 | value | unused bytes)* | ff */
-export function zipmap(reader: PayloadReader): Uint8Array[] {
+/**
+ * Decodes a zipmap, the hash encoding up to Redis 2.4:
+ * `count:u8 | (length | field | length | unused:u8 | value | unused bytes)* | 0xff`.
+ */
+export function decodeZipmap(reader: PayloadReader): Uint8Array[] {
   reader.u8();
-  const lengthOf = (first: number): number => (first < 254 ? first : reader.unsigned(4));
+  const readLength = (first: number): number => (first < 254 ? first : reader.unsigned(4));
   const elements: Uint8Array[] = [];
   for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
-    const field = reader.take(lengthOf(first));
-    const length = lengthOf(reader.u8());
+    const field = reader.take(readLength(first));
+    const length = readLength(reader.u8());
     const unused = reader.u8();
     elements.push(counted(field), counted(reader.take(length)));
     reader.take(unused);

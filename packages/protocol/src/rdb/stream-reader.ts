@@ -1,6 +1,6 @@
 import { fromLatin1, TextSet } from '@dcache/base';
 import { IdMap, idOf, msOf, type StreamId, sequenceOf } from '../stream-id.js';
-import { listpack } from './packed-lists.js';
+import { decodeListpack } from './packed-lists.js';
 import { orUnreadable, PayloadError, PayloadReader, type Unreadable } from './payload-reader.js';
 
 /*
@@ -136,7 +136,7 @@ function countProducers(reader: PayloadReader): number {
 function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] {
   if (key.length !== 16) throw new PayloadError('a stream ID must be 16 bytes');
   const first = readRawId(new PayloadReader(key));
-  const elements = listpack(part).values();
+  const elements = decodeListpack(part).values();
   const next = (): Uint8Array => {
     const { done, value } = elements.next();
     if (done) throw new PayloadError('a stream entry is truncated');
@@ -196,7 +196,7 @@ function readConsumers(
   // Give unowned pending entries to an unnamed consumer. Their time is 0, so others can claim them immediately.
   const noName = new Uint8Array();
   const hasReleased = type >= streamTypes.withReleased && readOwned(noName) > 0;
-  if (hasReleased && consumers.every((one) => one.name.length > 0))
+  if (hasReleased && consumers.every((consumer) => consumer.name.length > 0))
     consumers.push({ name: noName, seenMs: 0, activeMs: undefined });
   if (times.size > 0) faults.push('a pending entry has no consumer');
   return { pending, consumers };

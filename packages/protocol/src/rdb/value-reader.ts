@@ -1,7 +1,7 @@
 import { CollectionType, fromLatin1, type Item, item } from '@dcache/base';
 import { parseDouble } from '../resp/double.js';
 import { skipArrayElement, skipModule } from './foreign-values.js';
-import { intset, listpack, ziplist, zipmap } from './packed-lists.js';
+import { decodeIntset, decodeListpack, decodeZiplist, decodeZipmap } from './packed-lists.js';
 import { orUnreadable, PayloadError, type PayloadReader, type Unreadable } from './payload-reader.js';
 import { type StreamPart, StreamReader, streamTypes } from './stream-reader.js';
 
@@ -51,7 +51,7 @@ const nested =
     const part = reader.part();
     return orUnreadable(() => read(part));
   };
-const listNode = nested((part) => listOf(listpack(part)));
+const listNode = nested((part) => listOf(decodeListpack(part)));
 
 /** Readers for the RDB types that start with an element count. Each element is one step. */
 const elementReaders: Readonly<Record<number, Read>> = {
@@ -60,7 +60,7 @@ const elementReaders: Readonly<Record<number, Read>> = {
   3: (reader) => sortedSetOf([item(reader.string(), undefined, readTextScore(reader))]),
   [ValueType.hash]: (reader) => hashOf([item(reader.string(), reader.string())]),
   [ValueType.sortedSet]: (reader) => sortedSetOf([item(reader.string(), undefined, reader.double())]),
-  14: nested((part) => listOf(ziplist(part))),
+  14: nested((part) => listOf(decodeZiplist(part))),
   // Each node is one long element, or several that are packed.
   18: (reader) => (reader.length() === 1 ? listOf([reader.string()]) : listNode(reader)),
 };
@@ -68,14 +68,14 @@ const elementReaders: Readonly<Record<number, Read>> = {
 /** Readers for the RDB types that are decoded in a single step. */
 const singleStepReaders: Readonly<Record<number, Read>> = {
   7: (reader) => ({ foreign: `a value of the module type ${skipModule(reader)}` }),
-  9: nested((part) => hashOf(pairItems(zipmap(part)))),
-  10: nested((part) => listOf(ziplist(part))),
-  11: nested((part) => setOf(intset(part))),
-  12: nested((part) => sortedSetOf(itemsWithScores(ziplist(part)))),
-  13: nested((part) => hashOf(pairItems(ziplist(part)))),
-  16: nested((part) => hashOf(pairItems(listpack(part)))),
-  17: nested((part) => sortedSetOf(itemsWithScores(listpack(part)))),
-  20: nested((part) => setOf(listpack(part))),
+  9: nested((part) => hashOf(pairItems(decodeZipmap(part)))),
+  10: nested((part) => listOf(decodeZiplist(part))),
+  11: nested((part) => setOf(decodeIntset(part))),
+  12: nested((part) => sortedSetOf(itemsWithScores(decodeZiplist(part)))),
+  13: nested((part) => hashOf(pairItems(decodeZiplist(part)))),
+  16: nested((part) => hashOf(pairItems(decodeListpack(part)))),
+  17: nested((part) => sortedSetOf(itemsWithScores(decodeListpack(part)))),
+  20: nested((part) => setOf(decodeListpack(part))),
 };
 
 /** Reads the beginning of a value of this type. Throws a `PayloadError`. */
@@ -127,7 +127,7 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
     case 23:
     case 25:
       if (type === 25) header.take(8);
-      return singleStep(nested((part) => hashOf(itemsWithExpiry(listpack(part)))));
+      return singleStep(nested((part) => hashOf(itemsWithExpiry(decodeListpack(part)))));
     case 28: {
       const count = header.length();
       // The next insertion index.
@@ -145,7 +145,7 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
       const inlineFields = type === 29 ? readInlineTemplate(header) : undefined;
       return singleStep(
         nested((part) => {
-          const [id, ...values] = listpack(part);
+          const [id, ...values] = decodeListpack(part);
           const fields = inlineFields ?? template(integerOf(id));
           if (values.length !== fields.length) throw new PayloadError('a hash does not match its template');
           return hashOf(fields.map((field, at) => item(field, values[at]!)));
@@ -163,7 +163,7 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
 }
 
 function readInlineTemplate(reader: PayloadReader): readonly Uint8Array[] {
-  return reader.length() === 0 ? listpack(reader.part()) : reader.many(() => reader.string());
+  return reader.length() === 0 ? decodeListpack(reader.part()) : reader.many(() => reader.string());
 }
 
 /** Clamps an expiry time to a positive safe integer, because 0 would mean no expiry. */

@@ -118,7 +118,7 @@ function writeCommands(writer: ByteWriter, commands: readonly RemoteCommand[]): 
   writer.varint(commands.length);
   for (const { database, args } of commands) {
     writer.u8(database).varint(args.length);
-    for (const one of args) writer.bytes(one);
+    for (const arg of args) writer.bytes(arg);
   }
 }
 
@@ -156,9 +156,9 @@ export function encodeJobResults({ nonce, number, isEnd, results }: JobResults<2
     else {
       const { outcomes, lacksScript = false, neededBytes = 0, revision = 0, revisions = [] } = result;
       writer.u8(ResultTag.steps).u8(Number(lacksScript)).varint(neededBytes).varint(revision).varint(revisions.length);
-      for (const one of revisions) writer.varint(one);
+      for (const revision of revisions) writer.varint(revision);
       writer.varint(outcomes.length);
-      for (const one of outcomes) writeOutcome(writer, one, version);
+      for (const outcome of outcomes) writeOutcome(writer, outcome, version);
     }
   }
   return writer.finish();
@@ -175,7 +175,7 @@ function writeOutcome(writer: ByteWriter, outcome: StepOutcome, version: 2 | 3):
     writer.u8(Tag.integer).varint(outcome);
   else if (Array.isArray(outcome)) {
     writer.u8(Tag.list).varint(outcome.length);
-    for (const one of outcome) writeOutcome(writer, one, version);
+    for (const element of outcome) writeOutcome(writer, element, version);
   } else if (outcome instanceof RespError) writer.u8(Tag.error).text(outcome.message);
   else if (outcome instanceof DcacheError) writer.u8(Tag.fault).text(outcome.code).text(outcome.message);
   else if (outcome instanceof RespDouble && outcome.text === undefined) writer.u8(Tag.double).f64(outcome.value);

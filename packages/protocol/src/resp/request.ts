@@ -126,7 +126,7 @@ export class RespRequestReader {
     if (this.#wantedLength > maxEagerBytes) return this.#join(left);
     if (this.#waitsForLine && left + this.#pendingBytes <= maxLineBytes && !chunk.includes(lineFeed)) return;
     this.#setInput(concatBytes([this.#bytes.subarray(this.#at), ...this.#pendingChunks]));
-    for (const one of this.#pendingChunks) returnBuffer(one);
+    for (const chunk of this.#pendingChunks) returnBuffer(chunk);
     this.#pendingChunks = [];
     this.#pendingBytes = 0;
   }
@@ -218,7 +218,7 @@ export class RespRequestReader {
    */
   #tieToChunk(large: Uint8Array): void {
     if (this.#bytes.length - large.length > maxCopiedBytes) return;
-    for (const [at, one] of this.#arguments.entries()) if (one !== large) this.#arguments[at] = one.slice();
+    for (const [at, argument] of this.#arguments.entries()) if (argument !== large) this.#arguments[at] = argument.slice();
     tie(large, this.#bytes);
   }
 

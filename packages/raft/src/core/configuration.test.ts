@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { type ConfChangeSingle, ConfChangeType } from './conf-change.js';
 import {
   ConfChangeError,
-  changeSimply,
+  applySimpleChange,
   emptyConfiguration,
   enterJoint,
   isJoint,
@@ -26,12 +26,12 @@ const steps: fc.Arbitrary<Step[]> = fc.array(fc.record({ how: fc.constantFrom('s
 
 /** Applies the valid steps, and passes the configurations before and after each to `check`. */
 function walk(path: readonly Step[], check: (before: ConfState, after: ConfState) => void): void {
-  let configuration = changeSimply(emptyConfiguration, [{ type: ConfChangeType.addNode, nodeId: 1 }]).configuration;
+  let configuration = applySimpleChange(emptyConfiguration, [{ type: ConfChangeType.addNode, nodeId: 1 }]).configuration;
   for (const step of path) {
     try {
       const { configuration: next } =
         step.how === 'simple'
-          ? changeSimply(configuration, step.changes)
+          ? applySimpleChange(configuration, step.changes)
           : step.how === 'joint'
             ? enterJoint(configuration, step.changes, true)
             : leaveJoint(configuration);

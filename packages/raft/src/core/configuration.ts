@@ -36,7 +36,7 @@ export function isJoint(configuration: ConfState): boolean {
 }
 
 /** Applies changes that add or remove at most one voter, so that old and new majorities overlap. (Thesis §4.1) */
-export function changeSimply(from: ConfState, changes: readonly ConfChangeSingle[]): ChangedConfiguration {
+export function applySimpleChange(from: ConfState, changes: readonly ConfChangeSingle[]): ChangedConfiguration {
   if (isJoint(from)) throw new ConfChangeError("can't apply simple config change in joint config");
   const draft = new Draft(from);
   draft.apply(changes);

@@ -102,7 +102,7 @@ export class RaftLog {
    * that contains (`index`, `term`) cannot match this one at a higher index. The hint skips whole terms. (Raft §5.3,
    * last paragraphs)
    */
-  meetingPoint(index: number, term: number): { readonly index: number; readonly term: number } {
+  findConflictByTerm(index: number, term: number): { readonly index: number; readonly term: number } {
     for (; index > 0; index--) {
       const own = this.term(index);
       if (own === undefined) return { index, term: 0 };

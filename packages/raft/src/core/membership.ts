@@ -3,7 +3,7 @@ import { asConfChangeV2, type ConfChange, decodeConfChange, entersJoint, leavesJ
 import {
   type ChangedConfiguration,
   ConfChangeError,
-  changeSimply,
+  applySimpleChange,
   enterJoint,
   isVoter,
   leaveJoint,
@@ -23,7 +23,7 @@ function configurationAfter(from: ConfState, change: ConfChange): ChangedConfigu
   const asV2 = asConfChangeV2(change);
   if (leavesJoint(asV2)) return leaveJoint(from);
   const joint = entersJoint(asV2);
-  return joint === undefined ? changeSimply(from, asV2.changes) : enterJoint(from, asV2.changes, joint.autoLeave);
+  return joint === undefined ? applySimpleChange(from, asV2.changes) : enterJoint(from, asV2.changes, joint.autoLeave);
 }
 
 /** Why a leader should not append this change now. Undefined if it may. */
@@ -133,7 +133,7 @@ export function traceReceived(
  *
  * The node continues at `minTerm` if its own term is lower.
  */
-export function forsake(
+export function excludeLostVoters(
   state: RaftState,
   ids: ReadonlySet<NodeId>,
   opening: Uint8Array | undefined,
@@ -141,8 +141,8 @@ export function forsake(
 ): void {
   if (state.leader !== noNode) return;
   if (state.term < minTerm) state.becomeFollower(minTerm, noNode);
-  state.tracker.forsake(ids, state.id);
-  const hasOpening = opening !== undefined && state.tracker.forsaken.size > 0;
+  state.tracker.excludeVoters(ids, state.id);
+  const hasOpening = opening !== undefined && state.tracker.excludedVoters.size > 0;
   state.opening = hasOpening ? { data: opening, afterTerm: state.log.lastTerm } : undefined;
 }
 

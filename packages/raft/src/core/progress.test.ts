@@ -13,7 +13,7 @@ function replicating(matchIndex: number): Progress {
 
 test('while replicating, the next index advances with each append, up to the inflight limit', () => {
   const progress = replicating(5);
-  progress.sentAppend(3, 30, 4);
+  progress.recordAppend(3, 30, 4);
   assert.deepEqual([progress.nextIndex, progress.matchIndex, progress.inflights.count], [9, 5, 1]);
   progress.acknowledge(8);
   progress.inflights.freeTo(8);
@@ -28,7 +28,7 @@ test('an acknowledgement that arrives after a later one changes nothing', () => 
 
 test('a rejection of an entry that is known to be stored is ignored as old', () => {
   const progress = replicating(5);
-  progress.sentAppend(3, 30, 5);
+  progress.recordAppend(3, 30, 5);
   assert.equal(progress.refuse(5, 2), false);
   assert.equal(progress.refuse(3, 2), false);
   assert.equal(progress.nextIndex, 9);
@@ -38,7 +38,7 @@ test('a rejection of an entry that is known to be stored is ignored as old', () 
 
 test('a rejection of an earlier probe is ignored as old', () => {
   const progress = new Progress(2, 10, false, 8, 1000);
-  progress.sentAppend(1, 10, 5);
+  progress.recordAppend(1, 10, 5);
   assert.equal(progress.refuse(7, 3), false);
   assert.deepEqual([progress.nextIndex, progress.isPaused], [10, true]);
   assert.equal(progress.refuse(9, 3), true);
@@ -70,10 +70,10 @@ test('after a snapshot, probing starts behind it; after a failed one, behind the
 
 test('a commit index is sent only if it can advance that of the member', () => {
   const progress = replicating(5);
-  progress.sentAppend(2, 10, 3);
+  progress.recordAppend(2, 10, 3);
   assert.equal(progress.canUseCommit(3), false, 'it was sent already');
   assert.equal(progress.canUseCommit(4), true);
-  progress.sentAppend(0, 0, 7);
+  progress.recordAppend(0, 0, 7);
   assert.equal(progress.canUseCommit(9), false, 'the member has nothing beyond what was covered');
 });
 

@@ -7,7 +7,7 @@ export interface PendingRead {
   /** The requester's number for the read. */
   readonly context: number;
   /** Whether the follower was in the term of this leader when it sent the request. */
-  readonly isOfTerm?: boolean;
+  readonly isFromCurrentTerm?: boolean;
   readonly asksForLease?: boolean;
 }
 

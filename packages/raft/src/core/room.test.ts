@@ -115,11 +115,11 @@ test('silence alone is no full disk, so writes are not refused for this reason',
   const configuration = { voters: [1, 2, 3], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
   tracker.switchTo({ configuration, left: new Set() }, 1);
   for (const id of [2, 3])
-    Object.assign(tracker.get(id)!, { wasSilent: true, recentActive: false, hasRoom: undefined });
-  assert.equal(tracker.roomResult(1, false), 'pending');
-  assert.equal(tracker.roomResult(1, true), 'lost');
-  Object.assign(tracker.get(2)!, { recentActive: true, hasRoom: false });
-  assert.equal(tracker.roomResult(1, false), 'lost');
+    Object.assign(tracker.get(id)!, { wasSilent: true, recentActive: false, hasDiskSpace: undefined });
+  assert.equal(tracker.diskSpaceQuorum(1, false), 'pending');
+  assert.equal(tracker.diskSpaceQuorum(1, true), 'lost');
+  Object.assign(tracker.get(2)!, { recentActive: true, hasDiskSpace: false });
+  assert.equal(tracker.diskSpaceQuorum(1, false), 'lost');
 });
 
 test('a quorum check does not make a member silent that responds to every heartbeat', () => {

@@ -31,7 +31,7 @@ export class Unstable {
     return this.#entries.length;
   }
 
-  /** Undefined if the last entry or snapshot is only in storage. */
+  /** The index of the last unstable entry or snapshot. Undefined if there is neither. */
   get lastIndex(): number | undefined {
     if (this.#entries.length > 0) return this.offset + this.#entries.length - 1;
     return this.snapshot?.metadata.index;
@@ -48,7 +48,7 @@ export class Unstable {
     return this.#entries.slice(lo - this.offset, hi - this.offset);
   }
 
-  /** The internal array, for loops that only read: `at(i)` is entry `offset + i`. */
+  /** Returns the internal array without copying it. Element `i` is the entry at index `offset + i`. */
   peek(): readonly Entry[] {
     return this.#entries;
   }

@@ -15,7 +15,7 @@ export function isWellFormed(message: Message, id: NodeId): boolean {
   const { type, to, from, entries, snapshot } = message;
   // Reject messages meant for a previous node at this address, whose votes and entries this node does not have.
   if (to !== id || from === noNode) return false;
-  if (from === id && !mayBeOwn(type)) return false;
+  if (from === id && !mayBeSelfAddressed(type)) return false;
   if (message.term > maxTerm) return false;
   switch (type) {
     case MessageType.append:
@@ -26,7 +26,7 @@ export function isWellFormed(message: Message, id: NodeId): boolean {
     case MessageType.preVote:
       return message.term > 0;
     case MessageType.snapshot:
-      return snapshot !== undefined && isUsable(snapshot);
+      return snapshot !== undefined && isValidSnapshot(snapshot);
     default:
       return true;
   }
@@ -36,7 +36,7 @@ export function isWellFormed(message: Message, id: NodeId): boolean {
  * Whether a message may come from this node itself. These are responses of the storage, and requests that another node
  * forwards back because it considers this node the leader.
  */
-function mayBeOwn(type: MessageType): boolean {
+function mayBeSelfAddressed(type: MessageType): boolean {
   switch (type) {
     case MessageType.appendResponse:
     case MessageType.voteResponse:
@@ -63,7 +63,7 @@ function areContiguous(entries: readonly Entry[], index: number, term: number, l
   return true;
 }
 
-function isUsable({ metadata }: Snapshot): boolean {
+function isValidSnapshot({ metadata }: Snapshot): boolean {
   if (metadata.index === 0 || metadata.term === 0) return false;
   try {
     return restoreConfiguration(metadata.confState).voters.length > 0;

@@ -4,19 +4,19 @@ import { link, open, unlink } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { inheritOwnership } from '@dcache/base/data-directory';
 import { RaftError } from '../errors.js';
-import { fileOf, type LockMark, lockLoss } from './lock-mark.js';
-import { isAlive, type Owner, ownerWith, readOwner } from './lock-owner.js';
+import { fileIdOf, type LockMark, detectLockLoss } from './lock-mark.js';
+import { isAlive, type Owner, currentProcessOwner, readOwner } from './lock-owner.js';
 import { listenIn, removeSocket } from './lock-socket.js';
 
 /** Interval between checks for a lost lock, in milliseconds. Each write is checked anyway. */
 const checkIntervalMs = 3_000;
 
 /** The locks that this thread holds, keyed by absolute directory path. */
-const marks = new Map<string, LockMark>();
+const heldLocks = new Map<string, LockMark>();
 
 /** The lock that this thread has taken for the directory, if there is one. */
 export function markOf(directory: string): LockMark | undefined {
-  return marks.get(resolve(directory));
+  return heldLocks.get(resolve(directory));
 }
 
 /**
@@ -36,16 +36,16 @@ export async function lockDirectory(
 ): Promise<() => Promise<void>> {
   const path = resolve(directory, 'lock');
   // A process that waits for the lock writes nothing.
-  let stale = await staleOwner(directory, path);
+  let stale = await findStaleOwner(directory, path);
   const token = randomBytes(8).toString('hex');
   const stopListening = await listenIn(directory, token);
   const ownPath = `${path}.${token}`;
   try {
-    await createFile(ownPath, `${JSON.stringify(ownerWith(token, stopListening !== undefined))}\n`);
+    await createFile(ownPath, `${JSON.stringify(currentProcessOwner(token, stopListening !== undefined))}\n`);
     for (let attempt = 0; attempt < 8; attempt++) {
       if (stale) await removeStale(directory, path, stale, ownPath);
-      if (await tryLink(ownPath, path)) return hold(directory, path, onLost, stopListening);
-      stale = await staleOwner(directory, path);
+      if (await tryLink(ownPath, path)) return monitorLock(directory, path, onLost, stopListening);
+      stale = await findStaleOwner(directory, path);
     }
     throw new RaftError(
       'foreign',
@@ -61,7 +61,7 @@ export async function lockDirectory(
 }
 
 /** Returns the dead owner of the lock, or undefined if there is no lock. Throws if the owner is alive. */
-async function staleOwner(directory: string, path: string): Promise<Owner | undefined> {
+async function findStaleOwner(directory: string, path: string): Promise<Owner | undefined> {
   const owner = await readOwner(path);
   if (!owner || !(await isAlive(directory, owner))) return owner;
   const who = `process ${owner.pid}${owner.host ? ` on ${owner.host}` : ''}`;
@@ -73,7 +73,7 @@ async function staleOwner(directory: string, path: string): Promise<Owner | unde
 }
 
 /** Periodically checks that a newly acquired lock is still held. Returns a function that releases the lock. */
-function hold(
+function monitorLock(
   directory: string,
   path: string,
   onLost: (error: RaftError) => void,
@@ -81,11 +81,11 @@ function hold(
 ): () => Promise<void> {
   const key = resolve(directory);
   const fd = openSync(path, 'r');
-  const mark: LockMark = { path, file: fileOf(fstatSync(fd, { bigint: true })) };
-  marks.set(key, mark);
+  const mark: LockMark = { path, file: fileIdOf(fstatSync(fd, { bigint: true })) };
+  heldLocks.set(key, mark);
   let releasing: Promise<void> | undefined;
   const check = async (): Promise<void> => {
-    const loss = await lockLoss(mark);
+    const loss = await detectLockLoss(mark);
     if (releasing) return;
     if (loss) onLost(new RaftError('foreign', loss));
     else timer.refresh();
@@ -93,8 +93,8 @@ function hold(
   const timer = setTimeout(() => void check(), checkIntervalMs).unref();
   const release = async (): Promise<void> => {
     clearTimeout(timer);
-    if (marks.get(key) === mark) marks.delete(key);
-    const loss = await lockLoss(mark);
+    if (heldLocks.get(key) === mark) heldLocks.delete(key);
+    const loss = await detectLockLoss(mark);
     closeSync(fd);
     // While the socket listens, no other process of this machine replaces the file.
     if (!loss) await unlink(path).catch(() => {});

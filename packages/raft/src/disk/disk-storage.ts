@@ -12,7 +12,7 @@ import {
 } from '../log/storage.js';
 import { syncDirectories } from './durable-file.js';
 import { type FileSystem, nodeFileSystem } from './file-system.js';
-import { claimDirectory, foreignCluster, type Identity, writeIdentity } from './identity.js';
+import { claimDirectory, foreignClusterError, type Identity, writeIdentity } from './identity.js';
 import { readRecords } from './log-record.js';
 import { LogWriter } from './log-writer.js';
 import { SegmentStore } from './segment-store.js';
@@ -69,7 +69,7 @@ export class DiskStorage implements LogStorage {
   readonly #unlock: () => Promise<void>;
   readonly #entries: StoredEntries;
   readonly #logger: Logger;
-  readonly #chosenFsync: FsyncPolicy;
+  readonly #configuredFsync: FsyncPolicy;
   #fsync: FsyncPolicy;
   #lockLoss: RaftError | undefined;
   #identity: Identity;
@@ -80,7 +80,7 @@ export class DiskStorage implements LogStorage {
   #changeIndex = 0;
   #temporaryCount = 0;
   /** Resolves when all calls of `#adoptSnapshot` so far have ended. */
-  #adopted: Promise<void> = Promise.resolve();
+  #lastAdoption: Promise<void> = Promise.resolve();
   #snapshotBytes = 0;
   #reclaimableBytes = 0;
 
@@ -96,8 +96,8 @@ export class DiskStorage implements LogStorage {
     this.#segments = segments;
     this.#unlock = unlock;
     this.#logger = options.logger ?? silentLogger;
-    this.#chosenFsync = options.fsync ?? 'always';
-    this.#fsync = this.#chosenFsync;
+    this.#configuredFsync = options.fsync ?? 'always';
+    this.#fsync = this.#configuredFsync;
     this.#entries = new StoredEntries(segments, options.cacheBytes ?? 32 * 1024 * 1024);
     this.#writer = new LogWriter(segments, options.clock ?? systemClock, (written, segment, position) =>
       this.#entries.written(written, segment, position, this.#writer.firstWaiting),
@@ -155,7 +155,7 @@ export class DiskStorage implements LogStorage {
   async adoptCluster(clusterId: string): Promise<void> {
     const known = this.#identity.clusterId;
     if (known === clusterId) return;
-    if (known !== undefined) throw foreignCluster(this.#directory, known, clusterId);
+    if (known !== undefined) throw foreignClusterError(this.#directory, known, clusterId);
     const identity = { nodeId: this.nodeId, clusterId };
     await writeIdentity(this.#fileSystem, this.#directory, identity);
     this.#identity = identity;
@@ -182,7 +182,7 @@ export class DiskStorage implements LogStorage {
 
   noteAlone(): void {
     this.#entries.isAlone = true;
-    this.#fsync = this.#chosenFsync;
+    this.#fsync = this.#configuredFsync;
   }
 
   noteOtherMembers(): void {
@@ -200,7 +200,7 @@ export class DiskStorage implements LogStorage {
   }
 
   get reservedBytes(): number {
-    return this.#segments.room;
+    return this.#segments.availableBytes;
   }
 
   /** The disk space of the log and its snapshots. */
@@ -328,8 +328,8 @@ export class DiskStorage implements LogStorage {
    * The node's own snapshot and one from the leader can finish together, so the calls run one at a time.
    */
   #adoptSnapshot(temporary: string, metadata: SnapshotMetadata, fileBytes: number): Promise<void> {
-    const adopted = this.#adopted.then(() => this.#replaceSnapshot(temporary, metadata, fileBytes));
-    this.#adopted = adopted.catch(() => {});
+    const adopted = this.#lastAdoption.then(() => this.#replaceSnapshot(temporary, metadata, fileBytes));
+    this.#lastAdoption = adopted.catch(() => {});
     return adopted;
   }
 

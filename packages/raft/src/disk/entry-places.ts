@@ -1,7 +1,7 @@
 import { LogWindow } from '../log/log-window.js';
 
 /** Where an entry is on disk. */
-export interface EntryPlace {
+export interface EntryLocation {
   readonly term: number;
   /** Sequence number of its segment; 0 until it is written. */
   readonly segment: number;
@@ -14,13 +14,13 @@ export interface EntryPlace {
  * Terms and disk positions of all entries of a log. Uses five numbers for each entry (term, segment, position, length,
  * weight), so that the log can be much larger than the memory for its entries.
  */
-export class EntryPlaces extends LogWindow<number> {
+export class EntryLocations extends LogWindow<number> {
   constructor() {
     super(5, 0);
   }
 
-  /** Only for an index from `firstIndex` to `lastIndex`. */
-  get(index: number): EntryPlace {
+  /** Returns an entry's location. `index` must be between `firstIndex` and `lastIndex`. */
+  get(index: number): EntryLocation {
     const at = this.position(index);
     const [term, segment, position, length] = this.items.slice(at, at + 4);
     return { term: term!, segment: segment!, position: position!, length: length! };
@@ -36,7 +36,7 @@ export class EntryPlaces extends LogWindow<number> {
   }
 
   /** Stores the location of an entry that was written. */
-  place(index: number, segment: number, position: number, length: number): void {
+  setLocation(index: number, segment: number, position: number, length: number): void {
     const at = this.position(index);
     this.items[at + 1] = segment;
     this.items[at + 2] = position;

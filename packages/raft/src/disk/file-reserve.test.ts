@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FileReserve, isShortOfFiles } from './file-reserve.js';
+import { FileReserve, isFileLimitError } from './file-reserve.js';
 
 const short = (): Error => Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' });
 
@@ -23,7 +23,7 @@ test('when the reserve is empty, the error reaches the caller; so does any other
     calls++;
     return Promise.reject(short());
   };
-  await assert.rejects(reserve.open(never), isShortOfFiles);
+  await assert.rejects(reserve.open(never), isFileLimitError);
   assert.ok(calls > 1 && calls < 20, `${calls} tries`);
   await assert.rejects(
     reserve.open(() => Promise.reject(new Error('EIO'))),

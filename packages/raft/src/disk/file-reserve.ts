@@ -21,7 +21,7 @@ export class FileReserve {
       try {
         return await open();
       } catch (error) {
-        const descriptor = isShortOfFiles(error) ? this.#descriptors.pop() : undefined;
+        const descriptor = isFileLimitError(error) ? this.#descriptors.pop() : undefined;
         if (descriptor === undefined) throw error;
         closeSync(descriptor);
       }
@@ -32,13 +32,13 @@ export class FileReserve {
     try {
       while (this.#descriptors.length < reserveFiles) this.#descriptors.push(openSync(devNull, 'r'));
     } catch (error) {
-      if (!isShortOfFiles(error)) throw error;
+      if (!isFileLimitError(error)) throw error;
     }
   }
 }
 
 /** Whether a call failed because this process, or the machine, has reached its limit of open files. */
-export function isShortOfFiles(error: unknown): boolean {
+export function isFileLimitError(error: unknown): boolean {
   const { code } = error as { readonly code?: string };
   return code === 'EMFILE' || code === 'ENFILE';
 }

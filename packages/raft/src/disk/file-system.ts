@@ -8,7 +8,7 @@ import { syncFile } from '@dcache/base/sync-file';
 import { RaftError } from '../errors.js';
 import { lockDirectory, markOf } from './directory-lock.js';
 import { FileReserve } from './file-reserve.js';
-import { type LockMark, lockLoss } from './lock-mark.js';
+import { type LockMark, detectLockLoss } from './lock-mark.js';
 import { checkOwned, writeAll, writeInWorker } from './write-worker.js';
 
 /**
@@ -94,7 +94,7 @@ const inUsePausesMs = [10, 20, 50, 100, 200, 500, 1_000, 2_000];
  * How long a successful lock check remains valid, in milliseconds. A process that takes over the lock needs longer than
  * this to write its first frame, because it first reads, rewrites and syncs the log.
  */
-const trustMs = 10;
+const lockCheckValidMs = 10;
 /**
  * How long the disk counts as responsive after a successful write started. Less frequent writes go through the worker,
  * where the extra cost hardly matters.
@@ -153,11 +153,11 @@ async function retryWhileInUse(change: () => Promise<void>): Promise<void> {
  */
 async function checkLock(path: string): Promise<void> {
   const mark = markOf(dirname(path));
-  const loss = mark && (await lockLoss(mark));
+  const loss = mark && (await detectLockLoss(mark));
   if (loss) throw new RaftError('foreign', loss);
 }
 
-/** `mkdir` with `recursive` loops forever on file systems without directory creation, such as /proc. */
+/** Creates a directory and its parents. Avoids `recursive`, which loops forever on file systems such as /proc. */
 async function makeDirectory(path: string): Promise<void> {
   try {
     await mkdir(path, { mode: 0o700 });
@@ -184,7 +184,7 @@ async function makeDirectory(path: string): Promise<void> {
 class NodeFile implements DiskFile {
   readonly #handle: FileHandle;
   readonly #lock: LockMark | undefined;
-  #trustedUntilMs = 0;
+  #lockValidUntilMs = 0;
   #responsiveUntilMs = 0;
   #isSyncing = false;
   /** Whether writes to this file are acknowledged before they are synced, so that syncs must not be delayed. */
@@ -223,9 +223,9 @@ class NodeFile implements DiskFile {
     this.#defersSyncs = true;
     if (this.#isSyncing || startMs >= this.#responsiveUntilMs) return false;
     try {
-      if (startMs >= this.#trustedUntilMs) {
+      if (startMs >= this.#lockValidUntilMs) {
         checkOwned(this.#handle.fd, this.#lock);
-        this.#trustedUntilMs = startMs + trustMs;
+        this.#lockValidUntilMs = startMs + lockCheckValidMs;
       }
       writeAll(this.#handle.fd, bytes, position);
       this.#responsiveUntilMs = startMs + responsiveMs;
@@ -237,13 +237,13 @@ class NodeFile implements DiskFile {
 
   async #writeChecked(bytes: Uint8Array, position: number, syncs: boolean): Promise<void> {
     const startMs = performance.now();
-    const isTrusted = startMs < this.#trustedUntilMs;
+    const isTrusted = startMs < this.#lockValidUntilMs;
     if (sharesDescriptors)
       await writeInWorker(this.#handle.fd, bytes, position, { lock: this.#lock, syncs, isTrusted });
     else await this.#writeInPool(bytes, position, syncs);
     // Measure from the start of the write, so that a slow write or a process pause does not extend these periods.
     this.#responsiveUntilMs = startMs + responsiveMs;
-    this.#trustedUntilMs = startMs + trustMs;
+    this.#lockValidUntilMs = startMs + lockCheckValidMs;
   }
 
   /** Like `writeInWorker`, but uses Node's thread pool. */

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { fromUtf8, type Random, utf8 } from '@dcache/base';
 import type { NodeId } from '../core/message.js';
-import { RaftError, unknownFormat } from '../errors.js';
+import { RaftError, unknownFormatError } from '../errors.js';
 import { readSmallFile, replaceFile } from './durable-file.js';
 import type { FileSystem } from './file-system.js';
 
@@ -12,7 +12,7 @@ export interface Identity {
   readonly clusterId: string | undefined;
 }
 
-const name = 'identity.json';
+const fileName = 'identity.json';
 const format = 1;
 
 /**
@@ -31,7 +31,7 @@ export async function claimDirectory(
     if (names.some((file) => file.endsWith('.wal') || file.endsWith('.snap')))
       throw new RaftError(
         'foreign',
-        `${directory} holds a log, but no ${name}; restore that file, or use another directory`,
+        `${directory} holds a log, but no ${fileName}; restore that file, or use another directory`,
       );
     const identity = { nodeId: wanted.nodeId ?? 1 + random.below(2 ** 52 - 1), clusterId: wanted.clusterId };
     await writeIdentity(fileSystem, directory, identity);
@@ -40,27 +40,27 @@ export async function claimDirectory(
   if (wanted.nodeId !== undefined && wanted.nodeId !== found.nodeId)
     throw new RaftError('foreign', `${directory} belongs to node ${found.nodeId}, not ${wanted.nodeId}`);
   if (wanted.clusterId === undefined || found.clusterId === wanted.clusterId) return found;
-  if (found.clusterId !== undefined) throw foreignCluster(directory, found.clusterId, wanted.clusterId);
+  if (found.clusterId !== undefined) throw foreignClusterError(directory, found.clusterId, wanted.clusterId);
   const identity = { nodeId: found.nodeId, clusterId: wanted.clusterId };
   await writeIdentity(fileSystem, directory, identity);
   return identity;
 }
 
 /** The error for a directory of another cluster. */
-export function foreignCluster(directory: string, found: string, wanted: string): RaftError {
+export function foreignClusterError(directory: string, found: string, wanted: string): RaftError {
   return new RaftError('foreign', `${directory} belongs to cluster ${found}, not ${wanted}`);
 }
 
-/** Undefined if the directory has no identity. Rejects with `corrupt` or `foreign`. */
+/** Reads the identity file, or returns undefined if there is none. May reject with `corrupt` or `foreign`. */
 async function readIdentity(fileSystem: FileSystem, directory: string): Promise<Identity | undefined> {
-  const bytes = await readSmallFile(fileSystem, directory, name);
-  return bytes === undefined ? undefined : parse(fromUtf8(bytes), `${directory}/${name}`);
+  const bytes = await readSmallFile(fileSystem, directory, fileName);
+  return bytes === undefined ? undefined : parse(fromUtf8(bytes), `${directory}/${fileName}`);
 }
 
 /** Stores the identity durably. Replaces the old one atomically. */
 export function writeIdentity(fileSystem: FileSystem, directory: string, identity: Identity): Promise<void> {
   const text = JSON.stringify({ format, ...identity, checksum: checksum(identity) }, undefined, 2);
-  return replaceFile(fileSystem, directory, name, utf8(`${text}\n`));
+  return replaceFile(fileSystem, directory, fileName, utf8(`${text}\n`));
 }
 
 function parse(text: string, path: string): Identity {
@@ -70,7 +70,7 @@ function parse(text: string, path: string): Identity {
   } catch (cause) {
     throw new RaftError('corrupt', `${path} is not JSON`, { cause });
   }
-  if (value.format !== format) throw unknownFormat(path, value.format, format);
+  if (value.format !== format) throw unknownFormatError(path, value.format, format);
   const { nodeId, clusterId } = value;
   const isNode = typeof nodeId === 'number' && Number.isSafeInteger(nodeId) && nodeId >= 1 && nodeId < 2 ** 52;
   if (!isNode || (clusterId !== undefined && typeof clusterId !== 'string'))

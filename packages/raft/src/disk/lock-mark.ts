@@ -13,7 +13,7 @@ export interface LockMark {
  */
 const missingFileCodes = new Set(['ENOENT', 'ENOTDIR', 'ESTALE']);
 
-export function fileOf({ dev, ino }: BigIntStats): string {
+export function fileIdOf({ dev, ino }: BigIntStats): string {
   return `${dev}:${ino}`;
 }
 
@@ -21,7 +21,7 @@ export function fileOf({ dev, ino }: BigIntStats): string {
  * Returns why the lock was lost, or undefined if it is still held. Opens the file, because only that bypasses a network
  * file system's cache.
  */
-export function lockLossSync(mark: LockMark): string | undefined {
+export function detectLockLossSync(mark: LockMark): string | undefined {
   try {
     const fd = openSync(mark.path, 'r');
     try {
@@ -34,8 +34,8 @@ export function lockLossSync(mark: LockMark): string | undefined {
   }
 }
 
-/** Like `lockLossSync`, for a thread that must not wait for the disk. */
-export async function lockLoss(mark: LockMark): Promise<string | undefined> {
+/** Like `detectLockLossSync`, for a thread that must not wait for the disk. */
+export async function detectLockLoss(mark: LockMark): Promise<string | undefined> {
   try {
     const file = await open(mark.path, 'r');
     return lockLossFromStats(mark, await file.stat({ bigint: true }).finally(() => file.close()));
@@ -45,7 +45,7 @@ export async function lockLoss(mark: LockMark): Promise<string | undefined> {
 }
 
 function lockLossFromStats({ path, file }: LockMark, found: BigIntStats): string | undefined {
-  if (fileOf(found) === file) return undefined;
+  if (fileIdOf(found) === file) return undefined;
   return `this process no longer holds the lock ${path}: the directory was replaced, or another process took it over; give each node its own directory, and restart this node`;
 }
 

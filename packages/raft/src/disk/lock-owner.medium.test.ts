@@ -3,13 +3,13 @@ import { mkdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { temporaryDirectory } from '@dcache/testing';
-import { isAlive, ownerWith } from './lock-owner.js';
+import { isAlive, currentProcessOwner } from './lock-owner.js';
 
 test('an owner without a socket in another container keeps its lock only while it writes data', {
   skip: process.platform !== 'linux' && 'only Linux shows the start time of a process in /proc',
 }, async () => {
   // It started before the first process of this container.
-  const owner = { ...ownerWith('token', false), started: '-1' };
+  const owner = { ...currentProcessOwner('token', false), started: '-1' };
   const isAliveWhileWriting = async (name: string): Promise<boolean> => {
     const directory = temporaryDirectory('raft-owner-');
     mkdirSync(join(directory, 'log'));

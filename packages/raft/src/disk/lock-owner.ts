@@ -26,7 +26,7 @@ export interface Owner {
  */
 const watchMs = 3_000;
 
-export function ownerWith(token: string, hasSocket: boolean): Owner {
+export function currentProcessOwner(token: string, hasSocket: boolean): Owner {
   return { pid: process.pid, started: startTimeOf(process.pid), boot: bootId(), token, host: hostname(), hasSocket };
 }
 
@@ -53,7 +53,10 @@ export async function readOwner(path: string): Promise<Owner | undefined> {
   throw new RaftError('foreign', `${path} is not a valid lock file; remove it if no process is using the directory`);
 }
 
-/** The token depends on the name of the file. Otherwise an empty takeover file would be its own takeover file. */
+/**
+ * Derives a token for an empty lock file from its name. With a constant token, removing an empty takeover file would
+ * require creating that same file.
+ */
 function emptyToken(path: string): string {
   return `empty-${createHash('sha256').update(basename(path)).digest('hex').slice(0, 16)}`;
 }

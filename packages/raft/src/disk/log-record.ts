@@ -38,7 +38,7 @@ export function writeHardStateRecord(writer: ByteWriter, hardState: HardState): 
   writeHardState(writer, hardState);
 }
 
-export function writePlaceRecord(writer: ByteWriter, type: 'reset' | 'base', index: number, term: number): void {
+export function writeEntryIdRecord(writer: ByteWriter, type: 'reset' | 'base', index: number, term: number): void {
   writer.u8(Tag[type]).varint(index).varint(term);
 }
 

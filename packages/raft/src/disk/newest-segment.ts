@@ -10,7 +10,7 @@ const pattern = /^newest-(\d+)$/;
 export class NewestSegment {
   readonly #fileSystem: FileSystem;
   readonly #directory: string;
-  /** 0 in a new log, and in a log from version 0.5.0 or earlier. */
+  /** The marked segment's number. 0 in a new log, and in a log from version 0.5.0 or earlier. */
   sequence = 0;
 
   constructor(fileSystem: FileSystem, directory: string) {
@@ -18,7 +18,7 @@ export class NewestSegment {
     this.#directory = directory;
   }
 
-  /** `names` are the files of the directory. */
+  /** Finds the marker among the directory's file names. */
   recover(names: readonly string[]): void {
     for (const name of names) this.sequence = Math.max(this.sequence, Number(pattern.exec(name)?.[1] ?? 0));
   }

@@ -1,7 +1,7 @@
 import { assert, type Clock, type Logger, type Random } from '@dcache/base';
 import { RaftError } from '../errors.js';
 import { syncFile } from './durable-file.js';
-import { isShortOfFiles } from './file-reserve.js';
+import { isFileLimitError } from './file-reserve.js';
 import type { DiskFile, FileSystem } from './file-system.js';
 import { NewestSegment } from './newest-segment.js';
 import {
@@ -28,7 +28,7 @@ export interface Segment {
 }
 
 /** Where the payload of a frame begins. */
-export interface PayloadPlace {
+export interface PayloadLocation {
   readonly segment: Segment;
   readonly position: number;
 }
@@ -76,7 +76,7 @@ export class SegmentStore {
   /** Wakes the writes that wait for space. */
   readonly #waiting: Set<() => void> = new Set();
   /** Number of writes that failed on a full disk and have not succeeded yet. */
-  #starved = 0;
+  #blockedWrites = 0;
   #removingBytes = 0;
   #removing: Promise<void> = Promise.resolve();
 
@@ -87,7 +87,7 @@ export class SegmentStore {
 
   /** Whether there is no space for the next segment. */
   get isFull(): boolean {
-    return this.#starved > 0;
+    return this.#blockedWrites > 0;
   }
 
   /** The size of all files, with the spare one and those that are being removed. */
@@ -102,7 +102,7 @@ export class SegmentStore {
   }
 
   /** The maximum size of a payload that fits into the current segment. */
-  get room(): number {
+  get availableBytes(): number {
     const current = this.current;
     return current === undefined ? 0 : current.size - this.#position - frameOverheadBytes;
   }
@@ -129,8 +129,8 @@ export class SegmentStore {
     for (const name of names) if (name.startsWith('spare-')) await fileSystem.remove(`${directory}/${name}`);
     const sequences = names.flatMap((name) => parseSegmentName(name) ?? []).sort((a, b) => a - b);
     this.#newest.recover(names);
-    if ((sequences.at(-1) ?? 0) < this.#newest.sequence) throw this.#missing(this.#newest.sequence);
-    if (sequences.length === 0 && names.some((name) => name.endsWith('.snap'))) throw this.#missing(undefined);
+    if ((sequences.at(-1) ?? 0) < this.#newest.sequence) throw this.#missingSegmentError(this.#newest.sequence);
+    if (sequences.length === 0 && names.some((name) => name.endsWith('.snap'))) throw this.#missingSegmentError(undefined);
     const afterGap = sequences.findLastIndex((sequence, at) => sequences[at - 1] !== sequence - 1);
     this.#leftovers = sequences.splice(0, afterGap);
     let buffer = new Uint8Array(0);
@@ -142,7 +142,7 @@ export class SegmentStore {
       await this.#recoverSegment(sequence, sequence === sequences.at(-1), bufferOf, onFrame);
     const [oldest] = this.#segments;
     // A segment is removed only when the next one has a frame.
-    if (oldest && oldest.sequence > 1 && !oldest.hasFrame) throw this.#missing(oldest.sequence - 1);
+    if (oldest && oldest.sequence > 1 && !oldest.hasFrame) throw this.#missingSegmentError(oldest.sequence - 1);
     if (this.current === undefined) await this.roll(0);
     else await this.#newest.advance(this.current.sequence);
     this.#mayWaitForSpace = true;
@@ -156,14 +156,14 @@ export class SegmentStore {
    */
   async removeLeftovers(areObsolete: boolean): Promise<void> {
     const { fileSystem, directory, logger } = this.#options;
-    if (this.#leftovers.length > 0 && !areObsolete) throw this.#missing(this.#segments[0]!.sequence - 1);
+    if (this.#leftovers.length > 0 && !areObsolete) throw this.#missingSegmentError(this.#segments[0]!.sequence - 1);
     for (const sequence of this.#leftovers) {
       const path = `${directory}/${segmentName(sequence)}`;
       await fileSystem.remove(path).catch((err: unknown) => logger.warn({ path, err }, removalFailedMessage));
     }
   }
 
-  #missing(sequence: number | undefined): RaftError {
+  #missingSegmentError(sequence: number | undefined): RaftError {
     const name = sequence === undefined ? 'every log file' : segmentName(sequence);
     return new RaftError('corrupt', `${this.#options.directory}: ${name} is missing`);
   }
@@ -173,9 +173,9 @@ export class SegmentStore {
    * operating system has it, often before this returns. It needs `sync` before the next synced frame or the next
    * segment.
    */
-  write(payload: Uint8Array, maxIndex: number, isDeferred: boolean): PayloadPlace | Promise<PayloadPlace> {
+  write(payload: Uint8Array, maxIndex: number, isDeferred: boolean): PayloadLocation | Promise<PayloadLocation> {
     const segment = this.current;
-    assert(segment !== undefined && payload.length <= this.room, 'the current segment has no room for this frame');
+    assert(segment !== undefined && payload.length <= this.availableBytes, 'the current segment has no room for this frame');
     assert(isDeferred || this.#unsynced === 0, 'a synced frame must not follow frames that are not yet durable');
     const position = this.#position;
     const frame = encodeCommitFrame(
@@ -185,13 +185,13 @@ export class SegmentStore {
       position,
       isDeferred ? this.#unsynced + 1 : 0,
     );
-    const complete = (): PayloadPlace => this.#advance(segment, frame.length, maxIndex, isDeferred);
+    const complete = (): PayloadLocation => this.#advance(segment, frame.length, maxIndex, isDeferred);
     if (!isDeferred) return this.#retryUntilSpace(() => segment.file.writeDurably(frame, position)).then(complete);
     if (segment.file.tryWrite(frame, position)) return complete();
     return this.#retryUntilSpace(() => segment.file.writeUnsynced(frame, position)).then(complete);
   }
 
-  #advance(segment: Segment, bytes: number, maxIndex: number, isDeferred: boolean): PayloadPlace {
+  #advance(segment: Segment, bytes: number, maxIndex: number, isDeferred: boolean): PayloadLocation {
     const position = this.#position;
     this.#position += bytes;
     this.#frameNumber++;
@@ -263,7 +263,7 @@ export class SegmentStore {
     for (const wake of this.#waiting) wake();
   }
 
-  /** Call this only after `stopWaiting`, and when no write is in progress. */
+  /** Closes all files and removes the spare. Call only after `stopWaiting`, with no write in progress. */
   async close(): Promise<void> {
     const spare = await this.#spare?.catch(() => undefined);
     await spare?.file.close();
@@ -346,29 +346,29 @@ export class SegmentStore {
   /** Repeats `write` while it fails because the disk is full or the process has too many open files. */
   async #retryUntilSpace<T>(write: () => Promise<T>): Promise<T> {
     const { logger, directory } = this.#options;
-    let isStarved = false;
+    let isBlocked = false;
     try {
       for (;;) {
         try {
           const result = await write();
-          if (isStarved && this.#starved === 1) logger.info({ directory }, 'the log is writable again');
+          if (isBlocked && this.#blockedWrites === 1) logger.info({ directory }, 'the log is writable again');
           return result;
         } catch (error) {
           const { code } = error as { code?: string };
-          const isOutOfDescriptors = isShortOfFiles(error);
+          const isOutOfDescriptors = isFileLimitError(error);
           if ((code !== 'ENOSPC' && code !== 'EDQUOT' && !isOutOfDescriptors) || !this.#mayWaitForSpace) throw error;
-          if (this.#starved === 0)
+          if (this.#blockedWrites === 0)
             logger.error(
               { directory },
               isOutOfDescriptors ? 'no more files can be opened for the log' : 'the disk is full',
             );
-          if (!isStarved) this.#starved++;
-          isStarved = true;
+          if (!isBlocked) this.#blockedWrites++;
+          isBlocked = true;
           await this.#wait();
         }
       }
     } finally {
-      if (isStarved) this.#starved--;
+      if (isBlocked) this.#blockedWrites--;
     }
   }
 

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { Copies } from '@dcache/base';
-import { RaftError, unknownFormat } from '../errors.js';
+import { RaftError, unknownFormatError } from '../errors.js';
 
 /**
  * A file of the log: a header sector, then commit frames, then zeros. The file gets its full size and header before its
@@ -83,7 +83,7 @@ export function decodeSegmentHeader(bytes: Uint8Array, path: string): SegmentHea
     throw new RaftError('corrupt', `${path} at offset 0: not a log segment`);
   if (crc32(bytes.subarray(0, 24)) !== view.getUint32(24))
     throw new RaftError('corrupt', `${path} at offset 24: checksum mismatch in the segment header`);
-  if (view.getUint32(8) !== version) throw unknownFormat(path, view.getUint32(8), version);
+  if (view.getUint32(8) !== version) throw unknownFormatError(path, view.getUint32(8), version);
   const size = isZero(bytes, 28, 40) ? undefined : view.getUint32(28) * 0x1_0000_0000 + view.getUint32(32);
   if (size !== undefined && crc32(bytes.subarray(0, 36)) !== view.getUint32(36))
     throw new RaftError('corrupt', `${path} at offset 36: checksum mismatch in the segment header`);

@@ -2,7 +2,7 @@ import { entriesSize, entrySize } from '../core/entry-size.js';
 import type { Entry } from '../core/message.js';
 import { RaftError } from '../errors.js';
 import { EntryLog, entryWeight } from '../log/entry-log.js';
-import { EntryPlaces } from './entry-places.js';
+import { EntryLocations } from './entry-places.js';
 import { type LogRecord, readEntryRecord } from './log-record.js';
 import type { WrittenEntry } from './log-writer.js';
 import type { Segment, SegmentStore } from './segment-store.js';
@@ -11,12 +11,12 @@ import type { Segment, SegmentStore } from './segment-store.js';
 const maxReadBytes = 2 * 1024 * 1024;
 
 /** The entries that stay in memory for followers that are slightly behind. Slower followers are served from disk. */
-const followerBytes = 8 * 1_048_576;
+const followerCacheBytes = 8 * 1_048_576;
 /**
  * The cache size without followers, when entries are only read to be applied. Entries that stayed longer could only be
  * freed by a full garbage collection.
  */
-const aloneBytes = 262_144;
+const singleNodeCacheBytes = 262_144;
 
 /**
  * The entries of a log: the newest in memory, and the positions of all others in the segments. Other parts write the
@@ -28,7 +28,7 @@ export class StoredEntries {
   readonly #cacheBytes: number;
   /** Whether the cluster has no other member. */
   isAlone = true;
-  readonly #places = new EntryPlaces();
+  readonly #locations = new EntryLocations();
   /** The newest entries. Invariant: contains all entries that have not been written yet. */
   readonly #cache = new EntryLog();
 
@@ -38,32 +38,32 @@ export class StoredEntries {
   }
 
   get firstIndex(): number {
-    return this.#places.firstIndex;
+    return this.#locations.firstIndex;
   }
 
   get lastIndex(): number {
-    return this.#places.lastIndex;
+    return this.#locations.lastIndex;
   }
 
   /** Sum of the weights of all entries. */
   get sizeBytes(): number {
-    return this.#places.sizeBytes;
+    return this.#locations.sizeBytes;
   }
 
   term(index: number): number | undefined {
-    return this.#places.term(index);
+    return this.#locations.term(index);
   }
 
   /** See `LogStorage.firstIndexWithin`. */
   firstIndexWithin(maxBytes: number): number {
-    return this.#places.firstIndexWithin(maxBytes);
+    return this.#locations.firstIndexWithin(maxBytes);
   }
 
   /** Adds entries that will be written next. */
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
-      this.#places.assertFits(entry.index);
-      this.#places.append(entry.index, entry.term, entryWeight(entry));
+      this.#locations.assertFits(entry.index);
+      this.#locations.append(entry.index, entry.term, entryWeight(entry));
     }
     this.#addToCache(entries);
   }
@@ -76,25 +76,25 @@ export class StoredEntries {
     // Entries may have been replaced during the write.
     for (const { entry, offset, length } of written)
       if (this.#cache.at(entry.index) === entry)
-        this.#places.place(entry.index, segment.sequence, position + offset, length);
+        this.#locations.setLocation(entry.index, segment.sequence, position + offset, length);
     this.#evict(firstWaiting, written[0]?.entry.index);
   }
 
   /** Removes everything. The log then starts after `index`. */
   reset(index: number, term: number): void {
-    this.#places.reset(index, term);
+    this.#locations.reset(index, term);
     this.#cache.reset(index, term);
   }
 
   /** Removes entries up to `index`. */
   compact(index: number): void {
-    this.#places.compact(index);
+    this.#locations.compact(index);
     this.#cache.compact(index);
   }
 
   /** See `LogReader.entries`. Reads older entries from disk, which blocks the thread. */
   read(lo: number, hi: number, maxBytes: number): readonly Entry[] | undefined {
-    if (lo < this.#places.firstIndex) return undefined;
+    if (lo < this.#locations.firstIndex) return undefined;
     const cached = this.#cache.firstIndex;
     if (lo >= cached) return this.#cache.slice(lo, hi, maxBytes);
     const entries = this.#readEntries(lo, Math.min(hi, cached), maxBytes);
@@ -128,7 +128,7 @@ export class StoredEntries {
         segment.maxIndex = Math.max(segment.maxIndex, record.entry.index);
         this.#replayEntry(record.entry, where);
         if (record.entry.index >= this.firstIndex)
-          this.#places.place(record.entry.index, segment.sequence, position + record.offset, record.length);
+          this.#locations.setLocation(record.entry.index, segment.sequence, position + record.offset, record.length);
         return;
     }
   }
@@ -147,7 +147,7 @@ export class StoredEntries {
       this.reset(index, term);
       return;
     }
-    this.#places.append(index, term, entryWeight(entry));
+    this.#locations.append(index, term, entryWeight(entry));
     // A view would keep the whole segment in memory.
     this.#addToCache([{ ...entry, data: new Uint8Array(entry.data) }]);
   }
@@ -169,12 +169,12 @@ export class StoredEntries {
 
   /** Reads entries from `lo` on with a single read, as long as their records are in order in one segment. */
   #readRun(lo: number, hi: number, maxBytes: number): Entry[] {
-    const first = this.#places.get(lo);
+    const first = this.#locations.get(lo);
     const limit = first.position + Math.min(maxReadBytes, Math.max(maxBytes, 0) + 64 * 1024);
     let end = first.position + first.length;
     let last = lo;
     while (last + 1 < hi) {
-      const next = this.#places.get(last + 1);
+      const next = this.#locations.get(last + 1);
       if (next.segment !== first.segment || next.position < end || next.position + next.length > limit) break;
       end = next.position + next.length;
       last++;
@@ -184,7 +184,7 @@ export class StoredEntries {
     file.readSync(bytes, first.position);
     const entries: Entry[] = [];
     for (let index = lo; index <= last; index++) {
-      const { term, position, length } = this.#places.get(index);
+      const { term, position, length } = this.#locations.get(index);
       const from = position - first.position;
       entries.push(readEntryRecord(bytes.subarray(from, from + length), index, term, `${path} at offset ${position}`));
     }
@@ -195,14 +195,14 @@ export class StoredEntries {
     const first = entries[0];
     if (first === undefined) return;
     // If they replace entries that are only on disk, all entries in memory are obsolete.
-    if (first.index < this.#cache.firstIndex) this.#cache.reset(first.index - 1, this.#places.term(first.index - 1)!);
+    if (first.index < this.#cache.firstIndex) this.#cache.reset(first.index - 1, this.#locations.term(first.index - 1)!);
     this.#cache.append(entries);
   }
 
   /** Removes written entries from memory above the limit. Those from `firstWritten` on are about to be applied. */
   #evict(firstWaiting: number, firstWritten = firstWaiting): void {
     this.#cache.archive(firstWaiting - 1);
-    const usefulBytes = Math.min(this.#cacheBytes, this.isAlone ? aloneBytes : followerBytes);
+    const usefulBytes = Math.min(this.#cacheBytes, this.isAlone ? singleNodeCacheBytes : followerCacheBytes);
     if (this.#cache.sizeBytes <= usefulBytes) return;
     const firstUseful = Math.min(this.#cache.firstIndexWithin(usefulBytes), firstWritten);
     const firstKept = Math.max(firstUseful, this.#cache.firstIndexWithin(this.#cacheBytes));

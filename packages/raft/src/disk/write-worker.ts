@@ -1,6 +1,6 @@
 import { fdatasyncSync, fstatSync, readlinkSync, writeSync } from 'node:fs';
 import { Worker, workerData } from 'node:worker_threads';
-import { type LockMark, lockLossSync } from './lock-mark.js';
+import { type LockMark, detectLockLossSync } from './lock-mark.js';
 
 /**
  * A separate thread for writes on which responses depend. Node's own pool has only four threads, for DNS lookups, key
@@ -28,7 +28,7 @@ const Field = {
   /**
    * Number of the newest requested write, and of the newest completed one. Each thread waits for a change by the other.
    */
-  asked: 0,
+  requested: 0,
   done: 1,
   fd: 2,
   length: 3,
@@ -132,29 +132,29 @@ async function drainQueue(): Promise<void> {
   isWorking = false;
 }
 
-async function write(to: Writer, { fd, bytes, position, options }: QueuedWrite): Promise<void> {
+async function write(target: Writer, { fd, bytes, position, options }: QueuedWrite): Promise<void> {
   const { lock, syncs, isTrusted } = options;
-  const { fields } = to.mailbox;
+  const { fields } = target.mailbox;
   fields[Field.lockLength] =
-    lock === to.lock ? sameLock : Buffer.from(to.mailbox.lock.buffer).write(lock ? JSON.stringify(lock) : '');
-  to.lock = lock;
+    lock === target.lock ? sameLock : Buffer.from(target.mailbox.lock.buffer).write(lock ? JSON.stringify(lock) : '');
+  target.lock = lock;
   fields[Field.isTrusted] = isTrusted ? 1 : 0;
   for (let at = 0; at === 0 || at < bytes.length; at += mailboxBytes) {
     const part = bytes.subarray(at, at + mailboxBytes);
-    const failure = await sendRequest(to, fd, part, position + at, syncs && at + part.length === bytes.length);
+    const failure = await sendRequest(target, fd, part, position + at, syncs && at + part.length === bytes.length);
     if (failure !== undefined) throw failure;
   }
 }
 
 /** Sends one request to the worker and waits for the result. */
 async function sendRequest(
-  to: Writer,
+  target: Writer,
   fd: number,
   part: Uint8Array,
   position: number,
   syncs: boolean,
 ): Promise<Error | undefined> {
-  const { fields, bytes } = to.mailbox;
+  const { fields, bytes } = target.mailbox;
   bytes.set(part);
   fields[Field.fd] = fd;
   fields[Field.length] = part.length;
@@ -162,18 +162,18 @@ async function sendRequest(
   fields[Field.positionLow] = position % 2 ** 31;
   fields[Field.syncs] = syncs ? 1 : 0;
   const before = Atomics.load(fields, Field.done);
-  Atomics.add(fields, Field.asked, 1);
-  Atomics.notify(fields, Field.asked);
+  Atomics.add(fields, Field.requested, 1);
+  Atomics.notify(fields, Field.requested);
   // Check again after each wake-up, which may be a late notification for the previous write.
   while (Atomics.load(fields, Field.done) === before) {
     const waiting = waitAsync(fields, Field.done, before);
     if (waiting.async)
       await new Promise<void>((resolve, reject) => {
-        to.fail = reject;
+        target.fail = reject;
         waiting.value.then(() => resolve(), reject);
       });
   }
-  to.fail = undefined;
+  target.fail = undefined;
   const outcome = Atomics.load(fields, Field.outcome);
   if (outcome === Outcome.ok) return undefined;
   const text = new TextDecoder().decode(bytes.slice(0, fields[Field.length]));
@@ -215,8 +215,8 @@ function serve(mailbox: Mailbox): never {
   const { fields } = mailbox;
   let mark: LockMark | undefined;
   for (let seen = 0; ; ) {
-    Atomics.wait(fields, Field.asked, seen);
-    const requested = Atomics.load(fields, Field.asked);
+    Atomics.wait(fields, Field.requested, seen);
+    const requested = Atomics.load(fields, Field.requested);
     if (requested === seen) continue;
     seen = requested;
     if (fields[Field.lockLength] !== sameLock) mark = readMark(mailbox);
@@ -263,7 +263,7 @@ export function writeAll(fd: number, bytes: Uint8Array, position: number): void 
 /** Throws if the lock is lost, or the file is deleted. */
 export function checkOwned(fd: number, lock: LockMark | undefined): void {
   if (!lock) return;
-  const loss = lockLossSync(lock);
+  const loss = detectLockLossSync(lock);
   if (loss) throw new Error(loss);
   if (mayBeDeleted(fd) && fstatSync(fd).nlink === 0)
     throw new Error('the file was deleted or replaced; restore the directory, and restart the node');

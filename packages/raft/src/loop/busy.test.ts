@@ -34,7 +34,7 @@ function pair() {
     time.nowMs = startMs;
     return passedMs;
   };
-  const waitMs = (): number => lastsMs(() => follower.mayLast(core.term));
+  const waitMs = (): number => lastsMs(() => follower.mayBeRunning(core.term));
   return { time, core, leader, follower, sent, link, waitMs, excuseMs: () => lastsMs(() => leader.excusesSilence) };
 }
 

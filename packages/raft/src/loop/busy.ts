@@ -18,7 +18,7 @@ import { type Message, MessageType } from '../core/message.js';
  * An announcement without an end lasts for this many election timeouts. Peers close a connection that is silent for
  * longer.
  */
-export const announcedTimeouts = 10;
+export const announcementLifetimeTimeouts = 10;
 
 /** A node announces that it is busy before applying an entry of at least this size. */
 export const largeEntryBytes = 2_097_152;
@@ -38,7 +38,7 @@ export class LeaderWork {
   readonly #clock: MonotonicClock;
   readonly #timeoutMs: number;
   #term = 0;
-  #number = 0;
+  #sequence = 0;
   #hasEnded = false;
   #startMs = 0;
   #untilMs = 0;
@@ -49,23 +49,23 @@ export class LeaderWork {
   }
 
   /** Whether the leader of this term has announced work that may still be running. */
-  mayLast(term: number): boolean {
+  mayBeRunning(term: number): boolean {
     return term === this.#term && this.#clock.monotonicMs() < this.#untilMs;
   }
 
   /** Call it for each message of the current leader. */
-  onMessage({ type, reject, rejectHint: number, term }: Message): void {
-    if (type !== MessageType.heartbeat || (!reject && number === 0)) return;
+  onMessage({ type, reject, rejectHint: sequence, term }: Message): void {
+    if (type !== MessageType.heartbeat || (!reject && sequence === 0)) return;
     const nowMs = this.#clock.monotonicMs();
-    if (term !== this.#term || number > this.#number) {
+    if (term !== this.#term || sequence > this.#sequence) {
       this.#term = term;
-      this.#number = number;
+      this.#sequence = sequence;
       this.#hasEnded = false;
       this.#startMs = nowMs;
     }
-    if (number < this.#number || this.#hasEnded) return;
+    if (sequence < this.#sequence || this.#hasEnded) return;
     this.#hasEnded = !reject;
     const timeoutMs = this.#timeoutMs;
-    this.#untilMs = nowMs + (reject ? announcedTimeouts * timeoutMs : gracePeriodMs(nowMs - this.#startMs, timeoutMs));
+    this.#untilMs = nowMs + (reject ? announcementLifetimeTimeouts * timeoutMs : gracePeriodMs(nowMs - this.#startMs, timeoutMs));
   }
 }

@@ -14,8 +14,8 @@ const commitDelayMs = 2;
  */
 const learnerDelayMs = 10;
 /** Entries for a learner are sent immediately if there are this many messages, or this many bytes in the last one. */
-const learnerMessages = 32;
-const learnerBytes = 65_536;
+const maxDelayedLearnerMessages = 32;
+const maxDelayedLearnerBytes = 65_536;
 /** For this time after it has received entries from its source, a learner acknowledges only once a tick. */
 const sourceMs = 500;
 
@@ -58,7 +58,7 @@ export class Outbox {
   /** The highest acknowledgement of an append so far, with its receiver and term. */
   #acknowledged: Pick<Message, 'to' | 'term' | 'index'> = { to: 0, term: 0, index: 0 };
   /** A delayed acknowledgement without new information. */
-  #repeated: Message | undefined;
+  #delayedAck: Message | undefined;
   #hasSourceUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: OutboxOptions) {
@@ -73,11 +73,11 @@ export class Outbox {
   post(message: Message): void {
     if (message.type === MessageType.appendResponse && !message.reject) {
       if (this.#options.clock.monotonicMs() < this.#hasSourceUntilMs) {
-        this.#repeated = { ...message, context: fromSource };
+        this.#delayedAck = { ...message, context: fromSource };
         return;
       }
-      if (this.#isRepeated(message)) {
-        this.#repeated = message;
+      if (this.#checkRedundantAck(message)) {
+        this.#delayedAck = message;
         return;
       }
     }
@@ -86,14 +86,14 @@ export class Outbox {
     else messages.push(message);
   }
 
-  /** Call it at each tick. */
+  /** Queues the delayed acknowledgement, if there is one. Call on every tick. */
   tick(): void {
-    this.#postRepeated(true);
+    this.#postDelayedAck(true);
   }
 
   /** Sends the messages that cannot wait. Call it at the end of each turn. */
   send(): void {
-    this.#postRepeated(false);
+    this.#postDelayedAck(false);
     for (const [to, messages] of this.#messages) {
       if (messages.length === 0) continue;
       if (this.#mayDelayForLearner(to, messages)) {
@@ -129,23 +129,23 @@ export class Outbox {
    * a commit index. It is delayed until the next message to the leader or the next tick, in case the earlier one was
    * lost. If writes arrive one at a time, this saves a third of all messages.
    */
-  #isRepeated({ to, term, index }: Message): boolean {
+  #checkRedundantAck({ to, term, index }: Message): boolean {
     const last = this.#acknowledged;
     if (to === last.to && term === last.term && index <= last.index) return true;
     this.#acknowledged = { to, term, index };
-    this.#repeated = undefined;
+    this.#delayedAck = undefined;
     return false;
   }
 
   /** Adds the delayed acknowledgement to the other messages for the same node, if there are any or `isDue`. */
-  #postRepeated(isDue: boolean): void {
-    const message = this.#repeated;
+  #postDelayedAck(isDue: boolean): void {
+    const message = this.#delayedAck;
     if (message === undefined) return;
     const messages = this.#messages.get(message.to) ?? [];
     if (messages.length === 0 && !isDue) return;
     messages.push(message);
     this.#messages.set(message.to, messages);
-    this.#repeated = undefined;
+    this.#delayedAck = undefined;
   }
 
   /** Whether an append that only carries a commit index can wait for `commitDelayMs`. */
@@ -172,7 +172,7 @@ export class Outbox {
    */
   #mayDelayForLearner(to: NodeId, messages: readonly Message[]): boolean {
     if (this.#areLearnersDue || this.hasCommittedChange || !this.#options.isFollowingLearner(to)) return false;
-    if (messages.length >= learnerMessages || entriesSize(messages.at(-1)!.entries) >= learnerBytes) return false;
+    if (messages.length >= maxDelayedLearnerMessages || entriesSize(messages.at(-1)!.entries) >= maxDelayedLearnerBytes) return false;
     return messages.every(({ type }) => type === MessageType.append);
   }
 

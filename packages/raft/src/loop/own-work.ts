@@ -1,6 +1,6 @@
 import { type Message, MessageType, makeMessage, Role } from '../core/message.js';
 import type { RawNode } from '../core/raw-node.js';
-import { announcedTimeouts, gracePeriodMs, type MonotonicClock } from './busy.js';
+import { announcementLifetimeTimeouts, gracePeriodMs, type MonotonicClock } from './busy.js';
 
 /** The leader waits for followers that take this many times as long as itself to apply an entry. */
 const followerSlowdownFactor = 3;
@@ -21,7 +21,7 @@ export class OwnWork {
   readonly #timeoutMs: number;
   readonly #core: RawNode;
   readonly #send: (message: Message) => void;
-  #number = 0;
+  #sequence = 0;
   #work: Work | undefined;
   /** The term of the latest work, and the time until which unresponsive followers are tolerated. */
   #term = 0;
@@ -45,17 +45,17 @@ export class OwnWork {
    * still be applying a large entry. Merely waiting for a commit does not qualify, because a follower may have failed.
    */
   get excusesSilence(): boolean {
-    return this.#isLeader && (this.#isBlockedInTime || this.#clock.monotonicMs() < this.#excusedUntilMs);
+    return this.#isLeader && (this.#isBlockedUnderAnnouncement || this.#clock.monotonicMs() < this.#excusedUntilMs);
   }
 
   /**
    * Whether the event loop was blocked under an announcement that has not expired. After expiry, another leader may
    * exist.
    */
-  get #isBlockedInTime(): boolean {
+  get #isBlockedUnderAnnouncement(): boolean {
     const work = this.#work;
     if (work?.blockedSinceMs === undefined) return false;
-    return this.#clock.monotonicMs() - work.announcedMs < announcedTimeouts * this.#timeoutMs;
+    return this.#clock.monotonicMs() - work.announcedMs < announcementLifetimeTimeouts * this.#timeoutMs;
   }
 
   get #isLeader(): boolean {
@@ -66,7 +66,7 @@ export class OwnWork {
   announce(): void {
     const { term } = this.#core;
     const running = this.#work?.term === term ? this.#work : undefined;
-    if (running === undefined) this.#number++;
+    if (running === undefined) this.#sequence++;
     if (this.#term !== term) this.#excusedUntilMs = 0;
     this.#term = term;
     const announcedMs = this.#clock.monotonicMs();
@@ -89,7 +89,7 @@ export class OwnWork {
    */
   onLongEntry(durationMs: number): void {
     this.#excuseFor(
-      Math.min(this.#timeoutMs + followerSlowdownFactor * durationMs, announcedTimeouts * this.#timeoutMs),
+      Math.min(this.#timeoutMs + followerSlowdownFactor * durationMs, announcementLifetimeTimeouts * this.#timeoutMs),
     );
   }
 
@@ -103,7 +103,7 @@ export class OwnWork {
     if (work.blockedSinceMs !== undefined) {
       // The responses that have arrived meanwhile are still unread.
       const blockedMs = this.#clock.monotonicMs() - work.blockedSinceMs;
-      if (this.#isBlockedInTime) this.#excuseFor(this.#timeoutMs + gracePeriodMs(blockedMs, this.#timeoutMs));
+      if (this.#isBlockedUnderAnnouncement) this.#excuseFor(this.#timeoutMs + gracePeriodMs(blockedMs, this.#timeoutMs));
       work.blockedSinceMs = undefined;
       work.lastIndex = this.#core.basicStatus().lastIndex;
     }
@@ -128,7 +128,7 @@ export class OwnWork {
   #broadcast(isRunning: boolean): void {
     const { id: from, term } = this.#core;
     const { voters, votersOutgoing, learners } = this.#core.status().confState;
-    const fields = { from, term, reject: isRunning, rejectHint: this.#number };
+    const fields = { from, term, reject: isRunning, rejectHint: this.#sequence };
     for (const to of new Set([...voters, ...votersOutgoing, ...learners]))
       if (to !== from) this.#send(makeMessage(MessageType.heartbeat, to, fields));
   }

@@ -11,7 +11,7 @@ export class LeaderTransfer {
     this.#clock = clock;
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#waiting !== undefined;
   }
 

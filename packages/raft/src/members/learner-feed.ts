@@ -42,7 +42,7 @@ export class LearnerFeed {
     });
   }
 
-  /** Call it when entries were applied. */
+  /** Responds to the waiting requests that now have entries. Call after applying entries. */
   onApplied(): void {
     for (const { to, position, resolve } of this.#waiting.values()) {
       const message = this.#core().entriesAfter(to, position, this.#maxBytes);

@@ -5,7 +5,7 @@ import { until } from '@dcache/testing';
 import { codeOf, TestCluster } from '#test/cluster.js';
 import { MessageType, makeMessage, noNode, Role } from '../core/message.js';
 import type { PeerStatus, Status } from '../core/ready.js';
-import { bestSuccessor, isNoOp, refusal } from './membership.js';
+import { bestSuccessor, isNoOp, validateChange } from './membership.js';
 
 function peer(id: number, fields: Partial<PeerStatus> = {}): PeerStatus {
   return {
@@ -47,7 +47,7 @@ function statusOf(peers: PeerStatus[]): Status {
 
 test('a learner is promoted only when it has caught up (pitfall 15; thesis §4.2.1)', () => {
   const promote = (fields: Partial<PeerStatus>): string | undefined =>
-    refusal({ type: 'promote', id: 4 }, statusOf([peer(1), peer(4, { isLearner: true, ...fields })]), 10)?.code;
+    validateChange({ type: 'promote', id: 4 }, statusOf([peer(1), peer(4, { isLearner: true, ...fields })]), 10)?.code;
   assert.equal(promote({}), undefined);
   assert.equal(promote({ matchIndex: 90 }), undefined);
   assert.equal(promote({ matchIndex: 89 }), 'not-caught-up');
@@ -58,8 +58,8 @@ test('a learner is promoted only when it has caught up (pitfall 15; thesis §4.2
 
 test('a new node must start as a learner, a voter cannot become a learner, and the last voter cannot be removed', () => {
   const status = statusOf([peer(1), peer(2), peer(3), peer(4, { isLearner: true })]);
-  const codes = (change: Parameters<typeof refusal>[0], of = status): string | undefined =>
-    refusal(change, of, 10)?.code;
+  const codes = (change: Parameters<typeof validateChange>[0], of = status): string | undefined =>
+    validateChange(change, of, 10)?.code;
   assert.equal(codes({ type: 'promote', id: 9 }), 'refused');
   assert.equal(codes({ type: 'add-learner', id: 2 }), 'refused');
   assert.equal(codes({ type: 'update', id: 9 }), 'refused');

@@ -29,7 +29,7 @@ const changeTypes = {
  * the two may be missing. With a witness, such a change therefore needs a joint configuration, which ends after all of
  * those entries.
  */
-export function makesPair({ type, id }: MembershipChange, { voters }: ConfState): boolean {
+export function resultsInTwoVoters({ type, id }: MembershipChange, { voters }: ConfState): boolean {
   if (type === 'promote') return voters.length === 1;
   return type !== 'update' && voters.length === 3 && voters.includes(id);
 }
@@ -61,7 +61,7 @@ export function isNoOp(change: MembershipChange, { voters, learners }: ConfState
 }
 
 /** Returns the error to reject the change with, or undefined if the leader can accept it now. */
-export function refusal(change: MembershipChange, status: Status, maxLag: number): RaftError | undefined {
+export function validateChange(change: MembershipChange, status: Status, maxLag: number): RaftError | undefined {
   const { voters, learners } = status.confState;
   const { id } = change;
   if (!Number.isSafeInteger(id) || id < 1 || id >= 2 ** 52)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { RaftError } from '../errors.js';
-import { encodeFrame, FrameKind, frameReader } from './frame.js';
+import { encodeFrame, FrameKind, createFrameReader } from './frame.js';
 
 function readAll(
   stream: Uint8Array,
@@ -10,7 +10,7 @@ function readAll(
   maxFrameBytes = 1 << 20,
 ): { kind: number; hex: string }[] {
   const frames: { kind: number; hex: string }[] = [];
-  const reader = frameReader(maxFrameBytes, (kind, payload) => {
+  const reader = createFrameReader(maxFrameBytes, (kind, payload) => {
     frames.push({ kind, hex: Buffer.from(payload).toString('hex') });
   });
   const places = [0, ...cuts.map((cut) => cut % (stream.length + 1)).sort((a, b) => a - b), stream.length];
@@ -36,7 +36,7 @@ test('the decoded frames do not depend on how the stream was split', () => {
 });
 
 test('a length of zero or above the limit is refused before memory is allocated', () => {
-  const reader = frameReader(100, () => assert.fail('no frame is whole'));
+  const reader = createFrameReader(100, () => assert.fail('no frame is whole'));
   assert.throws(
     () => reader.push(Buffer.from('ffffffff01', 'hex')),
     (error) =>
@@ -45,7 +45,7 @@ test('a length of zero or above the limit is refused before memory is allocated'
       /4294967295 bytes; the limit is 100/.test(error.message),
   );
   assert.throws(
-    () => frameReader(100, () => {}).push(new Uint8Array(4)),
+    () => createFrameReader(100, () => {}).push(new Uint8Array(4)),
     (error) => error instanceof RaftError && error.code === 'corrupt',
   );
   assert.equal(reader.heldBytes, 0);
@@ -53,7 +53,7 @@ test('a length of zero or above the limit is refused before memory is allocated'
 
 test('a frame that arrives byte by byte uses memory only for the received bytes', () => {
   let got = 0;
-  const reader = frameReader(1 << 20, (_, payload) => {
+  const reader = createFrameReader(1 << 20, (_, payload) => {
     got = payload.length;
   });
   const stream = encodeFrame(FrameKind.raft, new Uint8Array(5000));

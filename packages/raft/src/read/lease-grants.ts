@@ -30,7 +30,7 @@ interface Requester {
   /** Commits wait for the voter until this time. */
   heldUntilMs: number;
   /** The voter has all entries that a quorum had at this time. */
-  currentMs: number;
+  upToDateAtMs: number;
   /** The next index that the voter must reach, and the time at which a quorum had it. */
   goal: { readonly index: number; readonly atMs: number };
   /**
@@ -79,7 +79,7 @@ export class LeaseGrants {
     const requester = this.#requesters.get(from) ?? this.#add(from, nowMs);
     requester.untilMs = nowMs + leaseMargin * requestedMs;
     this.#trackProgress(from, requester, nowMs);
-    const isGranted = nowMs - requester.currentMs <= maxLagMs && !this.#isBackingOff(from, nowMs);
+    const isGranted = nowMs - requester.upToDateAtMs <= maxLagMs && !this.#isBackingOff(from, nowMs);
     if (isGranted) {
       requester.heldUntilMs = Math.max(requester.heldUntilMs, requester.untilMs);
       core.holdCommits(from, true);
@@ -89,7 +89,7 @@ export class LeaseGrants {
     return isGranted ? request : refused;
   }
 
-  /** Call it at each turn. */
+  /** Updates each requester's replication lag. Call once per turn. */
   poll(): void {
     if (this.#requesters.size === 0) return;
     const nowMs = this.#options.clock.monotonicMs();
@@ -111,7 +111,7 @@ export class LeaseGrants {
     const requester: Requester = {
       untilMs: nowMs,
       heldUntilMs: past,
-      currentMs: past,
+      upToDateAtMs: past,
       goal,
       state: 'current',
       cancel: () => {},
@@ -129,7 +129,7 @@ export class LeaseGrants {
     }
     if (match < requester.goal.index) return;
     const index = core.quorumIndex;
-    requester.currentMs = match >= index ? nowMs : requester.goal.atMs;
+    requester.upToDateAtMs = match >= index ? nowMs : requester.goal.atMs;
     requester.goal = { index, atMs: nowMs };
     if (match >= index) requester.state = 'current';
     else if (requester.state === 'current') requester.state = 'behind';

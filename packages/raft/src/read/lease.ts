@@ -93,7 +93,8 @@ export class VotePromise {
   }
 
   /**
-   * Call it for each message from a leader. Also call it after a restart, because the node may have heard one before.
+   * Restarts the promise. Call it for each message from a leader. Also call it after a restart, because the node may
+   * have heard one before.
    */
   renew(): void {
     this.#heardMs = this.#clock.monotonicMs();

@@ -50,7 +50,7 @@ interface Request {
 /** Minimum time between two requests for a lease, in milliseconds. */
 const retryMs = 10;
 
-const never: LeaseMoment = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: Number.NEGATIVE_INFINITY };
+const expired: LeaseMoment = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: Number.NEGATIVE_INFINITY };
 
 /**
  * Lets a voter read its state machine without contacting other nodes (docs/design/reads.md#leases-of-followers). A
@@ -71,10 +71,10 @@ const never: LeaseMoment = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: Numb
  */
 export class ReadLease {
   readonly #options: ReadLeaseOptions;
-  #until = never;
+  #until = expired;
   #renewMs = Number.NEGATIVE_INFINITY;
   #isWanted = false;
-  #askedMs = Number.NEGATIVE_INFINITY;
+  #lastRequestMs = Number.NEGATIVE_INFINITY;
   /** Oldest first. Invariant: all requests were made in `#term`, under the current membership. */
   #requests: Request[] = [];
   #term = 0;
@@ -85,7 +85,7 @@ export class ReadLease {
   /** The counted entries that are not applied, in the order of the log. */
   readonly #counted: { readonly index: number; readonly end: () => void }[] = [];
   /** Entries up to this index may not be counted. A lease opens only when they are applied. */
-  #uncounted = 0;
+  #lastUncountedIndex = 0;
 
   constructor(options: ReadLeaseOptions) {
     this.#options = options;
@@ -105,7 +105,7 @@ export class ReadLease {
   renew(): void {
     const { clock, core, members, startRound } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (this.#isWanted || nowMs - this.#askedMs < retryMs || (nowMs < this.#renewMs && this.isOpen)) return;
+    if (this.#isWanted || nowMs - this.#lastRequestMs < retryMs || (nowMs < this.#renewMs && this.isOpen)) return;
     if (!isVoter(members(), core().id) || core().term === this.#renouncedTerm) return;
     this.#isWanted = true;
     startRound();
@@ -121,7 +121,7 @@ export class ReadLease {
     const lengthMs = this.#isAlone() ? Number.POSITIVE_INFINITY : timedMs;
     const nowMs = clock.monotonicMs();
     const until = { monotonicMs: nowMs + lengthMs, wallMs: clock.wallMs() + lengthMs };
-    this.#askedMs = nowMs;
+    this.#lastRequestMs = nowMs;
     this.#countsUntilMs = Math.max(this.#countsUntilMs, nowMs + timedMs);
     this.#requests = this.#requests.filter((request) => request.until.monotonicMs > nowMs);
     this.#requests.push({ context, until, renewMs: nowMs + lengthMs / 2, index: undefined });
@@ -130,12 +130,14 @@ export class ReadLease {
 
   /** Handles a confirmed round. A follower also needs the leader's grant to get a lease. */
   onReadState({ context, index, leaseIndex }: ReadState): void {
-    const request = this.#requests.find((one) => one.context === context);
+    const request = this.#requests.find((pending) => pending.context === context);
     if (!request || (leaseIndex === undefined && this.#options.core().role !== Role.leader)) return;
     request.index = Math.max(index, leaseIndex ?? 0);
   }
 
-  /** Call it before the entries are stored, acknowledged or sent. */
+  /**
+   * Counts new entries, or closes the lease if it cannot cover them. Call before they are stored, acknowledged or sent.
+   */
   onEntries(entries: readonly Entry[]): void {
     const { clock, leaseReader } = this.#options;
     const counted = this.#counted;
@@ -154,8 +156,8 @@ export class ReadLease {
     while (count < counted.length && counted[count]!.index <= applied) counted[count++]!.end();
     if (count > 0) counted.splice(0, count);
     if (this.#requests.length === 0) return;
-    // The log may have been truncated since `#uncounted` was set.
-    if (applied < Math.min(this.#uncounted, this.#options.core().lastIndex)) return;
+    // The log may have been truncated since `#lastUncountedIndex` was set.
+    if (applied < Math.min(this.#lastUncountedIndex, this.#options.core().lastIndex)) return;
     const at = this.#requests.findLastIndex(({ index }) => index !== undefined && index <= applied);
     if (at < 0) return;
     const { until, renewMs } = this.#requests.splice(0, at + 1)[at]!;
@@ -186,10 +188,10 @@ export class ReadLease {
    * open.
    */
   drop(): void {
-    this.#uncounted = this.#options.core().lastIndex;
+    this.#lastUncountedIndex = this.#options.core().lastIndex;
     this.#requests.length = 0;
-    if (this.#until === never) return;
-    this.#until = never;
+    if (this.#until === expired) return;
+    this.#until = expired;
     this.#options.leaseReader.close();
   }
 

@@ -12,7 +12,7 @@ export interface CatchUpOptions {
 }
 
 interface Follower {
-  /** It needs the entries after this index. */
+  /** The follower needs the entries after this index. */
   index: number;
   /** The value of `#totalBytes` at `index`, or slightly less. */
   atBytes: number;
@@ -79,12 +79,12 @@ export class CatchUp {
   /** Starts retaining entries for a follower that is about to receive a snapshot at `index`, the last applied entry. */
   onTransfer(id: NodeId, index: number, nowMs: number): void {
     this.#installed = this.#installed.filter(({ atMs }) => nowMs - atMs <= repeatMs);
-    const slowsWriters = this.#installed.filter((one) => one.id === id).length < maxThrottledSnapshots;
+    const slowsWriters = this.#installed.filter((install) => install.id === id).length < maxThrottledSnapshots;
     this.#followers.set(id, { index, atBytes: this.#totalBytes, heardMs: nowMs, creditBytes: undefined, slowsWriters });
     this.#pausedUntilMs = nowMs;
   }
 
-  /** The receiver has replied to a piece of its snapshot. It also does that while it restores the state. */
+  /** Records that the follower is alive. It keeps acknowledging pieces while it restores the state. */
   onAck(id: NodeId, nowMs: number): void {
     const follower = this.#followers.get(id);
     if (follower) follower.heardMs = nowMs;
@@ -112,7 +112,10 @@ export class CatchUp {
     }
   }
 
-  /** Call it periodically with the other members, or with none if this node does not lead. */
+  /**
+   * Updates each follower's backlog. Call it periodically with the other members, or with none if this node does not
+   * lead.
+   */
   onProgress(peers: readonly { readonly id: NodeId; readonly matchIndex: number }[], nowMs: number): void {
     const { budgetBytes, timeoutMs } = this.#options;
     for (const [id, follower] of this.#followers) {

@@ -108,15 +108,15 @@ async function followerOnDisk(failures = 0) {
 test('a snapshot that a failed installation has left on the disk is not restored under another index', async () => {
   const { storage, exchange, restored, receive } = await followerOnDisk();
   await writeState(storage, metadataOf(20, 3), 'state 20');
-  assert.deepEqual([await receive(15), restored, exchange.isWhole], ['refused', [], true]);
+  assert.deepEqual([await receive(15), restored, exchange.isStateIntact], ['refused', [], true]);
   assert.deepEqual([await receive(20), restored], ['done', [[20, 'state 20']]]);
   await storage.close();
 });
 
 test('a node that has lost its state waits for a snapshot that is not older than the one on its disk', async () => {
   const { storage, exchange, restored, receive } = await followerOnDisk(1);
-  assert.deepEqual([await receive(20), exchange.isWhole], ['refused', false]);
-  assert.deepEqual([await receive(15, true), restored, exchange.isWhole], ['refused', [], false]);
-  assert.deepEqual([await receive(21, true), restored, exchange.isWhole], ['done', [[21, 'state 21']], true]);
+  assert.deepEqual([await receive(20), exchange.isStateIntact], ['refused', false]);
+  assert.deepEqual([await receive(15, true), restored, exchange.isStateIntact], ['refused', [], false]);
+  assert.deepEqual([await receive(21, true), restored, exchange.isStateIntact], ['done', [[21, 'state 21']], true]);
   await storage.close();
 });

@@ -62,8 +62,8 @@ export class SnapshotExchange {
   /** The nodes that refused a snapshot, and when. They are receiving another one, or cannot receive one now. */
   readonly #refusedMs = new Map<NodeId, number>();
   #nextTransfer: number;
-  /** Invariant: while this is not `whole`, no entries are applied and no data is read. */
-  #state: 'whole' | 'restoring' | 'lost' = 'whole';
+  /** Invariant: while this is not `intact`, no entries are applied and no data is read. */
+  #state: 'intact' | 'restoring' | 'lost' = 'intact';
   #lostAtMs = 0;
   #lossCause: unknown;
   #requestedAtMs = Number.NEGATIVE_INFINITY;
@@ -77,14 +77,14 @@ export class SnapshotExchange {
       silenceMs: 2 * options.resendMs,
       clock: options.clock,
       ack: (to, ack) => void options.transport.sendSnapshotAck(to, ack),
-      judge: (from, begin) => this.#decide(from, begin),
+      decide: (from, begin) => this.#decide(from, begin),
       install: (from, begin, chunks) => this.#install(from, begin, chunks),
     });
   }
 
   /** Whether the state machine is complete, so that it can be read and changed. */
-  get isWhole(): boolean {
-    return this.#state === 'whole';
+  get isStateIntact(): boolean {
+    return this.#state === 'intact';
   }
 
   /** Number of transfers to other nodes. */
@@ -94,7 +94,7 @@ export class SnapshotExchange {
 
   /** Whether a snapshot can start now. Only one can be open, because it keeps old versions of the data in memory. */
   get canSend(): boolean {
-    return this.isWhole && this.#senders.size === 0 && !this.#options.isBusy();
+    return this.isStateIntact && this.#senders.size === 0 && !this.#options.isBusy();
   }
 
   /** The lowest index of the transfers in progress, or undefined. The receivers will need the entries after it. */
@@ -186,15 +186,15 @@ export class SnapshotExchange {
     this.#receiver.abort();
   }
 
-  #decide(from: NodeId, begin: Begin): 'take' | 'have' | 'refuse' {
+  #decide(from: NodeId, begin: Begin): 'accept' | 'redundant' | 'refuse' {
     const { term, metadata, requested } = begin;
     if (this.#stopped || term < this.#options.term()) return 'refuse';
     const index = this.#options.state().index;
-    if (this.#state === 'lost') return metadata.index >= index ? 'take' : 'refuse';
+    if (this.#state === 'lost') return metadata.index >= index ? 'accept' : 'refuse';
     if (requested) return 'refuse';
-    if (metadata.index > index) return 'take';
+    if (metadata.index > index) return 'accept';
     this.#options.step(from, term, metadata);
-    return 'have';
+    return 'redundant';
   }
 
   async #install(from: NodeId, begin: Begin, chunks: AsyncIterable<Uint8Array>): Promise<void> {
@@ -243,7 +243,7 @@ export class SnapshotExchange {
       await this.#options.release();
       const { clock, defer, stateMachine } = this.#options;
       await stateMachine.restore(inSlices(source, clock, defer), metadata);
-      this.#state = 'whole';
+      this.#state = 'intact';
     } catch (error) {
       this.#state = 'lost';
       this.#lostAtMs = this.#options.clock.monotonicMs();

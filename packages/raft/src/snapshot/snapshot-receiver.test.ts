@@ -9,10 +9,10 @@ import { SnapshotReceiver } from './snapshot-receiver.js';
 const metadata = metadataOf(5, 1);
 
 for (const [name, judgement, stateBytes, status, restores] of [
-  ['a complete snapshot is installed', 'take', 2, 'done', 1],
-  ['a snapshot with missing bytes is not installed', 'take', 3, 'refused', 0],
+  ['a complete snapshot is installed', 'accept', 2, 'done', 1],
+  ['a snapshot with missing bytes is not installed', 'accept', 3, 'refused', 0],
   ['a rejected snapshot is not reported as installed', 'refuse', 2, 'refused', 0],
-  ['a snapshot that the state already includes does not replace the state', 'have', 2, 'done', 0],
+  ['a snapshot that the state already includes does not replace the state', 'redundant', 2, 'done', 0],
 ] as const)
   test(name, async () => {
     const machine = new TextMap();
@@ -22,7 +22,7 @@ for (const [name, judgement, stateBytes, status, restores] of [
       silenceMs: 100,
       clock: new HandClock(),
       ack: (_, ack) => statuses.push(ack.status),
-      judge: () => judgement,
+      decide: () => judgement,
       install: (_from, _begin, chunks) => machine.restore(chunks, metadata),
     });
     receiver.onPiece(2, { type: 'begin', transfer: 1, sequence: 0, term: 1, requested: false, metadata });

@@ -14,8 +14,8 @@ export interface SnapshotReceiverOptions {
   readonly silenceMs: number;
   readonly clock: Clock;
   readonly ack: (to: NodeId, ack: SnapshotAck) => void;
-  /** Whether to accept the snapshot. `have` means that the state already includes it. */
-  readonly judge: (from: NodeId, begin: Begin) => 'take' | 'have' | 'refuse';
+  /** Whether to accept the snapshot. `redundant` means that the state already includes it. */
+  readonly decide: (from: NodeId, begin: Begin) => 'accept' | 'redundant' | 'refuse';
   /** Restores the state. `chunks` rejects if the transfer is cancelled. Resolves when the snapshot is installed. */
   readonly install: (from: NodeId, begin: Begin, chunks: AsyncIterable<Uint8Array>) => Promise<void>;
 }
@@ -50,7 +50,7 @@ export class SnapshotReceiver {
   onPiece(from: NodeId, piece: SnapshotPiece): void {
     const incoming = this.#incoming;
     if (incoming !== undefined && incoming.from === from && incoming.begin.transfer === piece.transfer) {
-      if (!incoming.take(piece)) this.#ack(from, piece.transfer, incoming.taken, 'progress');
+      if (!incoming.enqueue(piece)) this.#ack(from, piece.transfer, incoming.nextUnprocessed, 'progress');
       return;
     }
     if (this.#finished?.from === from && this.#finished.ack.transfer === piece.transfer)
@@ -61,9 +61,9 @@ export class SnapshotReceiver {
 
   #onBegin(from: NodeId, piece: Begin): void {
     const incoming = this.#incoming;
-    const decision = this.#options.judge(from, piece);
-    if (decision !== 'take') {
-      this.#ack(from, piece.transfer, 0, decision === 'have' ? 'done' : 'refused');
+    const decision = this.#options.decide(from, piece);
+    if (decision !== 'accept') {
+      this.#ack(from, piece.transfer, 0, decision === 'redundant' ? 'done' : 'refused');
     } else if (incoming === undefined) {
       if (this.#mayBeOutdated(from)) this.#ack(from, piece.transfer, 0, 'refused');
       else this.#begin(from, piece);
@@ -101,8 +101,8 @@ export class SnapshotReceiver {
   }
 
   #begin(from: NodeId, begin: Begin): void {
-    const incoming = new IncomingTransfer(from, begin, this.#options.clock, (taken) =>
-      this.#ack(from, begin.transfer, taken, 'progress'),
+    const incoming = new IncomingTransfer(from, begin, this.#options.clock, (nextUnprocessed) =>
+      this.#ack(from, begin.transfer, nextUnprocessed, 'progress'),
     );
     this.#incoming = incoming;
     // The driver handles rejections of `install`. Here they only end the transfer.
@@ -117,7 +117,7 @@ export class SnapshotReceiver {
     if (this.#incoming === incoming) this.#incoming = undefined;
     if (status === 'done' && !incoming.begin.requested)
       this.#installed = { from: incoming.from, atMs: this.#options.clock.monotonicMs() };
-    const ack = { transfer: incoming.begin.transfer, next: incoming.taken, status };
+    const ack = { transfer: incoming.begin.transfer, next: incoming.nextUnprocessed, status };
     this.#finished = { from: incoming.from, ack };
     this.#options.ack(incoming.from, ack);
   }
@@ -132,28 +132,26 @@ class IncomingTransfer implements AsyncIterable<Uint8Array> {
   readonly from: NodeId;
   readonly begin: Begin;
   /** The first sequence number that is not processed yet. */
-  taken = 1;
+  nextUnprocessed = 1;
   heardMs: number;
   readonly #clock: Clock;
-  readonly #onTaken: (taken: number) => void;
+  readonly #onProcessed: (nextUnprocessed: number) => void;
   readonly #queue: SnapshotPiece[] = [];
   #next = 1;
   #stateBytes = 0;
   #error: RaftError | undefined;
   #wake: (() => void) | undefined;
 
-  constructor(from: NodeId, begin: Begin, clock: Clock, onTaken: (taken: number) => void) {
+  constructor(from: NodeId, begin: Begin, clock: Clock, onProcessed: (nextUnprocessed: number) => void) {
     this.from = from;
     this.begin = begin;
     this.#clock = clock;
     this.heardMs = clock.monotonicMs();
-    this.#onTaken = onTaken;
+    this.#onProcessed = onProcessed;
   }
 
-  /**
-   * Returns whether this was the expected piece. It is then acknowledged after processing, and needs no other response.
-   */
-  take(piece: SnapshotPiece): boolean {
+  /** Queues the next expected piece, to be acknowledged after processing. Returns false if it was not queued. */
+  enqueue(piece: SnapshotPiece): boolean {
     this.heardMs = this.#clock.monotonicMs();
     if (piece.sequence !== this.#next || this.#queue.length >= maxHeldPieces) return false;
     this.#next++;
@@ -179,14 +177,14 @@ class IncomingTransfer implements AsyncIterable<Uint8Array> {
         this.#wake = undefined;
         continue;
       }
-      this.taken = piece.sequence + 1;
+      this.nextUnprocessed = piece.sequence + 1;
       if (piece.type === 'end') {
         if (piece.stateBytes !== this.#stateBytes)
           throw new RaftError(
             'corrupt',
             `received ${this.#stateBytes} snapshot bytes, but the final piece specifies ${piece.stateBytes}`,
           );
-        this.#onTaken(this.taken);
+        this.#onProcessed(this.nextUnprocessed);
         return;
       }
       if (piece.type !== 'data')
@@ -194,7 +192,7 @@ class IncomingTransfer implements AsyncIterable<Uint8Array> {
       this.#stateBytes += piece.data.length;
       yield piece.data;
       // The consumer requests the next chunk, so it has processed this one.
-      this.#onTaken(this.taken);
+      this.#onProcessed(this.nextUnprocessed);
     }
   }
 }

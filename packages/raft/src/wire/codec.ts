@@ -91,7 +91,7 @@ export function encodeMessages(messages: readonly Message[]): Uint8Array {
  * the `RaftError` `corrupt` for invalid bytes.
  */
 export function decodeMessages(bytes: Uint8Array): Message[] {
-  return decoding('batch of messages', () => {
+  return decodeOrThrow('batch of messages', () => {
     const reader = new ByteReader(bytes);
     const actualVersion = reader.u8();
     if (actualVersion !== version) throw new BytesError(`unsupported version ${actualVersion}; expected ${version}`);
@@ -200,7 +200,7 @@ export function writeHardState(writer: ByteWriter, state: HardState): void {
   writer.varint(state.term).varint(state.vote).varint(state.commit);
 }
 
-/** Throws a `BytesError`. */
+/** Decodes the output of `writeHardState`. Throws a `BytesError` if it is malformed. */
 export function readHardState(reader: ByteReader): HardState {
   return { term: reader.varint(), vote: reader.varint(), commit: reader.varint() };
 }
@@ -217,7 +217,7 @@ export function writeSnapshotMetadata(writer: ByteWriter, metadata: SnapshotMeta
   }
 }
 
-/** Throws a `BytesError`. */
+/** Decodes the output of `writeSnapshotMetadata`. Throws a `BytesError` if it is malformed. */
 export function readSnapshotMetadata(reader: ByteReader): SnapshotMetadata {
   const index = reader.varint();
   const term = reader.varint();
@@ -232,7 +232,7 @@ export function readSnapshotMetadata(reader: ByteReader): SnapshotMetadata {
 }
 
 /** Runs `decode`. Converts its errors to the `RaftError` `corrupt` with the name of the data. */
-export function decoding<T>(what: string, decode: () => T): T {
+export function decodeOrThrow<T>(what: string, decode: () => T): T {
   try {
     return decode();
   } catch (error) {

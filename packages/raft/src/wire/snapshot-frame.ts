@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import type { SnapshotMetadata } from '../core/message.js';
-import { decoding, readSnapshotMetadata, writeSnapshotMetadata } from './codec.js';
+import { decodeOrThrow, readSnapshotMetadata, writeSnapshotMetadata } from './codec.js';
 
 /**
  * A snapshot is sent as numbered pieces: piece 0 describes it, pieces 1 to n contain the state, and piece n + 1 ends
@@ -73,7 +73,7 @@ export function encodeSnapshotPiece(piece: SnapshotPiece): Uint8Array {
 
 /** Decodes a piece. Its `data` is a view of `bytes`. Throws the `RaftError` `corrupt` for invalid bytes. */
 export function decodeSnapshotPiece(bytes: Uint8Array): SnapshotPiece {
-  return decoding('snapshot piece', () => {
+  return decodeOrThrow('snapshot piece', () => {
     const reader = openFrame(bytes);
     const type = pieceTypes[reader.u8()];
     const transfer = reader.varint();
@@ -114,7 +114,7 @@ export function encodeSnapshotAck(ack: SnapshotAck): Uint8Array {
 
 /** Decodes an acknowledgement. Throws the `RaftError` `corrupt` for invalid bytes. */
 export function decodeSnapshotAck(bytes: Uint8Array): SnapshotAck {
-  return decoding('snapshot ack', () => {
+  return decodeOrThrow('snapshot ack', () => {
     const reader = openFrame(bytes);
     const status = ackStatuses[reader.u8()];
     if (status === undefined) throw new BytesError('unknown status');

@@ -21,10 +21,11 @@ export interface Transport {
    */
   sendAtOnce?(message: Message): void;
   /**
-   * Returns false if the queue is full. The caller tries again after `onConnect`, a later acknowledgement or a tick.
+   * Queues the frame, or returns false if the queue is full. The caller tries again after `onConnect`, a later
+   * acknowledgement or a tick.
    */
   sendSnapshotPiece(to: NodeId, piece: SnapshotPiece): boolean;
-  /** Returns false if the queue is full. */
+  /** Queues the frame, or returns false if the queue is full. */
   sendSnapshotAck(to: NodeId, ack: SnapshotAck): boolean;
   /** Closes all connections. Delivers no messages afterwards. */
   stop(): Promise<void>;

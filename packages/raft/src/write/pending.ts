@@ -104,27 +104,27 @@ export class PendingProposals<Reply> {
   }
 
   /** Rejects expired proposals. */
-  expire(nowMs: number, why: (index: number) => RaftError): void {
-    this.#failWhere((pending) => pending.expiresAtMs <= nowMs, why);
+  expire(nowMs: number, createError: (index: number) => RaftError): void {
+    this.#failWhere((pending) => pending.expiresAtMs <= nowMs, createError);
   }
 
   /** Rejects all proposals. */
-  failAll(why: (index: number) => RaftError): void {
-    this.#failWhere(() => true, why);
+  failAll(createError: (index: number) => RaftError): void {
+    this.#failWhere(() => true, createError);
   }
 
-  #failWhere(matches: (pending: Pending<Reply>) => boolean, why: (index: number) => RaftError): void {
+  #failWhere(matches: (pending: Pending<Reply>) => boolean, createError: (index: number) => RaftError): void {
     for (const [index, orphans] of this.#orphans) {
       const rest = orphans.filter((pending) => !matches(pending));
       if (rest.length === orphans.length) continue;
       this.#orphanCount -= orphans.length - rest.length;
       if (rest.length === 0) this.#orphans.delete(index);
       else this.#orphans.set(index, rest);
-      for (const pending of orphans) if (matches(pending)) fail(pending, why(index));
+      for (const pending of orphans) if (matches(pending)) fail(pending, createError(index));
     }
     // Indexes and expiry times both increase in the queue, so matching proposals are at its start.
     for (let head = this.#queue[this.#head]; head !== undefined && matches(head); head = this.#queue[this.#head])
-      fail(this.#shift(), why(head.index));
+      fail(this.#shift(), createError(head.index));
   }
 
   #settleOrphans(index: number, term: number, reply: Reply): number | undefined {

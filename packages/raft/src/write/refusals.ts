@@ -5,13 +5,13 @@ import type { ProposeResult, Status } from '../core/ready.js';
 import { RaftError } from '../errors.js';
 
 /** The error for a request that only the leader can handle. Names the leader if it is known. */
-export function notLeader({ leader, role }: RawNode): RaftError {
+export function notLeaderError({ leader, role }: RawNode): RaftError {
   if (leader === noNode || role === Role.leader) return new RaftError('no-leader', 'no leader is known');
   return new RaftError('not-leader', `node ${leader} is the leader`, { leader });
 }
 
 /** The error during a leadership transfer. The caller can soon try again, at this node or the new leader. */
-export function handingOver(): RaftError {
+export function handingOverError(): RaftError {
   return new RaftError('handing-over', 'leadership is being transferred to another node');
 }
 
@@ -19,7 +19,7 @@ export function handingOver(): RaftError {
  * The error for writes when no quorum has free disk space, or when the leader's disk is full and no other node takes
  * over.
  */
-export function diskFull({ id, peers }: Status): RaftError {
+export function diskFullError({ id, peers }: Status): RaftError {
   const voters = peers.filter(({ isLearner }) => !isLearner);
   const silent = voters.filter(({ isSilent }) => isSilent).map((peer) => peer.id);
   const full = voters.filter((peer) => peer.hasRoom === false && !silent.includes(peer.id)).map((peer) => peer.id);
@@ -34,7 +34,7 @@ export function diskFull({ id, peers }: Status): RaftError {
 export function successorRefusal(status: Status, target: NodeId, isNamed: boolean): RaftError | undefined {
   const { hasRoom, isSilent } = status.peers.find(({ id }) => id === target) ?? {};
   if (hasRoom !== false || (isSilent && !isNamed)) return undefined;
-  const all = diskFull(status);
+  const all = diskFullError(status);
   const full = isNamed ? [target] : all.full.filter((id) => id !== status.id);
   const silent = isNamed ? [] : all.silent;
   const message = `${noSpaceMessage(status.id, full, silent)}, so the new leader could not accept writes`;
@@ -63,7 +63,7 @@ export function changeRefusal(core: RawNode, change: ConfChange): RaftError | un
 export function appendedPosition(core: RawNode, result: ProposeResult): Extract<ProposeResult, { status: 'appended' }> {
   if (result.status === 'appended') return result;
   const reason = result.status === 'dropped' ? result.reason : 'not-forwarding';
-  if (reason === 'transferring') throw handingOver();
+  if (reason === 'transferring') throw handingOverError();
   if (reason === 'too-much-uncommitted') throw new RaftError('busy', 'there are too many uncommitted bytes');
-  throw notLeader(core);
+  throw notLeaderError(core);
 }

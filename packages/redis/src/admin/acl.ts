@@ -3,14 +3,14 @@ import { settingAdvice } from '@dcache/base';
 import { ok, RespError, RespMap, type RespReply, RespSet } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
-import { nameInError, readOnlySubcommands, rightOf } from '../command/rights.js';
+import { nameInError, readOnlySubcommands, requiredPermission } from '../command/permissions.js';
 import { integer, textOf, word, wrongArity } from '../syntax/arguments.js';
 import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
 import { categories, commandsIn } from './command-info.js';
 
 type Table = ReadonlyMap<string, RespCommand>;
 
-/** The user of all clients, as in `CLIENT LIST`. What a client may do follows from its token. */
+/** The user name reported for every client. Permissions depend on the client's token, not on a user. */
 const onlyUser = 'default';
 /** Maximum length of a generated password, in bits. */
 const maxBits = 4_096;
@@ -24,18 +24,18 @@ const usersNotSupported = (): RespError =>
     )}`,
   );
 
-/** The commands that need the right to write, with `|` before a subcommand. */
+/** The commands that need write permission, with `|` before a subcommand. */
 function commandsNeedingWrite(table: Table): readonly string[] {
   return [...table.values()].flatMap((command) => {
-    const names = typeof command.right === 'function' ? [...(command.subcommands?.keys() ?? [])] : [''];
+    const names = typeof command.permission === 'function' ? [...(command.subcommands?.keys() ?? [])] : [''];
     return names
-      .map((name) => [command.name, name].map((one) => Buffer.from(one)))
-      .filter((args) => rightOf(command, args) === 'write')
+      .map((name) => [command.name, name].map((part) => Buffer.from(part)))
+      .filter((args) => requiredPermission(command, args) === 'write')
       .map((args) => nameInError(command, args));
   });
 }
 
-/** The permissions of a client, in the form of a rule. */
+/** Describes a client's permissions in ACL rule syntax. */
 function rulesOf({ access }: RespClient, table: Table): string {
   if (access === 'write') return '+@all';
   return ['+@all', ...commandsNeedingWrite(table).map((name) => `-${name}`)].join(' ');
@@ -61,7 +61,7 @@ function dryRun([, , name, requested, ...rest]: Arguments, { access }: RespClien
   const args = [requested!, ...rest];
   if (!hasArity(command.arity, args)) throw wrongArity(command.name);
   checkSubcommand(command, args);
-  if (access === 'write' || rightOf(command, args) !== 'write') return ok;
+  if (access === 'write' || requiredPermission(command, args) !== 'write') return ok;
   return `This user has no permissions to run the '${nameInError(command, args)}' command`;
 }
 
@@ -96,7 +96,7 @@ export function aclCommand(table: () => Table): Definition {
       whoami: '',
     },
     summary: 'Returns the permissions of the client.',
-    right: readOnlySubcommands('CAT', 'DRYRUN', 'GENPASS', 'GETUSER', 'HELP', 'LIST', 'LOG', 'USERS', 'WHOAMI'),
+    permission: readOnlySubcommands('CAT', 'DRYRUN', 'GENPASS', 'GETUSER', 'HELP', 'LIST', 'LOG', 'USERS', 'WHOAMI'),
     session: (args, client) => {
       const [, subcommand, first] = args;
       switch (word(subcommand)) {
@@ -117,7 +117,7 @@ export function aclCommand(table: () => Table): Definition {
         case 'GENPASS':
           return generatePassword(first);
         case 'CAT': {
-          if (!first) return categories.map((one) => one.slice(1));
+          if (!first) return categories.map((category) => category.slice(1));
           const requested = textOf(first);
           if (!categories.includes(`@${requested.toLowerCase()}`))
             throw new RespError(`ERR Unknown category '${requested}'`);

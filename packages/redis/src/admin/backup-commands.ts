@@ -31,7 +31,7 @@ export const backupCommands: readonly RespCommand[] = define('server', [
     flags: 'admin noscript no_async_loading',
     categories: ['@admin', '@dangerous'],
     summary: 'Uploads all writes and a snapshot to the backup, in the background.',
-    right: 'write',
+    permission: 'write',
     session: backgroundSave,
   },
   {
@@ -39,7 +39,7 @@ export const backupCommands: readonly RespCommand[] = define('server', [
     flags: 'loading stale fast',
     categories: ['@admin', '@dangerous'],
     summary: 'Returns the time of the latest state in the backup.',
-    right: 'read',
+    permission: 'read',
     session: lastSave,
     runInScript: (_, { server }) => lastSaveOf(server, server.backup?.stats().savedAtMs),
   },

@@ -2,8 +2,8 @@ import { noReply, ok, RespError, type RespReply, RespVerbatim } from '@dcache/pr
 import type { Arguments, RespClient } from '../command/command.js';
 import { syntaxError, textOf, timeoutOf, word } from '../syntax/arguments.js';
 import { subcommandUsageError } from '../syntax/subcommands.js';
-import { describe, kill, list, unblock } from './client-list.js';
-import { setCaching, track, trackingInfo } from './tracking-commands.js';
+import { describeClient, killClients, listClients, unblockClient } from './client-list.js';
+import { setCaching, setTracking, trackingInfo } from './tracking-commands.js';
 
 /** Limit for CLIENT PAUSE: a day, in milliseconds. */
 const maxPauseMs = 86_400_000;
@@ -45,15 +45,15 @@ function pause(args: Arguments, { server }: RespClient): RespReply {
 }
 
 /** `CLIENT subcommand ...` */
-export function client(args: Arguments, self: RespClient): RespReply | Promise<RespReply> {
+export function runClientCommand(args: Arguments, self: RespClient): RespReply | Promise<RespReply> {
   const [, , value] = args;
   switch (word(args[1])) {
     case 'ID':
       return self.id;
     case 'INFO':
-      return new RespVerbatim(`${describe(self, self.server.status())}\n`);
+      return new RespVerbatim(`${describeClient(self, self.server.status())}\n`);
     case 'LIST':
-      return list(args, self.server);
+      return listClients(args, self.server);
     case 'GETNAME':
       return self.name === '' ? undefined : self.name;
     case 'SETNAME':
@@ -75,7 +75,7 @@ export function client(args: Arguments, self: RespClient): RespReply | Promise<R
     case 'REPLY':
       return setReplyMode(self, word(value));
     case 'KILL':
-      return kill(args, self);
+      return killClients(args, self);
     case 'PAUSE':
       if (args.length > 4) throw subcommandUsageError(args);
       return pause(args, self);
@@ -84,9 +84,9 @@ export function client(args: Arguments, self: RespClient): RespReply | Promise<R
       return ok;
     case 'UNBLOCK':
       if (args.length > 4) throw subcommandUsageError(args);
-      return unblock(args, self.server);
+      return unblockClient(args, self.server);
     case 'TRACKING':
-      return track(args, self);
+      return setTracking(args, self);
     case 'CACHING':
       return setCaching(args, self);
     case 'TRACKINGINFO':

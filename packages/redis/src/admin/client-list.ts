@@ -28,10 +28,10 @@ const queryKind = 'client';
 function percentEncode(bytes: Uint8Array): string {
   return Buffer.from(bytes)
     .toString('latin1')
-    .replace(/[^!-~]|[%,=]/g, (one) => `%${one.charCodeAt(0).toString(16).padStart(2, '0').toUpperCase()}`);
+    .replace(/[^!-~]|[%,=]/g, (character) => `%${character.charCodeAt(0).toString(16).padStart(2, '0').toUpperCase()}`);
 }
 
-function keysOf({ waiting }: RespClient): string {
+function formatAwaitedKeys({ waiting }: RespClient): string {
   const keys = waiting?.keys?.slice(0, maxShownKeys) ?? [];
   return keys.map((key) => percentEncode(keyWithoutDatabase(key).subarray(0, maxShownBytes))).join(',');
 }
@@ -44,8 +44,8 @@ function flagOf(client: RespClient): string {
   return client.isNoTouch ? 'T' : 'N';
 }
 
-/** One client in the form of `CLIENT LIST`. Client libraries require all of these fields. */
-export function describe(client: RespClient, node: Node): string {
+/** Formats one line of `CLIENT LIST`. Client libraries require all of these fields. */
+export function describeClient(client: RespClient, node: Node): string {
   const { requests, replies } = client.buffered();
   const queuedBytes = client.transaction?.bytes ?? 0;
   const nowMs = client.server.clock.monotonicMs();
@@ -87,7 +87,7 @@ export function describe(client: RespClient, node: Node): string {
     'lib-name': libraryName,
     'lib-ver': libraryVersion,
     node: percentEncode(Buffer.from(node.id)),
-    'waits-for': keysOf(client),
+    'waits-for': formatAwaitedKeys(client),
   };
   return Object.entries(fields)
     .map(([field, value]) => `${field}=${value}`)
@@ -95,12 +95,12 @@ export function describe(client: RespClient, node: Node): string {
 }
 
 /** Returns a predicate for a client type. Throws a `RespError` for an unknown type. */
-function typeFilter(type: Uint8Array): (one: RespClient) => boolean {
+function typeFilter(type: Uint8Array): (client: RespClient) => boolean {
   switch (word(type)) {
     case 'NORMAL':
-      return (one) => !one.isSubscribed;
+      return (client) => !client.isSubscribed;
     case 'PUBSUB':
-      return (one) => one.isSubscribed;
+      return (client) => client.isSubscribed;
     case 'MASTER':
     case 'REPLICA':
     case 'SLAVE':
@@ -110,18 +110,18 @@ function typeFilter(type: Uint8Array): (one: RespClient) => boolean {
   }
 }
 
-/** Undefined if the argument is not an id. */
-function idOf(argument: Uint8Array): number | undefined {
+/** Parses a client ID. Returns undefined unless it is a positive integer. */
+function parseClientId(argument: Uint8Array): number | undefined {
   const id = parseInteger(argument);
   return id !== undefined && id > 0n ? Number(id) : undefined;
 }
 
 /** The ids of `CLIENT LIST ID id ...`. Undefined for the other forms. */
-function idsIn(args: Arguments): ReadonlySet<number> | undefined {
+function parseListedIds(args: Arguments): ReadonlySet<number> | undefined {
   if (args.length <= 3 || word(args[2]) !== 'ID') return undefined;
   return new Set(
-    args.slice(3).map((one) => {
-      const id = idOf(one);
+    args.slice(3).map((arg) => {
+      const id = parseClientId(arg);
       if (id === undefined) throw new RespError('ERR Invalid client ID');
       return id;
     }),
@@ -132,17 +132,17 @@ function idsIn(args: Arguments): ReadonlySet<number> | undefined {
 function selectClients(args: Arguments, { clients }: RespServer): readonly RespClient[] {
   const all = [...clients.values()];
   if (args.length === 4 && word(args[2]) === 'TYPE') return all.filter(typeFilter(args[3]!));
-  const ids = idsIn(args);
+  const ids = parseListedIds(args);
   if (!ids && args.length !== 2) throw syntaxError();
   return all.filter(({ id }) => ids?.has(id) ?? true);
 }
 
 /** Returns the clients of all responsive nodes, starting with this node. */
-export function list(args: Arguments, server: RespServer): RespReply | Promise<RespReply> {
+export function listClients(args: Arguments, server: RespServer): RespReply | Promise<RespReply> {
   const node = server.status();
   const own = selectClients(args, server);
-  const text = own.map((one) => `${describe(one, node)}\n`).join('');
-  return own.length === idsIn(args)?.size
+  const text = own.map((client) => `${describeClient(client, node)}\n`).join('');
+  return own.length === parseListedIds(args)?.size
     ? new RespVerbatim(text)
     : listRemoteClients(args, server).then((more) => new RespVerbatim(text + more));
 }
@@ -161,37 +161,37 @@ async function listRemoteClients(args: Arguments, server: RespServer): Promise<s
   return pages.join('');
 }
 
-/** A part of the list, and the id of its last client if there are more. */
+/** Returns the page of clients whose IDs exceed `after`, followed by its last ID if more pages may follow. */
 function pageOf(args: Arguments, server: RespServer, after: number): Arguments {
   if (after !== 0 && (after < server.firstClientId || after >= server.firstClientId + 2 ** 32)) return [];
   const node = server.status();
   let text = '';
-  for (const one of selectClients(args, server)) {
-    if (one.id > after) text += `${describe(one, node)}\n`;
-    if (text.length >= maxPageBytes) return [Buffer.from(text), Buffer.from(String(one.id))];
+  for (const client of selectClients(args, server)) {
+    if (client.id > after) text += `${describeClient(client, node)}\n`;
+    if (text.length >= maxPageBytes) return [Buffer.from(text), Buffer.from(String(client.id))];
   }
   return [Buffer.from(text)];
 }
 
-/** Returns the test for an option of CLIENT KILL. */
-function killFilter(option: string, value: Uint8Array, server: RespServer): (one: RespClient) => boolean {
+/** Returns a predicate for an option of CLIENT KILL. */
+function killFilter(option: string, value: Uint8Array, server: RespServer): (client: RespClient) => boolean {
   const text = textOf(value);
   switch (option) {
     case 'ID': {
-      const id = idOf(value);
+      const id = parseClientId(value);
       if (id === undefined) throw new RespError('ERR client-id should be greater than 0');
-      return (one) => one.id === id;
+      return (client) => client.id === id;
     }
     case 'ADDR':
-      return (one) => one.address === text;
+      return (client) => client.address === text;
     case 'LADDR': {
       const { rpcAddr } = server.status();
-      return (one) => text === rpcAddr || text === one.localAddress;
+      return (client) => text === rpcAddr || text === client.localAddress;
     }
     case 'MAXAGE': {
       const seconds = Number(integer(value));
       if (seconds <= 0) throw new RespError('ERR maxage should be greater than 0');
-      return (one) => server.clock.monotonicMs() - one.sinceMs >= 1_000 * seconds;
+      return (client) => server.clock.monotonicMs() - client.sinceMs >= 1_000 * seconds;
     }
     case 'USER':
       if (text !== 'default') throw new RespError(`ERR No such user '${text}'`);
@@ -207,31 +207,34 @@ function killFilter(option: string, value: Uint8Array, server: RespServer): (one
 function killLocal(args: Arguments, server: RespServer, self?: RespClient): number {
   const isOldForm = args.length === 3;
   let skipsMe = !isOldForm;
-  const tests = isOldForm ? [killFilter('ADDR', args[2]!, server)] : [];
+  const filters = isOldForm ? [killFilter('ADDR', args[2]!, server)] : [];
   for (let at = 2; at < args.length && !isOldForm; at += 2) {
     const option = word(args[at]);
     const value = args[at + 1];
     if (!value) throw syntaxError();
     if (option === 'SKIPME' && /^(yes|no)$/i.test(textOf(value))) skipsMe = word(value) === 'YES';
-    else tests.push(killFilter(option, value, server));
+    else filters.push(killFilter(option, value, server));
   }
   const victims = [...server.clients.values()].filter(
-    (one) => tests.every((test) => test(one)) && !(skipsMe && one === self),
+    (client) => filters.every((matches) => matches(client)) && !(skipsMe && client === self),
   );
-  for (const one of victims) one.end();
+  for (const client of victims) client.end();
   return victims.length;
 }
 
-/** An id or an address finds its client on any node. Without them, only clients of this node are disconnected. */
-export function kill(args: Arguments, self: RespClient): RespReply | Promise<RespReply> {
+/**
+ * Implements CLIENT KILL. If no local client matches an ID or address filter, the command is forwarded to the other
+ * nodes. Without such a filter, it affects only this node.
+ */
+export function killClients(args: Arguments, self: RespClient): RespReply | Promise<RespReply> {
   const isOldForm = args.length === 3;
   const toReply = (count: number): RespReply => {
     if (isOldForm && count === 0) throw new RespError('ERR No such client');
     return isOldForm ? ok : count;
   };
   const count = killLocal(args, self.server, self);
-  const isNamed = isOldForm || args.some((one, at) => at % 2 === 0 && ['ID', 'ADDR', 'LADDR'].includes(word(one)));
-  return count > 0 || !isNamed ? toReply(count) : sumPeerCounts(args, self.server).then(toReply);
+  const targetsConnection = isOldForm || args.some((arg, at) => at % 2 === 0 && ['ID', 'ADDR', 'LADDR'].includes(word(arg)));
+  return count > 0 || !targetsConnection ? toReply(count) : sumPeerCounts(args, self.server).then(toReply);
 }
 
 function unblockLocal(args: Arguments, { clients }: RespServer): number {
@@ -242,7 +245,7 @@ function unblockLocal(args: Arguments, { clients }: RespServer): number {
 }
 
 /** `CLIENT UNBLOCK id [TIMEOUT | ERROR]` */
-export function unblock(args: Arguments, server: RespServer): RespReply | Promise<RespReply> {
+export function unblockClient(args: Arguments, server: RespServer): RespReply | Promise<RespReply> {
   if (args.length === 4 && !['TIMEOUT', 'ERROR'].includes(word(args[3])))
     throw new RespError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
   return server.clients.has(Number(integer(args[2]))) ? unblockLocal(args, server) : sumPeerCounts(args, server);
@@ -257,7 +260,7 @@ async function sumPeerCounts(args: Arguments, server: RespServer): Promise<numbe
   return replies.reduce((sum, [count]) => sum + (count ? Number(textOf(count)) : 0), 0);
 }
 
-/** Runs CLIENT for another node. Undefined if the question is about something else. */
+/** Runs a CLIENT subcommand forwarded by another node. Returns undefined for other kinds of query. */
 export function handleClientQuery(server: RespServer, [kind, position, ...args]: Arguments): Arguments | undefined {
   if (!kind || !position || textOf(kind) !== queryKind) return undefined;
   switch (word(args[1])) {

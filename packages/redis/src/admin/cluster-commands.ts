@@ -8,10 +8,10 @@ import { word } from '../syntax/arguments.js';
 import { type Caller, roleOf } from './replication.js';
 
 const lastSlot = slotCount - 1;
-const selfManaged = 'ERR cluster membership is managed automatically; see dcache-client --help';
+const automaticMembershipMessage = 'ERR cluster membership is managed automatically; see dcache-client --help';
 
 /** Implements CLUSTER. One shard owns all slots, and only a draining node redirects clients. */
-function cluster(args: Arguments, caller: Caller): RespReply {
+function runCluster(args: Arguments, caller: Caller): RespReply {
   const { server } = caller;
   // Check the role here too, because scripts bypass admission.
   checkRole(roleOf(caller), { name: 'cluster', group: 'cluster' }, args);
@@ -48,15 +48,15 @@ function cluster(args: Arguments, caller: Caller): RespReply {
     case 'COUNT-FAILURE-REPORTS':
       return 0;
     default:
-      throw new RespError(selfManaged);
+      throw new RespError(automaticMembershipMessage);
   }
 }
 
 /** Adds CLUSTER FAILOVER TAKEOVER, the only supported failover. It is a last resort, and unavailable to scripts. */
-function clusterSession(args: Arguments, caller: Caller): RespReply | Promise<RespReply> {
+function runClusterOrFailover(args: Arguments, caller: Caller): RespReply | Promise<RespReply> {
   const { forceQuorum } = caller.server;
   if (!isFailover(args) || word(args[2]) !== 'TAKEOVER' || args.length !== 3 || !forceQuorum)
-    return cluster(args, caller);
+    return runCluster(args, caller);
   return forceQuorum().then(() => ok);
 }
 
@@ -103,7 +103,7 @@ function infoText(nodes: number, isIsolated: boolean): string {
 const noOpCommand = {
   flags: 'loading stale fast',
   categories: ['@connection'],
-  right: 'read',
+  permission: 'read',
   session: () => ok,
   runInScript: () => ok,
 } as const;
@@ -132,9 +132,9 @@ export const clusterCommands: readonly RespCommand[] = define('cluster', [
       slots: '',
     },
     summary: 'Returns the nodes, as Redis Cluster does. One shard has all slots.',
-    right: (args) => (isFailover(args) ? 'write' : 'read'),
-    session: clusterSession,
-    runInScript: cluster,
+    permission: (args) => (isFailover(args) ? 'write' : 'read'),
+    session: runClusterOrFailover,
+    runInScript: runCluster,
   },
   { ...noOpCommand, syntax: 'asking', flags: 'fast', summary: 'Has no effect, because slots never migrate.' },
   {

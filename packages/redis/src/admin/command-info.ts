@@ -53,7 +53,7 @@ function categoriesOf({ group, flags, categories: others = [] }: Categorized): r
   if (flagNames.has('write')) found.add('@write');
   if (flagNames.has('blocking')) found.add('@blocking');
   if (flagNames.has('readonly') && group !== 'scripting') found.add('@read');
-  return categories.filter((one) => found.has(one));
+  return categories.filter((category) => found.has(category));
 }
 
 type Table = ReadonlyMap<string, RespCommand>;
@@ -81,7 +81,7 @@ function describe(command: RespCommand): CommandDescription {
   return { ...command, categories, syntax: '', keys: undefined, subcommands };
 }
 
-function row({
+function infoReply({
   name,
   arity,
   flags,
@@ -89,16 +89,16 @@ function row({
   categories: all,
   subcommands,
 }: CommandDescription): readonly RespReply[] {
-  const rows = new RespSet(subcommands.map(row));
+  const rows = new RespSet(subcommands.map(infoReply));
   return [name, arity, flagSet(flags), ...keys, flagSet(all.join(' ')), new RespSet([]), keySpecsOf(name), rows];
 }
 
-function docs({ name, summary, group, syntax, subcommands }: CommandDescription): readonly [RespReply, RespReply] {
+function docsReply({ name, summary, group, syntax, subcommands }: CommandDescription): readonly [RespReply, RespReply] {
   const details = new RespMap([
     ['summary', summary],
     ['since', '1.0.0'],
     ['group', group],
-    ...(subcommands.length === 0 ? [] : [['subcommands', new RespMap(subcommands.map(docs))] as const]),
+    ...(subcommands.length === 0 ? [] : [['subcommands', new RespMap(subcommands.map(docsReply))] as const]),
     ...(syntax === '' ? [] : [['arguments', argumentsOf(syntax)] as const]),
   ]);
   return [name, details];
@@ -108,13 +108,13 @@ function docs({ name, summary, group, syntax, subcommands }: CommandDescription)
 export function commandsIn(category: string, table: Table): readonly string[] {
   return [...table.values()]
     .map(describe)
-    .flatMap((one) => (one.subcommands.length === 0 ? [one] : one.subcommands))
-    .filter((one) => one.categories.includes(`@${category.toLowerCase()}`))
+    .flatMap((command) => (command.subcommands.length === 0 ? [command] : command.subcommands))
+    .filter((command) => command.categories.includes(`@${category.toLowerCase()}`))
     .map(({ name }) => name);
 }
 
 /** `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]` */
-function list(args: Arguments, all: readonly CommandDescription[]): RespReply {
+function listCommands(args: Arguments, all: readonly CommandDescription[]): RespReply {
   const names = (selected: readonly CommandDescription[]): RespReply => selected.map(({ name }) => name);
   if (args.length === 0) return names(all);
   const [by, kind, value] = args;
@@ -123,7 +123,7 @@ function list(args: Arguments, all: readonly CommandDescription[]): RespReply {
     case 'MODULE':
       return [];
     case 'ACLCAT':
-      return names(all.filter((one) => one.categories.includes(`@${textOf(value!).toLowerCase()}`)));
+      return names(all.filter((command) => command.categories.includes(`@${textOf(value!).toLowerCase()}`)));
     case 'PATTERN': {
       checkPattern(value!);
       const pattern = Buffer.from(textOf(value!).toLowerCase());
@@ -150,16 +150,16 @@ function keysOf(args: Arguments, all: Table): NonNullable<ReturnType<typeof keyU
 }
 
 /** Memoizes each command's reply and its size. */
-function cached<Reply extends RespReply>(
-  toReply: (one: CommandDescription) => Reply,
-): (one: CommandDescription) => Sized<Reply> {
+function memoize<Reply extends RespReply>(
+  toReply: (command: CommandDescription) => Reply,
+): (command: CommandDescription) => Sized<Reply> {
   const known = new WeakMap<CommandDescription, Sized<Reply>>();
-  return (one) => {
-    if (!known.has(one)) {
-      const reply = toReply(one);
-      known.set(one, { reply, bytes: bytesOf(reply) });
+  return (command) => {
+    if (!known.has(command)) {
+      const reply = toReply(command);
+      known.set(command, { reply, bytes: bytesOf(reply) });
     }
-    return known.get(one)!;
+    return known.get(command)!;
   };
 }
 
@@ -168,52 +168,53 @@ interface Sized<Reply> {
   readonly bytes: number;
 }
 
-const rowOf = cached(row);
-const docsOf = cached(docs);
-const unknown: Sized<undefined> = { reply: undefined, bytes: overheadBytes };
+const rowOf = memoize(infoReply);
+const docsOf = memoize(docsReply);
+const unknownCommand: Sized<undefined> = { reply: undefined, bytes: overheadBytes };
 
-const plain = (reply: RespReply): Sized<RespReply> => ({ reply, bytes: 0 });
+/** Wraps a reply that needs no memory reservation. */
+const unmetered = (reply: RespReply): Sized<RespReply> => ({ reply, bytes: 0 });
 
 /**
  * Joins replies and sums their sizes. The size is checked before encoding, because repeating a short command name can
  * produce a huge reply.
  */
-function joined<Part>(parts: readonly Sized<Part>[], join: (parts: readonly Part[]) => RespReply): Sized<RespReply> {
+function joinReplies<Part>(parts: readonly Sized<Part>[], join: (parts: readonly Part[]) => RespReply): Sized<RespReply> {
   return { reply: join(parts.map(({ reply }) => reply)), bytes: parts.reduce((sum, { bytes }) => sum + bytes, 0) };
 }
 
 /** Defines COMMAND. `table` returns all commands. */
-export function commandCommand(table: () => Table): Definition {
+export function defineCommandInfo(table: () => Table): Definition {
   let described: readonly CommandDescription[] | undefined;
   const buildReply = (args: Arguments, role: RespRole): Sized<RespReply> => {
     const [, subcommand, ...rest] = args;
     described ??= [...table().values()].map(describe);
     const commands = described.filter(({ name }) => hasCommand(role, name));
-    const all = commands.flatMap((one) => [one, ...one.subcommands]);
+    const all = commands.flatMap((command) => [command, ...command.subcommands]);
     const named = (): readonly (CommandDescription | undefined)[] => {
       if (rest.length === 0) return commands;
-      const byName = new Map(all.map((one) => [one.name, one]));
+      const byName = new Map(all.map((command) => [command.name, command]));
       return rest.map((name) => byName.get(textOf(name).toLowerCase()));
     };
     switch (word(subcommand)) {
       case 'COUNT':
-        return plain(commands.length);
+        return unmetered(commands.length);
       case 'LIST':
-        return plain(list(rest, all));
+        return unmetered(listCommands(rest, all));
       case '':
       case 'INFO':
-        return joined<RespReply>(
-          named().map((one) => (one ? rowOf(one) : unknown)),
+        return joinReplies<RespReply>(
+          named().map((command) => (command ? rowOf(command) : unknownCommand)),
           (rows) => rows,
         );
       case 'DOCS': {
-        const known = named().filter((one) => one !== undefined);
-        return joined(known.map(docsOf), (pairs) => new RespMap(pairs));
+        const known = named().filter((command) => command !== undefined);
+        return joinReplies(known.map(docsOf), (pairs) => new RespMap(pairs));
       }
       case 'GETKEYS':
-        return plain(keysOf(rest, table()).map(([key]) => key));
+        return unmetered(keysOf(rest, table()).map(([key]) => key));
       case 'GETKEYSANDFLAGS':
-        return plain(keysOf(rest, table()).map(([key, flags]) => [key, flagSet(flags)]));
+        return unmetered(keysOf(rest, table()).map(([key, flags]) => [key, flagSet(flags)]));
       default:
         throw new RespError(`ERR unknown subcommand '${textOf(subcommand!)}'. Try COMMAND HELP.`);
     }
@@ -232,7 +233,7 @@ export function commandCommand(table: () => Table): Definition {
     categories: ['@connection'],
     summary: 'Returns the commands of this server.',
     group: 'server',
-    right: 'read',
+    permission: 'read',
     session: (args, client) => {
       const { reply, bytes } = buildReply(args, client.role);
       if (bytes === 0) return reply;

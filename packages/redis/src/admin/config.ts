@@ -16,11 +16,11 @@ import { syntaxError, textOf, word } from '../syntax/arguments.js';
 import { matches } from '../syntax/glob.js';
 import { blockEntries } from '../types/streams.js';
 import { parsePolicy, policyOf } from './eviction-policy.js';
-import { frequencySetting, setCounting } from './hot-keys.js';
+import { frequencySetting, setFrequencyTracking } from './hot-keys.js';
 import { setterOf, storeSettings } from './stored-settings.js';
 
 /** Returns the supported Redis settings, which are those that applications use. */
-function configuration(server: RespServer): Readonly<Record<string, string>> {
+function currentSettings(server: RespServer): Readonly<Record<string, string>> {
   const { maxBytes } = server.data.usage.stats();
   const disk = server.disk?.();
   return {
@@ -92,10 +92,8 @@ async function configure(server: RespServer, change: Partial<Omit<ConfigureComma
   await catchUp(server);
 }
 
-/**
- * Returns a function that undoes all later `CONFIG SET`, except for the limits of the cache, which are in its state.
- */
-export function keepSettings(server: RespServer): () => void {
+/** Returns a function that restores the current settings, except the cache limits, which are replicated state. */
+export function captureSettings(server: RespServer): () => void {
   const { notifications, tracking, metrics, encodingLimits } = server;
   const flags = notifications.flags;
   const maxKeys = tracking.maxKeys;
@@ -106,25 +104,25 @@ export function keepSettings(server: RespServer): () => void {
     tracking.maxKeys = maxKeys;
     metrics.slow.thresholdMs = thresholdMs;
     Object.assign(encodingLimits, limits);
-    setCounting(false, server);
+    setFrequencyTracking(false, server);
   };
 }
 
-/** Limit for all arguments together. The names of all settings of Redis fit several times. */
+/** Maximum total size of the arguments, ample for the names of all Redis settings. */
 const maxArgumentsBytes = 16_384;
 
-export function config(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
-  if (args.reduce((bytes, one) => bytes + one.length + 1, 0) > maxArgumentsBytes)
+export function runConfig(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
+  if (args.reduce((bytes, arg) => bytes + arg.length + 1, 0) > maxArgumentsBytes)
     throw new RespError(
       `ERR the CONFIG arguments total more than ${maxArgumentsBytes} bytes; use fewer or shorter arguments`,
     );
   switch (word(args[1])) {
     case 'GET': {
-      const patterns = args.slice(2).map((one) => Buffer.from(textOf(one).toLowerCase()));
-      const isWanted = (name: Uint8Array): boolean => patterns.some((one) => matches(one, name));
+      const patterns = args.slice(2).map((arg) => Buffer.from(textOf(arg).toLowerCase()));
+      const isWanted = (name: Uint8Array): boolean => patterns.some((pattern) => matches(pattern, name));
       const { server } = client;
       const reply = (): RespReply =>
-        new RespMap(Object.entries(configuration(server)).filter(([name]) => isWanted(Buffer.from(name))));
+        new RespMap(Object.entries(currentSettings(server)).filter(([name]) => isWanted(Buffer.from(name))));
       const barrier = server.relay.links?.others().length ? catchUp(server) : undefined;
       return barrier ? inTime(server.clock, catchUpMs, barrier, () => new Error('late')).then(reply, reply) : reply();
     }
@@ -133,19 +131,19 @@ export function config(args: Arguments, client: RespClient): RespReply | Promise
       client.server.accounting.reset();
       return ok;
     default:
-      return set(args.slice(2), client);
+      return setConfig(args.slice(2), client);
   }
 }
 
 /** Changes all of the settings or none. */
-async function set(args: Arguments, { server }: RespClient): Promise<RespReply> {
+async function setConfig(args: Arguments, { server }: RespClient): Promise<RespReply> {
   if (args.length % 2 !== 0) throw syntaxError();
   const pairs = Array.from({ length: args.length / 2 }, (_, at) => ({
     given: textOf(args[2 * at]!),
     text: textOf(args[2 * at + 1]!),
   }));
   await catchUp(server);
-  const currentValues = configuration(server);
+  const currentValues = currentSettings(server);
   for (const { given } of pairs)
     if (!Object.hasOwn(currentValues, canonicalName(given)))
       throw new RespError(`ERR Unknown option or number of arguments for CONFIG SET - '${given}'`);
@@ -183,7 +181,7 @@ function limitsOf({ encodingLimits }: RespServer): Readonly<Record<string, strin
   return Object.fromEntries(names);
 }
 
-/** The name of a setting in Redis 7.0. */
+/** Lowercases a setting's name, and translates names from before Redis 7.0. */
 function canonicalName(given: string): string {
   const name = given.toLowerCase();
   return limitName(name) ?? name;

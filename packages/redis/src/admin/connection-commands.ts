@@ -12,7 +12,7 @@ import { define } from '../command/define.js';
 import { modeOf } from '../shared/roles.js';
 import { integer, syntaxError, textOf, word, wrongArity } from '../syntax/arguments.js';
 import { redisVersion } from '../syntax/version.js';
-import { checkName, client, clientSubcommands } from './client-command.js';
+import { checkName, runClientCommand, clientSubcommands } from './client-command.js';
 import { helloRole } from './replication.js';
 
 /** Authenticates with `password`, or `user password`. The password is a token, and any user name is accepted. */
@@ -31,7 +31,7 @@ function login(client: RespClient, password: Uint8Array, user?: Uint8Array): voi
   try {
     authorize(authorization, 'read');
   } catch {
-    // As in Redis, the client keeps the rights that it had.
+    // As in Redis, the client keeps its previous permissions.
     throw new RespError('WRONGPASS invalid username-password pair or user is disabled.');
   }
   try {
@@ -93,7 +93,7 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     flags: 'fast',
     summary: 'Returns PONG or its argument.',
     isForSubscribers: true,
-    right: 'read',
+    permission: 'read',
     session: (args, self) => {
       const reply = pong(args);
       return self.isSubscribed && self.writer.version === 2 ? ['pong', args[1] ?? ''] : reply;
@@ -104,7 +104,7 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     syntax: 'echo message',
     flags: 'loading stale fast',
     summary: 'Returns its argument.',
-    right: 'read',
+    permission: 'read',
     session: ([, text]) => text,
     runInScript: ([, text]) => text,
   },
@@ -115,7 +115,7 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     flags: 'noscript loading stale fast no_auth allow_busy',
     summary: 'Closes the connection.',
     isForSubscribers: true,
-    right: 'none',
+    permission: 'none',
     isImmediate: true,
     session: (_, self) => {
       self.end();
@@ -127,7 +127,7 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     flags: 'noscript loading stale fast no_auth allow_busy',
     summary: 'Resets the state of the connection.',
     isForSubscribers: true,
-    right: 'none',
+    permission: 'none',
     isImmediate: true,
     session: (_, self) => {
       self.reset();
@@ -139,14 +139,14 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     syntax: 'hello [(protover [AUTH (username password)] [SETNAME clientname])]',
     flags: 'noscript loading stale fast no_auth allow_busy',
     summary: 'Selects the protocol version.',
-    right: 'none',
+    permission: 'none',
     session: hello,
   },
   {
     syntax: 'auth [username] password',
     flags: 'noscript loading stale fast no_auth allow_busy',
     summary: 'Authenticates with a token.',
-    right: 'none',
+    permission: 'none',
     session: (args, self) => {
       if (args.length > 3) throw syntaxError();
       login(self, args.at(-1)!, args.length === 3 ? args[1] : undefined);
@@ -158,7 +158,7 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     subcommands: clientSubcommands,
     summary: 'Inspects and manages client connections.',
     // These subcommands affect other clients.
-    right: (args) => (['KILL', 'PAUSE', 'UNBLOCK', 'UNPAUSE'].includes(word(args[1])) ? 'write' : 'read'),
-    session: client,
+    permission: (args) => (['KILL', 'PAUSE', 'UNBLOCK', 'UNPAUSE'].includes(word(args[1])) ? 'write' : 'read'),
+    session: runClientCommand,
   },
 ]);

@@ -1,12 +1,12 @@
 import { RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespServer } from '../command/command.js';
 
-/** The setting of CONFIG that turns the counting of `KeyFrequencies` on. Redis does not have it. */
+/** The dcache-specific CONFIG setting that enables `KeyFrequencies`. */
 export const frequencySetting = 'track-key-frequency';
 
 type FrequencyContext = Pick<RespServer, 'metrics' | 'clock'>;
 
-export function setCounting(isOn: boolean, { metrics, clock }: FrequencyContext): void {
+export function setFrequencyTracking(isOn: boolean, { metrics, clock }: FrequencyContext): void {
   if (isOn) metrics.frequencies.start(clock);
   else metrics.frequencies.stop();
 }

@@ -1,7 +1,7 @@
 import { totalmem } from 'node:os';
 import { databaseCount, librariesKey, RespVerbatim } from '@dcache/protocol/commands';
 import type { Arguments, RespServer } from '../command/command.js';
-import { copiesOf } from '../rdb/sync/commands.js';
+import { startedCopyCount } from '../rdb/sync/commands.js';
 import { modeOf } from '../shared/roles.js';
 import { endpointsOf, runIdOf } from '../shared/topology.js';
 import { textOf } from '../syntax/arguments.js';
@@ -138,7 +138,7 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
     }),
     Stats: () => {
       const { received, sent, perSecond } = server.traffic.read(
-        clients.map((client) => client.moved()),
+        clients.map((client) => client.transferredBytes()),
         server.commands,
       );
       return {
@@ -146,7 +146,7 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
         rejected_connections: server.refusedClients?.() ?? 0,
         total_commands_processed: server.commands,
         total_error_replies: [...accounting.errors.values()].reduce((sum, count) => sum + count, 0),
-        sync_full: copiesOf(server),
+        sync_full: startedCopyCount(server),
         expired_keys: expirations,
         expired_subkeys: expiredFields,
         evicted_keys: evictions,
@@ -189,7 +189,7 @@ export function infoSection(server: RespServer, name: 'Memory' | 'Keyspace'): Fi
 
 /** Returns the named sections, or the default sections. */
 export function info(args: Arguments, caller: Caller): RespVerbatim {
-  const named = args.slice(1).map((one) => textOf(one).toLowerCase());
+  const named = args.slice(1).map((arg) => textOf(arg).toLowerCase());
   const wanted = new Set(named.length === 0 ? ['default'] : named);
   const hasAll = wanted.has('all') || wanted.has('everything');
   const exists = (name: string): boolean =>

@@ -1,11 +1,11 @@
 import { RespError, RespMap, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespServer } from '../command/command.js';
 import type { Definition } from '../command/define.js';
-import { readOnlySubcommands } from '../command/rights.js';
+import { readOnlySubcommands } from '../command/permissions.js';
 import { textOf, word } from '../syntax/arguments.js';
 
 /** The only event that is measured: a request of any protocol that took at least `--slow-request`. */
-const slowRequest = 'command';
+const slowRequestEvent = 'command';
 
 /** Returns the worst latency for each second with slow requests in the last ten minutes, oldest first. */
 function history({ metrics: { slow } }: RespServer): readonly (readonly [second: number, ms: number])[] {
@@ -14,7 +14,7 @@ function history({ metrics: { slow } }: RespServer): readonly (readonly [second:
     const second = Math.floor(atMs / 1_000);
     if (ms >= slow.thresholdMs) slowest.set(second, Math.max(slowest.get(second) ?? 0, Math.round(ms)));
   }
-  return [...slowest].sort(([one], [other]) => one - other);
+  return [...slowest].sort(([a], [b]) => a - b);
 }
 
 /** Returns latency histograms for the named commands, or all commands. As in Redis, counts are cumulative. */
@@ -47,8 +47,8 @@ export function percentiles({ accounting }: Pick<RespServer, 'accounting'>): Rea
     accounting.calls.map(({ verb, count, counts }) => {
       const percentile = (share: number): string => {
         let sum = 0;
-        const at = counts.findIndex((one) => {
-          sum += one;
+        const at = counts.findIndex((bucketCount) => {
+          sum += bucketCount;
           return sum >= share * count;
         });
         const seconds = accounting.boundsSeconds[at] ?? accounting.boundsSeconds.at(-1)!;
@@ -62,7 +62,7 @@ export function percentiles({ accounting }: Pick<RespServer, 'accounting'>): Rea
   );
 }
 
-function report({ metrics: { slow } }: RespServer, count: number): string {
+function doctorReport({ metrics: { slow } }: RespServer, count: number): string {
   if (slow.thresholdMs === 0) return 'Slow requests are not recorded: start the node with --slow-request=100ms.\n';
   const condition = `in the last ten minutes took at least ${slow.thresholdMs} ms`;
   const [slowest] = slow.slowest();
@@ -71,25 +71,25 @@ function report({ metrics: { slow } }: RespServer, count: number): string {
   return `Some requests ${condition}. The slowest was ${`${verb.toUpperCase()} ${key}`.trim()} at ${Math.round(ms)} ms. Use SLOWLOG GET to see the others.\n`;
 }
 
-function latency(args: Arguments, { server }: RespClient): RespReply {
+function runLatency(args: Arguments, { server }: RespClient): RespReply {
   const samples = history(server);
   const event = args[2] && textOf(args[2]).toLowerCase();
   switch (word(args[1])) {
     case 'LATEST': {
       const [second, ms] = samples.at(-1) ?? [];
-      return ms === undefined ? [] : [[slowRequest, second, ms, Math.max(...samples.map(([, one]) => one))]];
+      return ms === undefined ? [] : [[slowRequestEvent, second, ms, Math.max(...samples.map(([, sampleMs]) => sampleMs))]];
     }
     case 'HISTORY':
-      return event === slowRequest ? samples : [];
+      return event === slowRequestEvent ? samples : [];
     case 'HISTOGRAM':
       return histogram(args.slice(2), server);
     case 'RESET': {
-      const isSelected = args.length === 2 || args.slice(2).some((one) => textOf(one).toLowerCase() === slowRequest);
+      const isSelected = args.length === 2 || args.slice(2).some((arg) => textOf(arg).toLowerCase() === slowRequestEvent);
       if (isSelected) server.metrics.slow.clear();
       return Number(isSelected && samples.length > 0);
     }
     case 'DOCTOR':
-      return new RespVerbatim(report(server, samples.length));
+      return new RespVerbatim(doctorReport(server, samples.length));
     default:
       throw new RespError('ERR latency graphs are not supported; use LATENCY HISTORY');
   }
@@ -106,6 +106,6 @@ export const latencyCommand: Definition = {
     reset: '[event ...]',
   },
   summary: 'Returns request latency statistics.',
-  right: readOnlySubcommands('DOCTOR', 'GRAPH', 'HELP', 'HISTOGRAM', 'HISTORY', 'LATEST'),
-  session: latency,
+  permission: readOnlySubcommands('DOCTOR', 'GRAPH', 'HELP', 'HISTOGRAM', 'HISTORY', 'LATEST'),
+  session: runLatency,
 };

@@ -2,10 +2,7 @@ import { librariesKey, RespDouble, RespMap, type RespReply } from '@dcache/proto
 import type { RespServer } from '../command/command.js';
 import { infoSection } from './info.js';
 
-/**
- * The reply to MEMORY STATS: the numbers of INFO under other names. The memory of an entry includes its place in the
- * index.
- */
+/** Builds the MEMORY STATS reply from the figures in INFO. An entry's memory includes its index overhead. */
 export function memoryStats(server: RespServer): RespReply {
   const memory = infoSection(server, 'Memory');
   const numberOf = (field: string): number => Number(memory[field]);

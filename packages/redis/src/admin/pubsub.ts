@@ -18,7 +18,7 @@ const switchBytes = bytesOf(switchChannel);
 /** The prefix of a query that asks the leader for all nodes' subscriptions. */
 const allNodes = bytesOf('all-nodes');
 /** Confirmations that are created in one step. */
-const stepReplies = 5_000;
+const repliesPerStep = 5_000;
 /** The size of the names that PUBSUB handles in one step. */
 const stepBytes = 524_288;
 
@@ -36,7 +36,7 @@ function defineSubscribe(name: string, kind: SubscriptionKind): Definition {
     flags: 'pubsub noscript loading stale',
     summary: 'Subscribes to messages.',
     isForSubscribers: true,
-    right: 'read',
+    permission: 'read',
     session: (args, client) => runAcrossTurns(subscribe(label, kind, args.slice(1), client), client),
   };
 }
@@ -48,17 +48,17 @@ function* subscribe(
   client: RespClient,
 ): Steps<RespReply | Promise<RespReply>> {
   const { masters, subscriptions } = client.server;
-  for (const one of names) kind === 'pattern' ? checkPattern(one) : checkChannel(one);
-  if (client.role === 'sentinel' || (client.role === 'mixed' && names.some((one) => equalBytes(one, switchBytes))))
+  for (const name of names) kind === 'pattern' ? checkPattern(name) : checkChannel(name);
+  if (client.role === 'sentinel' || (client.role === 'mixed' && names.some((name) => equalBytes(name, switchBytes))))
     masters.start();
   const replies: RespPush[] = [];
   const added: Uint8Array[] = [];
   const waits: Promise<void>[] = [];
   const countBefore = countOf(client, kind);
-  yield* subscriptions.subscribing(kind, names, client, (one, confirmation) => {
+  yield* subscriptions.subscribeInSteps(kind, names, client, (name, confirmation) => {
     const count = countOf(client, kind);
-    if (count > countBefore + added.length) added.push(one);
-    replies.push(new RespPush([label, one, count]));
+    if (count > countBefore + added.length) added.push(name);
+    replies.push(new RespPush([label, name, count]));
     if (!confirmation) return;
     // Avoid an unhandled rejection if this fails before the last step.
     confirmation.catch(() => {});
@@ -71,7 +71,7 @@ function* subscribe(
     () => reply,
     (error: Error) => {
       // A client that receives an error must keep the subscriptions that it had before.
-      for (const one of added) subscriptions.delete(kind, nameOf(one), client);
+      for (const name of added) subscriptions.delete(kind, nameOf(name), client);
       throw error;
     },
   );
@@ -84,7 +84,7 @@ function defineUnsubscribe(name: string, kind: SubscriptionKind): Definition {
     flags: 'pubsub noscript loading stale',
     summary: 'Cancels subscriptions.',
     isForSubscribers: true,
-    right: 'read',
+    permission: 'read',
     session: (args, client) => runAcrossTurns(unsubscribe(label, kind, args.slice(1), client), client),
   };
 }
@@ -98,13 +98,13 @@ function* unsubscribe(
   const names = given.length > 0 ? given.map(nameOf) : [...client.subscriptions[kind]];
   if (names.length === 0) return new RespPush([label, undefined, countOf(client, kind)]);
   // Unsubscribe from everything in one step. Otherwise a message could follow the confirmation.
-  const counts = names.map((one) => {
-    client.server.subscriptions.delete(kind, one, client);
+  const counts = names.map((name) => {
+    client.server.subscriptions.delete(kind, name, client);
     return countOf(client, kind);
   });
   const replies: RespPush[] = [];
-  for (const [at, one] of names.entries())
-    if (replies.push(new RespPush([label, given[at] ?? bytesOf(one), counts[at]])) % stepReplies === 0) yield;
+  for (const [at, name] of names.entries())
+    if (replies.push(new RespPush([label, given[at] ?? bytesOf(name), counts[at]])) % repliesPerStep === 0) yield;
   client.hasChangedSubscriptions = true;
   return new RespReplies(replies);
 }
@@ -135,7 +135,7 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
     flags: 'pubsub loading stale fast',
     summary: 'Sends a message to the subscribers on all nodes.',
     outlivesClient: true,
-    right: 'write',
+    permission: 'write',
     toMessage,
     session: (args, client) => {
       const { publisher, remoteSubscribers } = client.server;
@@ -220,7 +220,7 @@ function parseQuery(args: Arguments): PubsubQuery {
     case 'SHARDNUMSUB': {
       const names = args.slice(2);
       const countAt = (replies: readonly Arguments[], at: number): number =>
-        replies.reduce((sum, one) => sum + (one[at] ? new ByteReader(one[at]).varint() : 0), 0);
+        replies.reduce((sum, reply) => sum + (reply[at] ? new ByteReader(reply[at]).varint() : 0), 0);
       return {
         query: names.length === 0 ? [] : [kind, ...names],
         toReply: (replies) => atOnce(() => names.flatMap((name, at) => [name, countAt(replies, at)])),
@@ -236,7 +236,7 @@ function parseQuery(args: Arguments): PubsubQuery {
   }
 }
 
-async function pubsub(args: Arguments, client: RespClient): Promise<RespReply> {
+async function runPubsub(args: Arguments, client: RespClient): Promise<RespReply> {
   const { server } = client;
   const { query, toReply } = parseQuery(args);
   const { relay, publisher } = server;
@@ -271,8 +271,8 @@ export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
       shardnumsub: '[channel ...]',
     },
     summary: 'Returns the subscriptions on all nodes.',
-    right: 'read',
-    session: pubsub,
+    permission: 'read',
+    session: runPubsub,
     runInScript: (args, { server }) => {
       const { query, toReply } = parseQuery(args);
       return finish(toReply([subscriptionsOf(server, query, true)]));

@@ -4,7 +4,7 @@ import type { RespClient } from '../command/command.js';
 import type { RespRole } from '../shared/roles.js';
 import { type Endpoint, endpointsOf } from '../shared/topology.js';
 
-/** A client, or a script, which has no port. */
+/** A client or a script. A script has no connection, so it uses the server's default role. */
 export type Caller = Pick<RespClient, 'server'> & Partial<Pick<RespClient, 'role' | 'database'>>;
 
 export function roleOf({ role, server }: Caller): RespRole {

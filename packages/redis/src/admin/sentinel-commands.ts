@@ -12,7 +12,7 @@ function isDown({ isolation, isLoading }: RespServer): boolean {
   return isolation.isOn || isLoading;
 }
 
-function sentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 'end'>>): RespReply {
+function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 'end'>>): RespReply {
   const { server } = caller;
   const role = roleOf(caller);
   const all = endpointsOf(server, role);
@@ -20,8 +20,8 @@ function sentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 'en
   const [, subcommand, given] = args;
   const name = given ? textOf(given) : defaultMasterName;
   if (given && word(subcommand) !== 'RESET') server.masters.learn(name);
-  const masterState = (one: string): RespMap =>
-    stateOf({ ...master, name: one }, isDown(server) ? 's_down,o_down,master,disconnected' : 'master', {
+  const masterState = (masterName: string): RespMap =>
+    stateOf({ ...master, name: masterName }, isDown(server) ? 's_down,o_down,master,disconnected' : 'master', {
       'config-epoch': 0,
       'num-slaves': replicas.length,
       'num-other-sentinels': all.length - 1,
@@ -50,7 +50,7 @@ function sentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 'en
           'slave-priority': 100,
         }),
       );
-    // The node that is asked is not in its own list.
+    // A Sentinel does not list itself.
     case 'SENTINELS':
       return all.filter(({ isSelf }) => !isSelf).map((endpoint) => stateOf(endpoint, 'sentinel', {}));
     case 'MYID':
@@ -67,7 +67,7 @@ function sentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 'en
   }
 }
 
-/** The section Sentinel of INFO. */
+/** Returns the fields of INFO's Sentinel section. */
 export function sentinelFields(server: RespServer): Readonly<Record<string, string | number>> {
   const { names } = server.masters;
   const [{ host, port }] = sentinelEndpoints(server, 'sentinel');
@@ -128,11 +128,11 @@ export const sentinelCommands: readonly RespCommand[] = define('sentinel', [
       slaves: 'master-name',
     },
     summary: 'Returns the nodes, as Redis Sentinel does, for any master name.',
-    right: 'read',
-    session: sentinel,
+    permission: 'read',
+    session: runSentinel,
     runInScript: (args, entries) => {
       if (entries.server.role !== 'mixed') throw new RefusedCallError('ERR Unknown Redis command called from script');
-      return sentinel(args, entries);
+      return runSentinel(args, entries);
     },
   },
   {
@@ -141,7 +141,7 @@ export const sentinelCommands: readonly RespCommand[] = define('sentinel', [
     flags: 'noscript loading stale fast',
     categories: ['@admin', '@dangerous'],
     summary: 'Returns whether this node is a master, a replica or a Sentinel.',
-    right: 'read',
+    permission: 'read',
     session: (_, client) => roleReply(client),
   },
 ]);

@@ -2,10 +2,10 @@ import { inTime, valueLength } from '@dcache/base';
 import { noReply, ok, RespError, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { readOnlySubcommands } from '../command/rights.js';
+import { readOnlySubcommands } from '../command/permissions.js';
 import { encodingOf } from '../shared/encodings.js';
 import { count, integer, syntaxError, word } from '../syntax/arguments.js';
-import { config } from './config.js';
+import { runConfig } from './config.js';
 import { frequencyOf } from './hot-keys.js';
 import { info } from './info.js';
 import { latencyCommand } from './latency.js';
@@ -35,11 +35,11 @@ function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespR
 }
 
 /** WAIT: every acknowledged write is already on a majority, and there is no information about further nodes. */
-function wait([, wanted, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
+function countReplicas([, wanted, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (integer(timeout) < 0n) throw new RespError('ERR timeout is negative');
   count(wanted);
   if (client.server.engine) return client.server.engine.replicas;
-  return Math.floor(client.server.status().servers.filter((one) => one.voteStatus === 'Voter').length / 2);
+  return Math.floor(client.server.status().servers.filter((node) => node.voteStatus === 'Voter').length / 2);
 }
 
 /** Implements WAITAOF. Only a single node with `everysec` has to wait, and it starts a sync immediately. */
@@ -55,14 +55,15 @@ function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<
 }
 
 /**
- * With `always`, every acknowledged write is already on the disks of a majority. One of them counts as the local one.
+ * Returns WAITAOF's local and replica counts without waiting. With `always`, every acknowledged write is already on a
+ * majority of disks, one of which is reported as local.
  */
 function countDisks([name, local, replicas, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (integer(local) !== 0n && integer(local) !== 1n)
     throw new RespError('ERR value is out of range, value must between 0 and 1');
   const negative = 'ERR value is out of range, must be positive';
   if (integer(replicas, negative) < 0n) throw new RespError(negative);
-  const others = wait([name!, replicas!, timeout!], client);
+  const others = countReplicas([name!, replicas!, timeout!], client);
   const disk = client.server.disk?.();
   if (disk) return disk.isSynced ? [1, others] : [0, 0];
   if (integer(local) === 0n) return [0, 0];
@@ -83,15 +84,15 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     syntax: 'config',
     subcommands: { get: 'pattern ...', resetstat: '', set: '(name value) ...' },
     summary: 'Reads and changes settings.',
-    right: readOnlySubcommands('GET', 'HELP'),
-    session: config,
+    permission: readOnlySubcommands('GET', 'HELP'),
+    session: runConfig,
   },
   {
     syntax: 'info [section ...]',
     flags: 'loading stale',
     categories: ['@dangerous'],
     summary: 'Returns statistics of this node.',
-    right: 'read',
+    permission: 'read',
     session: info,
     runInScript: info,
   },
@@ -101,7 +102,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     categories: ['@admin', '@dangerous'],
     summary: 'Shows the commands of all clients of this node.',
     // Requires write access, because it reveals the values that other clients write.
-    right: 'write',
+    permission: 'write',
     session: (_, client) => {
       const { monitors } = client.server;
       if (monitors.has(client)) return noReply;
@@ -113,7 +114,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     syntax: 'slowlog',
     subcommands: { get: '[count]', len: '', reset: '' },
     summary: 'Returns the slowest requests.',
-    right: readOnlySubcommands('GET', 'LEN', 'HELP'),
+    permission: readOnlySubcommands('GET', 'LEN', 'HELP'),
     session: slowLog,
     runInScript: (args, entries) => {
       if (word(args[1]) !== 'RESET') return slowLog(args, entries);
@@ -126,7 +127,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     syntax: 'module',
     subcommands: { list: '', load: 'path [arg ...]', unload: 'name' },
     summary: 'Returns the loaded modules, of which there are none.',
-    right: readOnlySubcommands('LIST', 'HELP'),
+    permission: readOnlySubcommands('LIST', 'HELP'),
     session: ([, subcommand]) => {
       if (word(subcommand) === 'LIST') return [];
       throw new RespError('ERR this server cannot load modules; use FUNCTION LOAD to add Lua functions');
@@ -136,7 +137,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     syntax: 'time',
     flags: 'loading stale fast',
     summary: 'Returns the time.',
-    right: 'read',
+    permission: 'read',
     session: time,
     runInScript: time,
   },
@@ -144,15 +145,15 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     syntax: 'wait numreplicas timeout',
     categories: ['@blocking', '@connection'],
     summary: 'Returns how many replicas have the last write.',
-    right: 'read',
-    session: wait,
-    runInScript: wait,
+    permission: 'read',
+    session: countReplicas,
+    runInScript: countReplicas,
   },
   {
     syntax: 'waitaof numlocal numreplicas timeout',
     categories: ['@blocking', '@connection'],
     summary: 'Returns how many disks have the last write.',
-    right: 'read',
+    permission: 'read',
     session: waitForDisks,
     runInScript: countDisks,
   },
@@ -160,7 +161,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     syntax: 'memory',
     subcommands: { stats: '', usage: 'key [SAMPLES count]' },
     summary: 'Returns the memory usage of a key or of this node.',
-    right: readOnlySubcommands('STATS', 'USAGE', 'HELP'),
+    permission: readOnlySubcommands('STATS', 'USAGE', 'HELP'),
     keys: [2, 2, 1],
     read: (args, { find, server }) => {
       if (word(args[1]) === 'STATS') return memoryStats(server);
@@ -189,7 +190,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     syntax: 'lolwut [VERSION version]',
     flags: 'readonly fast',
     summary: 'Returns the version.',
-    right: 'read',
+    permission: 'read',
     session: lolwut,
     runInScript: lolwut,
   },

@@ -9,7 +9,7 @@ import type { RespServer } from '../command/command.js';
 import { limitName } from '../shared/encodings.js';
 import { FunctionLibraries } from '../shared/function-libraries.js';
 import { parseFlags } from '../shared/notifications.js';
-import { frequencySetting, setCounting } from './hot-keys.js';
+import { frequencySetting, setFrequencyTracking } from './hot-keys.js';
 
 type Settings = readonly (readonly [name: string, text: string])[];
 
@@ -32,7 +32,7 @@ export function setterOf(name: string, text: string, server: RespServer): (() =>
       return setter(metrics.slow, 'thresholdMs', parseWholeNumber(text));
     case frequencySetting:
       if (!/^(yes|no)$/i.test(text)) throw new RespError("argument must be 'yes' or 'no'");
-      return () => setCounting(/yes/i.test(text), server);
+      return () => setFrequencyTracking(/yes/i.test(text), server);
     default: {
       const limit = limitName(name);
       return limit && setter(encodingLimits, limit, parseWholeNumber(text, /^-?\d+$/));

@@ -9,9 +9,9 @@ const maxPrefixes = 1_000;
 const maxPrefixesBytes = 131_072;
 
 /** `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]` */
-export function track(args: Arguments, client: RespClient): RespReply {
+export function setTracking(args: Arguments, client: RespClient): RespReply {
   const { tracking, server } = client;
-  const words = new Set<string>();
+  const flags = new Set<string>();
   const prefixes: string[] = [];
   let redirect = 0;
   for (let at = 3; at < args.length; at++) {
@@ -25,7 +25,7 @@ export function track(args: Arguments, client: RespClient): RespReply {
           'NOPERM a read token can only redirect to a connection with the same token that subscribes to __redis__:invalidate',
         );
     } else if (option === 'PREFIX' && at + 1 < args.length) prefixes.push(nameOf(args[++at]!));
-    else if (['BCAST', 'OPTIN', 'OPTOUT', 'NOLOOP'].includes(option)) words.add(option);
+    else if (['BCAST', 'OPTIN', 'OPTOUT', 'NOLOOP'].includes(option)) flags.add(option);
     else throw syntaxError();
   }
   if (word(args[2]) === 'OFF') {
@@ -34,15 +34,15 @@ export function track(args: Arguments, client: RespClient): RespReply {
   }
   if (word(args[2]) !== 'ON') throw syntaxError();
   if (server.engine) throw new RespError('ERR CLIENT TRACKING is not supported with --engine');
-  const isBroadcast = words.has('BCAST');
-  const reads = words.has('OPTIN') ? 'optin' : words.has('OPTOUT') ? 'optout' : 'all';
+  const isBroadcast = flags.has('BCAST');
+  const reads = flags.has('OPTIN') ? 'optin' : flags.has('OPTOUT') ? 'optout' : 'all';
   if (prefixes.length > 0 && !isBroadcast) throw new RespError('ERR PREFIX option requires BCAST mode to be enabled');
   if (tracking && tracking.isBroadcast !== isBroadcast)
     throw new RespError(
       "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.",
     );
   if (isBroadcast && reads !== 'all') throw new RespError('ERR OPTIN and OPTOUT are not compatible with BCAST');
-  if (words.has('OPTIN') && words.has('OPTOUT'))
+  if (flags.has('OPTIN') && flags.has('OPTOUT'))
     throw new RespError("ERR You can't specify both OPTIN mode and OPTOUT mode");
   if (tracking && reads !== 'all' && tracking.reads !== 'all' && tracking.reads !== reads)
     throw new RespError(
@@ -53,7 +53,7 @@ export function track(args: Arguments, client: RespClient): RespReply {
   checkPrefixes(prefixes, existing);
   const options: TrackingOptions = {
     isBroadcast,
-    isNoLoop: words.has('NOLOOP'),
+    isNoLoop: flags.has('NOLOOP'),
     reads,
     redirect,
     prefixes: [...new Set([...existing, ...prefixes])].sort(),
@@ -65,19 +65,19 @@ export function track(args: Arguments, client: RespClient): RespReply {
 function checkPrefixes(prefixes: readonly string[], existing: readonly string[]): void {
   if (prefixes.length + existing.length > maxPrefixes)
     throw new RespError(`ERR a client can track at most ${maxPrefixes} prefixes`);
-  if ([...existing, ...prefixes].reduce((bytes, one) => bytes + one.length, 0) > maxPrefixesBytes)
+  if ([...existing, ...prefixes].reduce((bytes, prefix) => bytes + prefix.length, 0) > maxPrefixesBytes)
     throw new RespError(`ERR a client's tracking prefixes must total at most ${maxPrefixesBytes} bytes`);
-  const overlap = (one: string, other: string): boolean => one.startsWith(other) || other.startsWith(one);
-  const refuse = (one: string, what: string, other: string): never => {
+  const overlap = (a: string, b: string): boolean => a.startsWith(b) || b.startsWith(a);
+  const throwOverlap = (prefix: string, what: string, other: string): never => {
     throw new RespError(
-      `ERR Prefix '${one}' overlaps with ${what} prefix '${other}'. Prefixes for a single client must not overlap.`,
+      `ERR Prefix '${prefix}' overlaps with ${what} prefix '${other}'. Prefixes for a single client must not overlap.`,
     );
   };
   for (const [at, prefix] of prefixes.entries()) {
-    const old = existing.find((one) => one !== prefix && overlap(one, prefix));
-    if (old !== undefined) refuse(prefix, 'an existing', old);
-    const other = prefixes.slice(at + 1).find((one) => overlap(one, prefix));
-    if (other !== undefined) refuse(prefix, 'another provided', other);
+    const old = existing.find((candidate) => candidate !== prefix && overlap(candidate, prefix));
+    if (old !== undefined) throwOverlap(prefix, 'an existing', old);
+    const other = prefixes.slice(at + 1).find((candidate) => overlap(candidate, prefix));
+    if (other !== undefined) throwOverlap(prefix, 'another provided', other);
   }
 }
 

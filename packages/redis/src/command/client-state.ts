@@ -32,7 +32,7 @@ export class ClientState {
   readonly watched: TextMap<Check> = new TextMap();
   /** CLIENT TRACKING; only `Tracking` sets it. */
   tracking: ClientTracking | undefined;
-  /** Only `Subscriptions` changes it. */
+  /** The subscribed names of each kind. Only `Subscriptions` may change them. */
   readonly subscriptions: Readonly<Record<SubscriptionKind, TextSet>> = {
     channel: new TextSet(),
     pattern: new TextSet(),
@@ -40,7 +40,7 @@ export class ClientState {
   };
   /** The command that waits for data. Nothing else runs meanwhile. */
   waiting: Waiting | undefined;
-  /** CLIENT PAUSE holds its next command. */
+  /** Whether CLIENT PAUSE is delaying the client's next command. */
   isPaused = false;
   /** The revision of the cache after the last write of this client. */
   revision = 0;

@@ -42,14 +42,14 @@ export function collectionOf(
 }
 
 /** Returns `collectionOf` bound to one collection type. */
-export function collectionsOf(
+export function collectionFinder(
   type: CollectionType,
 ): (entries: Pick<Entries, 'find'>, key: Uint8Array | undefined) => Collection | undefined {
   return (entries, key) => collectionOf(entries, key!, type);
 }
 
 /** Builds the log command that updates a collection. With `replaces`, the key's old value is deleted first. */
-export function changeOf(
+export function collectionUpdate(
   key: Uint8Array,
   collection: CollectionType,
   event: ItemsEvent,
@@ -60,7 +60,7 @@ export function changeOf(
   return { type: CommandType.update, key, update, condition, session: undefined, idempotency: undefined };
 }
 
-/** `rules` are bits of `PutRule`. */
+/** Builds an operation that adds or updates items. `rules` is a bit set of `PutRule`. */
 export function put(items: readonly Item[], rules = 0): ItemsOperation {
   return { type: ItemsOperationType.put, items, rules };
 }
@@ -85,21 +85,21 @@ export function randomRange(count: number): ItemRange {
 }
 
 /** Returns a write's reply, or throws if the write was rejected. */
-export function accepted(reply: Reply | undefined): Reply {
+export function checkAccepted(reply: Reply | undefined): Reply {
   checkRefused(reply!);
   return reply!;
 }
 
-/** The number in the reply to a change. Throws a `RespError`. */
+/** Returns the count in a write's reply. Throws a `RespError` if the write was rejected. */
 export function countOf(reply: Reply | undefined): number {
-  return accepted(reply).count ?? 0;
+  return checkAccepted(reply).count ?? 0;
 }
 
-/** The items in the reply to a change. Throws a `RespError`. */
+/** Decodes the items in a write's reply. Throws a `RespError` if the write was rejected. */
 export function itemsIn(reply: Reply | undefined, type: CollectionType): readonly Item[] {
-  return readItems(accepted(reply).value ?? noBytes, type);
+  return readItems(checkAccepted(reply).value ?? noBytes, type);
 }
 
-export function bulks(items: readonly Item[], part: 'member' | 'value'): readonly RespReply[] {
-  return items.map((one) => one[part]);
+export function pluckItems(items: readonly Item[], part: 'member' | 'value'): readonly RespReply[] {
+  return items.map((item) => item[part]);
 }

@@ -9,16 +9,16 @@ import type {
   ReadCommand,
   Reading,
   RespCommand,
-  RightOf,
+  PermissionResolver,
   SessionCommand,
   WriteCommand,
 } from './command.js';
 
-type Derived =
+type DerivedField =
   | 'name'
   | 'kind'
   | 'run'
-  | 'right'
+  | 'permission'
   | 'syntax'
   | 'arity'
   | 'keys'
@@ -29,7 +29,7 @@ type Derived =
   | 'runsScript'
   | 'canWait'
   | 'subcommands';
-type Declared<Command extends CommandSpec> = Omit<Command, Derived> &
+type Declared<Command extends CommandSpec> = Omit<Command, DerivedField> &
   Partial<Pick<CommandSpec, 'arity' | 'keys' | 'keysAt' | 'group' | 'flags'>> & {
     /** The name of the command in lower case, and its arguments: see `CommandSpec.syntax`. */
     readonly syntax: string;
@@ -43,23 +43,23 @@ type Declared<Command extends CommandSpec> = Omit<Command, Derived> &
  * `readonly` for reads and `write` for writes and changes. A write's default reply is its change count.
  */
 export type Definition =
-  | (Declared<ReadCommand> & Reading & { readonly right?: RightOf })
+  | (Declared<ReadCommand> & Reading & { readonly permission?: PermissionResolver })
   | (Omit<Declared<WriteCommand>, 'toReply'> & Partial<Pick<WriteCommand, 'toReply'>>)
-  | (Declared<ChangeCommand> & { readonly change: ChangeCommand['run']; readonly right?: RightOf })
-  | (Declared<SessionCommand> & { readonly session: SessionCommand['run'] } & Pick<SessionCommand, 'right'>);
+  | (Declared<ChangeCommand> & { readonly change: ChangeCommand['run']; readonly permission?: PermissionResolver })
+  | (Declared<SessionCommand> & { readonly session: SessionCommand['run'] } & Pick<SessionCommand, 'permission'>);
 
 /** Completes the definitions of a group. */
 export function define(group: CommandSpec['group'], definitions: readonly Definition[]): readonly RespCommand[] {
-  return definitions.map((definition) => withUniformShape(complete(group, definition)));
+  return definitions.map((definition) => withUniformShape(completeDefinition(group, definition)));
 }
 
 type Field = keyof ReadCommand | keyof WriteCommand | keyof ChangeCommand | keyof SessionCommand;
 
 /** Every field of every kind. */
-const fields: Readonly<Record<Field, 0>> = {
+const allFields: Readonly<Record<Field, 0>> = {
   name: 0,
   kind: 0,
-  right: 0,
+  permission: 0,
   syntax: 0,
   arity: 0,
   keys: 0,
@@ -82,7 +82,7 @@ const fields: Readonly<Record<Field, 0>> = {
   divide: 0,
   toReply: 0,
   removal: 0,
-  insteadFor: 0,
+  fallbackFor: 0,
   replaceCollection: 0,
   runRound: 0,
   hasRounds: 0,
@@ -109,22 +109,22 @@ function withUniformShape(command: RespCommand): RespCommand {
   const values: Partial<Record<string, unknown>> = { ...command, ...derived };
   // Copy the object to get V8's fast properties, which `fromEntries` does not produce for this many fields.
   return {
-    ...Object.fromEntries(Object.keys(fields).map((field) => [field, values[field]])),
+    ...Object.fromEntries(Object.keys(allFields).map((field) => [field, values[field]])),
   } as unknown as RespCommand;
 }
 
 /** Derives a command's kind, handler and defaults from its definition. */
-function kindOf(definition: Definition): Pick<RespCommand, 'kind' | 'right' | 'flags'> & {
+function kindOf(definition: Definition): Pick<RespCommand, 'kind' | 'permission' | 'flags'> & {
   readonly run?: unknown;
   readonly toReply?: WriteCommand['toReply'];
 } {
-  if ('read' in definition) return { kind: 'read', run: definition.read, right: 'read', flags: 'readonly' };
-  if ('session' in definition) return { kind: 'session', run: definition.session, right: 'write', flags: '' };
-  if ('change' in definition) return { kind: 'change', run: definition.change, right: 'write', flags: 'write' };
-  return { kind: 'write', toReply: countOf, right: 'write', flags: 'write' };
+  if ('read' in definition) return { kind: 'read', run: definition.read, permission: 'read', flags: 'readonly' };
+  if ('session' in definition) return { kind: 'session', run: definition.session, permission: 'write', flags: '' };
+  if ('change' in definition) return { kind: 'change', run: definition.change, permission: 'write', flags: 'write' };
+  return { kind: 'write', toReply: countOf, permission: 'write', flags: 'write' };
 }
 
-function complete(group: CommandSpec['group'], definition: Definition): RespCommand {
+function completeDefinition(group: CommandSpec['group'], definition: Definition): RespCommand {
   const { subcommands } = definition;
   const [, name = '', given = ''] = /^(\S+)(?: (.*))?$/.exec(definition.syntax) ?? [];
   const syntax = subcommands && given === '' ? 'subcommand [argument ...]' : given;
@@ -148,8 +148,8 @@ function complete(group: CommandSpec['group'], definition: Definition): RespComm
 /** Adds the subcommands and HELP, which lists them. */
 function withHelp(command: RespCommand, texts: Readonly<Record<string, string>>): RespCommand {
   const subcommands = new Map<string, Subcommand>();
-  for (const [name, syntax] of Object.entries({ ...texts, help: '' }).sort(([one], [other]) =>
-    one < other ? -1 : 1,
+  for (const [name, syntax] of Object.entries({ ...texts, help: '' }).sort(([a], [b]) =>
+    a < b ? -1 : 1,
   )) {
     const arity = arityOf(parseSyntax(syntax));
     subcommands.set(name, { syntax, arity: arity < 0 ? arity - 1 : arity + 1 });

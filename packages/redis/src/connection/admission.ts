@@ -1,7 +1,7 @@
 import { settingName } from '@dcache/base';
 import { DcacheError, RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
-import { nameInError, rightOf } from '../command/rights.js';
+import { nameInError, requiredPermission } from '../command/permissions.js';
 import { isolatedError } from '../shared/isolation-monitor.js';
 import { checkRole, hasCommand } from '../shared/roles.js';
 import { UnknownCommandError } from '../shared/unknown-commands.js';
@@ -71,21 +71,21 @@ export function admitCommand(command: RespCommand | undefined, args: Arguments, 
     }
     client.server.unknownCommands.add(name);
     // Truncate each argument at its first NUL byte, as C does. At most 42 arguments fit in 128 characters.
-    const firstArguments = args.slice(1, 43).map((one) => `'${textOf(one.subarray(0, 128)).split('\0', 1)[0]}' `);
+    const firstArguments = args.slice(1, 43).map((arg) => `'${textOf(arg.subarray(0, 128)).split('\0', 1)[0]}' `);
     throw new UnknownCommandError(
       `ERR unknown command '${name}', with args beginning with: ${firstArguments.join('').slice(0, 128)}`,
     );
   }
   if (!hasArity(command.arity, args))
     throw new RespError(`ERR wrong number of arguments for '${command.name}' command`);
-  const right = rightOf(command, args);
-  if (access === undefined && right !== 'none') throw new RespError('NOAUTH Authentication required.');
+  const permission = requiredPermission(command, args);
+  if (access === undefined && permission !== 'none') throw new RespError('NOAUTH Authentication required.');
   const isForSubscribers = command.kind === 'session' && command.isForSubscribers;
   if (client.writer.version === 2 && client.isSubscribed && !isForSubscribers)
     throw new RespError(
       `ERR Can't execute '${command.name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
     );
-  if (access === 'read' && right === 'write')
+  if (access === 'read' && permission === 'write')
     throw new RespError(`NOPERM this user has no permissions to run the '${nameInError(command, args)}' command`);
   if (command.kind !== 'session' && client.server.monitors.has(client))
     throw new RespError("ERR Replica can't interact with the keyspace");
@@ -97,7 +97,7 @@ export function admitCommand(command: RespCommand | undefined, args: Arguments, 
   if (client.role !== 'mixed') checkRole(client.role, command, args);
   if (client.role === 'cluster') checkRedirect(command, args, client);
   // An engine may support more subcommands, so let it check them. In a transaction, its error would come too late.
-  if (client.transaction || !client.server.engine?.takes(command)) checkSubcommand(command, args);
+  if (client.transaction || !client.server.engine?.handles(command)) checkSubcommand(command, args);
   if (args.length > maxCount) checkCount(command, args);
   if (command.kind === 'read' && !client.server.engine) command.onAdmit?.(args, client);
   return command;

@@ -15,7 +15,7 @@ import { sortedSetCommands } from '../types/sorted-sets.js';
 import { stringCommands } from '../types/strings.js';
 
 /** Read commands that depend only on the values of their keys, and not on the time or other state. */
-const names = new Set(
+const supportedCommands = new Set(
   [
     'get mget getrange strlen exists type',
     'hget hmget hgetall hexists hkeys hvals hlen hstrlen',
@@ -46,9 +46,9 @@ export class ApplicationRead {
     if (given.length > maxInlineArguments) return undefined;
     const args = [this.#nameBytes];
     for (let at = from; at < given.length; at++) {
-      const one = given[at];
-      if (typeof one === 'string') args.push(Buffer.from(one));
-      else if (Buffer.isBuffer(one)) args.push(one);
+      const arg = given[at];
+      if (typeof arg === 'string') args.push(Buffer.from(arg));
+      else if (Buffer.isBuffer(arg)) args.push(arg);
       else return undefined;
     }
     return hasArity(this.#command.arity, args) ? withStoredKeys(this.#command, args, database) : undefined;
@@ -65,7 +65,7 @@ export function applicationReads(): ReadonlyMap<string, ApplicationRead> {
   const groups = [stringCommands, keyCommands, hashCommands, setCommands, listCommands, sortedSetCommands];
   const reads = new Map<string, ApplicationRead>();
   for (const command of groups.flat()) {
-    if (command.kind !== 'read' || !names.has(command.name)) continue;
+    if (command.kind !== 'read' || !supportedCommands.has(command.name)) continue;
     const read = new ApplicationRead(command);
     reads.set(command.name, read).set(command.name.toUpperCase(), read);
   }

@@ -10,7 +10,7 @@ import {
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { ClockReading, Step, type StepOwner } from '../execution/step.js';
 import type { StepQueue } from '../execution/step-queue.js';
-import type { ReplyRoom } from '../node/resources.js';
+import type { ReplyReservation } from '../node/resources.js';
 import { isUnavailable, toError } from '../syntax/errors.js';
 import { fullName, hasArity } from '../syntax/subcommands.js';
 import { needsCluster } from './admission.js';
@@ -24,7 +24,7 @@ import { advanceReplyMode, isPaused, isRefusedAtStart } from './run-rules.js';
 import { commands } from './table.js';
 import { runWithFaults } from './with-faults.js';
 
-/** What the starter needs of its connection. */
+/** The connection state and callbacks that `CommandStarter` uses. */
 export interface StarterHost {
   readonly client: RespClient;
   readonly steps: StepQueue;
@@ -92,14 +92,14 @@ export class CommandStarter {
   }
 
   /** Commands that start or end together share one reading of the clocks. Call this when time may have passed. */
-  forgetTime(): void {
+  resetClockReading(): void {
     this.#clockReading = undefined;
     if (this.#endMs !== 0) this.#earlierEndMs = this.#endMs;
     this.#endMs = 0;
   }
 
   /** Returns the memory for the reply to the command that runs outside of the steps. */
-  openReplyMemory(): ReplyRoom {
+  openReplyMemory(): ReplyReservation {
     const slot = this.#running;
     const memory = slot?.replyMemory ?? this.#host.memory.openReplyMemory();
     if (slot) slot.replyMemory = memory;
@@ -121,7 +121,7 @@ export class CommandStarter {
     }
     client.isPaused = command !== undefined && isPaused(command, args, client);
     if (client.isPaused) {
-      server.pause.afterwards(this.#host.schedule);
+      server.pause.runAfterEnd(this.#host.schedule);
       return false;
     }
     if (command?.group === 'pubsub' && !this.#host.maySubscribe(command, args)) return false;
@@ -180,7 +180,7 @@ export class CommandStarter {
             )
           : dispatch(requested, args, this.#owner, refusal, this.#prefixes?.stored);
     } catch (error) {
-      accounting.refused(error);
+      accounting.countRejection(error);
       if (command && isRefusedAtStart(command, args, this.#host.client)) this.#host.failPipeline();
       else if (refusal !== 'none' && isUnavailable(error)) this.#host.extendFailure();
       reply = toError(error);

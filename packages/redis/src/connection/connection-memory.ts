@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net';
 import { type Share, settingName, withoutStack } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
-import type { ReplyRoom, Resources } from '../node/resources.js';
+import type { ReplyReservation, Resources } from '../node/resources.js';
 import { UnreadReplies } from './unread-replies.js';
 
 /** Memory that is reserved at a time for an incomplete command, in bytes. */
-const stepBytes = 65_536;
+const minReservationBytes = 65_536;
 
 const stalledError = withoutStack(
   new RespError(
@@ -27,7 +27,7 @@ export class ConnectionMemory {
   /** Memory that is reserved for the rest of an incomplete command, in bytes. */
   #reservedBytes = 0;
   #waitsForReplyMemory = false;
-  /** The client has to wait until the node has memory for more commands. */
+  /** Whether reading is paused until memory for more input becomes available. */
   waitsForRequests = false;
 
   /** Calls `onStalled` with an error reply if an incomplete command stalls while other clients need its memory. */
@@ -64,7 +64,7 @@ export class ConnectionMemory {
     else if (change < 0) this.#requests.give(-change);
     if (this.waitsForRequests || isEnding || heldBytes <= this.#reservedBytes || this.#requests.fits(0)) return;
     this.waitsForRequests = true;
-    void this.#requests.wait(Math.max(missingBytes, stepBytes)).then((isReserved) => {
+    void this.#requests.wait(Math.max(missingBytes, minReservationBytes)).then((isReserved) => {
       this.waitsForRequests = false;
       if (!isReserved) return;
       this.#reservedBytes = this.#requests.bytes;
@@ -86,7 +86,7 @@ export class ConnectionMemory {
     return false;
   }
 
-  openReplyMemory(): ReplyRoom {
+  openReplyMemory(): ReplyReservation {
     return this.#resources.createReservation(this.#replies);
   }
 }

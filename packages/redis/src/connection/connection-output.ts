@@ -31,7 +31,7 @@ export class ConnectionOutput {
   ) {
     this.replies = new ReplyQueue(this.writer, (error, unanswered) => {
       if (isTransientError(error, server) && mayResend(unanswered())) return false;
-      server.accounting.repliedError(error);
+      server.accounting.countErrorReply(error);
       return true;
     });
     this.sender = new SocketWriter(socket);

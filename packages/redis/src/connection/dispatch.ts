@@ -1,6 +1,6 @@
 import { queued, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand, SessionCommand } from '../command/command.js';
-import { forLeader, usesStream } from '../execution/publishing.js';
+import { markForLeader, usesStream } from '../execution/publishing.js';
 import { classify, Step, type StepOwner } from '../execution/step.js';
 import { lacksLeader, pipelineFailedError } from '../execution/unavailable.js';
 import { sizeOfMessage } from '../shared/message-batch.js';
@@ -63,16 +63,16 @@ export function dispatch(
   } catch (error) {
     throw failTransaction(client, command, error);
   }
-  if (!client.isNoTouch) server.accounting.usesKeys(admitted, stored);
+  if (!client.isNoTouch) server.accounting.countKeyAccesses(admitted, stored);
   if (transaction && !(admitted.kind === 'session' && admitted.isImmediate)) {
-    if (usesStream(admitted, client)) stored = forLeader(stored);
+    if (usesStream(admitted, client)) stored = markForLeader(stored);
     addToTransaction(transaction, { command: admitted, args: stored, given: args, database }, server);
     return queued;
   }
   if (admitted.name !== 'exec') notifyMonitors(admitted, args, client);
   else if (canQueueExec(client)) return transactionStep(admitted, owner);
   const { engine } = server;
-  if (engine?.takes(admitted)) {
+  if (engine?.handles(admitted)) {
     const isRead = admitted.kind === 'read' && !admitted.canWait;
     const send = (): Promise<RespReply> => engine.run(admitted, stored, client);
     if (admitted.kind === 'session') return runOnEngine(client, client.openReplyMemory(), isRead, send);

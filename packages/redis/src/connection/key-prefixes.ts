@@ -6,7 +6,7 @@ import { forEachKey } from '../syntax/key-places.js';
 /** Keys that get their prefix in one turn of the event loop. */
 export const stepKeys = 20_000;
 
-/** Like `withStoredKeys`, over several turns, for a command with many keys in one of the databases 1 to 15. */
+/** Adds database prefixes like `withStoredKeys`, but spreads the work over several event loop turns. */
 export class KeyPrefixes {
   isDone = false;
   /** The prefixed arguments, complete once `isDone`. Undefined for invalid key positions, which admission reports. */

@@ -19,7 +19,7 @@ export interface PendingInput {
 /** A condition that always fails. The next node's history may differ, so every watched key counts as changed. */
 const alwaysChanged = { type: ConditionType.revision, revision: Number.MAX_SAFE_INTEGER };
 
-const moved = new WeakMap<Socket, (client: RespClient) => PendingInput>();
+const restorers = new WeakMap<Socket, (client: RespClient) => PendingInput>();
 
 /** Ends a blocking command, which cannot move. Disconnects so that the client retries, unless that loses a WATCH. */
 export function endWaitForMove({ waiting, watched }: RespClient): void {
@@ -33,20 +33,20 @@ export function saveConnection(socket: Socket, old: RespClient, input: PendingIn
   const { access, authorization, watched } = old;
   const { version } = old.writer;
   const scripts = old.server.scripts.cache;
-  moved.set(socket, (client) => {
+  restorers.set(socket, (client) => {
     Object.assign(client, { name, libraryName, libraryVersion, database, isNoTouch, replies, transaction });
     client.writer.version = version;
     client.grant(access, authorization);
     for (const { key } of watched.values()) client.watched.set(nameOf(key), { key, condition: alwaysChanged });
     // ioredis sends a script once for each connection, and does not repeat it after NOSCRIPT in a pipeline.
-    client.server.scripts.cache.takeFrom(scripts);
+    client.server.scripts.cache.moveFrom(scripts);
     return input;
   });
 }
 
 /** Gives `client` the state that this socket had on the last node. Returns undefined for a new connection. */
 export function restoreConnection(socket: Socket, client: RespClient): PendingInput | undefined {
-  const restore = moved.get(socket);
-  moved.delete(socket);
+  const restore = restorers.get(socket);
+  restorers.delete(socket);
   return restore?.(client);
 }

@@ -2,7 +2,7 @@ import type { FindView } from '@dcache/state';
 import { hasExpired } from '@dcache/store';
 import type { RespClient } from '../command/command.js';
 import type { RespCache } from '../node/cache.js';
-import { beginsWithGet, outBytes } from '../shared/get-fast-path.js';
+import { beginsWithGet, replyBufferBytes } from '../shared/get-fast-path.js';
 import { maxAheadBytes } from './unread-replies.js';
 
 /** What `QuickGets` needs of its connection. */
@@ -44,7 +44,7 @@ export class QuickGets {
   #isAllowed(): boolean {
     const { client, isIdle, lastReplyBytes } = this.#connection;
     // After a large reply, avoid the fast path: a value that overflows its buffer would wait for the barrier twice.
-    return isIdle && lastReplyBytes <= outBytes && isPlain(client) && !client.server.metrics.tracesRequests;
+    return isIdle && lastReplyBytes <= replyBufferBytes && isPlain(client) && !client.server.metrics.tracesRequests;
   }
 
   /** Returns held chunks to the general path. Call before adding anything to the reply queue. */
@@ -106,7 +106,7 @@ export class QuickGets {
     client.lastMs = server.clock.monotonicMs();
     server.commands += gets.count;
     this.#connection.send(gets.take());
-    accounting.gets(gets, startMs);
+    accounting.countGets(gets, startMs);
     return at;
   }
 }

@@ -14,7 +14,7 @@ export function updateSuccessor(server: RespServer): void {
   server.successor = isSelf ? undefined : `${host}:${port}`;
   for (const client of server.clients.values()) {
     const target = client.waiting && targetOf(client);
-    if (target) client.waiting?.unblock(moved(client.blockedSlot, target));
+    if (target) client.waiting?.unblock(movedError(client.blockedSlot, target));
   }
 }
 
@@ -36,7 +36,7 @@ export function checkRedirect(command: RespCommand, args: Arguments, client: Res
   if (redirect === undefined || command.group === 'pubsub') return;
   // This node is still listed as a replica, so a client that reads from replicas would come back.
   if (client.readsFromReplica && command.kind === 'read') return;
-  throw moved(slotOf(key), redirect);
+  throw movedError(slotOf(key), redirect);
 }
 
 function targetOf(client: RespClient): string | undefined {
@@ -55,6 +55,6 @@ function needsRedirect({ libraryName, hasSentInfo }: RespClient): boolean {
   return libraryName ? libraryName.startsWith('go-redis') : !hasSentInfo;
 }
 
-function moved(slot: number, target: string): RespError {
+function movedError(slot: number, target: string): RespError {
   return new RespError(`MOVED ${slot} ${target}`);
 }

@@ -9,7 +9,7 @@ import {
   type RespReplyWriter,
 } from '@dcache/protocol/commands';
 import { bytesOf } from '../node/reply-bytes.js';
-import type { ReplyRoom } from '../node/resources.js';
+import type { ReplyReservation } from '../node/resources.js';
 
 /** Holds a reply's position in command order. */
 export interface Slot {
@@ -22,7 +22,7 @@ export interface Slot {
   /** Set for the reply to MULTI. */
   opensTransaction?: boolean;
   /** Set if the reply is large. */
-  replyMemory?: ReplyRoom | undefined;
+  replyMemory?: ReplyReservation | undefined;
 }
 
 /** `unanswered` returns the error's slot and all later slots. */

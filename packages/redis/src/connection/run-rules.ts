@@ -1,5 +1,5 @@
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
-import { rightOf } from '../command/rights.js';
+import { requiredPermission } from '../command/permissions.js';
 import { hasArity } from '../syntax/subcommands.js';
 
 /**
@@ -35,10 +35,10 @@ export function isPaused(command: RespCommand, args: Arguments, client: RespClie
 
 /** Whether other clients can see an effect of a command. */
 export function isWriting(command: RespCommand, args: Arguments, { server, transaction }: RespClient): boolean {
-  const isWrite = (one: RespCommand, given: Arguments): boolean =>
-    one.kind === 'write' || (one.kind === 'change' && !one.declaresNoWrites?.(given, server));
-  if (command.name === 'exec' && transaction?.queue.some((one) => isWrite(one.command, one.args))) return true;
-  return isWrite(command, args) || (command.kind === 'session' && rightOf(command, args) === 'write');
+  const isWrite = (candidate: RespCommand, given: Arguments): boolean =>
+    candidate.kind === 'write' || (candidate.kind === 'change' && !candidate.declaresNoWrites?.(given, server));
+  if (command.name === 'exec' && transaction?.queue.some((queued) => isWrite(queued.command, queued.args))) return true;
+  return isWrite(command, args) || (command.kind === 'session' && requiredPermission(command, args) === 'write');
 }
 
 /**

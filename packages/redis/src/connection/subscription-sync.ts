@@ -87,7 +87,7 @@ export class SubscriptionSync {
     if (!remoteSubscribers || !relay.links?.others().length || isEmbeddedStandby(client.server)) return;
     this.isAnnouncing = true;
     (async () => {
-      for (const _ of remoteSubscribers.feed.sending()) await resources.slices.next();
+      for (const _ of remoteSubscribers.feed.sendInSteps()) await resources.slices.next();
       await (publisher.usesStream ? publisher.roundTrip() : relay.confirm?.());
       this.isAnnouncing = false;
       resume();

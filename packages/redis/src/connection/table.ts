@@ -1,7 +1,7 @@
 import { aclCommand } from '../admin/acl.js';
 import { backupCommands } from '../admin/backup-commands.js';
 import { clusterCommands } from '../admin/cluster-commands.js';
-import { commandCommand } from '../admin/command-info.js';
+import { defineCommandInfo } from '../admin/command-info.js';
 import { connectionCommands } from '../admin/connection-commands.js';
 import { pubsubCommands } from '../admin/pubsub.js';
 import { sentinelCommands } from '../admin/sentinel-commands.js';
@@ -66,7 +66,7 @@ export const definitions: readonly RespCommand[] = [
   ...pubsubCommands,
   ...scriptCommands(() => commands),
   ...functionCommands(() => commands),
-  ...define('server', [commandCommand(() => commands), aclCommand(() => commands)]),
+  ...define('server', [defineCommandInfo(() => commands), aclCommand(() => commands)]),
 ];
 
 /** Every command, by its name in lower case. An engine can have more subcommands. */

@@ -9,13 +9,13 @@ const maxChecks = 2;
  * and reports no error: the transaction would overwrite the write of another client, or run as single commands.
  */
 export class TransactionGuard {
-  /** Stays true until the client has the reply to its EXEC. */
+  /** Whether the client relies on a WATCH or MULTI. Stays true until the reply to EXEC has been sent. */
   isOn = false;
   /** Whether the connection should close as soon as it safely can. */
   isDismissed = false;
   #checks = 0;
 
-  /** Call it before commands are admitted, and after replies were sent. */
+  /** Recomputes `isOn`. Call before admitting commands and after sending replies. */
   update({ watched, transaction }: RespClient, replies: ReplyQueue): void {
     const isAnswered = replies.length === 0 && replies.withheld === 0;
     this.isOn = watched.size > 0 || (isAnswered ? transaction !== undefined : this.isOn);

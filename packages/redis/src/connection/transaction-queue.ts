@@ -16,7 +16,7 @@ export function addToTransaction(transaction: Transaction, queued: Queued, serve
     transaction.isBroken = true;
     throw new RespError(`ERR ${name} is not allowed in a transaction`);
   }
-  transaction.bytes += queued.given.reduce((sum, one) => sum + one.length + argumentOverheadBytes, 0);
+  transaction.bytes += queued.given.reduce((sum, arg) => sum + arg.length + argumentOverheadBytes, 0);
   if (transaction.bytes > maxQueuedBytes) {
     transaction.isBroken = true;
     throw new RespError('ERR the commands queued since MULTI use too much memory');

@@ -105,7 +105,7 @@ async function execOnEngine(
   checks: readonly Check[],
   client: RespClient,
 ): Promise<RespReply> {
-  const engineCommands = queue.filter(({ command }) => engine.takes(command));
+  const engineCommands = queue.filter(({ command }) => engine.handles(command));
   const isRead = engineCommands.every(({ command }) => command.kind === 'read');
   const results = await runOnEngine(client, client.openReplyMemory(), isRead, () =>
     engine.transact(engineCommands, checks, client.writer.version),
@@ -116,7 +116,7 @@ async function execOnEngine(
   const replies: RespReply[] = [];
   for (const { command, args } of queue)
     replies.push(
-      command.kind === 'session' && !engine.takes(command)
+      command.kind === 'session' && !engine.handles(command)
         ? await runSession(command, args)
         : engineReplies.next().value,
     );
@@ -143,7 +143,7 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
     flags: 'noscript loading stale fast allow_busy',
     summary: 'Begins a transaction.',
     outlivesClient: true,
-    right: 'read',
+    permission: 'read',
     isImmediate: true,
     session: (_, client) => {
       if (client.transaction) throw new RespError('ERR MULTI calls can not be nested');
@@ -156,7 +156,7 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
     flags: 'noscript loading stale skip_slowlog',
     summary: 'Runs the commands queued since MULTI.',
     outlivesClient: true,
-    right: 'read',
+    permission: 'read',
     isImmediate: true,
     session: execAndNotifyMonitors,
   },
@@ -165,7 +165,7 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
     flags: 'noscript loading stale fast allow_busy',
     summary: 'Discards the commands queued since MULTI.',
     outlivesClient: true,
-    right: 'read',
+    permission: 'read',
     isImmediate: true,
     session: (_, client) => {
       if (!client.transaction) throw new RespError('ERR DISCARD without MULTI');
@@ -179,7 +179,7 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
     flags: 'noscript loading stale fast allow_busy',
     summary: 'Makes EXEC fail if a key changes.',
     outlivesClient: true,
-    right: 'read',
+    permission: 'read',
     isImmediate: true,
     session: async ([, ...keys], client) => {
       if (client.transaction) throw new RespError('ERR WATCH inside MULTI is not allowed');
@@ -206,7 +206,7 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
     flags: 'noscript loading stale fast allow_busy',
     summary: 'Stops watching all keys.',
     outlivesClient: true,
-    right: 'read',
+    permission: 'read',
     session: (_, client) => {
       client.watched.clear();
       return ok;

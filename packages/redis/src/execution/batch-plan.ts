@@ -2,14 +2,14 @@ import { CollectionType, TextSet } from '@dcache/base';
 import { type Command, CommandType, ExpiryType, ItemsOperationType, UpdateType } from '@dcache/protocol/commands';
 import { changedKeysOf, fewItems, movedItems, nameOf } from '@dcache/state';
 import { keysIn } from '../syntax/key-places.js';
-import { replyBytesNow } from './reads.js';
+import { estimateReplyBytes } from './reads.js';
 import { mayNeedTask, type Step } from './step.js';
-import { evictsAll, maxReadBytes, writeCount } from './write-batch.js';
+import { canAlwaysEvict, maxReadBytes, writeCount } from './write-batch.js';
 
 /** Limit for the arguments of steps that share a batch or a task, in bytes. */
 export const maxGroupBytes = 262_144;
 /** Limits a batch's reply. Sessions store at most 64 KiB for retries, so a leader failure could lose a larger reply. */
-const maxKeptBytes = 49_152;
+const maxStoredReplyBytes = 49_152;
 /** The size of the result of a write without its value. */
 const resultBytes = 32;
 /** A key with a shorter TTL than this may expire before the next log entry. */
@@ -40,14 +40,14 @@ export class BatchPlan {
   /** No further step may follow. */
   #isClosed = false;
   /** Whether a write made a value's size unpredictable, so that no read may follow. */
-  #hasGrown = false;
+  #hasUnpredictableSize = false;
   /** The sizes of the arguments, of the replies to reads, and of the results of writes. */
   #bytes = 0;
   #readBytes = 0;
   #resultBytes = 0;
   /** Keys that earlier steps added items to, and on which clients may be blocked. */
-  #filled: Uint8Array[] = [];
-  /** `#filled` as a set of names. Built lazily, because most plans never need it. */
+  #filledKeys: Uint8Array[] = [];
+  /** `#filledKeys` as a set of names. Built lazily, because most plans never need it. */
   #filledNames: TextSet | undefined;
 
   /** `valueBytes` is the expected size of the value that a write returns. */
@@ -73,19 +73,19 @@ export class BatchPlan {
     if (kind === 'read' && !this.#tryAddRead(step)) return false;
     if (kind === 'task') this.#isTask = true;
     if (kind === 'write') {
-      if (members ? members.some(isLong) : isLong(step)) {
+      if (members ? members.some(needsPreparation) : needsPreparation(step)) {
         if (this.#count > 0) return false;
         this.#isClosed = true;
       }
       if (members) {
-        for (const one of members) this.#add(one, true);
-        for (const one of members) this.#noteFilled(one);
+        for (const member of members) this.#add(member, true);
+        for (const member of members) this.#noteFilled(member);
       } else {
         this.#add(step, false);
         this.#noteFilled(step);
       }
-      this.#needsOwnBatch ||= members ? !evictsAll(step) : mayNeedTask(step);
-      this.#isClosed ||= this.#resultBytes > maxKeptBytes;
+      this.#needsOwnBatch ||= members ? !canAlwaysEvict(step) : mayNeedTask(step);
+      this.#isClosed ||= this.#resultBytes > maxStoredReplyBytes;
     }
     this.#bytes += step.bytes;
     this.#count++;
@@ -93,11 +93,11 @@ export class BatchPlan {
   }
 
   #tryAddRead(step: Step): boolean {
-    if (this.#hasGrown) return false;
-    this.#readBytes += replyBytesNow(step) + this.#bytes;
+    if (this.#hasUnpredictableSize) return false;
+    this.#readBytes += estimateReplyBytes(step) + this.#bytes;
     if (this.#readBytes > maxReadBytes) return false;
     // Blocked clients must get their items before this read, and only the leader knows those clients.
-    this.#isTask ||= this.#filled.length > 0 && this.#hasFilled(keysIn(step.command, step.args) ?? []);
+    this.#isTask ||= this.#filledKeys.length > 0 && this.#hasFilled(keysIn(step.command, step.args) ?? []);
     return true;
   }
 
@@ -106,26 +106,26 @@ export class BatchPlan {
     if (!write) return;
     this.#resultBytes += writeCount(write) * resultBytes + this.#valueBytes;
     if (write.type === CommandType.update)
-      this.#hasGrown ||= write.update.type === UpdateType.setRange || write.update.type === UpdateType.move;
+      this.#hasUnpredictableSize ||= write.update.type === UpdateType.setRange || write.update.type === UpdateType.move;
     else if (write.type === CommandType.setMany || write.type === CommandType.transaction) {
       const isConditional =
         write.type === CommandType.setMany ? write.sets.some(({ condition }) => condition) : write.checks.length > 0;
       const mayFail =
-        isConditional || (write.type === CommandType.setMany && (!evictsAll(step) || step.bytes > maxGroupBytes));
+        isConditional || (write.type === CommandType.setMany && (!canAlwaysEvict(step) || step.bytes > maxGroupBytes));
       this.#needsOwnBatch ||= mayFail;
       this.#isTask ||= mayFail && isMember;
     }
     // Blocked clients must get their items before this write, and only the leader knows those clients.
-    this.#isTask ||= this.#filled.length > 0 && this.#removesAddedItems(write, step);
+    this.#isTask ||= this.#filledKeys.length > 0 && this.#removesAddedItems(write, step);
   }
 
   #noteFilled({ write }: Step): void {
     if (write?.type !== CommandType.update) return;
     const { update } = write;
-    if (update.type === UpdateType.move) this.#filled.push(update.to);
+    if (update.type === UpdateType.move) this.#filledKeys.push(update.to);
     if (update.type !== UpdateType.items) return;
-    if (update.operation.type === ItemsOperationType.transfer) this.#filled.push(update.operation.to);
-    else if (canBeAwaited(update.collection) && (update.replaces || addsItems(write))) this.#filled.push(write.key);
+    if (update.operation.type === ItemsOperationType.transfer) this.#filledKeys.push(update.operation.to);
+    else if (canBeAwaited(update.collection) && (update.replaces || addsItems(write))) this.#filledKeys.push(write.key);
   }
 
   /** Whether a write can remove items that earlier steps have added. */
@@ -138,8 +138,8 @@ export class BatchPlan {
   #hasFilled(keys: readonly Uint8Array[]): boolean {
     this.#filledNames ??= new TextSet();
     const names = this.#filledNames;
-    // Keep the first key in `#filled`, because callers test whether that list is empty.
-    for (const key of [this.#filled[0]!, ...this.#filled.splice(1)]) names.add(nameOf(key));
+    // Keep the first key in `#filledKeys`, because callers test whether that list is empty.
+    for (const key of [this.#filledKeys[0]!, ...this.#filledKeys.splice(1)]) names.add(nameOf(key));
     return keys.some((key) => names.has(nameOf(key)));
   }
 }
@@ -162,7 +162,7 @@ function expiresLater(write: Command, nowMs: number): boolean {
 }
 
 /** Whether the leader prepares this write in advance. Earlier writes in the same batch would invalidate that work. */
-function isLong({ write, owner }: Step): boolean {
+function needsPreparation({ write, owner }: Step): boolean {
   if (write?.type !== CommandType.update || write.update.type !== UpdateType.items) return false;
   return movedItems(owner.client.server.cache.store, write.key, write.update, fewItems) > fewItems;
 }

@@ -13,10 +13,10 @@ import type { SendResults, TaskLink } from '../node/task-link.js';
 import { unreservedBytes } from './run-task.js';
 
 /**
- * The number of ended requests to remember. After a reconnect, a cancellation can overtake its request. The sender then
- * retries the tasks, so the late request must not run.
+ * The number of cancelled requests to remember. After a reconnect, a cancellation can overtake its request. The sender
+ * then retries the tasks, so the late request must not run.
  */
-const maxEnded = 10_000;
+const maxCancelledIds = 10_000;
 
 type Results = JobResults<2 | 3>['results'];
 type FinishRequest = (results: Results, isEnd?: boolean) => ReturnType<SendResults>;
@@ -28,12 +28,12 @@ interface Request {
   end: FinishRequest;
 }
 
-/** Receives the tasks of other nodes on the leader: see `SentTasks`. */
+/** Runs on the leader and receives guest tasks, which other nodes have forwarded through `SentTasks`. */
 export class GuestTasks {
   readonly #link: Pick<TaskLink, 'term' | 'leader'>;
   readonly #run: (task: LeaderTask) => Promise<JobResult | DcacheError>;
   readonly #requests = new Map<string, Request>();
-  readonly #ended = new Set<string>();
+  readonly #cancelledIds = new Set<string>();
 
   constructor(link: Pick<TaskLink, 'term' | 'leader'>, run: (task: LeaderTask) => Promise<JobResult | DcacheError>) {
     this.#link = link;
@@ -47,17 +47,17 @@ export class GuestTasks {
     const id = `${nonce}:${number}`;
     const end: FinishRequest = (results, isEnd = true) =>
       sendResults(encodeJobResults({ nonce, number, isEnd, results }));
-    if (tasks.length === 0) return this.#end(id, end);
-    if (this.#ended.has(id)) return;
+    if (tasks.length === 0) return this.#cancel(id, end);
+    if (this.#cancelledIds.has(id)) return;
     if (this.#link.leader !== 'self' || this.#link.term !== term)
       return void end(tasks.map(({ version }, at) => [at, { outcomes: [] }, version]));
     const request = { nonce, number, term };
     const stops = tasks.map(() => new TaskStop());
-    const all = tasks.map((task, at) =>
+    const running = tasks.map((task, at) =>
       this.#run({ ...task, fits: (bytes) => bytes <= task.maxBytes, stop: stops[at], guest: { request, at } }),
     );
     // Omit tasks with an unknown outcome. Their sender then finds the real outcome from the receipts in the log.
-    const settled = Promise.all(all).then((results) =>
+    const settled = Promise.all(running).then((results) =>
       results.flatMap((result, at): Results => {
         const code = result instanceof DcacheError ? result.code : undefined;
         return code === 'unknown-outcome'
@@ -76,18 +76,18 @@ export class GuestTasks {
 
   /** Stops the tasks of a node whose connection has ended. Otherwise items could be taken for clients that are gone. */
   leave(id: number): void {
-    for (const { from, stops } of this.#requests.values()) if (from === id) for (const one of stops) one.stop();
+    for (const { from, stops } of this.#requests.values()) if (from === id) for (const signal of stops) signal.stop();
   }
 
-  #end(id: string, end: FinishRequest): void {
+  #cancel(id: string, end: FinishRequest): void {
     const known = this.#requests.get(id);
     if (known) {
-      for (const one of known.stops) one.stop();
+      for (const signal of known.stops) signal.stop();
       known.end = end;
       return;
     }
-    this.#ended.add(id);
-    for (const oldest of this.#ended) if (this.#ended.size > maxEnded) this.#ended.delete(oldest);
+    this.#cancelledIds.add(id);
+    for (const oldest of this.#cancelledIds) if (this.#cancelledIds.size > maxCancelledIds) this.#cancelledIds.delete(oldest);
     void end([]);
   }
 }
@@ -111,9 +111,9 @@ interface CompletedTask {
  * Builds a transaction's receipts for tasks from other nodes. Receipts enlarge every node's log and are needed only
  * after a failure, so large replies are replaced with errors. The limit is lower for reads, which can be retried.
  */
-export function receiptsOf(all: readonly CompletedTask[], server: RespServer): readonly Uint8Array[] {
+export function receiptsOf(completed: readonly CompletedTask[], server: RespServer): readonly Uint8Array[] {
   const requests = new Map<NonNullable<LeaderTask['guest']>['request'], Results[number][]>();
-  for (const { queued, outcomes, bytes, hasEffect } of all) {
+  for (const { queued, outcomes, bytes, hasEffect } of completed) {
     const { guest, steps } = queued.task;
     if (!guest || !hasEffect) continue;
     const kept = outcomes.map((outcome, at) => {

@@ -6,7 +6,7 @@ import { CacheContent, Overlay } from '@dcache/state';
 import { Store } from '@dcache/store';
 import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
-import { changeOf, put, remove } from '../command/collections.js';
+import { collectionUpdate, put, remove } from '../command/collections.js';
 import type { Entries } from '../command/command.js';
 import { commands } from '../connection/table.js';
 import { updateCommand } from '../types/strings.js';
@@ -53,8 +53,8 @@ function fresh(): { readonly overlay: Overlay; readonly log: () => readonly stri
   return { overlay, log: () => overlay.writes.map(short) };
 }
 
-const hset = (key: string, field: string): ReturnType<typeof changeOf> =>
-  changeOf(utf8(key), CollectionType.hash, 'hset', put([item(utf8(field), utf8('1'))]));
+const hset = (key: string, field: string): ReturnType<typeof collectionUpdate> =>
+  collectionUpdate(utf8(key), CollectionType.hash, 'hset', put([item(utf8(field), utf8('1'))]));
 
 test('the log gets the changes of collections in their order, and not those that a later write replaces', () => {
   const { overlay, log } = fresh();
@@ -123,7 +123,7 @@ test('the joined writes of lists have the effect of the single commands', () => 
 test('items are not joined with those before another change of their key', () => {
   const { overlay, log } = fresh();
   for (const field of ['a', 'b']) overlay.apply(hset('h', field));
-  overlay.apply(changeOf(utf8('h'), CollectionType.hash, 'hdel', remove([utf8('a')])));
+  overlay.apply(collectionUpdate(utf8('h'), CollectionType.hash, 'hdel', remove([utf8('a')])));
   overlay.apply(hset('h', 'a'));
   overlay.apply(updateCommand(utf8('h'), { type: UpdateType.move, to: utf8('copy'), isCareful: false, keeps: true }));
   overlay.apply(hset('h', 'c'));
@@ -146,7 +146,7 @@ test('a moved collection keeps its items, and both keys can be written again', (
 test('a collection without items does not exist', () => {
   const { overlay } = fresh();
   overlay.apply(hset('h', 'a'));
-  overlay.apply(changeOf(utf8('h'), CollectionType.hash, 'hdel', remove([utf8('a')])));
+  overlay.apply(collectionUpdate(utf8('h'), CollectionType.hash, 'hdel', remove([utf8('a')])));
   assert.equal(overlay.find(utf8('h')), undefined);
-  assert.equal(overlay.apply(changeOf(utf8('h'), CollectionType.set, 'sadd', put([item(utf8('m'))]))).count, 1);
+  assert.equal(overlay.apply(collectionUpdate(utf8('h'), CollectionType.set, 'sadd', put([item(utf8('m'))]))).count, 1);
 });

@@ -58,7 +58,7 @@ export class ParkedTasks {
       else this.#byName.set(name, new Set([queued]));
     }
     // A listener is called for every write of the node. So it exists only while a task waits.
-    this.#stopListening ??= this.#server().cache.listen((change) => this.#changed(change));
+    this.#stopListening ??= this.#server().cache.listen((change) => this.#onChange(change));
   }
 
   delete(queued: QueuedTask): void {
@@ -87,7 +87,7 @@ export class ParkedTasks {
     return ready;
   }
 
-  #changed({ kind, key }: Change): void {
+  #onChange({ kind, key }: Change): void {
     // A change without a key concerns a whole database, so every waiting task must read again.
     if (kind !== 'expire') this.markReady(key.length === 0 ? this.#byName.keys() : [nameOf(key)]);
   }

@@ -4,7 +4,7 @@ import type { Arguments, RespClient, RespCommand } from '../command/command.js';
  * Marks a transaction's PUBLISH to run on the leader, by appending an empty argument. This orders the message together
  * with its transaction. A single node instead publishes locally after the transaction.
  */
-export const forLeader = (args: Arguments): Arguments => [...args, new Uint8Array()];
+export const markForLeader = (args: Arguments): Arguments => [...args, new Uint8Array()];
 
 export function isForLeader(command: RespCommand, args: Arguments): boolean {
   return command.kind === 'session' && command.toMessage !== undefined && args.length > command.arity;

@@ -8,7 +8,7 @@ import { bytesOf } from '../node/reply-bytes.js';
 import { keysIn } from '../syntax/key-places.js';
 import { entriesOf } from './entries.js';
 import { type Call, type ReadableEntries, type ReadStrategy, readWhole, runQueued, runRead } from './invoke.js';
-import { encodedIfLarge, encodeInSteps, isLarge, listingBytes, replyOf } from './listing.js';
+import { encodeIfLarge, encodeInSteps, isLarge, listingBytes, replyOf } from './listing.js';
 import { combineInSteps, isLargeCombination } from './set-algebra.js';
 import { maxGroupedArguments, type Step } from './step.js';
 
@@ -40,7 +40,7 @@ function needsSteps({ command, args, owner }: Step): boolean {
 /** Runs a read without waiting, with an allowance of its own. Throws the error of the command. */
 function readNow(step: Step, entries: ReadableEntries, call: Call = step): RespReply | typeof mustRunAlone {
   if (step.args.length > maxInlineArguments || needsSteps(step)) return mustRunAlone;
-  const result = runRead(call, entries, unlessLarge[step.owner.client.writer.version], new Allowance());
+  const result = runRead(call, entries, deferringStrategies[step.owner.client.writer.version], new Allowance());
   return result instanceof LargeRead ? mustRunAlone : result;
 }
 
@@ -53,7 +53,7 @@ class LargeRead {
   }
 }
 
-function unlessLargeIn(version: RespVersion): ReadStrategy<RespReply | LargeRead> {
+function deferringStrategy(version: RespVersion): ReadStrategy<RespReply | LargeRead> {
   return (command, call, entries) => {
     const listing = command.list?.(call.args, entries);
     if (listing) return isLarge(listing) ? new LargeRead(listing) : replyOf(listing);
@@ -65,7 +65,7 @@ function unlessLargeIn(version: RespVersion): ReadStrategy<RespReply | LargeRead
 }
 
 /** Read strategies by RESP version. Each returns the reply if that is cheap, or else a `LargeRead`. */
-const unlessLarge = { 2: unlessLargeIn(2), 3: unlessLargeIn(3) };
+const deferringStrategies = { 2: deferringStrategy(2), 3: deferringStrategy(3) };
 
 /** Wraps a read's error so that it can be stored among replies. */
 class FailedRead {
@@ -77,7 +77,7 @@ class FailedRead {
 }
 
 /** Runs reads in order, stopping at the first that needs too much time or memory. */
-function readFirst(steps: readonly Step[], find: Find): readonly (RespReply | FailedRead)[] {
+function readWithinLimits(steps: readonly Step[], find: Find): readonly (RespReply | FailedRead)[] {
   const { server } = steps[0]!.owner.client;
   const entries = entriesOf(server, find);
   const results: (RespReply | FailedRead)[] = [];
@@ -125,9 +125,9 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
   } catch (error) {
     return fail(error);
   }
-  if (find) return end(readFirst(steps, find));
+  if (find) return end(readWithinLimits(steps, find));
   const options = { barrier: first.early?.barrier, after: first.early?.order?.stamp, keys: () => keysOf(steps) };
-  return cache.readStore(options, (lookup) => readFirst(steps, lookup)).then(end, fail);
+  return cache.readStore(options, (lookup) => readWithinLimits(steps, lookup)).then(end, fail);
 }
 
 /** Returns the keys of the given reads, or undefined if any read may access other keys. */
@@ -150,7 +150,7 @@ export function endWith(step: Step, result: Promise<RespReply>): Promise<void> {
 }
 
 /** Estimates a read's reply size with a trial run. Returns `Infinity` if it cannot run inside a write batch. */
-export function replyBytesNow(step: Step): number {
+export function estimateReplyBytes(step: Step): number {
   const { server } = step.owner.client;
   const { store } = server.cache;
   if (isLong(step.command as ReadCommand) || !step.command.keys) return Number.POSITIVE_INFINITY;
@@ -186,7 +186,7 @@ export async function readAlone(step: Step): Promise<RespReply> {
       const entries = entriesOf(server, find);
       // The members are reads, so none of them needs `apply`.
       const reply = members
-        ? members.map((one) => (one.isDone ? one.reply : runQueued(one, entries as Entries)))
+        ? members.map((member) => (member.isDone ? member.reply : runQueued(member, entries as Entries)))
         : runRead(step, entries, readWhole);
       admit(bytesOf(reply));
       return reply;
@@ -200,12 +200,12 @@ class DeferredRead {
   readonly run: (kept: DeferredRead['kept']) => Promise<RespReply>;
 
   constructor(collections: Combination['collections'], run: DeferredRead['run']) {
-    this.kept = collections.map((one) => one?.keep());
+    this.kept = collections.map((collection) => collection?.keep());
     this.run = run;
   }
 
   release(): void {
-    for (const one of this.kept) one?.release();
+    for (const collection of this.kept) collection?.release();
   }
 }
 
@@ -220,7 +220,7 @@ function readCollections(step: Step): Promise<RespReply> {
   const nextTurn = (): Promise<void> => memory.nextTurn();
   const begin = (find: Find, admit: (bytes: number) => void): RespReply | DeferredRead => {
     const allowance = Allowance.current;
-    const result = runRead(step, entriesOf(server, find), unlessLarge[version]);
+    const result = runRead(step, entriesOf(server, find), deferringStrategies[version]);
     if (!(result instanceof LargeRead)) {
       admit(bytesOf(result));
       return result;
@@ -229,7 +229,7 @@ function readCollections(step: Step): Promise<RespReply> {
     if ('toSteps' in work) {
       memory.begin();
       return new DeferredRead(work.collections, async (kept) =>
-        encodedIfLarge(await combineInSteps(work, kept, version, nextTurn, allowance), version, nextTurn),
+        encodeIfLarge(await combineInSteps(work, kept, version, nextTurn, allowance), version, nextTurn),
       );
     }
     admit(listingBytes(work));
@@ -254,7 +254,7 @@ function readCollections(step: Step): Promise<RespReply> {
   });
 }
 
-const inSteps: ReadStrategy<Steps> = (command, { args, database }, entries) =>
+const incrementalStrategy: ReadStrategy<Steps> = (command, { args, database }, entries) =>
   command.runInSteps!(args, entries, database);
 
 /**
@@ -277,7 +277,7 @@ function readInSteps(step: Step): Promise<RespReply> {
       server,
       step.isNoTouch ? (key) => server.cache.store.withoutTouches(() => find(key)) : find,
     );
-    const steps = runRead(step, entries, inSteps, allowance);
+    const steps = runRead(step, entries, incrementalStrategy, allowance);
     let next: IteratorResult<undefined, RespReply> | undefined;
     const runSome = (): IteratorResult<undefined, RespReply> => {
       // The final read may also be retried, but a generator returns its result only once.

@@ -78,10 +78,10 @@ function toTaskStep(
   hasTexts: boolean,
 ): TrackedStep {
   const { server } = owner.client;
-  const toTaskCommand = (one: Pick<Step, 'requested' | 'args' | 'database'>): TrackedStep['commands'][number] => ({
-    database: one.database,
+  const toTaskCommand = (step: Pick<Step, 'requested' | 'args' | 'database'>): TrackedStep['commands'][number] => ({
+    database: step.database,
     args:
-      hasTexts && one.requested.name.startsWith('evalsha') ? withText(one.requested.name, one.args, server) : one.args,
+      hasTexts && step.requested.name.startsWith('evalsha') ? withText(step.requested.name, step.args, server) : step.args,
   });
   if (members) return { kind: 'transaction', commands: members.map(toTaskCommand), watched, remember };
   const kind =

@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { type Collection, CollectionType, finish, item, utf8 } from '@dcache/base';
 import { encodeRespReply, RespSet } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
-import { bulks } from '../command/collections.js';
+import { pluckItems } from '../command/collections.js';
 import type { Entries, ReadCommand } from '../command/command.js';
 import { commands } from '../connection/table.js';
-import { encodedIfLarge } from './listing.js';
-import { combined, combineInSteps, isLargeCombination, unweighted } from './set-algebra.js';
+import { encodeIfLarge } from './listing.js';
+import { combineCollections, combineInSteps, isLargeCombination, unweighted } from './set-algebra.js';
 
 /** The sets `a` with the numbers from 0 to 2999, and `b` with those from 1500 to 4499. */
 function sets(): { readonly store: Store; readonly find: (key: string) => Collection } {
@@ -52,7 +52,7 @@ test('sets that change meanwhile are combined as they were', async () => {
     const work = {
       collections,
       *toSteps(found: readonly (Collection | undefined)[]) {
-        return new RespSet(bulks(yield* combined(found, unweighted(how)), 'member'));
+        return new RespSet(pluckItems(yield* combineCollections(found, unweighted(how)), 'member'));
       },
     };
     assert.ok(isLargeCombination(work));
@@ -64,6 +64,6 @@ test('sets that change meanwhile are combined as they were', async () => {
     };
     const reply = await combineInSteps(work, kept, 2, nextTurn);
     assert.deepEqual(reply, right);
-    assert.deepEqual(encodeRespReply(await encodedIfLarge(reply, 3, nextTurn), 3), encodeRespReply(right, 3));
+    assert.deepEqual(encodeRespReply(await encodeIfLarge(reply, 3, nextTurn), 3), encodeRespReply(right, 3));
   }
 });

@@ -29,30 +29,30 @@ interface Operand {
   readonly weight: number;
 }
 
-export type Aggregate = (one: number, other: number) => number;
+export type Aggregate = (a: number, b: number) => number;
 
 type Combine = (operands: readonly Operand[], maxCount: number, aggregate: Aggregate) => Generator<undefined, Item[]>;
 
 /** Maps NaN to 0, as Redis does for the sum of opposite infinities and for 0 times infinity. */
-export function orZero(score: number): number {
+export function nanToZero(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }
 
 /** As in Redis, zero and negative zero are equal, so the first one stays. */
 export const aggregates: Readonly<Record<Combining['aggregate'], Aggregate>> = {
-  sum: (one, other) => orZero(one + other),
-  min: (one, other) => (other < one ? other : one),
-  max: (one, other) => (other > one ? other : one),
+  sum: (a, b) => nanToZero(a + b),
+  min: (a, b) => (b < a ? b : a),
+  max: (a, b) => (b > a ? b : a),
 };
 
 function scoreIn({ items, weight }: Operand, { score }: Item): number {
-  return orZero((items!.type === CollectionType.set ? 1 : score) * weight);
+  return nanToZero((items!.type === CollectionType.set ? 1 : score) * weight);
 }
 
 /** Calls `visit` for each item until it returns false. */
-function* forEach({ items }: Operand, visit: (one: Item) => boolean): Generator<undefined, void> {
+function* forEach({ items }: Operand, visit: (item: Item) => boolean): Generator<undefined, void> {
   for (let at = 0; items && at < items.size; at += stepItems) {
-    for (const one of items.range(at, stepItems)) if (!visit(one)) return;
+    for (const current of items.range(at, stepItems)) if (!visit(current)) return;
     yield;
   }
 }
@@ -60,11 +60,11 @@ function* forEach({ items }: Operand, visit: (one: Item) => boolean): Generator<
 const unite: Combine = function* (operands, _, aggregate) {
   const found = new TextMap<Item>();
   for (const operand of operands)
-    yield* forEach(operand, (one) => {
-      const name = nameOf(one.member);
-      const score = scoreIn(operand, one);
+    yield* forEach(operand, (current) => {
+      const name = nameOf(current.member);
+      const score = scoreIn(operand, current);
       const old = found.get(name);
-      found.set(name, item(one.member, undefined, old ? aggregate(old.score, score) : score));
+      found.set(name, item(current.member, undefined, old ? aggregate(old.score, score) : score));
       return true;
     });
   return [...found.values()];
@@ -73,15 +73,15 @@ const unite: Combine = function* (operands, _, aggregate) {
 const intersect: Combine = function* (operands, maxCount, aggregate) {
   const found: Item[] = [];
   if (operands.some(({ items }) => !items)) return found;
-  const [smallest, ...others] = [...operands].sort((one, other) => one.items!.size - other.items!.size);
-  yield* forEach(smallest!, (one) => {
-    let score = scoreIn(smallest!, one);
+  const [smallest, ...others] = [...operands].sort((a, b) => a.items!.size - b.items!.size);
+  yield* forEach(smallest!, (candidate) => {
+    let score = scoreIn(smallest!, candidate);
     for (const other of others) {
-      const same = other.items!.find(one.member);
+      const same = other.items!.find(candidate.member);
       if (!same) return true;
       score = aggregate(score, scoreIn(other, same));
     }
-    return found.push(item(one.member, undefined, score)) < maxCount;
+    return found.push(item(candidate.member, undefined, score)) < maxCount;
   });
   return found;
 };
@@ -95,10 +95,10 @@ const subtract: Combine = function* ([first, ...others]) {
   for (const other of others)
     if (other.items && other.items.size * smallSetRatio <= size)
       yield* forEach(other, ({ member }) => excluded.add(nameOf(member)).size > 0);
-  yield* forEach(first!, (one) => {
-    const isExcluded = excluded.size > 0 && excluded.has(nameOf(one.member));
-    if (!isExcluded && large.every(({ items }) => !items!.has(one.member)))
-      found.push(item(one.member, undefined, scoreIn(first!, one)));
+  yield* forEach(first!, (candidate) => {
+    const isExcluded = excluded.size > 0 && excluded.has(nameOf(candidate.member));
+    if (!isExcluded && large.every(({ items }) => !items!.has(candidate.member)))
+      found.push(item(candidate.member, undefined, scoreIn(first!, candidate)));
     return true;
   });
   return found;
@@ -107,7 +107,7 @@ const subtract: Combine = function* ([first, ...others]) {
 const combiners = { union: unite, intersection: intersect, difference: subtract };
 
 /** Combines collections, up to `maxCount` members. Yields when other clients may be served. */
-export function combined(
+export function combineCollections(
   collections: Combination['collections'],
   { how, weights, aggregate }: Combining,
   maxCount: number = Number.POSITIVE_INFINITY,
@@ -131,7 +131,7 @@ export function neededKeys(how: Combining['how'], keys: Arguments): Arguments {
   return how === 'difference' ? [keys[0]!, ...distinct(keys.slice(1))] : distinct(keys);
 }
 
-/** A command that reads several collections. */
+/** Defines a command that reads several collections. */
 export function defineCombination(
   spec: Pick<Definition, 'syntax' | 'flags' | 'summary'>,
   combine: (...input: Parameters<NonNullable<ReadCommand['combine']>>) => Combination,
@@ -158,14 +158,14 @@ export function countIntersection(
   return {
     collections: collections(),
     *toSteps(found) {
-      return (yield* combined(found, unweighted('intersection'), maxCount || undefined)).length;
+      return (yield* combineCollections(found, unweighted('intersection'), maxCount || undefined)).length;
     },
   };
 }
 
 /** Whether combining the collections in one turn would delay other clients. */
 export function isLargeCombination({ collections, size }: Combination): boolean {
-  return (size ?? collections.reduce((sum, one) => sum + (one?.size ?? 0), 0)) > stepItems;
+  return (size ?? collections.reduce((sum, collection) => sum + (collection?.size ?? 0), 0)) > stepItems;
 }
 
 /** Combines collections in steps, then releases them. `nextTurn` rejects if the client has disconnected. */
@@ -183,6 +183,6 @@ export async function combineInSteps(
       await nextTurn();
     }
   } finally {
-    for (const one of collections) one?.release();
+    for (const collection of collections) collection?.release();
   }
 }

@@ -9,7 +9,7 @@ export function singleWrite(
   limits: Limits,
   database: number,
 ): Command | undefined {
-  if (command.kind !== 'write' || command.insteadFor?.(args)) return undefined;
+  if (command.kind !== 'write' || command.fallbackFor?.(args)) return undefined;
   const write = command.toCommand(args, { nowMs, maxValueBytes: limits.maxValueBytes }, database);
   // Some options of SET need a second write if the key has a collection.
   return write?.type === CommandType.update && command.replaceCollection ? undefined : write;

@@ -6,7 +6,7 @@ import { DcacheError, isUnknownOutcome, RespError, type RespReply } from '@dcach
 import { maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { Arguments, Division } from '../command/command.js';
 import { bytesOf } from '../node/reply-bytes.js';
-import { encodedIfLarge } from './listing.js';
+import { encodeIfLarge } from './listing.js';
 import { runTask } from './run-task.js';
 import { maxGroupedArguments, nestedOwner, Step } from './step.js';
 import { writeAlone } from './write-batch.js';
@@ -21,7 +21,7 @@ export async function runInSlices(step: Step, { from, to, isCounted, check }: Di
   const listAt = (at: number): Arguments => args.slice(at, Math.min(to, at + maxGroupedArguments));
   // Validate everything first, so that an invalid argument rejects the whole command.
   for (let at = from; check && at < to; at += maxGroupedArguments) {
-    for (const one of listAt(at)) check(one);
+    for (const arg of listAt(at)) check(arg);
     await slices.next();
   }
   const replies: RespReply[] = [];
@@ -34,21 +34,21 @@ export async function runInSlices(step: Step, { from, to, isCounted, check }: Di
       replies.push(await runSlice(step, [...head, ...list, ...args.slice(to)]));
     } catch (error) {
       const isRefusal = error instanceof DcacheError || error instanceof RespError;
-      throw at > from && isRefusal ? partlyApplied(at - from, error) : error;
+      throw at > from && isRefusal ? partialFailureError(at - from, error) : error;
     }
     bytes += bytesOf(replies.at(-1));
     step.openReplyMemory().hold(bytes);
     await slices.next();
   }
-  if (!Array.isArray(replies[0])) return replies.reduce((sum: number, one) => sum + Number(one), 0);
-  return encodedIfLarge(replies.flat(), owner.client.writer.version, () => step.openReplyMemory().nextTurn());
+  if (!Array.isArray(replies[0])) return replies.reduce((sum: number, reply) => sum + Number(reply), 0);
+  return encodeIfLarge(replies.flat(), owner.client.writer.version, () => step.openReplyMemory().nextTurn());
 }
 
 async function runSlice({ owner, requested, database, remember }: Step, args: Arguments): Promise<RespReply> {
   const slice = new Step(nestedOwner(owner), requested, args, database, remember);
-  for (const one of args) slice.bytes += one.length;
+  for (const arg of args) slice.bytes += arg.length;
   try {
-    if (requested.kind === 'write' && !requested.insteadFor?.(args)) return await writeAlone(slice);
+    if (requested.kind === 'write' && !requested.fallbackFor?.(args)) return await writeAlone(slice);
     while (!slice.isDone) await runTask([slice], { replyBytes: 0 });
     if (slice.error !== undefined) throw slice.error;
     return slice.reply;
@@ -57,7 +57,7 @@ async function runSlice({ owner, requested, database, remember }: Step, args: Ar
   }
 }
 
-function partlyApplied(count: number, cause: DcacheError | RespError): DcacheError {
+function partialFailureError(count: number, cause: DcacheError | RespError): DcacheError {
   const message = `the command was applied to the first ${count} keys or items, and then failed: ${cause.message}`;
   const statesOutcome =
     cause instanceof DcacheError ? isUnknownOutcome(cause.code) : cause.message.startsWith('UNKNOWN ');

@@ -100,5 +100,5 @@ test('there is no room behind a command that can wait, and for more than 256 ste
   const [waiting, full] = [make(), make()];
   waiting.send('SET a 1', 'BLPOP q 0');
   full.send(...Array(256).fill('SET a 1'));
-  assert.deepEqual([waiting.queue.hasRoom, full.queue.hasRoom, make().queue.hasRoom], [false, false, true]);
+  assert.deepEqual([waiting.queue.hasCapacity, full.queue.hasCapacity, make().queue.hasCapacity], [false, false, true]);
 });

@@ -7,7 +7,7 @@ import {
   type WriteOrder,
 } from '@dcache/protocol/commands';
 import type { Arguments, Division, Queued, RespClient, RespCommand, RespServer } from '../command/command.js';
-import type { ReplyRoom } from '../node/resources.js';
+import type { ReplyReservation } from '../node/resources.js';
 import type { Message } from '../shared/message-batch.js';
 import { failureOf, toError } from '../syntax/errors.js';
 import { checkWrite } from '../syntax/sizes.js';
@@ -49,7 +49,7 @@ export class ClockReading {
 export interface StepOwner {
   readonly client: RespClient;
   /** Returns new memory for a reply. */
-  readonly openReplyMemory: () => ReplyRoom;
+  readonly openReplyMemory: () => ReplyReservation;
   /** The time at which the commands that have arrived are admitted. */
   readonly clockReading: () => ClockReading;
   /** Called when a step has its reply. */
@@ -104,7 +104,7 @@ export class Step {
   error: unknown = undefined;
   isDone = false;
   isSilent = false;
-  replyMemory: ReplyRoom | undefined = undefined;
+  replyMemory: ReplyReservation | undefined = undefined;
 
   constructor(owner: StepOwner, requested: RespCommand, args: Arguments, database: number, remember?: TrackKeys) {
     this.owner = owner;
@@ -122,7 +122,7 @@ export class Step {
   }
 
   /** The memory for the reply. */
-  openReplyMemory(): ReplyRoom {
+  openReplyMemory(): ReplyReservation {
     this.replyMemory ??= this.owner.openReplyMemory();
     return this.replyMemory;
   }
@@ -143,7 +143,7 @@ export class Step {
 /** Sets the `kind` of a data command's step, or finishes it if it has nothing to do. Throws a `RespError`. */
 export function classify(step: Step): Step {
   const { requested, args, database, owner } = step;
-  for (const one of args) step.bytes += one.length;
+  for (const arg of args) step.bytes += arg.length;
   const { server } = owner.client;
   if (step.bytes >= announcedBytes && requested.kind === 'change' && requested.asWrite && server.hasCache)
     server.cache.announceBusy?.();
@@ -153,7 +153,7 @@ export function classify(step: Step): Step {
   if (step.division || (step.bytes > largeChangeBytes && command !== requested && command.kind === 'write'))
     return step;
   if (command.kind === 'session' || (command.kind !== 'write' && command.toPlan?.(args))) return step;
-  if (command.kind !== 'write' || command.insteadFor?.(args)) {
+  if (command.kind !== 'write' || command.fallbackFor?.(args)) {
     step.kind = command.kind === 'read' ? 'read' : 'task';
     return step;
   }
@@ -180,9 +180,9 @@ export function mayNeedTask({ write, command }: Step): boolean {
 /** Simplifies a `change` command to a plain read or write, if its arguments allow it. */
 function plainForm(command: RespCommand & { kind: 'change' }, args: Arguments): RespCommand {
   const read = command.asRead?.(args);
-  if (read) return { ...command, ...read, run: read.read, kind: 'read', right: 'read', toPlan: () => undefined };
+  if (read) return { ...command, ...read, run: read.read, kind: 'read', permission: 'read', toPlan: () => undefined };
   const written = command.asWrite?.(args);
-  return written ? { ...command, ...written, kind: 'write', right: 'write' } : command;
+  return written ? { ...command, ...written, kind: 'write', permission: 'write' } : command;
 }
 
 /** The owner of steps whose replies become part of another reply. */

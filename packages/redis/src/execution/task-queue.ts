@@ -56,7 +56,7 @@ export class TaskQueue {
   /** True between calling `transact` and its request for the batch. */
   #isBatchRequested = false;
   /** The number of steps to retry individually, because the cache rejected their batch. */
-  #singles = 0;
+  #individualRetries = 0;
 
   constructor(server: () => RespServer) {
     this.#server = server;
@@ -121,8 +121,8 @@ export class TaskQueue {
   #nextBatch(): TaskBatch {
     this.#isBatchRequested = false;
     this.#dropOverdue();
-    const isSingle = this.#singles > 0;
-    if (isSingle) this.#singles--;
+    const isSingle = this.#individualRetries > 0;
+    if (isSingle) this.#individualRetries--;
     return new TaskBatch(this.#server(), this.#parked, this.#tasks.splice(0, maxBatchTasks), isSingle);
   }
 
@@ -174,7 +174,7 @@ export class TaskQueue {
     for (const { queued, outcomes, written, neededBytes, lacksScript, hasPublished } of batch.taken) {
       if (refused.size > 0)
         for (const [at, names] of written.entries()) outcomes[at] = refusalOf(names, refused) ?? outcomes[at];
-      const revisions = queued.task.isAlone ? results.map((one) => one.revision) : undefined;
+      const revisions = queued.task.isAlone ? results.map((result) => result.revision) : undefined;
       const result = { outcomes, neededBytes, lacksScript, revision, revisions };
       // The client's next command can run on another node, and must not overtake the messages.
       const confirmed = hasPublished ? publisher.confirm() : undefined;
@@ -209,10 +209,10 @@ export class TaskQueue {
     if (!hasNotRun) this.#parked.markReady(batch.names);
   }
 
-  /** Requeues a batch that had no effect, at the front. The first `singles` steps each get their own transaction. */
-  #requeue(batch: TaskBatch, singles: number): void {
+  /** Requeues a batch that had no effect, at the front. The first `individualRetries` steps each get their own transaction. */
+  #requeue(batch: TaskBatch, individualRetries: number): void {
     batch.release();
-    this.#singles += singles;
+    this.#individualRetries += individualRetries;
     this.#tasks = [...batch.tasks, ...this.#tasks];
     for (const { queued } of batch.taken) if (queued.task.stop?.isStopped) this.#stopWaiting(queued);
     this.#parked.markReady(batch.names);

@@ -25,7 +25,7 @@ function hasRun(result: JobResult | DcacheError): boolean {
 export class TaskRouter {
   readonly #server: () => RespServer;
   readonly #queue: TaskQueue;
-  readonly #peers: { readonly link: TaskLink; readonly sent: SentTasks } | undefined;
+  readonly #cluster: { readonly link: TaskLink; readonly sent: SentTasks } | undefined;
 
   /** `link` is undefined if there are no other nodes. */
   constructor(server: () => RespServer, link: TaskLink | undefined, clock: Clock) {
@@ -46,7 +46,7 @@ export class TaskRouter {
       sent.onLinkBroken();
       queue.releaseParked();
     };
-    this.#peers = { link, sent };
+    this.#cluster = { link, sent };
   }
 
   /**
@@ -65,7 +65,7 @@ export class TaskRouter {
       }
       const startMs = clock.monotonicMs();
       const mayPark = task.stop?.isStopped === false;
-      const leader = this.#peers?.link.leader ?? 'self';
+      const leader = this.#cluster?.link.leader ?? 'self';
       let result: JobResult | DcacheError = notRun;
       if (leader === 'other') result = await this.#send(task);
       else if (leader === 'self') result = await this.#queue.run(task);
@@ -74,7 +74,7 @@ export class TaskRouter {
       if (result.outcomes.length > 0 && !result.revision) await this.#server().relay.stream?.committedDelivered();
       if (hasRun(result)) return result;
       if (mayPark && clock.monotonicMs() - startMs > parkedMs) sinceMs = clock.monotonicMs();
-      await this.#peers?.link.waitForLeader(sinceMs);
+      await this.#cluster?.link.waitForLeader(sinceMs);
     }
   }
 
@@ -85,6 +85,6 @@ export class TaskRouter {
         const command = commandOf(args, this.#server());
         if (command.kind === 'read' || command.runsScript) remember!(keyNamesOf(command, args));
       }
-    return this.#peers!.sent.run(task);
+    return this.#cluster!.sent.run(task);
   }
 }

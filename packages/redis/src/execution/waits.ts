@@ -41,7 +41,7 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
   };
   const cancel = plan.timeoutMs > 0 ? clock.after(plan.timeoutMs, () => finish(nullArray)) : undefined;
   try {
-    const reply = await take(step, plan, stop, () => isGone);
+    const reply = await awaitItems(step, plan, stop, () => isGone);
     if (reply === nullArray) return emptyReply;
     if (!isGone || !plan.giveBack) {
       step.openReplyMemory().hold(bytesOf(reply));
@@ -60,8 +60,8 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
   }
 }
 
-/** Returns `nullArray` if the wait has ended without items. */
-async function take(step: Step, plan: WaitPlan, stop: TaskStop, isGone: () => boolean): Promise<RespReply> {
+/** Runs the command until it gets items. Returns `nullArray` if the wait ends first. */
+async function awaitItems(step: Step, plan: WaitPlan, stop: TaskStop, isGone: () => boolean): Promise<RespReply> {
   const { command, database, remember, owner } = step;
   const { server, writer } = owner.client;
   let { args } = step;
@@ -73,7 +73,7 @@ async function take(step: Step, plan: WaitPlan, stop: TaskStop, isGone: () => bo
           const entries = entriesOf(server, find);
           return [
             runRead({ command, args, database, remember }, entries, readWhole),
-            plan.fix?.(args, entries) ?? args,
+            plan.resolveArguments?.(args, entries) ?? args,
           ] as const;
         }),
       );

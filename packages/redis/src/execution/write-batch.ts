@@ -28,7 +28,7 @@ import { checkRefused } from '../syntax/arguments.js';
 import { isCausedByContent } from '../syntax/errors.js';
 import { entriesOf } from './entries.js';
 import { type ReadableEntries, readWhole, runRead } from './invoke.js';
-import { encodedRemoval } from './listing.js';
+import { encodeRemoval } from './listing.js';
 import { maxGroupedArguments, mayNeedTask, type Step } from './step.js';
 
 /** The replies to the reads of a batch need reserved memory beyond this size, in bytes. */
@@ -72,7 +72,7 @@ export class WriteBatch implements WriteReceiver {
     this.order = order;
     this.#onEnd = onEnd;
     this.#isPlain = steps.length === 1 && !first.members;
-    this.#command = this.#isPlain ? first.write! : this.#transaction();
+    this.#command = this.#isPlain ? first.write! : this.#buildTransaction();
     this.observe = this.#reads.length > 0 ? (...at) => this.#read(...at) : undefined;
   }
 
@@ -82,17 +82,17 @@ export class WriteBatch implements WriteReceiver {
     client.server.cache.submit(this.#command, this);
   }
 
-  #transaction(): Command {
+  #buildTransaction(): Command {
     const writes: TransactionWrite[] = [];
     const add = (step: Step): void => {
       const { write } = step;
       step.writeIndex = writes.length;
       if (step.isDone) return;
-      if (step.members) for (const one of step.members) add(one);
+      if (step.members) for (const member of step.members) add(member);
       else if (!write) this.#reads.push(step);
-      else if (write.type === CommandType.transaction) for (const one of write.writes) writes.push(one);
+      else if (write.type === CommandType.transaction) for (const nested of write.writes) writes.push(nested);
       else if (write.type !== CommandType.setMany) writes.push(write as TransactionWrite);
-      else for (const one of write.sets) writes.push({ type: CommandType.set, ...one });
+      else for (const set of write.sets) writes.push({ type: CommandType.set, ...set });
     };
     this.#steps.forEach(add);
     return {
@@ -139,7 +139,7 @@ export class WriteBatch implements WriteReceiver {
         checkRefused(reply);
         // A batch has no checks, so only a refusal can stop it.
         assert(reply.type === ReplyType.ok, 'unexpected reply to a write batch');
-        if (this.#steps.length === 1 && !evictsAll(first) && results.every(hasNoRoom)) checkRefused(results[0]!);
+        if (this.#steps.length === 1 && !canAlwaysEvict(first) && results.every(hasNoRoom)) checkRefused(results[0]!);
       } catch (error) {
         return this.reject(error);
       }
@@ -147,7 +147,7 @@ export class WriteBatch implements WriteReceiver {
       for (const step of this.#steps) endStep(step, results);
     }
     this.#endTracking?.(revisionsOf(this.#command, reply));
-    for (const step of this.#steps) returnValues(step);
+    for (const step of this.#steps) recycleValueBuffers(step);
     this.#onEnd(reply);
   }
 
@@ -160,7 +160,7 @@ export class WriteBatch implements WriteReceiver {
 }
 
 /** Whether a write always finds room, so that no transaction is refused as a whole. */
-export function evictsAll({ owner }: Step): boolean {
+export function canAlwaysEvict({ owner }: Step): boolean {
   return !canBeFull(owner.client.server.cache.eviction);
 }
 
@@ -169,7 +169,7 @@ export function evictsAll({ owner }: Step): boolean {
  * the store. It is not safe after a task: the overlay keeps the argument itself, so an unsent reply may still refer to
  * the buffer when another client's request overwrites it.
  */
-function returnValues({ write }: Step): void {
+function recycleValueBuffers({ write }: Step): void {
   if (write?.type === CommandType.set) returnTied(write.value);
   else if (write?.type === CommandType.setMany) for (const { value } of write.sets) returnTied(value);
 }
@@ -178,7 +178,7 @@ function endStep(step: Step, results: readonly Reply[]): void {
   const { members, write, writeIndex } = step;
   if (step.isDone) return;
   if (members) {
-    for (const one of members) endStep(one, results);
+    for (const member of members) endStep(member, results);
     step.end(members.map(({ reply }) => reply));
   } else if (write?.type === CommandType.transaction || write?.type === CommandType.setMany) {
     const own = results.slice(writeIndex, writeIndex + writeCount(write));
@@ -224,6 +224,6 @@ export async function writeAlone(step: Step): Promise<RespReply> {
   client.revision = Math.max(client.revision, reply.revision);
   const removal = command.removal?.(args);
   const encoded =
-    removal && encodedRemoval(removal, reply, client.writer.version, () => step.openReplyMemory().nextTurn());
+    removal && encodeRemoval(removal, reply, client.writer.version, () => step.openReplyMemory().nextTurn());
   return encoded ?? command.toReply(reply, args);
 }

@@ -25,7 +25,7 @@ export class Allowance implements Meter {
   #maxBytes = maxReadBytes;
   /** Copies that the request may still refer to. */
   #heldBytes = 0;
-  /** All copies. */
+  /** The total size of all copies, including those already released. */
   #totalBytes = 0;
   /**
    * Large collections not yet added to the limit. This is deferred, because deduplicating is slow and rarely needed.
@@ -74,7 +74,7 @@ export class Allowance implements Meter {
     this.#checkHeap(objectBytes + Math.max(0, bytes));
   }
 
-  /** Raises the limit for a small collection, which `name` ignores. Call at most once per key. */
+  /** Raises the limit for a small collection, which `noteCollection` ignores. Call at most once per key. */
   found(bytes: number): void {
     if (bytes < largeCollectionBytes) this.#maxBytes += 2 * bytes;
   }
@@ -98,7 +98,7 @@ export class Allowance implements Meter {
   /**
    * Records that the request uses a collection whose items take `bytes` to copy. A large collection raises the limit.
    */
-  name(key: Uint8Array, bytes: number): void {
+  noteCollection(key: Uint8Array, bytes: number): void {
     if (bytes < largeCollectionBytes) return;
     this.#uncountedCollections ??= [];
     this.#uncountedCollections.push([key, bytes]);
@@ -157,7 +157,7 @@ export function metered(find: Find): Find {
     const found = find(key);
     if (!found) return undefined;
     const { collection } = found;
-    if (collection) Allowance.current?.name(key, collection.bytes + collection.size * objectBytes);
+    if (collection) Allowance.current?.noteCollection(key, collection.bytes + collection.size * objectBytes);
     else Allowance.current?.copy(eagerBytes(found));
     return found;
   };

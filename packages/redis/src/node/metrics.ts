@@ -24,9 +24,10 @@ export interface Metrics {
     about: { id?: number | undefined; key?: Uint8Array | undefined; error?: DcacheError | undefined; turnMs?: number },
     endMs?: number,
   ): void;
+  /** Records `count` successful requests that ran as a group. */
   doneTogether(series: Series, startMs: number, count: number, key: Uint8Array): void;
   failed(protocol: string, code: ErrorCode | 'unknown-command'): void;
-  /** Call it with the message of an error that a client gets. */
+  /** Records the message of an error that was sent to a client. */
   noteError(protocol: string, message: string): void;
   observeRead(isHit: boolean): void;
 }

@@ -8,12 +8,13 @@ export interface RespRelay {
   ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]>;
   /** Test server only: resolves once the other nodes have all earlier messages. Undefined without other nodes. */
   confirm?(): Promise<unknown> | undefined;
-  /** `from` is the id of the sender among the `links`. */
+  /** Handles a message from another node. `from` is the sender's ID in `links`. */
   onMessage: (message: RelayMessage, from?: number) => void;
-  onQuestion: (parts: readonly Uint8Array[], from?: number) => readonly Uint8Array[];
-  /** Undefined if the nodes have no connections to each other. */
+  /** Handles a query from another node and returns the reply. */
+  onQuery: (parts: readonly Uint8Array[], from?: number) => readonly Uint8Array[];
+  /** Addresses individual nodes. Undefined if the nodes have no direct connections. */
   readonly links?: RelayLinks;
-  /** Undefined if the nodes have no leader. */
+  /** The ordered pub/sub stream. Undefined in deployments that never elect a leader. */
   readonly stream?: RespStream | undefined;
 }
 

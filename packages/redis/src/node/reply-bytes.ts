@@ -32,6 +32,6 @@ export function bytesOf(reply: RespReply): number {
 
 function sumOf(replies: readonly RespReply[]): number {
   let bytes = overheadBytes;
-  for (const one of replies) bytes += bytesOf(one);
+  for (const reply of replies) bytes += bytesOf(reply);
   return bytes;
 }

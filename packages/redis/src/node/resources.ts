@@ -16,11 +16,11 @@ export interface Resources {
   };
   /** The share of a connection in `answers`. */
   responseShareOf(socket: Socket): Share;
-  createReservation(share: Share): ReplyRoom;
+  createReservation(share: Share): ReplyReservation;
 }
 
 /** The memory of one reply. Sizes are in bytes. */
-export interface ReplyRoom {
+export interface ReplyReservation {
   /** Reserves memory. Returns false if there is too little. */
   fits(bytes: number): boolean;
   /** Reserves memory for a reply that exists already. */
@@ -30,7 +30,7 @@ export interface ReplyRoom {
    * it is retried later.
    */
   read<Result>(read: (admit: (bytes: number) => void) => Promise<Result>): Promise<Result>;
-  /** Call it first in a `read` that can take milliseconds. */
+  /** Defers the read if this turn's time slice is used up. Call at the start of a `read` that may be slow. */
   begin(): void;
   /** Continues in a later turn of the event loop. Rejects if the client has disconnected. */
   nextTurn(bytes?: number): Promise<void>;

@@ -20,18 +20,18 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 import { hasExpired } from '@dcache/store';
-import { changeOf, put } from '../command/collections.js';
+import { collectionUpdate, put } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand, WriteCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { largeChangeBytes } from '../execution/step.js';
 import { Allowance } from '../node/allowance.js';
-import { hasShortSizes } from '../shared/encodings.js';
+import { hasShortBacklen } from '../shared/encodings.js';
 import { checkRefused, ifValid, integer, syntaxError, word } from '../syntax/arguments.js';
 import { never } from '../syntax/expiry-arguments.js';
 import { Stream } from '../types/stream-data.js';
 import { setCommand, updateCommand } from '../types/strings.js';
 import { dumpCollection, dumpString } from './payload.js';
-import { fill } from './streams.js';
+import { loadDumpedStream } from './streams.js';
 
 interface RestoreOptions {
   readonly replaces: boolean;
@@ -43,7 +43,7 @@ interface RestoreOptions {
 /** The first byte of a dumped string. */
 const stringType = 0;
 
-function optionsOf(args: Arguments): RestoreOptions {
+function parseOptions(args: Arguments): RestoreOptions {
   const words = new Set<string>();
   for (let at = 4; at < args.length; at++) {
     const option = word(args[at]);
@@ -64,14 +64,14 @@ function optionsOf(args: Arguments): RestoreOptions {
   return { replaces: words.has('REPLACE'), ttlMs, isAbsolute: words.has('ABSTTL') };
 }
 
-const busyKey = (): RespError => new RespError('BUSYKEY Target key name already exists.');
+const busyKeyError = (): RespError => new RespError('BUSYKEY Target key name already exists.');
 
 function restore(args: Arguments, entries: Entries): RespReply {
   const [, key, , payload] = args;
-  const { replaces, ttlMs, isAbsolute } = optionsOf(args);
+  const { replaces, ttlMs, isAbsolute } = parseOptions(args);
   const expiresAtMs = ttlMs === 0 || isAbsolute ? ttlMs : Math.min(entries.nowMs + ttlMs, Number.MAX_SAFE_INTEGER);
   const exists = entries.find(key!) !== undefined;
-  if (exists && !replaces) throw busyKey();
+  if (exists && !replaces) throw busyKeyError();
   const dumped = parsePayload(payload!);
   if (!hasExpired(expiresAtMs, entries.nowMs)) write(entries, key!, dumped, expiresAtMs);
   else if (exists) entries.apply({ type: CommandType.delete, key: key! });
@@ -103,10 +103,10 @@ function write(entries: Entries, key: Uint8Array, dumped: Dumped, expiresAtMs: n
 
 function restoreItemsCommand(key: Uint8Array, dumped: Exclude<Dumped, { readonly value: unknown }>): UpdateCommand {
   if ('items' in dumped)
-    return changeOf(key, dumped.collection, 'restore', restoring(dumped.collection, dumped.items), { replaces: true });
+    return collectionUpdate(key, dumped.collection, 'restore', restoring(dumped.collection, dumped.items), { replaces: true });
   const stream = new Stream(undefined);
-  fill(stream, dumped.stream);
-  return changeOf(key, CollectionType.stream, 'restore', put(stream.newItems), { replaces: true });
+  loadDumpedStream(stream, dumped.stream);
+  return collectionUpdate(key, CollectionType.stream, 'restore', put(stream.newItems), { replaces: true });
 }
 
 function expiryCommand(key: Uint8Array, expiry: Expiry): UpdateCommand {
@@ -124,20 +124,20 @@ function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
     const dumped = parsePayload(payload);
     return 'value' in dumped ? undefined : restoreItemsCommand(key, dumped);
   };
-  const options = ifValid(() => optionsOf(args));
+  const options = ifValid(() => parseOptions(args));
   const restoreItems = options && ifValid(() => new Allowance().run(read));
   if (!restoreItems) return undefined;
   const { replaces, ttlMs: ms, isAbsolute } = options;
-  const timed = ms === 0 ? [] : [expiryCommand(key, isAbsolute ? atTime(ms) : { type: ExpiryType.after, ms })];
+  const expiryWrites = ms === 0 ? [] : [expiryCommand(key, isAbsolute ? atTime(ms) : { type: ExpiryType.after, ms })];
   return {
     toCommand: (_, { nowMs }) => ({
       type: CommandType.transaction,
       checks: replaces ? [] : [{ key, condition: ifAbsent }],
-      writes: isAbsolute && hasExpired(ms, nowMs) ? [{ type: CommandType.delete, key }] : [restoreItems, ...timed],
+      writes: isAbsolute && hasExpired(ms, nowMs) ? [{ type: CommandType.delete, key }] : [restoreItems, ...expiryWrites],
       atomic: atomically,
     }),
     toReply: (reply) => {
-      if (reply!.type === ReplyType.preconditionFailed) throw busyKey();
+      if (reply!.type === ReplyType.preconditionFailed) throw busyKeyError();
       checkRefused(reply!.results?.[0] ?? reply!);
       return ok;
     },
@@ -157,7 +157,7 @@ export const dumpCommands: readonly RespCommand[] = define('generic', [
     read: ([, key], { find, server }) => {
       const found = find(key!);
       return found?.collection
-        ? finish(dumpCollection(found.collection, hasShortSizes(server.encodingLimits)))
+        ? finish(dumpCollection(found.collection, hasShortBacklen(server.encodingLimits)))
         : found && dumpString(found.value);
     },
     combine: ([, key], { find, server }) => {
@@ -165,7 +165,7 @@ export const dumpCommands: readonly RespCommand[] = define('generic', [
       if (!found) return undefined;
       return {
         collections: [found],
-        toSteps: ([collection]) => dumpCollection(collection!, hasShortSizes(server.encodingLimits)),
+        toSteps: ([collection]) => dumpCollection(collection!, hasShortBacklen(server.encodingLimits)),
       };
     },
   },

@@ -33,7 +33,7 @@ export interface FileContent {
   /** Log time. */
   readonly nowMs: number;
   /** Whether streams are for Redis 8.8 and Valkey 9.1. Default: for Redis 7. */
-  readonly hasShortSizes?: boolean;
+  readonly hasShortBacklen?: boolean;
 }
 
 /** Generates an RDB file in chunks that are each quick to produce. A chunk may be empty. */
@@ -42,7 +42,7 @@ export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
   let parts: Uint8Array[] = [];
   let bytes = 0;
   let work = 0;
-  const take = (): Uint8Array => {
+  const finishChunk = (): Uint8Array => {
     const chunk = concatBytes(parts);
     checksum = crc64(chunk, checksum);
     parts = [];
@@ -58,11 +58,11 @@ export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
         const part = whole.length <= chunkBytes ? whole : whole.subarray(at, at + chunkBytes);
         parts.push(part);
         bytes += part.length;
-        if (bytes >= chunkBytes || ++work >= chunkParts) yield take();
+        if (bytes >= chunkBytes || ++work >= chunkParts) yield finishChunk();
       }
-    if (work >= chunkParts) yield take();
+    if (work >= chunkParts) yield finishChunk();
   }
-  yield take();
+  yield finishChunk();
   yield littleEndian(checksum);
 }
 
@@ -70,7 +70,7 @@ function* stepsOf({
   libraries,
   entries,
   nowMs,
-  hasShortSizes = false,
+  hasShortBacklen = false,
 }: FileContent): Generator<readonly Uint8Array[], void> {
   yield [utf8(`REDIS${String(entries.hasExpiringFields ? fieldsVersion : defaultRdbVersion).padStart(4, '0')}`)];
   yield [Uint8Array.of(FileMark.about), ...stringParts(utf8('redis-ver')), ...stringParts(utf8(redisVersion))];
@@ -86,7 +86,7 @@ function* stepsOf({
     selected = database;
     if (expiresAtMs !== 0) head.push(Uint8Array.of(FileMark.expiry), littleEndian(BigInt(expiresAtMs)));
     yield [...head, typeByte(collection), ...stringParts(keyWithoutDatabase(key))];
-    if (collection) yield* collectionParts(collection, hasShortSizes);
+    if (collection) yield* collectionParts(collection, hasShortBacklen);
     else yield stringParts(hasTypePrefix(flags) ? splitTyped(value).value : value);
   }
   yield [Uint8Array.of(FileMark.end)];

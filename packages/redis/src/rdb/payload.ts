@@ -43,9 +43,9 @@ export function dumpString(value: Uint8Array): Uint8Array {
 }
 
 /** Encodes a collection as a DUMP payload, yielding so that other clients can be served. */
-export function* dumpCollection(collection: Collection, hasShortSizes = false): Generator<undefined, Uint8Array> {
+export function* dumpCollection(collection: Collection, hasShortBacklen = false): Generator<undefined, Uint8Array> {
   const all: Uint8Array[] = [typeByte(collection)];
-  for (const parts of collectionParts(collection, hasShortSizes)) {
+  for (const parts of collectionParts(collection, hasShortBacklen)) {
     for (const part of parts) all.push(part);
     yield;
   }
@@ -66,11 +66,11 @@ const stepBytes = 262_144;
 /** Encodes a collection's body, which follows its type byte, in steps. A step may be empty. */
 export function* collectionParts(
   collection: Collection,
-  hasShortSizes: boolean,
+  hasShortBacklen: boolean,
 ): Generator<readonly Uint8Array[], void> {
   const { type, size, expiring, firstExpiryMs: firstMs } = collection;
   if (type === CollectionType.stream) {
-    const steps = dumpStream(new Stream(collection), hasShortSizes);
+    const steps = dumpStream(new Stream(collection), hasShortBacklen);
     for (let step = steps.next(); ; step = steps.next()) {
       yield step.value ?? [];
       if (step.done) return;

@@ -28,23 +28,23 @@ function rawId(id: StreamId): Uint8Array {
 }
 
 /** Encodes a stream, yielding so that other clients can be served. */
-export function* dumpStream(stream: Stream, hasShortSizes: boolean): Generator<undefined, readonly Uint8Array[]> {
+export function* dumpStream(stream: Stream, hasShortBacklen: boolean): Generator<undefined, readonly Uint8Array[]> {
   const nodes: Uint8Array[] = [];
   const next = (from: StreamId): readonly StreamEntry[] =>
     withTemporaryMemory(() => stream.entries(from, lastId, { maxCount: nodeEntries }));
   for (let read = next(0n); read.length > 0; read = nextPage(read, next))
     for (let at = 0; at < read.length; ) {
-      const entries = takeUpToBytes(read.slice(at), nodeBytes);
-      const node = nodeOf(entries, hasShortSizes);
+      const entries = leadingEntries(read.slice(at), nodeBytes);
+      const node = encodeNode(entries, hasShortBacklen);
       spend(node.length);
       nodes.push(...stringParts(rawId(entries[0]!.id)), ...stringParts(node));
       at += entries.length;
       yield;
     }
-  const { about, length, groups } = stream;
+  const { metadata, length, groups } = stream;
   const [first] = stream.entries(0n, lastId, { maxCount: 1 });
-  const ids = [about.lastId, first?.id ?? 0n, about.highestDeletedId].flatMap(idParts);
-  const parts = [lengthBytes(nodes.length / 4), ...nodes, lengthBytes(length), ...ids, lengthBytes(about.added)];
+  const ids = [metadata.lastId, first?.id ?? 0n, metadata.highestDeletedId].flatMap(idParts);
+  const parts = [lengthBytes(nodes.length / 4), ...nodes, lengthBytes(length), ...ids, lengthBytes(metadata.added)];
   const all: (readonly Uint8Array[])[] = [parts, [lengthBytes(groups.length)]];
   for (const group of groups) all.push(yield* groupParts(stream, group));
   return all.flat();
@@ -60,7 +60,7 @@ function nextPage<Element extends { readonly id: StreamId }>(
 }
 
 /** Returns the leading entries that fit in `maxBytes`, but always at least one. */
-function takeUpToBytes(entries: readonly StreamEntry[], maxBytes: number): readonly StreamEntry[] {
+function leadingEntries(entries: readonly StreamEntry[], maxBytes: number): readonly StreamEntry[] {
   let bytes = 0;
   const end = entries.findIndex(({ fields }, at) => {
     bytes += fields.reduce((sum, field) => sum + field.length, 0);
@@ -69,19 +69,19 @@ function takeUpToBytes(entries: readonly StreamEntry[], maxBytes: number): reado
   return end === -1 ? entries : entries.slice(0, end);
 }
 
-function nodeOf(entries: readonly StreamEntry[], hasShortSizes: boolean): Uint8Array {
+function encodeNode(entries: readonly StreamEntry[], hasShortBacklen: boolean): Uint8Array {
   const { id: first, fields: firstFields } = entries[0]!;
   const names = firstFields.filter((_, at) => at % 2 === 0);
   const elements: (Uint8Array | bigint)[] = [BigInt(entries.length), 0n, BigInt(names.length), ...names, 0n];
   for (const { id, fields } of entries) {
-    const isSame =
+    const hasSameFields =
       fields.length === firstFields.length && names.every((name, at) => Buffer.compare(name, fields[2 * at]!) === 0);
     const difference = [msOf(id) - msOf(first), BigInt.asIntN(64, sequenceOf(id) - sequenceOf(first))];
-    const own = isSame ? fields.filter((_, at) => at % 2 === 1) : [BigInt(fields.length / 2), ...fields];
-    for (const one of [isSame ? BigInt(sameFields) : 0n, ...difference, ...own, BigInt(own.length + 3)])
-      elements.push(one);
+    const own = hasSameFields ? fields.filter((_, at) => at % 2 === 1) : [BigInt(fields.length / 2), ...fields];
+    for (const element of [hasSameFields ? BigInt(sameFields) : 0n, ...difference, ...own, BigInt(own.length + 3)])
+      elements.push(element);
   }
-  return packed(elements, hasShortSizes);
+  return packed(elements, hasShortBacklen);
 }
 
 function* groupParts(stream: Stream, group: Group): Generator<undefined, readonly Uint8Array[]> {
@@ -108,13 +108,13 @@ function* groupParts(stream: Stream, group: Group): Generator<undefined, readonl
 }
 
 /** Loads a dump's entries and groups into an empty stream. */
-export function fill(stream: Stream, { about, entries, groups }: DumpedStream): void {
-  stream.about = { ...about, nextGroup: groups.length + 1 };
+export function loadDumpedStream(stream: Stream, { about, entries, groups }: DumpedStream): void {
+  stream.metadata = { ...about, nextGroup: groups.length + 1 };
   for (const { id, fields } of entries) stream.putEntry(id, fields);
   for (const [at, { pending, consumers, ...group }] of groups.entries()) {
     const numbered = { ...group, number: at + 1 };
     stream.putGroup(numbered);
-    for (const one of consumers) stream.putConsumer(numbered, one);
-    for (const one of pending) stream.putPending(numbered, one);
+    for (const consumer of consumers) stream.putConsumer(numbered, consumer);
+    for (const entry of pending) stream.putPending(numbered, entry);
   }
 }

@@ -5,22 +5,22 @@ import { commands } from '../connection/table.js';
 export type Words = readonly string[];
 
 const needsConnection = 'it changes connection state, which HTTP does not keep; use a Redis client';
-const because = (reason: string, names: string) => names.split(' ').map((name) => [name, reason] as const);
+const withReason = (reason: string, names: string) => names.split(' ').map((name) => [name, reason] as const);
 
 /** Why each unsupported command is rejected. These need a connection, or do not have exactly one reply. */
-const reasons: ReadonlyMap<string, string> = new Map([
-  ...because('send the commands of a transaction to /-/redis/multi-exec', 'multi exec discard'),
-  ...because('use a script, or a Redis client', 'watch unwatch'),
-  ...because('specify the database in the path, such as /-/redis/3', 'select'),
-  ...because('send the token in the header Authorization: Bearer TOKEN', 'auth'),
-  ...because('subscribe with a path, such as /-/redis/subscribe/CHANNEL', 'subscribe psubscribe ssubscribe'),
-  ...because('a subscription ends with its request', 'unsubscribe punsubscribe sunsubscribe'),
-  ...because('request the path /-/redis/monitor', 'monitor'),
-  ...because('it blocks; use a Redis client', 'wait waitaof'),
-  ...because(needsConnection, 'hello quit reset sync psync replconf asking readonly readwrite script|debug'),
-  ...because(needsConnection, 'client|reply client|tracking client|caching client|setname'),
+const rejectionReasons: ReadonlyMap<string, string> = new Map([
+  ...withReason('send the commands of a transaction to /-/redis/multi-exec', 'multi exec discard'),
+  ...withReason('use a script, or a Redis client', 'watch unwatch'),
+  ...withReason('specify the database in the path, such as /-/redis/3', 'select'),
+  ...withReason('send the token in the header Authorization: Bearer TOKEN', 'auth'),
+  ...withReason('subscribe with a path, such as /-/redis/subscribe/CHANNEL', 'subscribe psubscribe ssubscribe'),
+  ...withReason('a subscription ends with its request', 'unsubscribe punsubscribe sunsubscribe'),
+  ...withReason('request the path /-/redis/monitor', 'monitor'),
+  ...withReason('it blocks; use a Redis client', 'wait waitaof'),
+  ...withReason(needsConnection, 'hello quit reset sync psync replconf asking readonly readwrite script|debug'),
+  ...withReason(needsConnection, 'client|reply client|tracking client|caching client|setname'),
   // These words would make the Redis connection close, because it treats them as an HTTP request.
-  ...because('there is no such command', 'post host:'),
+  ...withReason('there is no such command', 'post host:'),
 ]);
 
 function lowerCase(word: string | undefined): string {
@@ -28,7 +28,7 @@ function lowerCase(word: string | undefined): string {
 }
 
 /** Whether the options of XREAD or XREADGROUP contain BLOCK. */
-function blocks(words: Words): boolean {
+function hasBlockOption(words: Words): boolean {
   for (let at = 1; at < words.length; at++) {
     const option = lowerCase(words[at]);
     if (option === 'block' || option === 'streams') return option === 'block';
@@ -42,11 +42,11 @@ function refusalOf(words: Words): string | undefined {
   if (words.length === 0) return 'ERR the command is empty';
   const name = lowerCase(words[0]);
   const refused = (shown: string, reason: string): string => `ERR '${shown}' does not work over HTTP: ${reason}`;
-  for (const one of [name, `${name}|${lowerCase(words[1])}`])
-    if (reasons.has(one)) return refused(one, reasons.get(one)!);
+  for (const fullName of [name, `${name}|${lowerCase(words[1])}`])
+    if (rejectionReasons.has(fullName)) return refused(fullName, rejectionReasons.get(fullName)!);
   if (!commands.get(name)?.canWait) return undefined;
   if (!name.startsWith('xread')) return refused(name, 'it blocks; use the non-blocking variant, or a Redis client');
-  return blocks(words) ? refused(name, 'it blocks; omit BLOCK, or use a Redis client') : undefined;
+  return hasBlockOption(words) ? refused(name, 'it blocks; omit BLOCK, or use a Redis client') : undefined;
 }
 
 /** A command in RESP, with one character for each byte. */
@@ -54,7 +54,7 @@ export function encodeCommand(words: Words): string {
   return `*${words.length}\r\n${encodeWords(words)}`;
 }
 
-/** `join` creates one flat string. With `+`, all pieces would stay in the heap until the whole text is read. */
+/** Encodes words as bulk strings. Uses `join` for a flat string, because `+` would keep every piece on the heap. */
 function encodeWords(words: Words): string {
   return words.map((word) => `$${word.length}\r\n${word}\r\n`).join('');
 }

@@ -29,7 +29,7 @@ export class JsonFormat implements Format {
   error: string | undefined;
   isDone = false;
   readonly #batch: Pick<RestBatch, 'count' | 'refusals'>;
-  readonly #isMany: boolean;
+  readonly #isBatch: boolean;
   readonly #isBase64: boolean;
   readonly #decoder: StringDecoder;
   /** The last character of each open element; empty if it needs none. */
@@ -37,12 +37,12 @@ export class JsonFormat implements Format {
   #isFirst = true;
   #results = 0;
 
-  constructor(batch: Pick<RestBatch, 'count' | 'refusals'>, isMany: boolean, isBase64: boolean) {
+  constructor(batch: Pick<RestBatch, 'count' | 'refusals'>, isBatch: boolean, isBase64: boolean) {
     this.#batch = batch;
-    this.#isMany = isMany;
+    this.#isBatch = isBatch;
     this.#isBase64 = isBase64;
     this.#decoder = new StringDecoder(isBase64 ? 'base64' : 'utf8');
-    if (isMany) this.text = '[';
+    if (isBatch) this.text = '[';
     this.#skipRefused();
   }
 
@@ -56,7 +56,7 @@ export class JsonFormat implements Format {
     if (depth === 0) this.text += '{"result":';
     let closer = '';
     if (kind === ':') this.text += line;
-    else if (kind === '+') this.text += this.#status(line, depth);
+    else if (kind === '+') this.text += this.#encodeStatus(line, depth);
     else if (line === '-1') this.text += 'null';
     else {
       this.text += kind === '*' ? '[' : '"';
@@ -81,13 +81,13 @@ export class JsonFormat implements Format {
   }
 
   /** Encodes a status reply. In base64 mode, clients decode every string except a top-level OK. */
-  #status(line: string, depth: number): string {
+  #encodeStatus(line: string, depth: number): string {
     const isPlain = !this.#isBase64 || (line === 'OK' && depth === 0);
     return JSON.stringify(Buffer.from(line, 'latin1').toString(isPlain ? 'utf8' : 'base64'));
   }
 
   #addError(error: string, depth: number): void {
-    if (depth === 0 && !this.#isMany) this.error = error;
+    if (depth === 0 && !this.#isBatch) this.error = error;
     else this.text += JSON.stringify({ error });
   }
 
@@ -99,7 +99,7 @@ export class JsonFormat implements Format {
       this.#addError(refusals.get(this.#results)!, 0);
     }
     this.isDone = this.#results === count;
-    if (this.isDone) this.text += this.#isMany ? ']\n' : '\n';
+    if (this.isDone) this.text += this.#isBatch ? ']\n' : '\n';
   }
 }
 
@@ -175,7 +175,7 @@ export class EventFormat implements Format {
   readonly encoding = 'latin1';
   text = '';
   error: string | undefined;
-  readonly takesStatusParts = true;
+  readonly acceptsStatusParts = true;
   /** Whether `text` ends within an event. */
   isInEvent = false;
   /** The last byte of the current element, or 0. */

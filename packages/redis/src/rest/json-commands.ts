@@ -17,12 +17,12 @@ const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false/y;
  *
  * `JSON.parse` would round integers of 64 bits, and would block the node while it builds megabytes of nested arrays.
  */
-export function* readCommands(body: Buffer, isMany: boolean, onCommand: (words: Words) => Steps<void>): Steps<void> {
-  const json = new JsonText(body.toString('latin1'), isMany);
+export function* readCommands(body: Buffer, isBatch: boolean, onCommand: (words: Words) => Steps<void>): Steps<void> {
+  const json = new JsonTokenizer(body.toString('latin1'), isBatch);
   let commands = 0;
   let allWords = 0;
   let pauseAt = stepBytes;
-  for (let hasCommand = !isMany || json.openArray(); hasCommand; hasCommand = isMany && json.nextElement()) {
+  for (let hasCommand = !isBatch || json.openArray(); hasCommand; hasCommand = isBatch && json.nextElement()) {
     if (++commands > maxCommands) throw tooMany(maxCommands, 'commands');
     const words: string[] = [];
     for (let hasWord = json.openArray(); hasWord; hasWord = json.nextElement()) {
@@ -68,7 +68,7 @@ function putCharacter(bytes: Uint8Array, at: number, code: number): number {
 }
 
 /** Replaces the escapes, and keeps all other bytes, even if they are not UTF-8. Undefined if an escape is invalid. */
-function unescaped(word: string): string | undefined {
+function decodeEscapes(word: string): string | undefined {
   const bytes = Buffer.from(word, 'latin1');
   let end = 0;
   for (let at = 0; at < bytes.length; ) {
@@ -89,19 +89,19 @@ function unescaped(word: string): string | undefined {
 }
 
 /** A JSON tokenizer over a Latin-1 string. */
-class JsonText {
+class JsonTokenizer {
   readonly #text: string;
-  readonly #isMany: boolean;
+  readonly #isBatch: boolean;
   at = 0;
 
-  constructor(text: string, isMany: boolean) {
+  constructor(text: string, isBatch: boolean) {
     this.#text = text;
-    this.#isMany = isMany;
+    this.#isBatch = isBatch;
   }
 
   /** Consumes `[`. If the array is empty, also consumes `]` and returns false. */
   openArray(): boolean {
-    if (!this.#consume('[')) throw this.#expected('[');
+    if (!this.#consume('[')) throw this.#syntaxError('[');
     return !this.#consume(']');
   }
 
@@ -109,35 +109,35 @@ class JsonText {
   nextElement(): boolean {
     if (this.#consume(',')) return true;
     if (this.#consume(']')) return false;
-    throw this.#expected('a comma or ]');
+    throw this.#syntaxError('a comma or ]');
   }
 
   word(): string {
-    if (this.#consume('"')) return this.#string();
+    if (this.#consume('"')) return this.#readString();
     literal.lastIndex = this.at;
     const found = literal.exec(this.#text)?.[0];
-    if (found === undefined) throw this.#expected('a string, a number or a boolean');
+    if (found === undefined) throw this.#syntaxError('a string, a number or a boolean');
     this.at += found.length;
     return found;
   }
 
   end(): void {
     this.#skipSpace();
-    if (this.at < this.#text.length) throw this.#expected('the end');
+    if (this.at < this.#text.length) throw this.#syntaxError('the end');
   }
 
-  #string(): string {
+  #readString(): string {
     const text = this.#text;
     let isEscaped = false;
     let end = this.at;
     for (; text.charCodeAt(end) !== 0x22; end++) {
-      if (end >= text.length) throw this.#expected('a terminated string');
+      if (end >= text.length) throw this.#syntaxError('a terminated string');
       if (text.charCodeAt(end) !== 0x5c) continue;
       isEscaped = true;
       end++;
     }
-    const word = isEscaped ? unescaped(text.slice(this.at, end)) : text.slice(this.at, end);
-    if (word === undefined) throw this.#expected('a string with valid escapes');
+    const word = isEscaped ? decodeEscapes(text.slice(this.at, end)) : text.slice(this.at, end);
+    if (word === undefined) throw this.#syntaxError('a string with valid escapes');
     this.at = end + 1;
     return word;
   }
@@ -155,8 +155,8 @@ class JsonText {
     if (space.test(this.#text)) this.at = space.lastIndex;
   }
 
-  #expected(what: string): DcacheError {
-    const form = this.#isMany ? 'commands, such as [["SET","a",1],["GET","a"]]' : 'a command, such as ["SET","a",1]';
+  #syntaxError(what: string): DcacheError {
+    const form = this.#isBatch ? 'commands, such as [["SET","a",1],["GET","a"]]' : 'a command, such as ["SET","a",1]';
     return new DcacheError(
       'bad-argument',
       `expected ${what} at byte ${this.at} of the body, so nothing was done; send a JSON array with ${form}`,

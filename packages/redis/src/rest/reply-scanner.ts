@@ -5,12 +5,12 @@ export interface ReplyVisitor {
   /** The next bytes of a bulk string. */
   part(bytes: Buffer): void;
   /** Whether a long status goes to `part`, like a bulk string. MONITOR lines can be very long. */
-  readonly takesStatusParts?: boolean;
+  readonly acceptsStatusParts?: boolean;
   /** Called when the innermost open element ends. */
   close(depth: number): void;
 }
 
-const longLine = 1_024;
+const longLineBytes = 1_024;
 
 /**
  * Reads RESP2 from chunks of any size. It keeps only an incomplete line, so a reply of any size needs little memory.
@@ -18,7 +18,7 @@ const longLine = 1_024;
 export class ReplyScanner {
   readonly #visitor: ReplyVisitor;
   /** For each open array, the number of elements that have not ended. */
-  readonly #missing: number[] = [];
+  readonly #remainingElements: number[] = [];
   #line = '';
   /** The rest of a bulk string, including its line break. */
   #bulkBytes = 0;
@@ -30,11 +30,11 @@ export class ReplyScanner {
 
   push(chunk: Buffer): void {
     for (let at = 0; at < chunk.length; )
-      if (this.#isInStatus) at = this.#status(chunk, at);
-      else at = this.#bulkBytes > 0 ? this.#bulk(chunk, at) : this.#head(chunk, at);
+      if (this.#isInStatus) at = this.#scanStatus(chunk, at);
+      else at = this.#bulkBytes > 0 ? this.#scanBulk(chunk, at) : this.#scanLine(chunk, at);
   }
 
-  #status(chunk: Buffer, at: number): number {
+  #scanStatus(chunk: Buffer, at: number): number {
     const end = chunk.indexOf(0x0d, at);
     this.#visitor.part(chunk.subarray(at, end === -1 ? chunk.length : end));
     if (end === -1) return chunk.length;
@@ -43,7 +43,7 @@ export class ReplyScanner {
     return end;
   }
 
-  #bulk(chunk: Buffer, at: number): number {
+  #scanBulk(chunk: Buffer, at: number): number {
     const end = Math.min(chunk.length, at + this.#bulkBytes);
     const contentEnd = Math.min(end, at + this.#bulkBytes - 2);
     if (contentEnd > at) this.#visitor.part(chunk.subarray(at, contentEnd));
@@ -52,15 +52,15 @@ export class ReplyScanner {
     return end;
   }
 
-  #head(chunk: Buffer, at: number): number {
+  #scanLine(chunk: Buffer, at: number): number {
     const end = chunk.indexOf(0x0a, at);
     this.#line += chunk.toString('latin1', at, end === -1 ? chunk.length : end);
     if (end === -1) {
-      if (this.#visitor.takesStatusParts && this.#line.length > longLine && this.#line[0] === '+') {
+      if (this.#visitor.acceptsStatusParts && this.#line.length > longLineBytes && this.#line[0] === '+') {
         const partialLine = Buffer.from(this.#line, 'latin1');
         this.#line = '';
         this.#isInStatus = true;
-        this.#visitor.open('$', '', this.#missing.length);
+        this.#visitor.open('$', '', this.#remainingElements.length);
         this.push(partialLine.subarray(1));
       }
       return chunk.length;
@@ -68,19 +68,19 @@ export class ReplyScanner {
     const kind = this.#line[0]!;
     const line = this.#line.slice(1, -1);
     this.#line = '';
-    this.#visitor.open(kind, line, this.#missing.length);
+    this.#visitor.open(kind, line, this.#remainingElements.length);
     if (kind === '$' && line !== '-1') this.#bulkBytes = Number(line) + 2;
-    else if (kind === '*' && Number(line) > 0) this.#missing.push(Number(line));
+    else if (kind === '*' && Number(line) > 0) this.#remainingElements.push(Number(line));
     else this.#close();
     return end + 1;
   }
 
   #close(): void {
-    const missing = this.#missing;
-    this.#visitor.close(missing.length);
-    while (missing.length > 0 && --missing[missing.length - 1]! === 0) {
-      missing.pop();
-      this.#visitor.close(missing.length);
+    const remaining = this.#remainingElements;
+    this.#visitor.close(remaining.length);
+    while (remaining.length > 0 && --remaining[remaining.length - 1]! === 0) {
+      remaining.pop();
+      this.#visitor.close(remaining.length);
     }
   }
 }

@@ -1,6 +1,6 @@
 import { RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, RespCommand } from '../command/command.js';
-import { rightOf } from '../command/rights.js';
+import { requiredPermission } from '../command/permissions.js';
 import type { CommandTable } from '../syntax/command-table.js';
 
 /**
@@ -11,5 +11,5 @@ export function mayCall(args: Arguments, isReadOnly: boolean, commands: CommandT
   if (args.length === 0) return new RespError('ERR Please specify at least one argument for this redis lib call');
   const command = commands.named(args[0]!);
   if (!command) return new RespError('ERR Invalid command passed to redis.acl_check_cmd()');
-  return !isReadOnly || rightOf(command, args) !== 'write';
+  return !isReadOnly || requiredPermission(command, args) !== 'write';
 }

@@ -1,13 +1,13 @@
 import { ok, RelayTopic, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { readOnlySubcommands } from '../command/rights.js';
+import { readOnlySubcommands } from '../command/permissions.js';
 import { ownerOf, share, storeScript, waitUntilShared } from '../execution/script-sharing.js';
 import { writers } from '../shared/script-cache.js';
 import { parseShebang, type Script } from '../shared/scripts.js';
 import { textOf, word } from '../syntax/arguments.js';
 import { setDebugMode } from './debug/mode.js';
-import { evaluate, keyCount, permissions, type ScriptEntries, type Table } from './evaluate.js';
+import { evaluate, parseKeyCount, permissionsFromFlags, type ScriptEntries, type Table } from './evaluate.js';
 
 /** EVAL and EVALSHA. They differ in how they identify the script. */
 function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: Table): Definition {
@@ -35,10 +35,10 @@ function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: Table)
   };
   const run = (args: Arguments, entries: ScriptEntries, database: number): RespReply => {
     // As in Redis, a digest of a wrong length is reported first.
-    const end = name === 'evalsha' && args[1]!.length !== 40 ? 3 : 3 + keyCount(args);
+    const end = name === 'evalsha' && args[1]!.length !== 40 ? 3 : 3 + parseKeyCount(args);
     const source = find(args, entries);
     const { flags } = source;
-    const allowed = flags ? permissions(flags, isReadOnly) : { isReadOnly, mayExceed: false };
+    const allowed = flags ? permissionsFromFlags(flags, isReadOnly) : { isReadOnly, mayExceed: false };
     return evaluate({ source, keys: args.slice(3, end), args: args.slice(end), allowed }, entries, database, table);
   };
   const declaresNoWrites = ([, script]: Arguments, { scripts }: RespServer): boolean => {
@@ -70,7 +70,7 @@ function beforeExec(args: Arguments, client: RespClient): void {
   }
 }
 
-function script(args: Arguments, client: RespClient, table: Table): RespReply | Promise<RespReply> {
+function runScriptCommand(args: Arguments, client: RespClient, table: Table): RespReply | Promise<RespReply> {
   const { server } = client;
   const { scripts } = server;
   const subcommand = word(args[1]);
@@ -116,8 +116,8 @@ export function scriptCommands(table: Table): readonly RespCommand[] {
       },
       summary: 'Stores scripts, which can then be run by their digest.',
       // A client that may only read can also store and debug a script with EVAL_RO.
-      right: readOnlySubcommands('LOAD', 'EXISTS', 'DEBUG', 'HELP'),
-      session: (args, client) => script(args, client, table),
+      permission: readOnlySubcommands('LOAD', 'EXISTS', 'DEBUG', 'HELP'),
+      session: (args, client) => runScriptCommand(args, client, table),
       beforeExec,
     },
   ]);

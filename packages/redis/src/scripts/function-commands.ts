@@ -15,7 +15,7 @@ import {
 } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { readOnlySubcommands } from '../command/rights.js';
+import { readOnlySubcommands } from '../command/permissions.js';
 import { dumpLibraries } from '../rdb/payload.js';
 import {
   type FunctionFlag,
@@ -29,7 +29,7 @@ import { sha1 } from '../shared/scripts.js';
 import { textOf, word } from '../syntax/arguments.js';
 import { checkPattern, limitedMatcher } from '../syntax/glob.js';
 import { subcommandUsageError } from '../syntax/subcommands.js';
-import { evaluate, keyCount, permissions, type ScriptEntries, type Table } from './evaluate.js';
+import { evaluate, parseKeyCount, permissionsFromFlags, type ScriptEntries, type Table } from './evaluate.js';
 
 type LibrarySource = Pick<Entries, 'find' | 'server'>;
 
@@ -58,8 +58,8 @@ function defineFcall(isReadOnly: boolean, table: Table): Definition {
     const found = librariesOf(entries).find(textOf(args[1]!));
     if (!found) throw new RespError('ERR Function not found');
     const [library, { name, flags }] = found;
-    const end = 3 + keyCount(args, 'ERR Bad number of keys provided');
-    const allowed = permissions(flags, isReadOnly);
+    const end = 3 + parseKeyCount(args, 'ERR Bad number of keys provided');
+    const allowed = permissionsFromFlags(flags, isReadOnly);
     return evaluate(
       {
         source: { ...sourceFor(library), name },
@@ -129,7 +129,7 @@ function loadLibrary(args: Arguments, entries: Entries, table: Table): RespReply
   const name = libraryName(code);
   const libraries = librariesOf(entries);
   const replaces = options.length > 0;
-  if (!replaces && libraries.all.some((one) => one.name === name))
+  if (!replaces && libraries.all.some((library) => library.name === name))
     throw new RespError(`ERR Library '${name}' already exists`);
   store(libraries.with([load(code, name, entries, table)], replaces), entries);
   return name;
@@ -245,7 +245,7 @@ export function functionCommands(table: Table): readonly RespCommand[] {
         restore: 'serialized-value [FLUSH | APPEND | REPLACE]',
       },
       summary: 'Manages the function libraries that FCALL uses.',
-      right: readOnlySubcommands('LIST', 'STATS', 'DUMP', 'HELP'),
+      permission: readOnlySubcommands('LIST', 'STATS', 'DUMP', 'HELP'),
       asRead: (args) => (readSubcommands.has(word(args[1])) ? { read } : undefined),
       change: (args, entries) => {
         switch (word(args[1])) {

@@ -31,7 +31,7 @@ type Calls = Pick<Metrics['series'][number], 'verb' | 'count' | 'sumSeconds' | '
 export class Accounting {
   readonly #metrics: Metrics;
   readonly #series = new Map<CommandSpec, Series>();
-  #get: Series | undefined;
+  #getSeries: Series | undefined;
   /** Error replies by their first word, for INFO. */
   readonly errors: Map<string, number> = new Map();
   /** The call counts at the last CONFIG RESETSTAT. They are subtracted, because the metrics are never reset. */
@@ -58,7 +58,7 @@ export class Accounting {
           verb,
           count: count - before.count,
           sumSeconds: sumSeconds - before.sumSeconds,
-          counts: counts.map((one, at) => one - before.counts[at]!),
+          counts: counts.map((bucketCount, at) => bucketCount - before.counts[at]!),
         };
       })
       .filter(({ count }) => count > 0);
@@ -89,36 +89,36 @@ export class Accounting {
       this.#series.set(command, series);
     }
     const key = firstKey(command, args);
-    const error = thrown === undefined || isProbeReply(thrown) ? undefined : faultOf(thrown);
+    const error = thrown === undefined || isProbeReply(thrown) ? undefined : toMetricsError(thrown);
     this.#metrics.done(series, startMs, { id: this.#metrics.nextId(), key, error, turnMs }, endMs);
   }
 
   /** Counts key accesses for OBJECT FREQ. The keys must include their database prefix. */
-  usesKeys(command: CommandSpec, args: Arguments): void {
+  countKeyAccesses(command: CommandSpec, args: Arguments): void {
     const { frequencies } = this.#metrics;
     if (frequencies.isOn && !isInspection(command.name))
       for (const key of keysIn(command, args) ?? []) frequencies.add(key);
   }
 
   /** Records a run of fast-path GETs that began at `startMs`. */
-  gets({ count, hits, key }: GetFastPath, startMs: number): void {
+  countGets({ count, hits, key }: GetFastPath, startMs: number): void {
     this.#metrics.hits += hits;
     this.#metrics.misses += count - hits;
-    this.#get ??= this.#metrics.of('resp', 'get');
-    this.#metrics.doneTogether(this.#get, startMs, count, key);
+    this.#getSeries ??= this.#metrics.of('resp', 'get');
+    this.#metrics.doneTogether(this.#getSeries, startMs, count, key);
   }
 
   /** Counts an error reply by its prefix. The number of prefixes is capped, because scripts can invent them. */
-  repliedError({ message }: RespError): void {
+  countErrorReply({ message }: RespError): void {
     this.#metrics.noteError('resp', message);
     const name = /^[^\s:=,]{1,32}/.exec(message)?.[0] ?? 'ERR';
     if (this.errors.has(name) || this.errors.size < maxErrors) this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
   }
 
   /** Records a command that was rejected before it started. */
-  refused(thrown: unknown): void {
+  countRejection(thrown: unknown): void {
     if (!(thrown instanceof UnknownCommandError) && !isProbeReply(thrown))
-      this.#metrics.failed('resp', faultOf(thrown).code);
+      this.#metrics.failed('resp', toMetricsError(thrown).code);
   }
 }
 
@@ -127,7 +127,7 @@ function isProbeReply(thrown: unknown): boolean {
   return thrown instanceof RespError && probeReplies.test(thrown.message);
 }
 
-function faultOf(thrown: unknown): DcacheError {
+function toMetricsError(thrown: unknown): DcacheError {
   if (!(thrown instanceof RespError)) return toDcacheError(thrown);
   const code = /^(?:EXECABORT [^:]*: )?(\w*)/.exec(thrown.message)![1]!;
   return new DcacheError(codes[code] ?? 'bad-argument', thrown.message);

@@ -39,7 +39,7 @@ export function encodingOf(found: Found, limits: EncodingLimits): string {
 }
 
 /** Whether dumped streams are for Redis 8.8 and Valkey 9.1. */
-export function hasShortSizes(limits: EncodingLimits): boolean {
+export function hasShortBacklen(limits: EncodingLimits): boolean {
   return limits['dump-stream-version'] >= 8;
 }
 

@@ -77,15 +77,15 @@ export class FunctionLibraries {
   /** By the name in lower case, because Redis ignores the case in calls. */
   readonly #functions = new Map<string, readonly [FunctionLibrary, LibraryFunction]>();
 
-  /** Throws a `RespError` if two functions have the same name. */
+  /** Indexes the libraries' functions. Throws a `RespError` if two functions have the same name. */
   constructor(all: readonly FunctionLibrary[], settings: Iterable<readonly [string, string]> = []) {
     this.all = all;
     this.settings = new Map(settings);
     for (const library of all)
-      for (const one of library.functions) {
-        const id = one.name.toLowerCase();
-        if (this.#functions.has(id)) throw new RespError(`ERR Function ${one.name} already exists`);
-        this.#functions.set(id, [library, one]);
+      for (const definition of library.functions) {
+        const id = definition.name.toLowerCase();
+        if (this.#functions.has(id)) throw new RespError(`ERR Function ${definition.name} already exists`);
+        this.#functions.set(id, [library, definition]);
       }
   }
 
@@ -110,9 +110,9 @@ export class FunctionLibraries {
     return new FunctionLibraries(all);
   }
 
-  /** Undefined if there is no such library. */
+  /** Returns a copy without the named library, or undefined if there is no such library. */
   without(name: string): FunctionLibraries | undefined {
-    const all = this.all.filter((one) => one.name !== name);
+    const all = this.all.filter((library) => library.name !== name);
     return all.length === this.all.length ? undefined : new FunctionLibraries(all);
   }
 

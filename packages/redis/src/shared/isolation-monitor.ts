@@ -21,7 +21,7 @@ export class IsolationMonitor {
   readonly stop: () => void;
   #failedChecks = 0;
   #availability: Availability = { kind: 'normal' };
-  readonly #dismiss: () => void;
+  readonly #dismissClients: () => void;
   readonly #retries = new Set<() => void>();
 
   /** Calls `dismiss` at each check while the node is isolated. Without `canServe`, no checks run. */
@@ -32,12 +32,12 @@ export class IsolationMonitor {
     whyStuck?: () => string | undefined,
   ) {
     this.whyStuck = whyStuck ?? (() => undefined);
-    this.#dismiss = dismiss;
+    this.#dismissClients = dismiss;
     this.#canServe = canServe ?? (() => true);
     const poll = (): void => {
       // A stuck node keeps its waiting clients, because the leader still serves them, and the node may catch up.
       this.#failedChecks = this.#canServe() || this.whyStuck() ? 0 : this.#failedChecks + 1;
-      this.#apply();
+      this.#notifyClients();
     };
     this.stop = canServe ? clock.every(pollIntervalMs, poll) : () => {};
   }
@@ -57,11 +57,11 @@ export class IsolationMonitor {
 
   set availability(availability: Availability) {
     this.#availability = availability;
-    this.#apply();
+    this.#notifyClients();
   }
 
-  #apply(): void {
-    if (this.#isIsolated) this.#dismiss();
+  #notifyClients(): void {
+    if (this.#isIsolated) this.#dismissClients();
     for (const retry of this.#retries) retry();
     this.#retries.clear();
   }

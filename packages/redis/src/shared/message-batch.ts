@@ -22,7 +22,7 @@ export const maxBatchBytes = 262_144;
 export const sizeOfMessage = ({ channel, payload }: Message): number => channel.length + payload.length + 20;
 
 export const sizeOfMessages = (messages: readonly Message[]): number =>
-  messages.reduce((sum, one) => sum + sizeOfMessage(one), 0);
+  messages.reduce((sum, message) => sum + sizeOfMessage(message), 0);
 
 export function encodeBatch(messages: readonly Message[]): Uint8Array {
   const writer = new ByteWriter(sizeOfMessages(messages));
@@ -50,7 +50,7 @@ export function encodeBatches(messages: readonly Message[]): readonly Uint8Array
   return batches.map(encodeBatch);
 }
 
-/** The channels and payloads are views of `body`. Throws a `BytesError`. */
+/** Decodes a batch. The channels and payloads are views of `body`. Throws a `BytesError` if it is malformed. */
 export function decodeBatch(body: Uint8Array): readonly Message[] {
   const reader = new ByteReader(body);
   const messages: Message[] = [];

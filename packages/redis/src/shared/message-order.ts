@@ -138,7 +138,7 @@ export class MessageOrder {
 
   #deliverUpTo(revision: number): void {
     if (this.#isHeld) return;
-    const end = this.#waiting.findIndex((one) => one.revision > revision);
+    const end = this.#waiting.findIndex((message) => message.revision > revision);
     if (end === 0) return;
     for (const { bytes, deliver } of this.#waiting.splice(0, end === -1 ? this.#waiting.length : end)) {
       this.#bytes -= bytes + overheadBytes;

@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
 import { RespEncoded, type RespReply } from '@dcache/protocol/commands';
 import { word } from '../syntax/arguments.js';
-import { quotedLine } from '../syntax/quoted.js';
+import { formatQuotedLine } from '../syntax/quoted.js';
 import { subcommandFlags } from '../syntax/subcommand-flags.js';
 
 type Arguments = readonly Uint8Array[];
@@ -60,7 +60,7 @@ export class Monitors {
 
   #send(args: Arguments, origin: string, wallMs: number): void {
     const seconds = (wallMs / 1_000).toFixed(6);
-    const line = new RespEncoded([quotedLine(`+${seconds} [${origin}]`, withoutSecrets(args))]);
+    const line = new RespEncoded([formatQuotedLine(`+${seconds} [${origin}]`, withoutSecrets(args))]);
     for (const client of this.#clients) client.push(line);
   }
 }
@@ -74,7 +74,7 @@ function withoutSecrets(args: Arguments): Arguments {
   const name = word(args[0]);
   if (name === 'AUTH') return [args[0]!, redacted];
   if (name !== 'HELLO') return args;
-  const shown = args.map((one, at) => (at === 0 || (at === 1 && one.length === 1) ? one : redacted));
+  const shown = args.map((arg, at) => (at === 0 || (at === 1 && arg.length === 1) ? arg : redacted));
   for (let at = 2; at < args.length; ) {
     const option = word(args[at]);
     if (option !== 'AUTH' && option !== 'SETNAME') break;

@@ -51,7 +51,7 @@ export class Notifications {
   readonly #onGap: (() => void) | undefined;
   /** Caches the latest texts for each event, because one write can cause thousands of notifications. */
   readonly #texts = new Map<string, EventTexts>();
-  readonly #deliveries = new PacedQueue<Notification>((one) => this.#deliver(one), maxPerTurn, maxWaitingBytes);
+  readonly #deliveries = new PacedQueue<Notification>((notification) => this.#deliver(notification), maxPerTurn, maxWaitingBytes);
   #flags: ReadonlySet<string> = new Set();
   #stop: () => void = () => {};
 
@@ -73,7 +73,7 @@ export class Notifications {
     return `A${known.filter((letter) => 'KEm'.includes(letter)).join('')}`;
   }
 
-  /** Throws a `RespError`. */
+  /** Selects the events to publish. Throws a `RespError` for an unknown event class. */
   set flags(text: string) {
     this.#flags = new Set(parseFlags(text));
     this.#stop();
@@ -114,7 +114,7 @@ export class Notifications {
   }
 }
 
-/** The letters that a value of the setting includes. Throws a `RespError`. */
+/** The letters that a value of the setting includes. Throws a `RespError` for an unknown event class. */
 export function parseFlags(text: string): string {
   const flags = text.replaceAll('A', classes);
   if ([...flags].some((letter) => !letters.includes(letter)))

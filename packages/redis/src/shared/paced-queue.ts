@@ -6,9 +6,9 @@ export class PacedQueue<Item> {
   readonly #handle: (item: Item) => void;
   readonly #maxPerTurn: number;
   readonly #maxBytes: number;
-  /** The first `#done` are handled. Invariant: items only wait if `#handledThisTurn` has reached its limit. */
+  /** The deferred items start at index `#head`. Items are deferred only once this turn's limit is reached. */
   #waiting: { readonly item: Item; readonly bytes: number }[] = [];
-  #done = 0;
+  #head = 0;
   #bytes = 0;
   #handledThisTurn = 0;
 
@@ -18,7 +18,7 @@ export class PacedQueue<Item> {
     this.#maxBytes = maxBytes;
   }
 
-  /** `bytes` is the memory of the item while it waits. */
+  /** Handles an item now or defers it. `bytes` is its memory use while deferred. */
   add(item: Item, bytes: number): void {
     if (this.#handledThisTurn < this.#maxPerTurn) return this.#run(item);
     this.#waiting.push({ item, bytes });
@@ -32,17 +32,17 @@ export class PacedQueue<Item> {
   }
 
   #runOldest(): void {
-    const { item, bytes } = this.#waiting[this.#done++]!;
+    const { item, bytes } = this.#waiting[this.#head++]!;
     this.#bytes -= bytes;
-    if (2 * this.#done >= this.#waiting.length) {
-      this.#waiting = this.#waiting.slice(this.#done);
-      this.#done = 0;
+    if (2 * this.#head >= this.#waiting.length) {
+      this.#waiting = this.#waiting.slice(this.#head);
+      this.#head = 0;
     }
     this.#run(item);
   }
 
   #nextTurn(): void {
     this.#handledThisTurn = 0;
-    while (this.#handledThisTurn < this.#maxPerTurn && this.#done < this.#waiting.length) this.#runOldest();
+    while (this.#handledThisTurn < this.#maxPerTurn && this.#head < this.#waiting.length) this.#runOldest();
   }
 }

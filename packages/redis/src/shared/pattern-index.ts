@@ -1,10 +1,10 @@
-import { literalsOf, type Work } from '../syntax/glob.js';
+import { literalsOf, type MatchBudget } from '../syntax/glob.js';
 
 /** Maximum length of an anchor, in bytes. */
 const anchorBytes = 5;
 /** Up to this number of patterns, testing all is faster than the search. */
 const fewPatterns = 16;
-/** The cost of the search for each byte of a text, in the steps of `Work`. */
+/** The cost of the search for each byte of a text, in the steps of `MatchBudget`. */
 const byteSteps = 16;
 const filterBits = 20;
 
@@ -32,7 +32,7 @@ export class PatternIndex {
   /** Pattern counts by anchor hash, used to skip most map lookups. Allocated on the first `add`. */
   #filter: Int32Array | undefined;
 
-  /** The pattern must be new. */
+  /** Adds a pattern, which must not already be in the index. */
   add(pattern: string): void {
     const anchor = this.#rarestAnchor(pattern);
     this.#anchors.set(pattern, anchor);
@@ -43,7 +43,7 @@ export class PatternIndex {
     this.#filter[filterIndexOf(anchor)]!++;
   }
 
-  /** The pattern must exist. */
+  /** Removes a pattern, which must be in the index. */
   delete(pattern: string): void {
     const anchor = this.#anchors.get(pattern)!;
     this.#anchors.delete(pattern);
@@ -54,7 +54,7 @@ export class PatternIndex {
   }
 
   /** Returns a superset of the matching patterns. Returns all patterns if the search would exceed the `work` budget. */
-  candidates(text: string, work: Work = { left: Number.POSITIVE_INFINITY }): readonly string[] {
+  candidates(text: string, work: MatchBudget = { left: Number.POSITIVE_INFINITY }): readonly string[] {
     if (this.#anchors.size <= fewPatterns || byteSteps * text.length > work.left) return [...this.#anchors.keys()];
     work.left -= byteSteps * text.length;
     const filter = this.#filter!;
@@ -72,7 +72,7 @@ export class PatternIndex {
 
   #rarestAnchor(pattern: string): string {
     let best = '';
-    let fewest = Number.POSITIVE_INFINITY;
+    let bestWeight = Number.POSITIVE_INFINITY;
     const bytes = Buffer.from(pattern, 'latin1');
     // Search from the end, where patterns differ most. Limit the tries, because one command can add many patterns.
     let tries = 8;
@@ -81,11 +81,11 @@ export class PatternIndex {
         const anchor = pattern.slice(at, Math.min(to, at + anchorBytes));
         // Penalize short anchors, which occur in more texts.
         const weight = sizeOf(this.#patterns.get(anchor)) + anchorBytes - anchor.length;
-        if (weight < fewest) {
+        if (weight < bestWeight) {
           best = anchor;
-          fewest = weight;
+          bestWeight = weight;
         }
-        if (fewest === 0 || --tries === 0) return best;
+        if (bestWeight === 0 || --tries === 0) return best;
       }
     return best;
   }

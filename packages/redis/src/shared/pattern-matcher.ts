@@ -1,8 +1,8 @@
-import { matches, type Work } from '../syntax/glob.js';
+import { matches, type MatchBudget } from '../syntax/glob.js';
 import { PatternIndex } from './pattern-index.js';
 
 /**
- * Pattern matching budgets, in `Work` steps. Each message has its own budget, enough for a few patterns. Beyond that,
+ * Pattern matching budgets, in `MatchBudget` steps. Each message has its own budget, enough for a few patterns. Beyond that,
  * it draws on a shared per-turn budget, because one write can cause many notifications.
  */
 const ownSteps = 2_000;
@@ -26,7 +26,7 @@ export class PatternMatcher extends PatternIndex {
   match(name: string, channel: Uint8Array, rank: (candidates: readonly string[]) => readonly string[]): Matched {
     const own = ownSteps + ownStepsPerByte * channel.length;
     const steps = own + Math.max(0, Math.min(messageSteps, turnSteps - this.#usedSteps));
-    const work: Work = { left: steps };
+    const work: MatchBudget = { left: steps };
     const candidates = this.candidates(name, work);
     const first = this.#matchWithinBudget(candidates, channel, work);
     this.#charge(steps - work.left - own);
@@ -34,7 +34,7 @@ export class PatternMatcher extends PatternIndex {
     return this.#matchWithinBudget(rank(candidates), channel, { left: steps });
   }
 
-  #matchWithinBudget(patterns: readonly string[], channel: Uint8Array, work: Work): Matched {
+  #matchWithinBudget(patterns: readonly string[], channel: Uint8Array, work: MatchBudget): Matched {
     const matching: string[] = [];
     for (const [at, pattern] of patterns.entries()) {
       work.left -= patternSteps + (pattern.length >> 2);

@@ -9,13 +9,13 @@ test('after a pause, all waiting commands continue, whether it expires or is end
   const continued: string[] = [];
   pause.begin(1_000, true);
   pause.begin(10, false);
-  pause.afterwards(() => continued.push('one'));
+  pause.runAfterEnd(() => continued.push('one'));
   clock.pass(999);
   assert.deepEqual([pause.isOn, pause.holdsAll, continued], [true, true, []]);
   clock.pass(1);
   assert.deepEqual([pause.isOn, pause.holdsAll, continued], [false, false, ['one']]);
   pause.begin(1_000, false);
-  pause.afterwards(() => continued.push('two'));
+  pause.runAfterEnd(() => continued.push('two'));
   pause.end();
   assert.deepEqual(continued, ['one', 'two']);
 });

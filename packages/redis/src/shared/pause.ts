@@ -38,7 +38,7 @@ export class Pause {
   }
 
   /** Calls `run` once, after the pause. */
-  afterwards(run: () => void): void {
+  runAfterEnd(run: () => void): void {
     this.#waiting.add(run);
   }
 }

@@ -244,9 +244,9 @@ export class Publisher {
           )
         : new DcacheError('no-leader', 'no leader accepted the message in time; nothing was done');
     const repeated: Publication[] = [];
-    for (const one of this.#sent) {
-      if (failure === 'retry' || (failure === 'unknown' && one.bytes === 0)) repeated.push(one);
-      else one.reject(error);
+    for (const publication of this.#sent) {
+      if (failure === 'retry' || (failure === 'unknown' && publication.bytes === 0)) repeated.push(publication);
+      else publication.reject(error);
     }
     for (const { bytes } of repeated) this.#waitingBytes += bytes;
     this.#waiting = [...repeated, ...this.#waiting];

@@ -36,7 +36,7 @@ function twoNodes() {
       const held = { channel: new TextSet(), pattern: new TextSet(), shard: new TextSet() };
       const client = { subscriptions: held, push: () => true, end: () => {} };
       finish(
-        subscriptions.subscribing(
+        subscriptions.subscribeInSteps(
           kind,
           names.map((name) => utf8(name)),
           client,

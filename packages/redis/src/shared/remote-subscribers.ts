@@ -42,14 +42,14 @@ export class RemoteSubscribers {
     this.#links = links;
     this.#clock = clock;
     links.onChange = (id, isUp) => {
-      const peer = this.#peer(id);
+      const peer = this.#ensurePeer(id);
       peer.isSilent = !isUp;
       this.#isSettled = false;
       if (!hasFeed(peer)) peer.validUntilMs = 0;
       if (isUp) return this.feed.send();
       // Usually the peer has exited and its clients are gone. If not, both sides restart their feeds.
       this.feed.forget(id);
-      this.#replace(peer, [], 0);
+      this.#replaceCounts(peer, [], 0);
     };
   }
 
@@ -63,7 +63,7 @@ export class RemoteSubscribers {
           void this.#refresh(id, peer);
           continue;
         }
-        this.#replace(peer, [], 0);
+        this.#replaceCounts(peer, [], 0);
         // A connected node may be about to join.
         if (peer.isSilent) this.#peers.delete(id);
       }
@@ -97,7 +97,7 @@ export class RemoteSubscribers {
     this.#isSettled = true;
     const waits: Promise<void>[] = [];
     for (const id of this.#links.others()) {
-      const peer = this.#peer(id);
+      const peer = this.#ensurePeer(id);
       if (peer.isSilent || hasFeed(peer)) continue;
       this.#isSettled = false;
       const pendingQuery = this.#refresh(id, peer);
@@ -109,9 +109,9 @@ export class RemoteSubscribers {
   /** Applies a message from a peer's feed. Throws a `BytesError`. */
   receive(bytes: Uint8Array, from: number): void {
     const { isFirst, counts } = decodeCounts(bytes);
-    const peer = this.#peer(from);
-    if (isFirst) this.#replace(peer, counts, Number.POSITIVE_INFINITY);
-    else for (const one of counts) this.#set(peer, one);
+    const peer = this.#ensurePeer(from);
+    if (isFirst) this.#replaceCounts(peer, counts, Number.POSITIVE_INFINITY);
+    else for (const count of counts) this.#setCount(peer, count);
   }
 
   /** Handles a peer's request for this node's feed. Returns undefined for other queries. */
@@ -128,18 +128,18 @@ export class RemoteSubscribers {
       peer.pendingQuery = undefined;
       if (isSilent && !hasFeed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + retryAfterTimeoutMs;
     };
-    peer.pendingQuery ??= this.#fetch(id, peer).then(end(false), end(true));
+    peer.pendingQuery ??= this.#requestFeed(id, peer).then(end(false), end(true));
     return peer.pendingQuery;
   }
 
   /** Asks for the feed. */
-  async #fetch(id: number, peer: Peer): Promise<void> {
+  async #requestFeed(id: number, peer: Peer): Promise<void> {
     const reply = await this.#links.ask(id, [feedQuery]);
     if (!reply) throw new Error('the node did not respond');
-    if (reply.length === 0 && this.#peers.get(id) === peer) this.#replace(peer, [], Number.POSITIVE_INFINITY);
+    if (reply.length === 0 && this.#peers.get(id) === peer) this.#replaceCounts(peer, [], Number.POSITIVE_INFINITY);
   }
 
-  #peer(id: number): Peer {
+  #ensurePeer(id: number): Peer {
     let peer = this.#peers.get(id);
     if (!peer) {
       peer = { counts: noCounts(), validUntilMs: 0, isSilent: false, pendingQuery: undefined };
@@ -154,14 +154,14 @@ export class RemoteSubscribers {
     return sum;
   }
 
-  #replace(peer: Peer, counts: readonly SubscriptionCount[], validUntilMs: number): void {
-    for (const pattern of peer.counts.pattern.keys()) this.#set(peer, ['pattern', pattern, 0]);
+  #replaceCounts(peer: Peer, counts: readonly SubscriptionCount[], validUntilMs: number): void {
+    for (const pattern of peer.counts.pattern.keys()) this.#setCount(peer, ['pattern', pattern, 0]);
     Object.assign(peer.counts, noCounts());
-    for (const one of counts) this.#set(peer, one);
+    for (const count of counts) this.#setCount(peer, count);
     peer.validUntilMs = validUntilMs;
   }
 
-  #set({ counts }: Peer, [kind, name, count]: SubscriptionCount): void {
+  #setCount({ counts }: Peer, [kind, name, count]: SubscriptionCount): void {
     const isActivePattern = (): boolean => kind === 'pattern' && this.count(kind, name) > 0;
     const wasActivePattern = isActivePattern();
     if (count === 0) counts[kind].delete(name);

@@ -45,7 +45,7 @@ export function checkRole(role: RespRole, { name, group }: Pick<CommandSpec, 'na
   if (role !== 'cluster') return;
   if (name === 'move' || name === 'swapdb' || (name === 'select' && integer(args[1]) !== 0n))
     throw new RespError(`ERR ${name.toUpperCase()} is not allowed in cluster mode`);
-  const at = name === 'copy' ? args.findIndex((one, index) => index > 2 && word(one) === 'DB') : -1;
+  const at = name === 'copy' ? args.findIndex((arg, index) => index > 2 && word(arg) === 'DB') : -1;
   if (at > 0 && args[at + 1] && integer(args[at + 1]) !== 0n)
     throw new RespError('ERR Copying to another database is not allowed in cluster mode');
 }

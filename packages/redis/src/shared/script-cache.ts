@@ -33,15 +33,15 @@ const bytesOf = ({ text }: Cached): number => 2 * text.length + overheadBytes;
  * scripts are evicted in second-chance order.
  */
 export class ScriptCache<Script extends Cached> {
-  readonly #digests = new Map<string, Script>();
+  readonly #byDigest = new Map<string, Script>();
   /** The same scripts by text, because hashing a short script takes longer than running it. */
-  readonly #texts = new TextMap<Script>();
+  readonly #byText = new TextMap<Script>();
   /** For each length, the script that was found last. Comparing a text is cheaper than making it a key of a map. */
-  readonly #lengths = new Map<number, Script>();
+  readonly #lastByLength = new Map<number, Script>();
   readonly #shares = new Map<Owner, Share<Script>>();
 
   get count(): number {
-    return this.#digests.size;
+    return this.#byDigest.size;
   }
 
   /** A script counts for each of its owners. */
@@ -52,15 +52,15 @@ export class ScriptCache<Script extends Cached> {
   }
 
   get(sha: string): Script | undefined {
-    return this.#digests.get(sha);
+    return this.#byDigest.get(sha);
   }
 
   /** The script with this text. */
   find(text: Uint8Array): Script | undefined {
-    const last = this.#lengths.get(text.length);
+    const last = this.#lastByLength.get(text.length);
     if (last && Buffer.compare(last.text, text) === 0) return last;
-    const found = this.#texts.get(nameOf(text));
-    if (found) this.#lengths.set(text.length, found);
+    const found = this.#byText.get(nameOf(text));
+    if (found) this.#lastByLength.set(text.length, found);
     return found;
   }
 
@@ -82,13 +82,13 @@ export class ScriptCache<Script extends Cached> {
     share.bytes += bytesOf(script);
     while (this.#evict(owner));
     share.scripts.set(script, { isUsed: false });
-    this.#digests.set(script.sha, script);
-    this.#texts.set(nameOf(script.text), script);
+    this.#byDigest.set(script.sha, script);
+    this.#byText.set(nameOf(script.text), script);
     return true;
   }
 
-  /** Takes all scripts from another cache. */
-  takeFrom(other: ScriptCache<Script>): void {
+  /** Moves all scripts from another cache into this one. */
+  moveFrom(other: ScriptCache<Script>): void {
     if (other === this) return;
     for (const [owner, { scripts }] of other.#shares)
       for (const script of scripts.keys()) this.keep(this.get(script.sha) ?? script, owner);
@@ -96,16 +96,16 @@ export class ScriptCache<Script extends Cached> {
   }
 
   clear(): void {
-    for (const map of [this.#digests, this.#texts, this.#lengths, this.#shares]) map.clear();
+    for (const map of [this.#byDigest, this.#byText, this.#lastByLength, this.#shares]) map.clear();
   }
 
   /** Evicts one script if the budget that applies to this owner is exceeded. Returns whether it did. */
-  #evict(newcomer: Owner): boolean {
-    const isWriter = newcomer === writers;
+  #evict(addingOwner: Owner): boolean {
+    const isWriter = addingOwner === writers;
     const competingShares = [...this.#shares].filter(([owner]) => (owner === writers) === isWriter);
     if (competingShares.reduce((sum, [, { bytes }]) => sum + bytes, 0) <= (isWriter ? maxWriterBytes : maxReaderBytes))
       return false;
-    const [owner, share] = competingShares.reduce((largest, one) => (one[1].bytes > largest[1].bytes ? one : largest));
+    const [owner, share] = competingShares.reduce((largest, next) => (next[1].bytes > largest[1].bytes ? next : largest));
     for (const [script, { isUsed }] of share.scripts) {
       share.scripts.delete(script);
       if (isUsed) {
@@ -121,8 +121,8 @@ export class ScriptCache<Script extends Cached> {
   }
 
   #delete({ sha, text }: Script): void {
-    this.#digests.delete(sha);
-    this.#texts.delete(nameOf(text));
-    this.#lengths.delete(text.length);
+    this.#byDigest.delete(sha);
+    this.#byText.delete(nameOf(text));
+    this.#lastByLength.delete(text.length);
   }
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { timeLimit } from './script-time-limit.js';
+import { startTimeLimit } from './script-time-limit.js';
 
 /** The time at which a script is ended, and how often it was announced. `keysAt` gives the keys that it has used by a time. */
 function endOf(
@@ -10,7 +10,7 @@ function endOf(
 ): { endMs: number; announcements: number } {
   let [nowMs, announcements] = [0, 0];
   const options = { monotonicMs: () => nowMs, timeoutMs, announceBusy: () => void announcements++ };
-  const poll = timeLimit(
+  const poll = startTimeLimit(
     options,
     () => keysAt(nowMs),
     () => largestSize,

@@ -4,9 +4,9 @@ import { DcacheError } from '@dcache/protocol/commands';
 /** The default of `--script-timeout`, in milliseconds. */
 export const defaultScriptTimeoutMs = 1_000;
 /** Extra CPU time allowed for each distinct key that a script uses. */
-const keyMs = 0.03;
+const extraMsPerKey = 0.03;
 /** Extra CPU time per item of the script's largest collection. Reading a million IDs into Lua takes seconds. */
-const itemMs = 0.005;
+const extraMsPerItem = 0.005;
 /** Delay before the first CPU time reading, which costs as much as a short script. */
 const shortScriptMs = 1;
 /** Interval of the later readings. */
@@ -30,7 +30,7 @@ export interface TimeLimitOptions {
  * exempt, because their number is limited separately. A script that deletes a large queue thus gets the time it needs,
  * while an endless loop gets only `timeoutMs`.
  */
-export function timeLimit(
+export function startTimeLimit(
   options: TimeLimitOptions,
   usedKeys: () => number,
   largestSize: () => number = () => 0,
@@ -56,9 +56,9 @@ export function timeLimit(
     if (usedKeys() > keys) {
       keys = usedKeys();
       // Allow double the time: after its last key, a script may remove as many index members, or return what it read.
-      uncountedMs = Math.min(2 * usedMs, keys * keyMs);
+      uncountedMs = Math.min(2 * usedMs, keys * extraMsPerKey);
     }
-    if (usedMs - uncountedMs > timeoutMs + largestSize() * itemMs)
+    if (usedMs - uncountedMs > timeoutMs + largestSize() * extraMsPerItem)
       throw new DcacheError(
         'timeout',
         `the script ran for more than ${timeoutMs} ms and was terminated; nothing was done. Split its work, or raise ` +

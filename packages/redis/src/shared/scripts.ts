@@ -6,7 +6,7 @@ import { type FunctionFlag, FunctionLibraries, functionFlags } from './function-
 import { typedReplies } from './lua-values.js';
 import { ScriptCache, writers } from './script-cache.js';
 
-import { type TimeLimitOptions, timeLimit } from './script-time-limit.js';
+import { type TimeLimitOptions, startTimeLimit } from './script-time-limit.js';
 
 const noKeys = (): number => 0;
 
@@ -61,7 +61,7 @@ export class Scripts {
   /** Compiles a script. Throws a `RespError` that describes the syntax error. */
   check(script: Script): void {
     try {
-      this.#loadMachine().check(script.source, timeLimit(this.#limit, noKeys));
+      this.#loadMachine().check(script.source, startTimeLimit(this.#limit, noKeys));
     } catch (error) {
       throw translateError(error);
     }
@@ -69,7 +69,7 @@ export class Scripts {
 
   /**
    * Runs a script or a function. Errors of the script are returned as replies. Throws a `DcacheError` if the script was
-   * interrupted; then none of its writes are applied. The last two arguments are passed to `timeLimit`.
+   * interrupted; then none of its writes are applied. The last two arguments are passed to `startTimeLimit`.
    */
   run(
     script: LuaSource,
@@ -80,7 +80,7 @@ export class Scripts {
     largestSize: () => number = noKeys,
   ): RespReply {
     try {
-      return this.#loadMachine().run(script, { keys, args }, host, timeLimit(this.#limit, usedKeys, largestSize));
+      return this.#loadMachine().run(script, { keys, args }, host, startTimeLimit(this.#limit, usedKeys, largestSize));
     } catch (error) {
       throw translateError(error);
     }
@@ -128,7 +128,7 @@ export function parseShebang(text: Uint8Array): Pick<Script, 'source' | 'flags'>
     if (!option.startsWith('flags=')) throw new RespError(`ERR Unknown lua shebang option: ${option}`);
     if (option === 'flags=') continue;
     for (const flag of option.slice(6).split(',')) {
-      const known = functionFlags.find((one) => one === flag);
+      const known = functionFlags.find((candidate) => candidate === flag);
       if (!known) throw new RespError(`ERR Unexpected flag in script shebang: ${flag}`);
       flags.push(known);
     }

@@ -61,7 +61,7 @@ export class SubscriberFeed {
   }
 
   /** Sends the changes that have happened until now. */
-  *sending(): Steps<void> {
+  *sendInSteps(): Steps<void> {
     const until = this.#sent + this.#changed.length;
     for (this.send(); this.#sent < until; this.send()) yield;
   }

@@ -18,7 +18,7 @@ function add(
 ): (Promise<void> | undefined)[] {
   const waits: (Promise<void> | undefined)[] = [];
   const given = names.map((name) => Buffer.from(name));
-  finish(subscriptions.subscribing(kind, given, subscriber, (_, heard) => waits.push(heard)));
+  finish(subscriptions.subscribeInSteps(kind, given, subscriber, (_, heard) => waits.push(heard)));
   return waits;
 }
 
@@ -27,7 +27,7 @@ test('many names are subscribed in steps, and a client that leaves between any t
   const names = Array.from({ length: 200 }, (_, at) => Buffer.from(`${at}`.padEnd(131_072, 'x')));
   for (const count of [1, 49, 50, 51, 99]) {
     const leaving = client();
-    const steps = subscriptions.subscribing('channel', names, leaving, () => {});
+    const steps = subscriptions.subscribeInSteps('channel', names, leaving, () => {});
     for (let step = 0; step < count; step++) assert.equal(steps.next().done, false);
     subscriptions.deleteAll(leaving);
     finish(steps);

@@ -24,7 +24,7 @@ export interface Subscriber {
 /** Memory for the names to which clients of this node have subscribed, in bytes. */
 const maxNameBytes = hostLimits().tables.subscriptionBytes;
 const nameOverheadBytes = 200;
-/** `subscribing` yields to other clients after processing this many bytes of names. */
+/** `subscribeInSteps` yields to other clients after processing this many bytes of names. */
 const stepBytes = 524_288;
 /** Maximum length of a name, in bytes: enough for a notification about the longest key. */
 const maxChannelBytes = 131_072;
@@ -45,7 +45,7 @@ export class Subscriptions {
   readonly #patterns = new PatternMatcher();
   /** Subscriptions that are not in effect yet. Later subscribers to the same name wait for the same promise. */
   readonly #pending = new TextMap<Promise<void>>();
-  /** The clients for which `subscribing` runs. */
+  /** The clients for which `subscribeInSteps` runs. */
   readonly #subscribing = new Set<Subscriber>();
   readonly #limit = new FairLimit(maxNameBytes);
   /** Called before the number of subscribers of a name changes. */
@@ -54,31 +54,31 @@ export class Subscriptions {
   onInterest: ((kind: SubscriptionKind, name: string, isWanted: boolean) => Promise<void>) | undefined;
 
   /**
-   * Subscribes a client to names in steps, and calls `added` after each name. The promise, if any, tells when that
+   * Subscribes a client to names in steps, and calls `onAdded` after each name. The promise, if any, tells when that
    * subscription is in effect. Throws a `RespError` without any change if the client would exceed its share. Ends early
    * after `deleteAll`.
    */
-  *subscribing(
+  *subscribeInSteps(
     kind: SubscriptionKind,
     names: readonly Uint8Array[],
     client: Subscriber,
-    added: (name: Uint8Array, confirmation: Promise<void> | undefined) => void,
+    onAdded: (name: Uint8Array, confirmation: Promise<void> | undefined) => void,
   ): Steps<void> {
     const texts: string[] = [];
-    const fresh = new TextSet();
+    const newNames = new TextSet();
     let bytes = 0;
     this.#subscribing.add(client);
     try {
       yield* this.#eachName(names, client, (name) => {
         const text = nameOf(name);
-        const { size } = fresh;
+        const { size } = newNames;
         texts.push(text);
-        if (!client.subscriptions[kind].has(text) && fresh.add(text).size > size)
+        if (!client.subscriptions[kind].has(text) && newNames.add(text).size > size)
           bytes += text.length + nameOverheadBytes;
       });
       if (!this.#subscribing.has(client)) return;
       this.#reserve(client, bytes);
-      yield* this.#eachName(names, client, (name, at) => added(name, this.#add(kind, texts[at]!, client)));
+      yield* this.#eachName(names, client, (name, at) => onAdded(name, this.#add(kind, texts[at]!, client)));
     } finally {
       this.#subscribing.delete(client);
     }

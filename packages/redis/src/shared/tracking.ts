@@ -128,10 +128,10 @@ export class Tracking {
     client.tracking = undefined;
     if (!this.#trackers.delete(client) || this.#trackers.size > 0) return;
     this.#stopListening();
-    this.#forget();
+    this.#clearReaders();
   }
 
-  #forget(): void {
+  #clearReaders(): void {
     this.#readers.clear();
     this.#bytes = 0;
     this.#items = 0;
@@ -146,7 +146,7 @@ export class Tracking {
       tracking &&
       !tracking.isBroadcast &&
       (tracking.reads === 'all' || tracking.caching === 'yes' || (tracking.reads === 'optout' && !tracking.caching));
-    return isTracked ? (names) => this.#remember(id, names) : undefined;
+    return isTracked ? (names) => this.#addReader(id, names) : undefined;
   }
 
   /**
@@ -163,11 +163,11 @@ export class Tracking {
       if (--tracking.writing > 0) return;
       const { held } = tracking;
       tracking.held = [];
-      for (const one of held) this.#notify(client, one);
+      for (const invalidation of held) this.#notify(client, invalidation);
     };
   }
 
-  #remember(id: number, names: readonly string[]): void {
+  #addReader(id: number, names: readonly string[]): void {
     for (const name of names) {
       const readers = this.#readers.get(name);
       if (readers) {
@@ -197,7 +197,7 @@ export class Tracking {
     // Expiry and eviction are not writes of a client.
     const revision = kind === 'expired' || kind === 'evicted' ? 0 : changeRevision;
     if (kind === 'clear' || kind === 'replaced') {
-      this.#forget();
+      this.#clearReaders();
       for (const client of this.#trackers) this.#notify(client, { name: undefined, revision });
       return;
     }
@@ -293,5 +293,5 @@ function prefixOf(key: string, sorted: readonly string[]): string | undefined {
 /** Returns the revisions that a command produced. Its changes have consecutive revisions. */
 export function revisionsOf(command: Command, { revision, results }: Reply): readonly number[] {
   if (command.type === CommandType.setMany) return command.sets.map((_, at) => revision - at);
-  return (results ?? [{ revision }]).map((one) => one.revision);
+  return (results ?? [{ revision }]).map((result) => result.revision);
 }

@@ -15,7 +15,7 @@ test('the bytes of all connections are counted, and rates are averages since an 
   // Another program asks soon after: the rate has the same beginning.
   nowMs = 2_500;
   assert.equal(traffic.read([open], 10).perSecond.commands, 4);
-  traffic.ended(open);
+  traffic.addClosedConnection(open);
   nowMs = 12_000;
   const { received, perSecond } = traffic.read([{ received: 900, sent: 0 }], 110);
   assert.deepEqual([received, perSecond.received, perSecond.commands], [1_000, 90, 10]);

@@ -18,7 +18,7 @@ const minWindowMs = 1_000;
 export class Traffic {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   /** Totals for closed connections. */
-  #past: TrafficBytes = { received: 0, sent: 0 };
+  #closedTotals: TrafficBytes = { received: 0, sent: 0 };
   /** An earlier reading, since which rates are calculated. */
   #windowStart: Sample;
   #last: Sample;
@@ -30,8 +30,8 @@ export class Traffic {
   }
 
   /** Adds a closed connection's traffic to the totals. */
-  ended({ received, sent }: TrafficBytes): void {
-    this.#past = { received: this.#past.received + received, sent: this.#past.sent + sent };
+  addClosedConnection({ received, sent }: TrafficBytes): void {
+    this.#closedTotals = { received: this.#closedTotals.received + received, sent: this.#closedTotals.sent + sent };
   }
 
   /** The sums, and the rates per second since an earlier call. */
@@ -39,10 +39,10 @@ export class Traffic {
     open: Iterable<TrafficBytes>,
     commands: number,
   ): TrafficBytes & { readonly perSecond: TrafficBytes & { readonly commands: number } } {
-    let { received, sent } = this.#past;
-    for (const one of open) {
-      received += one.received;
-      sent += one.sent;
+    let { received, sent } = this.#closedTotals;
+    for (const connection of open) {
+      received += connection.received;
+      sent += connection.sent;
     }
     const now = { received, sent, commands, atMs: this.#clock.monotonicMs() };
     if (now.atMs - this.#last.atMs >= minWindowMs) {

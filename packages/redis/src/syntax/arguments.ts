@@ -28,7 +28,7 @@ export function stringOf(bytes: Uint8Array): string {
   return textOf(end === -1 ? bytes : bytes.subarray(0, end));
 }
 
-/** A signed 64-bit integer. Throws a `RespError` with the message. */
+/** Parses a signed 64-bit integer. Throws a `RespError` with `message` if it is invalid. */
 export function integer(argument: Uint8Array | undefined, message: string = notInteger): bigint {
   const value = argument && parseInteger(argument);
   if (value === undefined) throw new RespError(message);
@@ -40,14 +40,14 @@ export function count(argument: Uint8Array | undefined): number {
   return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(integer(argument)), Number.MAX_SAFE_INTEGER));
 }
 
-/** A time limit in milliseconds. Throws a `RespError`. */
+/** Parses a timeout in milliseconds. Throws a `RespError` unless it is a non-negative integer. */
 export function timeoutOf(argument: Uint8Array | undefined): number {
   const ms = Number(integer(argument, 'ERR timeout is not an integer or out of range'));
   if (ms < 0) throw new RespError('ERR timeout is negative');
   return ms;
 }
 
-/** The error of `SORT`. */
+/** Creates the error for a `SORT` weight that is not a number. */
 export function notDouble(): RespError {
   return new RespError("ERR One or more scores can't be converted into double");
 }

@@ -85,7 +85,7 @@ function sizeOf(argument: Argument): number {
   if (isOptional(argument)) return 0;
   if (type === 'pure-token') return 1;
   const sizes = parts?.map(sizeOf) ?? [1];
-  const size = type === 'oneof' ? Math.min(...sizes) : sizes.reduce((sum, one) => sum + one, 0);
+  const size = type === 'oneof' ? Math.min(...sizes) : sizes.reduce((sum, partSize) => sum + partSize, 0);
   return size + Number(token !== undefined);
 }
 

@@ -22,9 +22,9 @@ interface Float {
 /**
  * Adds two numbers as Redis does: in 80-bit floats, with up to 17 digits after the decimal point. Throws a `RespError`.
  */
-export function addDecimals(one: string, other: string): string {
-  const a = parse(one);
-  const b = parse(other);
+export function addDecimals(first: string, second: string): string {
+  const a = parse(first);
+  const b = parse(second);
   if (a === 'infinite' || b === 'infinite') throw notFinite();
   const exponent = Math.min(a.exponent, b.exponent);
   const digits = (a.digits << BigInt(a.exponent - exponent)) + (b.digits << BigInt(b.exponent - exponent));

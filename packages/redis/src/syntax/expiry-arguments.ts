@@ -4,7 +4,7 @@ import { integer } from './arguments.js';
 export const never: Expiry = { type: ExpiryType.never, ms: 0 };
 
 /** The unit of each expiry option, and whether its time is absolute. */
-const words: Readonly<Record<string, { readonly unitMs: number; readonly isAbsolute: boolean }>> = {
+const expiryOptions: Readonly<Record<string, { readonly unitMs: number; readonly isAbsolute: boolean }>> = {
   EX: { unitMs: 1_000, isAbsolute: false },
   PX: { unitMs: 1, isAbsolute: false },
   EXAT: { unitMs: 1_000, isAbsolute: true },
@@ -20,28 +20,28 @@ export const expireConditions: ReadonlyMap<string, ExpireOnly> = new Map([
 ]);
 
 export function isExpiryWord(word: string): boolean {
-  return Object.hasOwn(words, word);
+  return Object.hasOwn(expiryOptions, word);
 }
 
 /** Parses an expiry option such as `EX 10`. The amount must be positive. */
-export function expiryOf(command: string, word: string, time: Uint8Array, nowMs: number): Expiry {
+export function parseExpiry(command: string, word: string, time: Uint8Array, nowMs: number): Expiry {
   const amount = integer(time);
-  if (amount <= 0n) throw invalidTime(command);
-  return timeOf(command, word, amount, nowMs);
+  if (amount <= 0n) throw invalidTimeError(command);
+  return expiryFromAmount(command, word, amount, nowMs);
 }
 
-/** Like `expiryOf`, but takes a parsed amount, which may be zero or negative. */
-export function timeOf(command: string, word: string, amount: bigint, nowMs: number): Expiry {
-  const { unitMs, isAbsolute } = words[word]!;
+/** Like `parseExpiry`, but takes a parsed amount, which may be zero or negative. */
+export function expiryFromAmount(command: string, word: string, amount: bigint, nowMs: number): Expiry {
+  const { unitMs, isAbsolute } = expiryOptions[word]!;
   const ms = amount * BigInt(unitMs);
   const atMs = isAbsolute ? ms : ms + BigInt(Math.floor(nowMs));
-  if (!isInteger64(ms) || !isInteger64(atMs)) throw invalidTime(command);
+  if (!isInteger64(ms) || !isInteger64(atMs)) throw invalidTimeError(command);
   // The entry never expires if the time exceeds the range of exact integers.
   if (atMs > BigInt(Number.MAX_SAFE_INTEGER)) return { type: ExpiryType.at, ms: Number.MAX_SAFE_INTEGER };
   if (isAbsolute || ms <= 0n) return { type: ExpiryType.at, ms: Math.max(1, Number(atMs)) };
   return { type: ExpiryType.after, ms: Number(ms) };
 }
 
-export function invalidTime(command: string): RespError {
+export function invalidTimeError(command: string): RespError {
   return new RespError(`ERR invalid expire time in '${command}' command`);
 }

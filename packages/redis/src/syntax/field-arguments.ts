@@ -13,7 +13,7 @@ import {
 } from '@dcache/protocol/commands';
 import { integer, textOf, word } from './arguments.js';
 import type { Arguments } from './command-spec.js';
-import { expireConditions, invalidTime, isExpiryWord, never, timeOf } from './expiry-arguments.js';
+import { expireConditions, invalidTimeError, isExpiryWord, never, expiryFromAmount } from './expiry-arguments.js';
 
 /** The latest expiry time of a field in Redis, in the year 4199. */
 const maxTimeMs = 2n ** 46n - 1n;
@@ -52,7 +52,7 @@ const pairsForm: ListForm = {
  * Parses and returns the FIELDS list, which options may precede or follow. `parseOption` parses the option at a
  * position and returns how many arguments it consumed, or 0 if it is unknown.
  */
-function listOf(
+function parseFieldList(
   args: Arguments,
   from: number,
   form: ListForm,
@@ -77,26 +77,26 @@ function listOf(
   return list;
 }
 
-/** The fields of a command without options, such as HTTL. */
-export function fieldsOf(args: Arguments): Arguments {
-  return listOf(args, 2, namesForm);
+/** Parses the fields of a command without options, such as HTTL. */
+export function parseFields(args: Arguments): Arguments {
+  return parseFieldList(args, 2, namesForm);
 }
 
 /** Parses a field expiry such as `EX 10`. The time may be in the past. */
-export function fieldExpiry(command: string, unit: string, time: Uint8Array | undefined, nowMs: number): Expiry {
+export function parseFieldExpiry(command: string, unit: string, time: Uint8Array | undefined, nowMs: number): Expiry {
   if (!time) throw new RespError('ERR missing expire time');
   const amount = integer(time);
   if (amount < 0n) throw new RespError('ERR invalid expire time, must be >= 0');
-  const expiry = timeOf(command, unit, amount, nowMs);
-  if (expiry.ms + (expiry.type === ExpiryType.after ? nowMs : 0) > maxTimeMs) throw invalidTime(command);
+  const expiry = expiryFromAmount(command, unit, amount, nowMs);
+  if (expiry.ms + (expiry.type === ExpiryType.after ? nowMs : 0) > maxTimeMs) throw invalidTimeError(command);
   return expiry;
 }
 
 /** Parses the arguments after the time in HEXPIRE and related commands. */
-export function expireOptions(args: Arguments): { readonly fields: Arguments; readonly only: ExpireOnly } {
+export function parseExpireOptions(args: Arguments): { readonly fields: Arguments; readonly only: ExpireOnly } {
   let only: ExpireOnly = ExpireOnly.always;
   const form = { ...namesForm, badCount: 'ERR Parameter `numFields` should be greater than 0' };
-  const fields = listOf(args, 3, form, (at) => {
+  const fields = parseFieldList(args, 3, form, (at) => {
     const given = expireConditions.get(word(args[at]));
     if (given === undefined) return 0;
     if (only !== ExpireOnly.always && only !== given) throw new RespError('ERR Multiple condition flags specified');
@@ -109,19 +109,19 @@ export function expireOptions(args: Arguments): { readonly fields: Arguments; re
 export interface FieldOptions {
   /** Names, or names and values. */
   readonly fields: Arguments;
-  /** Undefined without such an option. */
+  /** The requested expiry, or undefined if no expiry option was given. */
   readonly expiry: Expiry | undefined;
   /** Bits of `PutRule`. */
   readonly rules: number;
 }
 
-/** The options of HGETEX or HSETEX. */
-export function fieldOptions(command: 'hgetex' | 'hsetex', args: Arguments, nowMs: number): FieldOptions {
+/** Parses the options of HGETEX or HSETEX. */
+export function parseFieldOptions(command: 'hgetex' | 'hsetex', args: Arguments, nowMs: number): FieldOptions {
   const isSet = command === 'hsetex';
   const noExpiryOption = isSet ? 'KEEPTTL' : 'PERSIST';
   let expiry: Expiry | undefined;
   let rules = 0;
-  const fields = listOf(args, 2, isSet ? pairsForm : namesForm, (at) => {
+  const fields = parseFieldList(args, 2, isSet ? pairsForm : namesForm, (at) => {
     const option = word(args[at]);
     if (isSet && (option === 'FNX' || option === 'FXX')) {
       if (rules !== 0) throw new RespError('ERR Only one of FXX or FNX arguments can be specified');
@@ -131,7 +131,7 @@ export function fieldOptions(command: 'hgetex' | 'hsetex', args: Arguments, nowM
     if (option !== noExpiryOption && !isExpiryWord(option)) return 0;
     if (expiry)
       throw new RespError(`ERR Only one of EX, PX, EXAT, PXAT or ${noExpiryOption} arguments can be specified`);
-    expiry = option !== noExpiryOption ? fieldExpiry(command, option, args[at + 1], nowMs) : isSet ? keepExpiry : never;
+    expiry = option !== noExpiryOption ? parseFieldExpiry(command, option, args[at + 1], nowMs) : isSet ? keepExpiry : never;
     return option === noExpiryOption ? 1 : 2;
   });
   return { fields, expiry, rules };

@@ -1,9 +1,9 @@
 import { RespError } from '@dcache/protocol/commands';
 
 const star = 0x2a;
-const question = 0x3f;
-const open = 0x5b;
-const close = 0x5d;
+const questionMark = 0x3f;
+const openBracket = 0x5b;
+const closeBracket = 0x5d;
 const backslash = 0x5c;
 const caret = 0x5e;
 const dash = 0x2d;
@@ -20,7 +20,7 @@ export function checkPattern(pattern: Uint8Array): void {
 }
 
 /** A request's remaining budget for pattern matching. One step takes a few nanoseconds. */
-export interface Work {
+export interface MatchBudget {
   /** Negative if the limit was reached. Results of `matches` are then meaningless. */
   left: number;
 }
@@ -30,7 +30,7 @@ const commandSteps = 60_000_000;
 
 /** Returns a matcher whose calls share one work budget. When that runs out, it throws a `RespError` with `advice`. */
 export function limitedMatcher(pattern: Uint8Array, advice: string): (bytes: Uint8Array) => boolean {
-  const work: Work = { left: commandSteps };
+  const work: MatchBudget = { left: commandSteps };
   return (bytes) => {
     const isMatch = matches(pattern, bytes, work);
     if (work.left < 0) throw new RespError(`ERR matching the pattern would block the node; ${advice}`);
@@ -45,7 +45,7 @@ export function limitedMatcher(pattern: Uint8Array, advice: string): (bytes: Uin
 export function matches(
   pattern: Uint8Array,
   bytes: Uint8Array,
-  work: Work = { left: Number.POSITIVE_INFINITY },
+  work: MatchBudget = { left: Number.POSITIVE_INFINITY },
 ): boolean {
   if (pattern.length * bytes.length <= simpleSteps) return matchesByBacktracking(pattern, bytes, work);
   let automaton = automata.get(pattern);
@@ -63,7 +63,7 @@ export function literalsOf(pattern: Uint8Array): readonly (readonly [from: numbe
   let from = 0;
   for (let at = 0; at < pattern.length; ) {
     const char = pattern[at]!;
-    if (char !== star && char !== question && char !== open && char !== backslash) {
+    if (char !== star && char !== questionMark && char !== openBracket && char !== backslash) {
       at++;
       continue;
     }
@@ -76,8 +76,8 @@ export function literalsOf(pattern: Uint8Array): readonly (readonly [from: numbe
   return runs;
 }
 
-/** Costs at most the product of both lengths, because it only retries the last star. */
-function matchesByBacktracking(pattern: Uint8Array, bytes: Uint8Array, work: Work): boolean {
+/** Matches by backtracking to the last star only, so the cost is at most the product of the two lengths. */
+function matchesByBacktracking(pattern: Uint8Array, bytes: Uint8Array, work: MatchBudget): boolean {
   let at = 0;
   let position = 0;
   let steps = 0;
@@ -150,7 +150,7 @@ class Automaton {
     this.#last = state;
   }
 
-  matches(bytes: Uint8Array, work: Work): boolean {
+  matches(bytes: Uint8Array, work: MatchBudget): boolean {
     const words = this.#words;
     const accepts = this.#accepts;
     const starStates = this.#starStates;
@@ -183,8 +183,8 @@ class Automaton {
 /** Matches one pattern element against a byte. Returns the position after the element, negated on a mismatch. */
 function matchOne(pattern: Uint8Array, at: number, byte: number): number {
   const char = pattern[at]!;
-  if (char === question) return at + 1;
-  if (char === open) return matchClass(pattern, at + 1, byte);
+  if (char === questionMark) return at + 1;
+  if (char === openBracket) return matchClass(pattern, at + 1, byte);
   if (char === backslash && at + 1 < pattern.length) return pattern[at + 1] === byte ? at + 2 : -at - 2;
   return char === byte ? at + 1 : -at - 1;
 }
@@ -193,7 +193,7 @@ function matchClass(pattern: Uint8Array, from: number, byte: number): number {
   const isNegated = pattern[from] === caret;
   let isIn = false;
   let at = isNegated ? from + 1 : from;
-  while (at < pattern.length && pattern[at] !== close) {
+  while (at < pattern.length && pattern[at] !== closeBracket) {
     if (pattern[at] === backslash && at + 1 < pattern.length) {
       at++;
       isIn ||= pattern[at] === byte;

@@ -3,7 +3,7 @@ import { textOf, word } from './arguments.js';
 import type { Arguments, CommandSpec } from './command-spec.js';
 
 /** Locates the first key: at a fixed position, or after a keyword that is searched for starting at `from`. */
-type First = number | readonly [keyword: string, from: number] | 'unknown';
+type FirstKey = number | readonly [keyword: string, from: number] | 'unknown';
 
 interface Range {
   /** The last key's position: relative to the first key if non-negative, otherwise relative to the end. */
@@ -17,13 +17,13 @@ interface Range {
 interface KeySpec {
   /** `RO`, `RW`, `OW` (overwrites) or `RM` (removes), and what happens with the value. */
   readonly flags: string;
-  readonly first: First;
+  readonly first: FirstKey;
   /** `counted` means that a count precedes the keys. `pairs` is the same, with a value after each key. */
   readonly find: Range | 'counted' | 'pairs';
 }
 
-const one = (flags: string, first: First = 1): KeySpec => ({ flags, first, find: { last: 0, step: 1, limit: 0 } });
-const many = (flags: string, first: First = 1, { last = -1, step = 1, limit = 0 }: Partial<Range> = {}): KeySpec => ({
+const single = (flags: string, first: FirstKey = 1): KeySpec => ({ flags, first, find: { last: 0, step: 1, limit: 0 } });
+const many = (flags: string, first: FirstKey = 1, { last = -1, step = 1, limit = 0 }: Partial<Range> = {}): KeySpec => ({
   flags,
   first,
   find: { last, step, limit },
@@ -33,7 +33,7 @@ const counted = (flags: string, first = 1): KeySpec => ({ flags, first, find: 'c
 const reads = 'RO access';
 const writes = 'OW update';
 const changes = 'RW access update';
-const takes = 'RW access delete';
+const pops = 'RW access delete';
 const adds = 'RW insert';
 const removes = 'RW delete';
 
@@ -41,62 +41,62 @@ const removes = 'RW delete';
 const table: readonly (readonly [names: string, ...specs: readonly KeySpec[]])[] = [
   [
     'get getrange substr getbit bitcount bitpos bitfield_ro hget hmget hgetall hkeys hvals hrandfield hscan',
-    one(reads),
+    single(reads),
   ],
-  ['smismember smembers srandmember sscan zscore zmscore zrank zrevrank zcount zlexcount zrange zrevrange', one(reads)],
-  ['zrangebyscore zrevrangebyscore zrangebylex zrevrangebylex zrandmember zscan geodist geohash geopos', one(reads)],
-  ['georadius_ro georadiusbymember_ro geosearch lindex lrange lpos xrange xrevrange xpending ttl pttl', one(reads)],
-  ['expiretime pexpiretime dump httl hpttl hexpiretime hpexpiretime', one(reads)],
-  ['strlen hlen hexists hstrlen scard sismember zcard llen xlen type', one('RO')],
-  ['getset incr decr incrby decrby incrbyfloat setbit hincrby hincrbyfloat zincrby move getex hgetex', one(changes)],
-  ['set bitfield', one(`${changes} variable_flags`)],
-  ['setex psetex restore', one(writes)],
-  ['setnx', one('OW insert')],
-  ['getdel hgetdel delifeq spop zpopmin zpopmax lpop rpop', one(takes)],
-  ['append pfadd hsetnx sadd lpush rpush lpushx rpushx linsert', one(adds)],
-  ['setrange hset hmset zadd geoadd lset xsetid xack xclaim expire pexpire expireat pexpireat', one('RW update')],
-  ['persist xadd hexpire hpexpire hexpireat hpexpireat hpersist hsetex', one('RW update')],
-  ['hdel srem zrem zremrangebyrank zremrangebyscore zremrangebylex ltrim lrem xtrim xdel xautoclaim', one(removes)],
-  ['xdelex', one(removes)],
-  ['xackdel', one('RW update delete')],
+  ['smismember smembers srandmember sscan zscore zmscore zrank zrevrank zcount zlexcount zrange zrevrange', single(reads)],
+  ['zrangebyscore zrevrangebyscore zrangebylex zrevrangebylex zrandmember zscan geodist geohash geopos', single(reads)],
+  ['georadius_ro georadiusbymember_ro geosearch lindex lrange lpos xrange xrevrange xpending ttl pttl', single(reads)],
+  ['expiretime pexpiretime dump httl hpttl hexpiretime hpexpiretime', single(reads)],
+  ['strlen hlen hexists hstrlen scard sismember zcard llen xlen type', single('RO')],
+  ['getset incr decr incrby decrby incrbyfloat setbit hincrby hincrbyfloat zincrby move getex hgetex', single(changes)],
+  ['set bitfield', single(`${changes} variable_flags`)],
+  ['setex psetex restore', single(writes)],
+  ['setnx', single('OW insert')],
+  ['getdel hgetdel delifeq spop zpopmin zpopmax lpop rpop', single(pops)],
+  ['append pfadd hsetnx sadd lpush rpush lpushx rpushx linsert', single(adds)],
+  ['setrange hset hmset zadd geoadd lset xsetid xack xclaim expire pexpire expireat pexpireat', single('RW update')],
+  ['persist xadd hexpire hpexpire hexpireat hpexpireat hpersist hsetex', single('RW update')],
+  ['hdel srem zrem zremrangebyrank zremrangebyscore zremrangebylex ltrim lrem xtrim xdel xautoclaim', single(removes)],
+  ['xdelex', single(removes)],
+  ['xackdel', single('RW update delete')],
   ['mget sinter sunion sdiff', many(reads)],
   ['mset', many(writes, 1, { step: 2 })],
   ['msetex', { flags: writes, first: 1, find: 'pairs' }],
-  ['delex', one(`${removes} variable_flags`)],
+  ['delex', single(`${removes} variable_flags`)],
   ['msetnx', many('OW insert', 1, { step: 2 })],
   ['lcs', many(reads, 1, { last: 1 })],
   ['pfcount', many('RW access')],
   ['del unlink', many('RM delete')],
   ['exists touch watch', many('RO')],
-  ['blpop brpop bzpopmin bzpopmax', many(takes, 1, { last: -2 })],
+  ['blpop brpop bzpopmin bzpopmax', many(pops, 1, { last: -2 })],
   ['sintercard zunion zinter zdiff zintercard', counted(reads)],
-  ['zmpop lmpop', counted(takes)],
-  ['blmpop bzmpop', counted(takes, 2)],
+  ['zmpop lmpop', counted(pops)],
+  ['blmpop bzmpop', counted(pops, 2)],
   ['eval evalsha fcall', counted(changes, 2)],
   ['eval_ro evalsha_ro fcall_ro', counted(reads, 2)],
-  ['bitop', one(writes, 2), many(reads, 3)],
-  ['pfmerge', one('RW access insert'), many(reads, 2)],
-  ['smove lmove rpoplpush blmove brpoplpush', one(takes), one(adds, 2)],
-  ['sinterstore', one('OW update'), many(reads, 2)],
-  ['sunionstore sdiffstore', one(writes), many(reads, 2)],
-  ['zrangestore geosearchstore', one(writes), one(reads, 2)],
-  ['zunionstore zinterstore zdiffstore', one(writes), counted(reads, 2)],
-  ['georadius', one(reads), one(writes, ['STORE', 6]), one(writes, ['STOREDIST', 6])],
-  ['georadiusbymember', one(reads), one(writes, ['STORE', 5]), one(writes, ['STOREDIST', 5])],
-  ['sort', one(reads), one(reads, 'unknown'), one(writes, 'unknown')],
-  ['sort_ro', one(reads), one(reads, 'unknown')],
-  ['rename', one(takes), one(writes, 2)],
-  ['renamenx', one(takes), one('OW insert', 2)],
-  ['copy', one(reads), one(writes, 2)],
+  ['bitop', single(writes, 2), many(reads, 3)],
+  ['pfmerge', single('RW access insert'), many(reads, 2)],
+  ['smove lmove rpoplpush blmove brpoplpush', single(pops), single(adds, 2)],
+  ['sinterstore', single('OW update'), many(reads, 2)],
+  ['sunionstore sdiffstore', single(writes), many(reads, 2)],
+  ['zrangestore geosearchstore', single(writes), single(reads, 2)],
+  ['zunionstore zinterstore zdiffstore', single(writes), counted(reads, 2)],
+  ['georadius', single(reads), single(writes, ['STORE', 6]), single(writes, ['STOREDIST', 6])],
+  ['georadiusbymember', single(reads), single(writes, ['STORE', 5]), single(writes, ['STOREDIST', 5])],
+  ['sort', single(reads), single(reads, 'unknown'), single(writes, 'unknown')],
+  ['sort_ro', single(reads), single(reads, 'unknown')],
+  ['rename', single(pops), single(writes, 2)],
+  ['renamenx', single(pops), single('OW insert', 2)],
+  ['copy', single(reads), single(writes, 2)],
   ['xread', many(reads, ['STREAMS', 1], { limit: 2 })],
   ['xreadgroup', many(reads, ['STREAMS', 4], { limit: 2 })],
   ['ssubscribe sunsubscribe', many('not_key')],
-  ['spublish', one('not_key')],
-  ['xgroup|delconsumer xgroup|destroy', one(removes, 2)],
-  ['xgroup|createconsumer xgroup|create', one(adds, 2)],
-  ['xgroup|setid', one('RW update', 2)],
-  ['xinfo|stream xinfo|consumers xinfo|groups', one(reads, 2)],
-  ['memory|usage object|freq object|idletime object|encoding object|refcount', one('RO', 2)],
+  ['spublish', single('not_key')],
+  ['xgroup|delconsumer xgroup|destroy', single(removes, 2)],
+  ['xgroup|createconsumer xgroup|create', single(adds, 2)],
+  ['xgroup|setid', single('RW update', 2)],
+  ['xinfo|stream xinfo|consumers xinfo|groups', single(reads, 2)],
+  ['memory|usage object|freq object|idletime object|encoding object|refcount', single('RO', 2)],
 ];
 
 const specs: ReadonlyMap<string, readonly KeySpec[]> = new Map(
@@ -110,7 +110,7 @@ export function hasKeys(name: string): boolean {
   return specs.get(name)?.some(isKey) ?? false;
 }
 
-function firstAt(first: First, args: Arguments): number | undefined {
+function firstAt(first: FirstKey, args: Arguments): number | undefined {
   if (typeof first === 'number') return first;
   if (first === 'unknown') return undefined;
   const [keyword, from] = first;
@@ -186,7 +186,7 @@ function specReply(type: string, spec: readonly (readonly [RespReply, RespReply]
   ]);
 }
 
-function beginSearchOf(first: First): RespReply {
+function beginSearchOf(first: FirstKey): RespReply {
   if (first === 'unknown') return specReply(first, []);
   if (typeof first === 'number') return specReply('index', [['index', first]]);
   const [keyword, from] = first;

@@ -14,7 +14,7 @@ export interface PopArguments {
  * Parses `numkeys key ... side [COUNT count]`, starting at `at`. `sides` maps each side's name to `isReverse`. Throws a
  * `RespError`.
  */
-export function popArguments(args: Arguments, at: number, sides: Readonly<Record<string, boolean>>): PopArguments {
+export function parsePopArguments(args: Arguments, at: number, sides: Readonly<Record<string, boolean>>): PopArguments {
   const keyCount = Number(parseInteger(args[at]!) ?? 0n);
   if (keyCount <= 0) throw new RespError('ERR numkeys should be greater than 0');
   const end = at + 1 + keyCount;
@@ -31,15 +31,15 @@ export function popArguments(args: Arguments, at: number, sides: Readonly<Record
   };
 }
 
-/** The count of LPOP, SPOP and ZPOPMIN. Throws a `RespError`. */
-export function popCount(argument: Uint8Array): number {
+/** Parses the count of LPOP, SPOP and ZPOPMIN. Throws a `RespError`. */
+export function parsePopCount(argument: Uint8Array): number {
   const wanted = Number(parseInteger(argument) ?? -1n);
   if (wanted < 0) throw new RespError('ERR value is out of range, must be positive');
   return Math.min(wanted, Number.MAX_SAFE_INTEGER);
 }
 
 /** Parses a count that can be negative, such as HRANDFIELD's count or LPOS's rank. Throws a `RespError`. */
-export function signedCount(argument: Uint8Array): number {
+export function parseSignedCount(argument: Uint8Array): number {
   const max = 2n ** 63n - 1n;
   if (integer(argument) < -max) throw new RespError(`ERR value is out of range, value must between -${max} and ${max}`);
   return count(argument);

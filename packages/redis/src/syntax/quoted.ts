@@ -20,21 +20,21 @@ for (let byte = 0; byte < 256; byte++) {
   lengths[byte] = text.length;
 }
 
-export function quoted(argument: Uint8Array): string {
-  return quotedLine('', [argument]).toString('latin1').slice(1, -2);
+export function quote(argument: Uint8Array): string {
+  return formatQuotedLine('', [argument]).toString('latin1').slice(1, -2);
 }
 
-/** `head`, then a space and the quoted form of each argument, and CRLF. It takes a few nanoseconds for each byte. */
-export function quotedLine(head: string, args: readonly Uint8Array[]): Buffer {
+/** Builds a line from `head` and the quoted arguments, separated by spaces and terminated by CRLF. */
+export function formatQuotedLine(head: string, args: readonly Uint8Array[]): Buffer {
   let size = Buffer.byteLength(head) + 2;
-  for (const one of args) size += quotedLength(one) + 1;
+  for (const arg of args) size += quotedLength(arg) + 1;
   const line = Buffer.allocUnsafe(size);
   const view = new DataView(line.buffer, line.byteOffset, size);
   let at = line.write(head);
-  for (const one of args) {
+  for (const arg of args) {
     line[at++] = 0x20;
     line[at++] = 0x22;
-    at = putEscaped(one, view, at);
+    at = putEscaped(arg, view, at);
     line[at++] = 0x22;
   }
   line.write('\r\n', at);
@@ -47,7 +47,10 @@ function quotedLength(bytes: Uint8Array): number {
   return length;
 }
 
-/** Always writes four bytes. The closing quote and CRLF leave room for the excess. */
+/**
+ * Writes the escaped bytes and returns the end offset. Each store is four bytes wide, so it may spill into the space
+ * for the closing quote and CRLF.
+ */
 function putEscaped(bytes: Uint8Array, view: DataView, at: number): number {
   for (let i = 0; i < bytes.length; i++) {
     view.setUint32(at, texts[bytes[i]!]!, true);

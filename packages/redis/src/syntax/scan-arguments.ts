@@ -11,21 +11,21 @@ export interface ScanOptions {
   /** Tests the pattern, if there is one. Throws a `RespError` if the page takes too long. */
   readonly isMatch: ((name: Uint8Array) => boolean) | undefined;
   readonly count: number;
-  /** In lower case. */
+  /** The TYPE filter, in lowercase. */
   readonly type: string | undefined;
   readonly omitsValues: boolean;
 }
 
-/** The position in a cursor. Throws a `RespError`. */
-export function cursorOf(argument: Uint8Array): number {
+/** Parses a scan cursor. Throws a `RespError` unless it is an unsigned 64-bit integer. */
+export function parseCursor(argument: Uint8Array): number {
   const text = stringOf(argument);
   const [, digits] = /^\+?0*([1-9]\d{0,19}|0)$/.exec(text) ?? [];
   if (digits === undefined || BigInt(digits) >= 2n ** 64n) throw new RespError('ERR invalid cursor');
   return Math.min(Number(digits), Number.MAX_SAFE_INTEGER);
 }
 
-/** The options of SCAN and its relatives from the argument `from` on. */
-export function scanOptions(args: Arguments, from: number, extraOption?: 'TYPE' | 'NOVALUES'): ScanOptions {
+/** Parses the options of SCAN, HSCAN, SSCAN or ZSCAN, starting at index `from`. */
+export function parseScanOptions(args: Arguments, from: number, extraOption?: 'TYPE' | 'NOVALUES'): ScanOptions {
   let pattern: Uint8Array | undefined;
   let count = 10;
   let type: string | undefined;
@@ -59,10 +59,10 @@ export function scanItems(
   find: (key: Uint8Array) => Collection | undefined,
   toReplies: (item: Item) => readonly RespReply[],
 ): RespReply {
-  const cursor = cursorOf(args[2]!);
+  const cursor = parseCursor(args[2]!);
   const collection = find(args[1]!);
   if (!collection) return ['0', []];
-  const { isMatch, count, omitsValues } = scanOptions(
+  const { isMatch, count, omitsValues } = parseScanOptions(
     args,
     3,
     collection.type === CollectionType.hash ? 'NOVALUES' : undefined,

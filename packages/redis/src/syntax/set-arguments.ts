@@ -3,7 +3,7 @@ import { equalBytes } from '@dcache/base';
 import { type Condition, type Expiry, ifAbsent, ifPresent, keepExpiry } from '@dcache/protocol/commands';
 import { syntaxError, word } from './arguments.js';
 import type { Arguments } from './command-spec.js';
-import { expiryOf, isExpiryWord, never } from './expiry-arguments.js';
+import { parseExpiry, isExpiryWord, never } from './expiry-arguments.js';
 
 /** The option IFEQ or IFNE. */
 export interface Comparison {
@@ -19,12 +19,12 @@ export interface SetOptions {
 }
 
 /** Evaluates IFEQ or IFNE. A missing value is unequal to everything. */
-export function holdsFor({ value, isEqual }: Comparison, old: Uint8Array | undefined): boolean {
+export function matchesComparison({ value, isEqual }: Comparison, old: Uint8Array | undefined): boolean {
   return (old !== undefined && equalBytes(old, value)) === isEqual;
 }
 
 /** Parses SET options, starting at `from`. If an option is repeated, the last one wins. Throws a `RespError`. */
-export function setOptions(command: 'set' | 'msetex', args: Arguments, from: number, nowMs: number): SetOptions {
+export function parseSetOptions(command: 'set' | 'msetex', args: Arguments, from: number, nowMs: number): SetOptions {
   let lifetime = '';
   let condition = '';
   let time: Uint8Array | undefined;
@@ -46,7 +46,7 @@ export function setOptions(command: 'set' | 'msetex', args: Arguments, from: num
     } else throw syntaxError();
   }
   return {
-    expiry: time ? expiryOf(command, lifetime, time, nowMs) : lifetime === 'KEEPTTL' ? keepExpiry : never,
+    expiry: time ? parseExpiry(command, lifetime, time, nowMs) : lifetime === 'KEEPTTL' ? keepExpiry : never,
     condition: condition === 'NX' ? ifAbsent : condition === 'XX' ? ifPresent : undefined,
     compared,
     wantsOld,

@@ -2,7 +2,7 @@ import { valueLength, valuePart } from '@dcache/base';
 import { type Found, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries } from '../command/command.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
-import { bitOffset, longestValueBytes, writePart } from './bits.js';
+import { parseBitOffset, longestValueBytes, writePart } from './bits.js';
 
 type Overflow = 'WRAP' | 'SAT' | 'FAIL';
 
@@ -26,7 +26,7 @@ interface Span {
 /** Changed fields with a larger gap are separate writes, so that the log does not get the bytes between them. */
 const maxGapBytes = 1_024;
 
-function typeOf(argument: Uint8Array): Pick<Operation, 'isSigned' | 'bits'> {
+function parseType(argument: Uint8Array): Pick<Operation, 'isSigned' | 'bits'> {
   const [, sign, digits] = /^([iu])([1-9]\d?)$/.exec(textOf(argument)) ?? [];
   const bits = Number(digits);
   if (!(bits >= 1 && bits <= (sign === 'i' ? 64 : 63)))
@@ -36,14 +36,14 @@ function typeOf(argument: Uint8Array): Pick<Operation, 'isSigned' | 'bits'> {
   return { isSigned: sign === 'i', bits };
 }
 
-/** `#3` means the offset 3 * `bits`. */
-function offsetOf(argument: Uint8Array, bits: number, maxValueBytes: number): number {
-  if (argument[0] !== 0x23) return bitOffset(argument, maxValueBytes);
-  const offset = bitOffset(argument.subarray(1), maxValueBytes) * bits;
-  return bitOffset(Buffer.from(String(offset)), maxValueBytes);
+/** Parses a bit offset. With a `#` prefix it counts fields, so `#3` means `3 * bits`. */
+function parseOffset(argument: Uint8Array, bits: number, maxValueBytes: number): number {
+  if (argument[0] !== 0x23) return parseBitOffset(argument, maxValueBytes);
+  const offset = parseBitOffset(argument.subarray(1), maxValueBytes) * bits;
+  return parseBitOffset(Buffer.from(String(offset)), maxValueBytes);
 }
 
-function operationsOf(args: Arguments, maxValueBytes: number): readonly Operation[] {
+function parseOperations(args: Arguments, maxValueBytes: number): readonly Operation[] {
   const operations: Operation[] = [];
   let overflow: Overflow = 'WRAP';
   for (let at = 2; at < args.length; ) {
@@ -58,8 +58,8 @@ function operationsOf(args: Arguments, maxValueBytes: number): readonly Operatio
     }
     const length = name === 'GET' ? 3 : 4;
     if ((name !== 'GET' && name !== 'SET' && name !== 'INCRBY') || at + length > args.length) throw syntaxError();
-    const type = typeOf(args[at + 1]!);
-    const offset = offsetOf(args[at + 2]!, type.bits, name === 'GET' ? longestValueBytes : maxValueBytes);
+    const type = parseType(args[at + 1]!);
+    const offset = parseOffset(args[at + 2]!, type.bits, name === 'GET' ? longestValueBytes : maxValueBytes);
     const amount = name === 'GET' ? 0n : integer(args[at + 3]);
     operations.push({ name, ...type, offset, amount, overflow });
     at += length;
@@ -68,13 +68,13 @@ function operationsOf(args: Arguments, maxValueBytes: number): readonly Operatio
 }
 
 /** The bytes that contain the bits of an operation, and the number of bits after them in the last byte. */
-function partOf({ offset, bits }: Operation): Span & { readonly trailingBits: bigint } {
+function spanOf({ offset, bits }: Operation): Span & { readonly trailingBits: bigint } {
   const to = Math.floor((offset + bits + 7) / 8);
   return { from: Math.floor(offset / 8), to, trailingBits: BigInt(8 * to - offset - bits) };
 }
 
 /** A value with the changes of one command. Only the bytes that it uses are copied. */
-class Fields {
+class PatchedValue {
   readonly #found: Found | undefined;
   readonly #changed = new Map<number, number>();
   /** The length before the changes. */
@@ -98,12 +98,12 @@ class Fields {
   }
 }
 
-function numberIn(value: Fields, from: number, to: number): bigint {
+function numberIn(value: PatchedValue, from: number, to: number): bigint {
   return value.bytes(from, to).reduce((number, byte) => (number << 8n) | BigInt(byte), 0n);
 }
 
-function read(value: Fields, operation: Operation): bigint {
-  const { from, to, trailingBits } = partOf(operation);
+function read(value: PatchedValue, operation: Operation): bigint {
+  const { from, to, trailingBits } = spanOf(operation);
   const number = numberIn(value, from, to) >> trailingBits;
   return operation.isSigned ? BigInt.asIntN(operation.bits, number) : BigInt.asUintN(operation.bits, number);
 }
@@ -118,19 +118,19 @@ function applyOverflow(number: bigint, { isSigned, bits, overflow }: Operation):
   return isSigned ? BigInt.asIntN(bits, number) : BigInt.asUintN(bits, number);
 }
 
-function write(value: Fields, operation: Operation, number: bigint): void {
-  const { from, to, trailingBits } = partOf(operation);
+function write(value: PatchedValue, operation: Operation, number: bigint): void {
+  const { from, to, trailingBits } = spanOf(operation);
   const mask = ((1n << BigInt(operation.bits)) - 1n) << trailingBits;
   let all = (numberIn(value, from, to) & ~mask) | ((number << trailingBits) & mask);
   for (let at = to - 1; at >= from; at--, all >>= 8n) value.set(at, Number(all & 0xffn));
 }
 
 export function bitfield(args: Arguments, entries: Entries): RespReply {
-  const operations = operationsOf(args, entries.maxValueBytes);
+  const operations = parseOperations(args, entries.maxValueBytes);
   const key = args[1]!;
-  const value = new Fields(entries.find(key));
+  const value = new PatchedValue(entries.find(key));
   const writes = operations.filter(({ name }) => name !== 'GET');
-  const length = writes.reduce((max, one) => Math.max(max, partOf(one).to), value.length);
+  const length = writes.reduce((max, operation) => Math.max(max, spanOf(operation).to), value.length);
   const changed: Span[] = length > value.length ? [{ from: length - 1, to: length }] : [];
   const replies = operations.map((operation) => {
     const before = read(value, operation);
@@ -141,18 +141,18 @@ export function bitfield(args: Arguments, entries: Entries): RespReply {
     if (after === undefined) return undefined;
     if (after !== before) {
       write(value, operation, after);
-      changed.push(partOf(operation));
+      changed.push(spanOf(operation));
     }
     return name === 'SET' ? before : after;
   });
-  for (const { from, to } of merged(changed)) writePart(entries, key, from, value.bytes(from, to));
+  for (const { from, to } of mergeSpans(changed)) writePart(entries, key, from, value.bytes(from, to));
   return replies;
 }
 
 /** Merges neighbouring spans, so that a usual command is one write with one event, as in Redis. */
-function merged(spans: readonly Span[]): readonly Span[] {
+function mergeSpans(spans: readonly Span[]): readonly Span[] {
   const result: { from: number; to: number }[] = [];
-  for (const { from, to } of spans.toSorted((one, other) => one.from - other.from)) {
+  for (const { from, to } of spans.toSorted((a, b) => a.from - b.from)) {
     const last = result.at(-1);
     if (last && from - last.to <= maxGapBytes) last.to = Math.max(last.to, to);
     else result.push({ from, to });
@@ -161,9 +161,9 @@ function merged(spans: readonly Span[]): readonly Span[] {
 }
 
 export function bitfieldReadOnly(args: Arguments, { find, maxValueBytes }: Omit<Entries, 'apply'>): RespReply {
-  const operations = operationsOf(args, maxValueBytes);
+  const operations = parseOperations(args, maxValueBytes);
   if (operations.some(({ name }) => name !== 'GET'))
     throw new RespError('ERR BITFIELD_RO only supports the GET subcommand');
-  const value = new Fields(find(args[1]!));
-  return operations.map((one) => read(value, one));
+  const value = new PatchedValue(find(args[1]!));
+  return operations.map((operation) => read(value, operation));
 }

@@ -6,8 +6,8 @@ import { updateCommand } from './strings.js';
 /** Redis's maximum value size. As in Redis, reads accept offsets up to this limit. */
 export const longestValueBytes = 536_870_912;
 
-/** The offset of a bit in a value of the permitted length. Throws a `RespError`. */
-export function bitOffset(argument: Uint8Array | undefined, maxValueBytes: number): number {
+/** Parses a bit offset. Throws a `RespError` unless it lies within a value of `maxValueBytes`. */
+export function parseBitOffset(argument: Uint8Array | undefined, maxValueBytes: number): number {
   const message = 'ERR bit offset is not an integer or out of range';
   const offset = integer(argument, message);
   if (offset < 0n || offset >= 8n * BigInt(maxValueBytes)) throw new RespError(message);

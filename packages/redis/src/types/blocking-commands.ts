@@ -10,13 +10,13 @@ import {
   type RespReply,
   type UpdateCommand,
 } from '@dcache/protocol/commands';
-import { allRanks, changeOf, collectionOf, cut, itemsIn, put } from '../command/collections.js';
+import { allRanks, collectionUpdate, collectionOf, cut, itemsIn, put } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand, WaitPlan } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { textOf } from '../syntax/arguments.js';
 import { checkDecimal } from '../syntax/decimal.js';
-import { popArguments } from '../syntax/pop-arguments.js';
-import { moveCommand, movedElement, sideOf } from './lists.js';
+import { parsePopArguments } from '../syntax/pop-arguments.js';
+import { moveCommand, movedElement, parseSide } from './lists.js';
 
 const { list, sortedSet } = CollectionType;
 /** Longer timeouts are errors, as in Redis. */
@@ -25,7 +25,7 @@ const maxTimeoutMs = Number(2n ** 63n - 1n);
 const maxTimerMs = 2 ** 31 - 1;
 
 /** Parses a timeout in seconds and returns milliseconds. Throws a `RespError`. */
-function timeoutOf(argument: Uint8Array | undefined): number {
+function parseTimeout(argument: Uint8Array | undefined): number {
   checkDecimal(argument!, 'ERR timeout is not a float or out of range');
   const ms = Math.ceil(parseAnyDouble(textOf(argument!))! * 1_000);
   if (ms < 0) throw new RespError('ERR timeout is negative');
@@ -48,7 +48,7 @@ function planPop(
   const events: readonly [ItemsEvent, ItemsEvent] = type === list ? ['lpop', 'rpop'] : ['zpopmin', 'zpopmax'];
   const serve: WaitPlan['serve'] = (entries, key) => {
     const operation = cut(allRanks, { maxCount, isReverse, isReturned: true });
-    const items = itemsIn(entries.apply(changeOf(key, type, events[isReverse ? 1 : 0], operation)), type);
+    const items = itemsIn(entries.apply(collectionUpdate(key, type, events[isReverse ? 1 : 0], operation)), type);
     return items.length === 0 ? undefined : toReply(keyWithoutDatabase(key), items);
   };
   return (keys) => ({
@@ -57,7 +57,7 @@ function planPop(
     serve,
     giveBack: (reply) => {
       const [name, ...parts] = (reply as readonly unknown[]).flat(2) as [Uint8Array, ...(Uint8Array | RespDouble)[]];
-      const key = keys.find((one) => Buffer.compare(keyWithoutDatabase(one), name) === 0)!;
+      const key = keys.find((candidate) => Buffer.compare(keyWithoutDatabase(candidate), name) === 0)!;
       return undoPop(key, type, parts, isReverse);
     },
   });
@@ -72,14 +72,14 @@ function undoPop(
   const elements = parts.filter((part) => part instanceof Uint8Array);
   const toItem = (member: Uint8Array, at: number): Item =>
     item(member, noBytes, (parts[2 * at + 1] as RespDouble).value);
-  if (type === sortedSet) return changeOf(key, type, 'zadd', put(elements.map(toItem)));
+  if (type === sortedSet) return collectionUpdate(key, type, 'zadd', put(elements.map(toItem)));
   const operation = {
     type: ItemsOperationType.insert,
     at: isReverse ? -1 : 0,
     elements: isReverse ? elements.reverse() : elements,
   } as const;
   // Restore the original order: the element that was popped first becomes the outermost again.
-  return changeOf(key, type, isReverse ? 'rpush' : 'lpush', operation);
+  return collectionUpdate(key, type, isReverse ? 'rpush' : 'lpush', operation);
 }
 
 /** A command that waits until one of its keys has items. In a transaction, it returns `emptyReply` instead. */
@@ -91,17 +91,17 @@ function defineBlocking(
   return {
     ...spec,
     toPlan,
-    change: (args, entries) => takeNow(toPlan(args), entries, emptyReply),
+    change: (args, entries) => popWithoutBlocking(toPlan(args), entries, emptyReply),
   };
 }
 
 /** Takes from the first key that has items. */
-function takeNow(
+function popWithoutBlocking(
   { type, keys, serve }: Omit<WaitPlan, 'timeoutMs'>,
   entries: Entries,
   emptyReply: RespReply,
 ): RespReply {
-  const key = keys.find((one) => collectionOf(entries, one, type));
+  const key = keys.find((candidate) => collectionOf(entries, candidate, type));
   return key ? serve(entries, key) : emptyReply;
 }
 
@@ -113,14 +113,14 @@ function definePop(
   isReverse: boolean,
 ): Definition {
   const isList = type === list;
-  const planner = planPop(type, { maxCount: 1, isReverse }, (key, [one]) =>
-    isList ? [key, one!.value] : [key, one!.member, new RespDouble(one!.score)],
+  const planner = planPop(type, { maxCount: 1, isReverse }, (key, [popped]) =>
+    isList ? [key, popped!.value] : [key, popped!.member, new RespDouble(popped!.score)],
   );
   const flags = `write noscript blocking${isList ? '' : ' fast'}`;
   const group = isList ? 'list' : 'sorted-set';
   return defineBlocking({ syntax: `${name} key ... timeout`, flags, summary, group }, nullArray, (args) => ({
     ...planner(args.slice(1, -1)),
-    timeoutMs: timeoutOf(args.at(-1)),
+    timeoutMs: parseTimeout(args.at(-1)),
   }));
 }
 
@@ -138,10 +138,10 @@ function defineMultiPop(
   const group = isList ? 'list' : 'sorted-set';
   const syntax = `numkeys key ... (${Object.keys(sides).join(' | ')}) [COUNT count]`;
   const planOf = (args: Arguments, at: number, timeoutMs: number): WaitPlan => {
-    const request = popArguments(args, at, sides);
+    const request = parsePopArguments(args, at, sides);
     const planner = planPop(type, request, (key, items) => [
       key,
-      items.map((one) => (isList ? one.value : [one.member, new RespDouble(one.score)])),
+      items.map((popped) => (isList ? popped.value : [popped.member, new RespDouble(popped.score)])),
     ]);
     return { ...planner(request.keys), timeoutMs };
   };
@@ -157,9 +157,9 @@ function defineMultiPop(
       flags: 'write movablekeys',
       summary,
       group,
-      change: (args, entries) => takeNow(planOf(args, 1, 0), entries, nullArray),
+      change: (args, entries) => popWithoutBlocking(planOf(args, 1, 0), entries, nullArray),
     },
-    defineBlocking(spec, nullArray, (args) => planOf(args, 2, timeoutOf(args[1]))),
+    defineBlocking(spec, nullArray, (args) => planOf(args, 2, parseTimeout(args[1]))),
   ];
 }
 
@@ -172,7 +172,7 @@ function planMove(
   return {
     type: list,
     keys: [from!],
-    timeoutMs: timeoutOf(timeout),
+    timeoutMs: parseTimeout(timeout),
     serve: (entries, key) => movedElement(entries.apply(moveCommand(key, to!, sides))),
   };
 }
@@ -207,7 +207,7 @@ export const blockingCommands: readonly RespCommand[] = define('list', [
       summary: 'Like LMOVE, but blocks until an element is available.',
     },
     undefined,
-    (args) => planMove(args, [sideOf(args[3]), sideOf(args[4])], args[5]),
+    (args) => planMove(args, [parseSide(args[3]), parseSide(args[4])], args[5]),
   ),
   defineBlocking(
     {

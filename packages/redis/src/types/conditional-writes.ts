@@ -12,7 +12,7 @@ import {
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { ifValid, word, wrongArity, wrongType } from '../syntax/arguments.js';
-import { holdsFor, type SetOptions, setOptions } from '../syntax/set-arguments.js';
+import { matchesComparison, type SetOptions, parseSetOptions } from '../syntax/set-arguments.js';
 import { okIfWritten, replaceAny, setMany } from './strings.js';
 
 function deleteIf(entries: Entries, key: Uint8Array, isWanted: boolean): RespReply {
@@ -28,7 +28,7 @@ function deleteCompared(args: Arguments, entries: Entries): RespReply {
   if (found.collection) throw new RespError('ERR Key should be of string type if conditions are specified');
   if (word(option) !== 'IFEQ' && word(option) !== 'IFNE')
     throw new RespError('ERR Invalid condition. Use IFEQ or IFNE');
-  return deleteIf(entries, key!, holdsFor({ value, isEqual: word(option) === 'IFEQ' }, found.value));
+  return deleteIf(entries, key!, matchesComparison({ value, isEqual: word(option) === 'IFEQ' }, found.value));
 }
 
 /** Parses MSETEX. `pairs` has MSET's layout: one ignored argument, followed by keys and values. */
@@ -37,7 +37,7 @@ function parseMsetex(args: Arguments, nowMs: number): SetOptions & { readonly pa
   if (count < 1n || count >= 2n ** 31n) throw new RespError('ERR invalid numkeys value');
   const end = 2 + 2 * Number(count);
   if (end > args.length) throw new RespError('ERR wrong number of key-value pairs');
-  return { ...setOptions('msetex', args, end, nowMs), pairs: args.slice(1, end) };
+  return { ...parseSetOptions('msetex', args, end, nowMs), pairs: args.slice(1, end) };
 }
 
 /** Whether MSETEX fits in one log command, which requires a relative TTL or none. Huge TTLs become absolute times. */
@@ -69,7 +69,7 @@ export const conditionalCommands: readonly RespCommand[] = define('string', [
     change: ([, key, value], entries) => {
       const found = entries.find(key!);
       if (found?.collection) throw wrongType();
-      return deleteIf(entries, key!, holdsFor({ value: value!, isEqual: true }, found?.value));
+      return deleteIf(entries, key!, matchesComparison({ value: value!, isEqual: true }, found?.value));
     },
   },
   {
@@ -82,6 +82,6 @@ export const conditionalCommands: readonly RespCommand[] = define('string', [
       return setMany(pairs, condition, expiry.ms);
     },
     toReply: (reply) => Number(okIfWritten(reply) === ok),
-    insteadFor: (args) => (isOneCommand(args) ? undefined : setEach),
+    fallbackFor: (args) => (isOneCommand(args) ? undefined : setEach),
   },
 ]);

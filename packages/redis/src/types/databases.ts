@@ -16,8 +16,8 @@ import { copyEntry, moveEntry } from './keys.js';
 
 const outOfRange = (): RespError => new RespError('ERR DB index is out of range');
 
-/** Throws a `RespError`. */
-function databaseIn(argument: Uint8Array | undefined): number {
+/** Parses a database index. Throws a `RespError` if it is out of range. */
+function parseDatabase(argument: Uint8Array | undefined): number {
   const index = integer(argument);
   if (index !== BigInt.asIntN(32, index))
     throw new RespError('ERR value is out of range, value must between -2147483648 and 2147483647');
@@ -27,7 +27,7 @@ function databaseIn(argument: Uint8Array | undefined): number {
 
 /** The database that SELECT chooses. Undefined if SELECT will fail. */
 export function selectedBy(args: Arguments, server: Pick<RespServer, 'engine'>): number | undefined {
-  return ifValid(() => select(args, server));
+  return ifValid(() => parseSelect(args, server));
 }
 
 /** Reports a command to the monitors. As in Redis, they see SELECT in the new database. */
@@ -43,8 +43,8 @@ export function notifyMonitors(
   server.monitors.report(command, args, client, selected ?? database);
 }
 
-function select([, index]: Arguments, { engine }: Pick<RespServer, 'engine'>): number {
-  const database = databaseIn(index);
+function parseSelect([, index]: Arguments, { engine }: Pick<RespServer, 'engine'>): number {
+  const database = parseDatabase(index);
   if (engine && database >= engine.databases) throw outOfRange();
   return database;
 }
@@ -56,7 +56,7 @@ function parseSwapIndex(which: 'first' | 'second', argument: Uint8Array | undefi
   return index;
 }
 
-function checkMode(args: Arguments): void {
+function checkFlushMode(args: Arguments): void {
   if (args.length > 2 || (args.length === 2 && !['SYNC', 'ASYNC'].includes(word(args[1])))) throw syntaxError();
 }
 
@@ -67,7 +67,7 @@ function copy(args: Arguments, entries: Parameters<typeof copyEntry>[0], databas
     const option = word(args[at]);
     if (option === 'REPLACE') replaces = true;
     else if (option !== 'DB' || at + 1 >= args.length) throw syntaxError();
-    else to = databaseIn(args[++at]);
+    else to = parseDatabase(args[++at]);
   }
   const from = args[1]!;
   const target = keyIn(to, keyWithoutDatabase(args[2]!));
@@ -84,9 +84,9 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     summary: 'Selects the database.',
     group: 'connection',
     outlivesClient: true,
-    right: 'read',
+    permission: 'read',
     session: (args, client) => {
-      client.database = select(args, client.server);
+      client.database = parseSelect(args, client.server);
       return ok;
     },
   },
@@ -102,7 +102,7 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     categories: ['@keyspace', '@dangerous'],
     summary: 'Deletes all keys in the database.',
     toCommand: (args, _, database) => {
-      checkMode(args);
+      checkFlushMode(args);
       return { type: CommandType.flush, database };
     },
     toReply: () => ok,
@@ -112,7 +112,7 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     categories: ['@keyspace', '@dangerous'],
     summary: 'Deletes all keys in all databases.',
     toCommand: (args) => {
-      checkMode(args);
+      checkFlushMode(args);
       return { type: CommandType.clear };
     },
     toReply: () => ok,
@@ -124,11 +124,11 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     summary: 'Swaps two databases.',
     toCommand: (args) => {
       const databases = [parseSwapIndex('first', args[1]), parseSwapIndex('second', args[2])] as const;
-      if (databases.some((one) => one < 0n || one >= BigInt(databaseCount))) throw outOfRange();
-      const [one, other] = databases;
-      return one === other
+      if (databases.some((index) => index < 0n || index >= BigInt(databaseCount))) throw outOfRange();
+      const [first, second] = databases;
+      return first === second
         ? undefined
-        : { type: CommandType.swap, databases: [Number(one), Number(other)], checksKeys: true };
+        : { type: CommandType.swap, databases: [Number(first), Number(second)], checksKeys: true };
     },
     toReply: (reply) => {
       if (reply?.type === ReplyType.tooLarge)
@@ -147,7 +147,7 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     summary: 'Moves a key to another database.',
     group: 'generic',
     change: ([, from, index], entries, database) => {
-      const to = databaseIn(index);
+      const to = parseDatabase(index);
       if (to === database) throw new RespError('ERR source and destination objects are the same');
       const target = keyIn(to, keyWithoutDatabase(from!));
       if (!entries.find(from!) || entries.find(target)) return 0;

@@ -2,13 +2,13 @@ import type { Collection } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
 import type { Arguments } from '../command/command.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
-import { scoreOf } from '../syntax/scores.js';
+import { parseScore } from '../syntax/scores.js';
 import { type Coordinates, decodeGeohash, distanceOf, isValidLocation, rangesAround } from './geohash.js';
 
 const units: Readonly<Record<string, number>> = { M: 1, KM: 1_000, FT: 0.3048, MI: 1_609.34 };
 
 /** The length of a unit in meters. Throws a `RespError`. */
-export function unitOf(argument: Uint8Array | undefined): number {
+export function parseUnit(argument: Uint8Array | undefined): number {
   const meters = units[word(argument)];
   if (meters === undefined) throw new RespError('ERR unsupported unit provided. please use M, KM, FT, MI');
   return meters;
@@ -16,7 +16,7 @@ export function unitOf(argument: Uint8Array | undefined): number {
 
 /** Parses and validates coordinates. Throws a `RespError`. */
 export function parseCoordinates(longitude: Uint8Array, latitude: Uint8Array): Coordinates {
-  const location = { longitude: scoreOf(longitude), latitude: scoreOf(latitude) };
+  const location = { longitude: parseScore(longitude), latitude: parseScore(latitude) };
   if (isValidLocation(location)) return location;
   const pair = `${location.longitude.toFixed(6)},${location.latitude.toFixed(6)}`;
   throw new RespError(`ERR invalid longitude,latitude pair ${pair}`);
@@ -53,9 +53,9 @@ export function newSearch(): Search {
 
 /** Reads `radius unit` from the argument `at` on. Throws a `RespError`. */
 export function readRadius(search: Search, args: Arguments, at: number): void {
-  const radius = scoreOf(args[at], 'ERR need numeric radius');
+  const radius = parseScore(args[at], 'ERR need numeric radius');
   if (radius < 0) throw new RespError('ERR radius cannot be negative');
-  search.unit = unitOf(args[at + 1]);
+  search.unit = parseUnit(args[at + 1]);
   search.radius = radius * search.unit;
 }
 
@@ -110,10 +110,10 @@ export function readOptions(
       readRadius(search, args, at + 1);
       at += 2;
     } else if (isSearch && option === 'BYBOX' && left >= 3 && !seen.has('BYRADIUS')) {
-      const width = scoreOf(args[at + 1], 'ERR need numeric width');
-      const height = scoreOf(args[at + 2], 'ERR need numeric height');
+      const width = parseScore(args[at + 1], 'ERR need numeric width');
+      const height = parseScore(args[at + 2], 'ERR need numeric height');
       if (width < 0 || height < 0) throw new RespError('ERR height or width cannot be negative');
-      search.unit = unitOf(args[at + 3]);
+      search.unit = parseUnit(args[at + 3]);
       search.box = [width * search.unit, height * search.unit];
       at += 3;
     } else throw syntaxError();
@@ -153,7 +153,7 @@ function distanceIn({ center, radius, box }: Search, location: Coordinates): num
 }
 
 /** The ranks of the members that can be in the area. */
-function candidates(
+function candidateRanges(
   collection: Collection | undefined,
   { center, box, radius }: Search,
 ): (readonly [number, number])[] {
@@ -167,16 +167,16 @@ function candidates(
 }
 
 /** The number of members that a search reads. */
-export function sizeOf(collection: Collection | undefined, search: Search): number {
-  return candidates(collection, search).reduce((sum, [from, to]) => sum + to - from, 0);
+export function countCandidates(collection: Collection | undefined, search: Search): number {
+  return candidateRanges(collection, search).reduce((sum, [from, to]) => sum + to - from, 0);
 }
 
 /** Finds the locations in the area, in the requested order. Yields when other clients may be served. */
-export function* find(collection: Collection | undefined, search: Search): Generator<undefined, readonly GeoMatch[]> {
+export function* findMatches(collection: Collection | undefined, search: Search): Generator<undefined, readonly GeoMatch[]> {
   const { count, isAny } = search;
   const found: GeoMatch[] = [];
   const isFull = (): boolean => isAny && found.length === count;
-  for (const [from, end] of candidates(collection, search))
+  for (const [from, end] of candidateRanges(collection, search))
     for (let at = from; at < end && !isFull(); at += itemsPerStep) {
       for (const { member, score } of collection!.range(at, Math.min(itemsPerStep, end - at))) {
         const location = decodeGeohash(score);
@@ -186,6 +186,6 @@ export function* find(collection: Collection | undefined, search: Search): Gener
       yield;
     }
   const order = search.order ?? (count > 0 && !isAny ? 'ASC' : undefined);
-  if (order) found.sort((one, other) => (order === 'ASC' ? 1 : -1) * (one.distance - other.distance));
+  if (order) found.sort((a, b) => (order === 'ASC' ? 1 : -1) * (a.distance - b.distance));
   return count > 0 ? found.slice(0, count) : found;
 }

@@ -7,24 +7,24 @@ import {
   type RespReply,
   withoutZeros,
 } from '@dcache/protocol/commands';
-import { changeOf, collectionOf, put } from '../command/collections.js';
+import { collectionUpdate, collectionOf, put } from '../command/collections.js';
 import type { Arguments, Entries, Reading, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { memberLookup } from '../execution/look-ups.js';
 import { checkRefused, syntaxError, word } from '../syntax/arguments.js';
 import {
   coordinatesOfMember,
-  find,
+  findMatches,
   type GeoMatch,
   newSearch,
   parseCoordinates,
   readOptions,
   readRadius,
   type Search,
-  sizeOf,
-  unitOf,
+  countCandidates,
+  parseUnit,
 } from './geo-search.js';
-import { type Coordinates, decodeGeohash, distanceOf, geohashOf, hashOf } from './geohash.js';
+import { type Coordinates, decodeGeohash, distanceOf, formatGeohash, encodeGeohash } from './geohash.js';
 
 const { sortedSet } = CollectionType;
 
@@ -43,23 +43,23 @@ function parseGeoadd(args: Arguments): ReturnType<typeof put> {
   if ((args.length - at) % 3 !== 0 || at === args.length || (allowed & both) === both) throw syntaxError();
   const items = Array.from({ length: (args.length - at) / 3 }, (_, i) => {
     const [longitude, latitude, member] = args.slice(at + 3 * i, at + 3 * i + 3);
-    return item(member!, undefined, hashOf(parseCoordinates(longitude!, latitude!)));
+    return item(member!, undefined, encodeGeohash(parseCoordinates(longitude!, latitude!)));
   });
   return put(items, allowed);
 }
 
 /** As in Redis, coordinates have up to 17 decimals. */
-function coordinates({ longitude, latitude }: Coordinates): RespReply {
-  return [longitude, latitude].map((one) => new RespDouble(one, withoutZeros(one.toFixed(17))));
+function coordinatesReply({ longitude, latitude }: Coordinates): RespReply {
+  return [longitude, latitude].map((degrees) => new RespDouble(degrees, withoutZeros(degrees.toFixed(17))));
 }
 
-function reply(found: readonly GeoMatch[], { replyOptions, unit: meters }: Search): RespReply {
+function searchReply(found: readonly GeoMatch[], { replyOptions, unit: meters }: Search): RespReply {
   if (replyOptions.size === 0) return found.map(({ member }) => member);
   return found.map(({ member, distance, hash, location }) => {
     const parts: RespReply[] = [member];
     if (replyOptions.has('WITHDIST')) parts.push((distance / meters).toFixed(4));
     if (replyOptions.has('WITHHASH')) parts.push(Math.floor(hash));
-    if (replyOptions.has('WITHCOORD')) parts.push(coordinates(location));
+    if (replyOptions.has('WITHCOORD')) parts.push(coordinatesReply(location));
     return parts;
   });
 }
@@ -74,7 +74,7 @@ function store(
   const items = found.map(({ member, hash, distance }) =>
     item(member, undefined, search.storesDistance ? distance / search.unit : hash),
   );
-  checkRefused(entries.apply(changeOf(target, sortedSet, event, put(items), { replaces: true })));
+  checkRefused(entries.apply(collectionUpdate(target, sortedSet, event, put(items), { replaces: true })));
   return items.length;
 }
 
@@ -101,15 +101,15 @@ function readOnlySearch(parseRequest: (args: Arguments, entries: Pick<Entries, '
   return {
     read: (args, entries) => {
       const [collection, search] = parseRequest(args, entries);
-      return reply(finish(find(collection, search)), search);
+      return searchReply(finish(findMatches(collection, search)), search);
     },
     combine: (args, entries) => {
       const [collection, search] = parseRequest(args, entries);
       return {
         collections: [collection],
-        size: sizeOf(collection, search),
+        size: countCandidates(collection, search),
         *toSteps([kept]) {
-          return reply(yield* find(kept, search), search);
+          return searchReply(yield* findMatches(kept, search), search);
         },
       };
     },
@@ -132,8 +132,8 @@ function defineSearch(name: string, syntax: string, summary: string, at: number)
       keysAt: keyPositions,
       change: (args, entries) => {
         const [collection, search] = parseRadiusSearch(args, entries, at, true);
-        const found = finish(find(collection, search));
-        return search.target ? store(entries, search.target, found, search, 'georadiusstore') : reply(found, search);
+        const found = finish(findMatches(collection, search));
+        return search.target ? store(entries, search.target, found, search, 'georadiusstore') : searchReply(found, search);
       },
       asRead: (args) =>
         keyPositions(args).length === 1
@@ -169,24 +169,24 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
     syntax: 'geoadd key [NX | XX] [CH] (longitude latitude member) ...',
     flags: 'write denyoom',
     summary: 'Adds locations to a geospatial index.',
-    toCommand: (args) => changeOf(args[1]!, sortedSet, 'zadd', parseGeoadd(args)),
+    toCommand: (args) => collectionUpdate(args[1]!, sortedSet, 'zadd', parseGeoadd(args)),
   },
   {
     syntax: 'geodist key member1 member2 [M | KM | FT | MI]',
     summary: 'Returns the distance between two locations.',
     read: ([, key, from, to, unit, ...extra], entries) => {
-      const meters = unit ? unitOf(unit) : 1;
+      const meters = unit ? parseUnit(unit) : 1;
       if (extra.length > 0) throw syntaxError();
       const collection = collectionOf(entries, key!, sortedSet);
-      const one = collection?.find(from!);
-      const other = collection?.find(to!);
-      if (!one || !other) return undefined;
-      return (distanceOf(decodeGeohash(one.score), decodeGeohash(other.score)) / meters).toFixed(4);
+      const start = collection?.find(from!);
+      const end = collection?.find(to!);
+      if (!start || !end) return undefined;
+      return (distanceOf(decodeGeohash(start.score), decodeGeohash(end.score)) / meters).toFixed(4);
     },
   },
-  defineLookup('geohash', 'Returns locations as geohashes.', (location) => location && geohashOf(location)),
+  defineLookup('geohash', 'Returns locations as geohashes.', (location) => location && formatGeohash(location)),
   defineLookup('geopos', 'Returns the coordinates of locations.', (location) =>
-    location ? coordinates(location) : nullArray,
+    location ? coordinatesReply(location) : nullArray,
   ),
   ...defineSearch(
     'georadius',
@@ -218,7 +218,7 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
       const collection = collectionOf(entries, args[2]!, sortedSet);
       const search = newSearch();
       readOptions(search, args, 3, collection, { isSearch: true, isStoring: true });
-      return store(entries, args[1]!, finish(find(collection, search)), search, 'geosearchstore');
+      return store(entries, args[1]!, finish(findMatches(collection, search)), search, 'geosearchstore');
     },
   },
 ]);

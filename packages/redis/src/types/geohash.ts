@@ -51,7 +51,7 @@ function quantize(value: number, max: number): number {
   return Math.min(cellsPerAxis - 1, Math.floor(((value + max) / (2 * max)) * cellsPerAxis));
 }
 
-export function hashOf({ longitude, latitude }: Coordinates, max: number = maxLatitude): number {
+export function encodeGeohash({ longitude, latitude }: Coordinates, max: number = maxLatitude): number {
   return interleave(quantize(longitude, 180), quantize(latitude, max));
 }
 
@@ -68,9 +68,9 @@ export function decodeGeohash(score: number): Coordinates {
 }
 
 /** Returns the standard 11-character geohash string. The last character is always 0. */
-export function geohashOf({ longitude, latitude }: Coordinates): string {
+export function formatGeohash({ longitude, latitude }: Coordinates): string {
   // 180 and -180 are the same meridian, and Redis writes it as -180.
-  const hash = hashOf({ longitude: longitude === 180 ? -180 : longitude, latitude }, 90);
+  const hash = encodeGeohash({ longitude: longitude === 180 ? -180 : longitude, latitude }, 90);
   let text = '';
   for (let bits = 47; bits > 0; bits -= 5) text += alphabet[Math.floor(hash / 2 ** bits) % 32];
   return `${text}0`;
@@ -80,10 +80,10 @@ const radian = Math.PI / 180;
 const radians = (degrees: number): number => degrees * radian;
 
 /** The distance in meters on a sphere: https://en.wikipedia.org/wiki/Haversine_formula */
-export function distanceOf(one: Coordinates, other: Coordinates): number {
-  const from = radians(one.latitude);
-  const to = radians(other.latitude);
-  const v = Math.sin((radians(other.longitude) - radians(one.longitude)) / 2);
+export function distanceOf(a: Coordinates, b: Coordinates): number {
+  const from = radians(a.latitude);
+  const to = radians(b.latitude);
+  const v = Math.sin((radians(b.longitude) - radians(a.longitude)) / 2);
   if (v === 0) return earthRadiusMeters * Math.abs(to - from);
   const u = Math.sin((to - from) / 2);
   return 2 * earthRadiusMeters * Math.asin(Math.sqrt(u * u + Math.cos(from) * Math.cos(to) * v * v));

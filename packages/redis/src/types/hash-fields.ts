@@ -13,16 +13,16 @@ import {
   type RespReply,
 } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import { accepted, changeOf, collectionsOf, itemsIn } from '../command/collections.js';
+import { checkAccepted, collectionUpdate, collectionFinder, itemsIn } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { memberLookup } from '../execution/look-ups.js';
 import { ifValid } from '../syntax/arguments.js';
 import { never } from '../syntax/expiry-arguments.js';
-import { expireOptions, type FieldOptions, fieldExpiry, fieldOptions, fieldsOf } from '../syntax/field-arguments.js';
+import { parseExpireOptions, type FieldOptions, parseFieldExpiry, parseFieldOptions, parseFields } from '../syntax/field-arguments.js';
 
 const { hash } = CollectionType;
-const hashOf = collectionsOf(hash);
+const hashOf = collectionFinder(hash);
 
 const fieldList = 'FIELDS (numfields field ...)';
 const timeOptions = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds';
@@ -32,12 +32,12 @@ const missing = -2;
 const noExpiry = -1;
 
 function expire(key: Uint8Array, members: Arguments, expiry: Expiry, only: ExpireOnly, isReturned = false): Command {
-  return changeOf(key, hash, 'hexpire', { type: ItemsOperationType.expire, members, expiry, only, isReturned });
+  return collectionUpdate(key, hash, 'hexpire', { type: ItemsOperationType.expire, members, expiry, only, isReturned });
 }
 
 /** Converts per-field outcomes to Redis's codes. `unchanged` is the code for a field whose condition failed. */
 function outcomesOf(reply: Reply | undefined, unchanged: number): RespReply {
-  return Array.from(accepted(reply).value!, (outcome) =>
+  return Array.from(checkAccepted(reply).value!, (outcome) =>
     outcome === FieldOutcome.missing ? missing : outcome === FieldOutcome.unchanged ? unchanged : outcome,
   );
 }
@@ -48,15 +48,15 @@ function defineExpire(name: string, unit: string, time: string, summary: string)
     flags: 'write fast',
     summary,
     toCommand: (args, { nowMs }) => {
-      const expiry = fieldExpiry(name, unit, args[2], nowMs);
-      const { fields, only } = expireOptions(args);
+      const expiry = parseFieldExpiry(name, unit, args[2], nowMs);
+      const { fields, only } = parseExpireOptions(args);
       return expire(args[1]!, fields, expiry, only);
     },
     toReply: (reply) => outcomesOf(reply, 0),
   };
 }
 
-/** As in Redis, seconds are rounded up. */
+/** Defines a command that returns field TTLs or expiry times. As in Redis, seconds are rounded up. */
 function defineTtl(name: string, unitMs: number, isAbsolute: boolean, summary: string): Definition {
   return {
     syntax: `${name} key ${fieldList}`,
@@ -69,7 +69,7 @@ function defineTtl(name: string, unitMs: number, isAbsolute: boolean, summary: s
         if (atMs === 0) return found?.has(field) ? noExpiry : missing;
         return Math.ceil(Math.max(0, atMs - (isAbsolute ? 0 : Math.floor(nowMs))) / unitMs);
       },
-      fieldsOf,
+      parseFields,
     ),
   };
 }
@@ -88,10 +88,10 @@ function valuesOf(reply: Reply | undefined, fields: Arguments): RespReply {
 function getEach(args: Arguments, entries: Entries): RespReply {
   const key = args[1]!;
   const found = hashOf(entries, key);
-  const { fields, expiry } = fieldOptions('hgetex', args, entries.nowMs);
+  const { fields, expiry } = parseFieldOptions('hgetex', args, entries.nowMs);
   const values = fields.map((field) => found?.find(field)?.value);
   if (!expiry) return values;
-  const reply = accepted(entries.apply(expire(key, fields, expiry, conditionFor(expiry))));
+  const reply = checkAccepted(entries.apply(expire(key, fields, expiry, conditionFor(expiry))));
   // A field that is named twice can be deleted the first time.
   return values.map((value, at) => (reply.value![at] === FieldOutcome.missing ? undefined : value));
 }
@@ -101,7 +101,7 @@ const conditionFor = ({ type }: Expiry): ExpireOnly =>
 
 /** The options of HGETEX, as far as they do not depend on the time. Undefined for invalid ones. */
 function validOptions(args: Arguments): FieldOptions | undefined {
-  return ifValid(() => fieldOptions('hgetex', args, 0));
+  return ifValid(() => parseFieldOptions('hgetex', args, 0));
 }
 
 export const hashFieldCommands: readonly RespCommand[] = define('hash', [
@@ -117,22 +117,22 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
     syntax: `hpersist key ${fieldList}`,
     flags: 'write fast',
     summary: 'Removes the TTL of fields.',
-    toCommand: (args) => expire(args[1]!, fieldsOf(args), never, ExpireOnly.ifSome),
+    toCommand: (args) => expire(args[1]!, parseFields(args), never, ExpireOnly.ifSome),
     toReply: (reply) => outcomesOf(reply, noExpiry),
   },
   {
     syntax: `hgetdel key ${fieldList}`,
     flags: 'write fast',
     summary: 'Returns the values of fields and deletes them.',
-    toCommand: (args) => expire(args[1]!, fieldsOf(args), atTime(1), ExpireOnly.always, true),
-    toReply: (reply, args) => valuesOf(reply, fieldsOf(args)),
+    toCommand: (args) => expire(args[1]!, parseFields(args), atTime(1), ExpireOnly.always, true),
+    toReply: (reply, args) => valuesOf(reply, parseFields(args)),
   },
   {
     syntax: `hgetex key [${timeOptions} | PERSIST] ${fieldList}`,
     flags: 'write fast',
     summary: 'Returns the values of fields and changes their expiry.',
     toCommand: (args, { nowMs }) => {
-      const { fields, expiry } = fieldOptions('hgetex', args, nowMs);
+      const { fields, expiry } = parseFieldOptions('hgetex', args, nowMs);
       return expire(args[1]!, fields, expiry!, conditionFor(expiry!), true);
     },
     toReply: (reply, args) => valuesOf(reply, validOptions(args)!.fields),
@@ -143,7 +143,7 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
     },
     // Repeated fields need `getEach`: the log's reply has each value only once, so that it never exceeds the hash's
     // size.
-    insteadFor: (args) => {
+    fallbackFor: (args) => {
       const options = validOptions(args);
       return options?.expiry && new TextSet(options.fields.map(nameOf)).size === options.fields.length
         ? undefined
@@ -155,9 +155,9 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
     flags: 'write denyoom fast',
     summary: 'Sets fields with their expiry.',
     toCommand: (args, { nowMs }) => {
-      const { fields, expiry = never, rules } = fieldOptions('hsetex', args, nowMs);
+      const { fields, expiry = never, rules } = parseFieldOptions('hsetex', args, nowMs);
       const items = times(fields.length / 2, (at) => item(fields[2 * at]!, fields[2 * at + 1]!));
-      return changeOf(args[1]!, hash, 'hset', { type: ItemsOperationType.putTimed, items, rules, expiry });
+      return collectionUpdate(args[1]!, hash, 'hset', { type: ItemsOperationType.putTimed, items, rules, expiry });
     },
   },
 ]);

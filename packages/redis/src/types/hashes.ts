@@ -9,19 +9,19 @@ import {
   type RespShape,
   restoring,
 } from '@dcache/protocol/commands';
-import { accepted, changeOf, collectionsOf, countOf, put } from '../command/collections.js';
+import { checkAccepted, collectionUpdate, collectionFinder, countOf, put } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
-import { createListing, listing } from '../execution/listing.js';
+import { createListing, defineListing } from '../execution/listing.js';
 import { memberLookup } from '../execution/look-ups.js';
 import { checkRefused, integer, textOf, wrongArity } from '../syntax/arguments.js';
 import { addDecimals, checkDecimal } from '../syntax/decimal.js';
-import { commonCommands } from './common-commands.js';
+import { defineCommonCommands } from './common-commands.js';
 
 const { hash } = CollectionType;
 
-const hashOf = collectionsOf(hash);
+const hashOf = collectionFinder(hash);
 const withValue: Listing['toElements'] = ({ member, value }) => [member, value];
 
 /** The fields and values among the arguments. */
@@ -35,14 +35,14 @@ function defineSet(name: string, summary: string, toReply: (count: number) => Re
     syntax: `${name} key (field value) ...`,
     flags: 'write denyoom fast',
     summary,
-    toCommand: (args) => changeOf(args[1]!, hash, 'hset', put(pairsOf(args))),
+    toCommand: (args) => collectionUpdate(args[1]!, hash, 'hset', put(pairsOf(args))),
     toReply: (reply) => toReply(countOf(reply)),
   };
 }
 
 /** Returns all fields, all values, or both. */
 function defineListAll(name: string, summary: string, shape: RespShape, toElements: Listing['toElements']): Definition {
-  return listing({ syntax: `${name} key`, summary }, ([, key], entries) =>
+  return defineListing({ syntax: `${name} key`, summary }, ([, key], entries) =>
     createListing(hashOf(entries, key), shape, toElements),
   );
 }
@@ -54,19 +54,20 @@ function incrementByFloat([, key, field, amount]: Arguments, entries: Entries): 
   checkDecimal(old, 'ERR hash value is not a float');
   const sum = utf8(addDecimals(textOf(old), textOf(amount!)));
   const operation = restoring(hash, [item(field!, sum, found?.expiryOf(field!))]);
-  checkRefused(entries.apply(changeOf(key!, hash, 'hincrbyfloat', operation)));
+  checkRefused(entries.apply(collectionUpdate(key!, hash, 'hincrbyfloat', operation)));
   return sum;
 }
 
 export const hashCommands: readonly RespCommand[] = define('hash', [
-  ...commonCommands(hash, 'field', ['hlen', 'hdel', 'hscan', 'hrandfield'], withValue, ['WITHVALUES', withValue]),
+  ...defineCommonCommands({
+type: hash, itemNoun: 'field', names: { size: 'hlen', remove: 'hdel', scan: 'hscan', random: 'hrandfield' }, toScanElements: withValue, pairOption: { keyword: 'WITHVALUES', toPair: withValue } }),
   defineSet('hset', 'Sets fields, and returns how many are new.', (added) => added),
   defineSet('hmset', 'Sets several fields.', () => ok),
   {
     syntax: 'hsetnx key field value',
     flags: 'write denyoom fast',
     summary: 'Sets a field if it does not exist.',
-    toCommand: ([, key, field, value]) => changeOf(key!, hash, 'hset', put([item(field!, value!)], PutRule.absent)),
+    toCommand: ([, key, field, value]) => collectionUpdate(key!, hash, 'hset', put([item(field!, value!)], PutRule.absent)),
   },
   {
     syntax: 'hget key field',
@@ -100,11 +101,11 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
     flags: 'write denyoom fast',
     summary: 'Adds an integer to the value of a field.',
     toCommand: ([, key, field, amount]) =>
-      changeOf(key!, hash, 'hincrby', put([item(field!, utf8(String(integer(amount))))], PutRule.add)),
+      collectionUpdate(key!, hash, 'hincrby', put([item(field!, utf8(String(integer(amount))))], PutRule.add)),
     toReply: (reply) => {
       if (reply?.type === ReplyType.notInteger && reply.count !== 1)
         throw new RespError('ERR hash value is not an integer');
-      return parseInteger(accepted(reply).value!);
+      return parseInteger(checkAccepted(reply).value!);
     },
   },
   {

@@ -2,7 +2,7 @@ import type { Collection } from '@dcache/base';
 import { parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments } from '../command/command.js';
 import { syntaxError, word } from '../syntax/arguments.js';
-import { signedCount } from '../syntax/pop-arguments.js';
+import { parseSignedCount } from '../syntax/pop-arguments.js';
 
 interface Search {
   /** Maximum number of positions. */
@@ -10,23 +10,23 @@ interface Search {
   /** Searches from the end. */
   readonly isReverse?: boolean;
   /** Matches to ignore. Default 0. */
-  readonly skipped?: number;
+  readonly skipCount?: number;
   /** Maximum number of elements to compare. Default: all. */
-  readonly compared?: number;
+  readonly maxComparisons?: number;
 }
 
 /** The positions of the elements that are equal to a value, in the order of the search. */
 function findPositions(
   list: Collection,
   element: Uint8Array,
-  { maxCount, isReverse = false, skipped = 0, compared = list.size }: Search,
+  { maxCount, isReverse = false, skipCount = 0, maxComparisons = list.size }: Search,
 ): number[] {
   const step = isReverse ? -1 : 1;
   const first = isReverse ? list.size - 1 : 0;
   const found: number[] = [];
-  let left = skipped;
+  let left = skipCount;
   for (let at = first; found.length < maxCount; at += step) {
-    const next = list.search(element, at, step, compared - Math.abs(at - first));
+    const next = list.search(element, at, step, maxComparisons - Math.abs(at - first));
     if (next === undefined) break;
     at = next;
     if (left > 0) left--;
@@ -39,13 +39,13 @@ function findPositions(
 export function positionsOf(args: Arguments, find: () => Collection | undefined): RespReply {
   let rank = 1;
   let maxCount: number | undefined;
-  let compared = 0;
+  let maxComparisons = 0;
   for (let at = 3; at < args.length; at += 2) {
     const option = word(args[at]);
     const value = args[at + 1];
     if (!value || !['RANK', 'COUNT', 'MAXLEN'].includes(option)) throw syntaxError();
     if (option === 'RANK') {
-      rank = signedCount(value);
+      rank = parseSignedCount(value);
       if (rank === 0)
         throw new RespError(
           "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
@@ -55,15 +55,15 @@ export function positionsOf(args: Arguments, find: () => Collection | undefined)
     const number = Number(parseInteger(value) ?? -1n);
     if (number < 0) throw new RespError(`ERR ${option} can't be negative`);
     if (option === 'COUNT') maxCount = number;
-    else compared = number;
+    else maxComparisons = number;
   }
   const list = find();
   const positions = list
     ? findPositions(list, args[2]!, {
         maxCount: maxCount === undefined ? 1 : maxCount || Number.POSITIVE_INFINITY,
         isReverse: rank < 0,
-        skipped: Math.abs(rank) - 1,
-        compared: compared || list.size,
+        skipCount: Math.abs(rank) - 1,
+        maxComparisons: maxComparisons || list.size,
       })
     : [];
   return maxCount === undefined ? positions[0] : positions;

@@ -1,13 +1,13 @@
 import { CollectionType, type Combining, item } from '@dcache/base';
 import { ItemsOperationType, parseInteger, ReplyType, RespError, RespSet } from '@dcache/protocol/commands';
-import { accepted, bulks, changeOf, collectionsOf, cut, itemsIn, put, randomRange } from '../command/collections.js';
+import { checkAccepted, pluckItems, collectionUpdate, collectionFinder, cut, itemsIn, put, randomRange } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
-import { createListing, listing } from '../execution/listing.js';
+import { createListing, defineListing } from '../execution/listing.js';
 import { memberLookup } from '../execution/look-ups.js';
 import {
-  combined,
+  combineCollections,
   countIntersection,
   defineCombination,
   distinct,
@@ -15,12 +15,12 @@ import {
   unweighted,
 } from '../execution/set-algebra.js';
 import { syntaxError } from '../syntax/arguments.js';
-import { popCount } from '../syntax/pop-arguments.js';
-import { commonCommands } from './common-commands.js';
+import { parsePopCount } from '../syntax/pop-arguments.js';
+import { defineCommonCommands } from './common-commands.js';
 
 const { set } = CollectionType;
 
-const setOf = collectionsOf(set);
+const setOf = collectionFinder(set);
 
 /** A command that returns a combination of sets, and the one that stores it. */
 function defineSetOperation(
@@ -32,7 +32,7 @@ function defineSetOperation(
     defineCombination({ syntax: `${name} key ...`, summary }, ([, ...keys], entries) => ({
       collections: neededKeys(how, keys).map((key) => setOf(entries, key)),
       *toSteps(sets) {
-        return new RespSet(bulks(yield* combined(sets, unweighted(how)), 'member'));
+        return new RespSet(pluckItems(yield* combineCollections(sets, unweighted(how)), 'member'));
       },
     })),
     {
@@ -41,7 +41,7 @@ function defineSetOperation(
       summary: `Stores the result of ${name.toUpperCase()}.`,
       toCommand: ([, target, ...keys]) => {
         const operation = { type: ItemsOperationType.combine, keys: neededKeys(how, keys), combining: unweighted(how) };
-        return changeOf(target!, set, `${name}store`, operation, { replaces: true });
+        return collectionUpdate(target!, set, `${name}store`, operation, { replaces: true });
       },
     },
   ];
@@ -57,12 +57,13 @@ function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combinati
 }
 
 export const setCommands: readonly RespCommand[] = define('set', [
-  ...commonCommands(set, 'member', ['scard', 'srem', 'sscan', 'srandmember']),
+  ...defineCommonCommands({
+type: set, itemNoun: 'member', names: { size: 'scard', remove: 'srem', scan: 'sscan', random: 'srandmember' } }),
   {
     syntax: 'sadd key member ...',
     flags: 'write denyoom fast',
     summary: 'Adds members to a set.',
-    toCommand: ([, key, ...members]) => changeOf(key!, set, 'sadd', put(members.map((member) => item(member)))),
+    toCommand: ([, key, ...members]) => collectionUpdate(key!, set, 'sadd', put(members.map((member) => item(member)))),
   },
   {
     syntax: 'smove source destination member',
@@ -70,9 +71,9 @@ export const setCommands: readonly RespCommand[] = define('set', [
     summary: 'Moves a member to another set.',
     toCommand: ([, key, to, member]) => {
       const operation = { type: ItemsOperationType.transfer, to: to!, member: member!, from: 0, at: 0 } as const;
-      return changeOf(key!, set, 'srem', operation);
+      return collectionUpdate(key!, set, 'srem', operation);
     },
-    toReply: (reply) => Number(accepted(reply).type === ReplyType.ok),
+    toReply: (reply) => Number(checkAccepted(reply).type === ReplyType.ok),
   },
   {
     syntax: 'spop key [count]',
@@ -80,12 +81,12 @@ export const setCommands: readonly RespCommand[] = define('set', [
     summary: 'Removes random members and returns them.',
     toCommand: (args) => {
       if (args.length > 3) throw syntaxError();
-      const wanted = args[2] ? popCount(args[2]) : 1;
-      return changeOf(args[1]!, set, 'spop', cut(randomRange(wanted), { isReturned: true }));
+      const wanted = args[2] ? parsePopCount(args[2]) : 1;
+      return collectionUpdate(args[1]!, set, 'spop', cut(randomRange(wanted), { isReturned: true }));
     },
     toReply: (reply, args) => {
       const items = itemsIn(reply, set);
-      return args[2] ? new RespSet(bulks(items, 'member')) : items[0]?.member;
+      return args[2] ? new RespSet(pluckItems(items, 'member')) : items[0]?.member;
     },
     removal: (args) => (args[2] ? { type: set, shape: 'set', toElements: ({ member }) => [member] } : undefined),
   },
@@ -101,7 +102,7 @@ export const setCommands: readonly RespCommand[] = define('set', [
     summary: 'Returns whether a set contains each of the given members.',
     ...memberLookup(CollectionType.set, (found, member) => Number(found?.has(member) ?? false)),
   },
-  listing({ syntax: 'smembers key', summary: 'Returns all members.' }, ([, key], entries) =>
+  defineListing({ syntax: 'smembers key', summary: 'Returns all members.' }, ([, key], entries) =>
     createListing(setOf(entries, key), 'set', ({ member }) => [member]),
   ),
   ...defineSetOperation('sinter', 'intersection', 'Returns the intersection of the given sets.'),

@@ -8,7 +8,7 @@ import {
   type RespReply,
 } from '@dcache/protocol/commands';
 import { type Sorting, type SortRules, sortableTypes, sortingElements } from '@dcache/state';
-import { changeOf, countOf } from '../command/collections.js';
+import { collectionUpdate, countOf } from '../command/collections.js';
 import type { Arguments, Entries, Reading, WriteCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
@@ -43,7 +43,7 @@ function keyPositions(args: Arguments): readonly number[] {
   return positions;
 }
 
-function optionsOf(args: Arguments, canStore: boolean): SortOptions {
+function parseOptions(args: Arguments, canStore: boolean): SortOptions {
   let by: SortPattern | undefined;
   let target: Uint8Array | undefined;
   let offset = 0;
@@ -71,7 +71,7 @@ function optionsOf(args: Arguments, canStore: boolean): SortOptions {
 }
 
 /** A list, set or sorted set. Throws a `RespError` for another type. */
-function sortable({ find }: EntryLookup, key: Uint8Array): Collection | undefined {
+function findSortable({ find }: EntryLookup, key: Uint8Array): Collection | undefined {
   const found = find(key);
   const { collection } = found ?? {};
   if (found && !sortableTypes.includes(collection?.type)) throw wrongType();
@@ -107,8 +107,8 @@ function* sort(
 ): Generator<undefined, readonly (Uint8Array | undefined)[]> {
   const { by, getPatterns, target } = options;
   const source: Source = { entries, database, use: target ? 'write' : 'read' };
-  const weightOf = (one: Uint8Array): Uint8Array | undefined => {
-    const weight = by!.lookUp(one, source);
+  const weightOf = (element: Uint8Array): Uint8Array | undefined => {
+    const weight = by!.lookUp(element, source);
     if (weight) charge(weight, options.isText ? 'read' : 'number');
     return weight;
   };
@@ -118,14 +118,14 @@ function* sort(
   if (getPatterns.length === 0) return selected;
   const found: (Uint8Array | undefined)[] = [];
   let cost = 0;
-  for (const one of selected)
+  for (const element of selected)
     for (const pattern of getPatterns) {
-      const value = withTemporaryMemory(() => pattern.lookUp(one, source));
+      const value = withTemporaryMemory(() => pattern.lookUp(element, source));
       // Charge even for missing values and for `#`, which no copy has counted.
       spend((value?.length ?? 0) + overheadBytes);
       if (target) Allowance.current?.copy(storedBytes);
       found.push(value);
-      cost += pattern.costOf(one.length);
+      cost += pattern.costOf(element.length);
       if (cost < stepCost) continue;
       cost = 0;
       yield;
@@ -139,21 +139,21 @@ function sortNow(
   options: SortOptions,
   database: number,
 ): readonly (Uint8Array | undefined)[] {
-  const collection = sortable(entries, args[1]!);
+  const collection = findSortable(entries, args[1]!);
   return finish(sort(collection, options, entries, database));
 }
 
 function sortAndStore(args: Arguments, entries: Entries, database: number): RespReply {
-  const options = optionsOf(args, true);
+  const options = parseOptions(args, true);
   const { target, getPatterns } = options;
   // SORT can produce a huge write from only a few arguments (docs/design/commands.md#large-commands).
-  if ((sortable(entries, args[1]!)?.size ?? 0) * Math.max(1, getPatterns.length) >= manyItems)
+  if ((findSortable(entries, args[1]!)?.size ?? 0) * Math.max(1, getPatterns.length) >= manyItems)
     entries.server.cache.announceBusy?.();
   const found = sortNow(args, entries, options, database);
   if (!target) return found;
-  const elements = found.map((one) => one ?? noBytes);
+  const elements = found.map((value) => value ?? noBytes);
   const operation = { type: ItemsOperationType.insert, at: -1, elements } as const;
-  checkRefused(entries.apply(changeOf(target, CollectionType.list, 'sortstore', operation, { replaces: true })));
+  checkRefused(entries.apply(collectionUpdate(target, CollectionType.list, 'sortstore', operation, { replaces: true })));
   return elements.length;
 }
 
@@ -162,14 +162,14 @@ function sortAndStore(args: Arguments, entries: Entries, database: number): Resp
  * not be logged.
  */
 function storeAsWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
-  const options = ifValid(() => optionsOf(args, true));
+  const options = ifValid(() => parseOptions(args, true));
   if (!options) return undefined;
   const { target, getPatterns, by, isDescending } = options;
   // The log does not reverse a list or a set that keeps its order: see `logSortRules`.
   if (!target || getPatterns.length > 0 || (by && (by.hasStar || isDescending))) return undefined;
   const operation = { type: ItemsOperationType.sort, from: args[1]!, ...sortingOf(options) } as const;
   return {
-    toCommand: () => changeOf(target, CollectionType.list, 'sortstore', operation, { replaces: true }),
+    toCommand: () => collectionUpdate(target, CollectionType.list, 'sortstore', operation, { replaces: true }),
     toReply: countOf,
   };
 }
@@ -183,12 +183,12 @@ const spec = {
 
 /** A large collection is sorted in steps. They see the elements at one moment, and the current values of other keys. */
 function combine(args: Arguments, entries: EntryLookup): Combination {
-  const options = optionsOf(args, false);
+  const options = parseOptions(args, false);
   const database = databaseOf(args[1]!);
-  const sorted = sortable(entries, args[1]!);
+  const sorted = findSortable(entries, args[1]!);
   const { size = 0, bytes = 0 } = sorted ?? {};
   const patterns = options.by?.hasStar ? [options.by, ...options.getPatterns] : options.getPatterns;
-  const lookUps = patterns.reduce((sum, one) => sum + one.costOf(bytes / (size || 1)), 0);
+  const lookUps = patterns.reduce((sum, pattern) => sum + pattern.costOf(bytes / (size || 1)), 0);
   return {
     collections: [sorted],
     size: size * Math.max(1, lookUps),
@@ -198,7 +198,7 @@ function combine(args: Arguments, entries: EntryLookup): Combination {
 
 const reading: Reading = {
   combine,
-  read: (args, entries, database) => sortNow(args, entries, optionsOf(args, false), database),
+  read: (args, entries, database) => sortNow(args, entries, parseOptions(args, false), database),
 };
 
 export const sortCommands: readonly Definition[] = [

@@ -1,24 +1,24 @@
 import { type Collection, CollectionType, type Combining, compareBytes, type Item, TextMap } from '@dcache/base';
 import { ItemsOperationType, RespError } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import { changeOf } from '../command/collections.js';
+import { collectionUpdate } from '../command/collections.js';
 import type { Arguments, Entries } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
 import {
   aggregates,
-  combined,
+  combineCollections,
   countIntersection,
   defineCombination,
   distinct,
   neededKeys,
 } from '../execution/set-algebra.js';
 import { ifValid, integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
-import { scoredReply, scoreOf } from '../syntax/scores.js';
+import { scoredReply, parseScore } from '../syntax/scores.js';
 
 type AggregateName = Combining['aggregate'];
 
-function aggregateIn(argument: Uint8Array | undefined): AggregateName | undefined {
+function parseAggregate(argument: Uint8Array | undefined): AggregateName | undefined {
   const name = word(argument).toLowerCase();
   return Object.hasOwn(aggregates, name) ? (name as AggregateName) : undefined;
 }
@@ -31,7 +31,7 @@ interface CombineRequest {
 }
 
 /** Parses `numkeys` at position `at`, and returns the keys that follow. Throws a `RespError`. */
-function keysFrom(args: Arguments, at: number): Arguments {
+function parseKeys(args: Arguments, at: number): Arguments {
   const keyCount = Number(integer(args[at]));
   const name = textOf(args[0]!).toLowerCase();
   if (keyCount < 1) throw new RespError(`ERR at least 1 input key is needed for '${name}' command`);
@@ -72,7 +72,7 @@ function parseRequest(
   how: Combining['how'],
 ): CombineRequest {
   const hasOptions = how !== 'difference';
-  const keys = keysFrom(args, at);
+  const keys = parseKeys(args, at);
   const inputKeys = hasOptions ? checkRepetitions(keys) : neededKeys(how, keys);
   const found = inputKeys.map((key) => inputOf(entries, key));
   let weights: readonly number[] = [];
@@ -83,18 +83,18 @@ function parseRequest(
     if (option === 'WEIGHTS' && hasOptions && i + keys.length < args.length) {
       weights = args
         .slice(i + 1, i + 1 + keys.length)
-        .map((weight) => scoreOf(weight, 'ERR weight value is not a float'));
+        .map((weight) => parseScore(weight, 'ERR weight value is not a float'));
       i += keys.length;
-    } else if (option === 'AGGREGATE' && hasOptions && aggregateIn(args[i + 1])) aggregate = aggregateIn(args[++i])!;
+    } else if (option === 'AGGREGATE' && hasOptions && parseAggregate(args[i + 1])) aggregate = parseAggregate(args[++i])!;
     else if (option === 'WITHSCORES' && at === 1) withScores = true;
     else throw syntaxError();
   }
   return { keys: inputKeys, collections: found, combining: { how, weights, aggregate }, withScores };
 }
 
-function sorted(items: readonly Item[]): readonly Item[] {
-  return [...items].sort((one, other) =>
-    one.score === other.score ? compareBytes(one.member, other.member) : one.score < other.score ? -1 : 1,
+function sortByScore(items: readonly Item[]): readonly Item[] {
+  return [...items].sort((a, b) =>
+    a.score === b.score ? compareBytes(a.member, b.member) : a.score < b.score ? -1 : 1,
   );
 }
 
@@ -113,7 +113,7 @@ function defineSetOperation(
         return {
           collections: request.collections,
           *toSteps(collections) {
-            return scoredReply(sorted(yield* combined(collections, request.combining)), request.withScores);
+            return scoredReply(sortByScore(yield* combineCollections(collections, request.combining)), request.withScores);
           },
         };
       },
@@ -126,10 +126,10 @@ function defineSetOperation(
         const { keys, combining } = parseRequest(args, 2, emptyKeyspace, how);
 
         const operation = { type: ItemsOperationType.combine, keys, combining } as const;
-        return changeOf(args[1]!, CollectionType.sortedSet, `${name}store`, operation, { replaces: true });
+        return collectionUpdate(args[1]!, CollectionType.sortedSet, `${name}store`, operation, { replaces: true });
       },
       // As in Redis, a key of a wrong type is reported before wrong options.
-      insteadFor: (args) => {
+      fallbackFor: (args) => {
         if (ifValid(() => parseRequest(args, 2, emptyKeyspace, how))) return undefined;
         return (_, entries) => {
           parseRequest(args, 2, entries, how);
@@ -141,7 +141,7 @@ function defineSetOperation(
 }
 
 function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combination {
-  const keys = keysFrom(args, 1);
+  const keys = parseKeys(args, 1);
   const collections = distinct(keys).map((key) => inputOf(entries, key));
   return countIntersection(args, 2 + keys.length, () => collections);
 }

@@ -1,22 +1,22 @@
 import { CollectionType } from '@dcache/base';
 import { type ItemRange, ItemsOperationType, RespError } from '@dcache/protocol/commands';
 import { partOf, selectedRanks } from '@dcache/state';
-import { changeOf, collectionOf } from '../command/collections.js';
+import { collectionUpdate, collectionOf } from '../command/collections.js';
 import type { Arguments, Entries } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
-import { createListing, listing } from '../execution/listing.js';
+import { createListing, defineListing } from '../execution/listing.js';
 import { count, syntaxError, word } from '../syntax/arguments.js';
-import { memberRange, scoredShape, scoreRange } from '../syntax/scores.js';
+import { parseMemberRange, scoredShape, parseScoreRange } from '../syntax/scores.js';
 
 const { sortedSet } = CollectionType;
 
 /** What a command of the ZRANGE family selects, and which options it has. */
-interface Kind {
-  /** Undefined if options choose it. */
+interface RangeVariant {
+  /** What the bounds refer to. Undefined for commands that accept BYSCORE and BYLEX. */
   readonly by?: 'rank' | 'score' | 'member';
   readonly isReverse?: boolean;
-  readonly canScore: boolean;
+  readonly allowsScores: boolean;
 }
 
 interface Selection {
@@ -27,27 +27,27 @@ interface Selection {
   readonly withScores: boolean;
 }
 
-/** The items from one position to another one, both included. */
-export function rankRange(from: Uint8Array, to: Uint8Array): ItemRange {
+/** Parses an inclusive range of ranks. */
+export function parseRankRange(from: Uint8Array, to: Uint8Array): ItemRange {
   return { by: 'rank', from: count(from), to: count(to) };
 }
 
-const toRange = { rank: rankRange, score: scoreRange, member: memberRange };
+const toRange = { rank: parseRankRange, score: parseScoreRange, member: parseMemberRange };
 
 /** Reads the ends of a range from the argument `at` on, and the options after them. Throws a `RespError`. */
-function selectionOf(args: Arguments, at: number, kind: Kind): Selection {
-  let { by, isReverse = false } = kind;
+function parseSelection(args: Arguments, at: number, variant: RangeVariant): Selection {
+  let { by, isReverse = false } = variant;
   let offset = 0;
   let maxCount = -1;
   let withScores = false;
   for (let i = at + 2; i < args.length; i++) {
     const option = word(args[i]);
-    if (option === 'WITHSCORES' && kind.canScore) withScores = true;
+    if (option === 'WITHSCORES' && variant.allowsScores) withScores = true;
     else if (option === 'LIMIT' && i + 2 < args.length) {
       offset = count(args[i + 1]);
       maxCount = count(args[i + 2]);
       i += 2;
-    } else if (option === 'REV' && kind.by === undefined && !isReverse) isReverse = true;
+    } else if (option === 'REV' && variant.by === undefined && !isReverse) isReverse = true;
     else if (option === 'BYLEX' && by === undefined) by = 'member';
     else if (option === 'BYSCORE' && by === undefined) by = 'score';
     else throw syntaxError();
@@ -73,9 +73,9 @@ function select(entries: Pick<Entries, 'find'>, key: Uint8Array, selection: Sele
   return createListing(found, shape, toElements, part);
 }
 
-function defineRange(name: string, syntax: string, summary: string, kind: Kind): Definition {
-  return listing({ syntax: `${name} key ${syntax}`, summary }, (args, entries) =>
-    select(entries, args[1]!, selectionOf(args, 2, kind)),
+function defineRange(name: string, syntax: string, summary: string, variant: RangeVariant): Definition {
+  return defineListing({ syntax: `${name} key ${syntax}`, summary }, (args, entries) =>
+    select(entries, args[1]!, parseSelection(args, 2, variant)),
   );
 }
 
@@ -84,37 +84,37 @@ const options = `[BYSCORE | BYLEX] [REV] ${limit}`;
 
 export const rangeCommands: readonly Definition[] = [
   defineRange('zrange', `start stop ${options} [WITHSCORES]`, 'Returns members by rank, score or name.', {
-    canScore: true,
+    allowsScores: true,
   }),
   defineRange('zrevrange', 'start stop [WITHSCORES]', 'Returns members by rank, highest score first.', {
     by: 'rank',
     isReverse: true,
-    canScore: true,
+    allowsScores: true,
   }),
   defineRange('zrangebyscore', `min max [WITHSCORES] ${limit}`, 'Returns the members with a score in a range.', {
     by: 'score',
-    canScore: true,
+    allowsScores: true,
   }),
   defineRange('zrevrangebyscore', `max min [WITHSCORES] ${limit}`, 'Like ZRANGEBYSCORE, but in reverse order.', {
     by: 'score',
     isReverse: true,
-    canScore: true,
+    allowsScores: true,
   }),
   defineRange('zrangebylex', `min max ${limit}`, 'Returns the members in a lexicographic range.', {
     by: 'member',
-    canScore: false,
+    allowsScores: false,
   }),
   defineRange('zrevrangebylex', `max min ${limit}`, 'Like ZRANGEBYLEX, but in reverse order.', {
     by: 'member',
     isReverse: true,
-    canScore: false,
+    allowsScores: false,
   }),
   {
     syntax: `zrangestore destination source min max ${options}`,
     flags: 'write denyoom',
     summary: 'Stores the result of ZRANGE.',
     toCommand: (args) => {
-      const { range, offset, maxCount, isReverse } = selectionOf(args, 3, { canScore: false });
+      const { range, offset, maxCount, isReverse } = parseSelection(args, 3, { allowsScores: false });
       const operation = {
         type: ItemsOperationType.select,
         from: args[2]!,
@@ -123,7 +123,7 @@ export const rangeCommands: readonly Definition[] = [
         most: maxCount,
         isReverse,
       } as const;
-      return changeOf(args[1]!, sortedSet, 'zrangestore', operation, { replaces: true });
+      return collectionUpdate(args[1]!, sortedSet, 'zrangestore', operation, { replaces: true });
     },
   },
 ];

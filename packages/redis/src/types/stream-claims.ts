@@ -6,8 +6,8 @@ import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 import type { Stream } from './stream-data.js';
-import { groupIn } from './stream-groups.js';
-import { IdMap, idText, lastId, parseId, rangeOf, type StreamId } from './stream-ids.js';
+import { requireGroup } from './stream-groups.js';
+import { IdMap, idText, lastId, parseId, parseIdRange, type StreamId } from './stream-ids.js';
 import type { Group, Pending } from './stream-items.js';
 import { entryReply } from './streams.js';
 
@@ -46,15 +46,15 @@ function claimOne(
   return claim.isJustId ? utf8(idText(old.id)) : entryReply(entry);
 }
 
-/** The ids of XCLAIM end at the first argument that does not begin like one. */
-function isOption(one: Uint8Array): boolean {
-  return !(one[0]! >= 0x30 && one[0]! <= 0x39) && !/^[\t-\r ]*\+?\d/.test(textOf(one));
+/** Whether an XCLAIM argument is an option, meaning that it does not start like an ID. */
+function isOption(arg: Uint8Array): boolean {
+  return !(arg[0]! >= 0x30 && arg[0]! <= 0x39) && !/^[\t-\r ]*\+?\d/.test(textOf(arg));
 }
 
 function claim(args: Arguments, entries: Entries): RespReply {
   const [, key, name, consumer, idle, ...rest] = args as [Uint8Array, ...Uint8Array[]];
-  const [stream, group] = groupIn(entries, key!, name!);
-  const minIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XCLAIM'));
+  const [stream, group] = requireGroup(entries, key!, name!);
+  const minIdleMs = Math.max(0, parseNumber(idle, 'min-idle-time argument for XCLAIM'));
   const first = rest.findIndex(isOption);
   const ids = (first < 0 ? rest : rest.slice(0, first)).map((id) => parseId(id));
   const { nowMs } = entries;
@@ -67,7 +67,7 @@ function claim(args: Arguments, entries: Entries): RespReply {
     else if (option === 'JUSTID') claimOptions = { ...claimOptions, isJustId: true };
     else if (!value) throw new RespError(`ERR Unrecognized XCLAIM option '${textOf(rest[at]!)}'`);
     else {
-      const number = (): number => numberOf(value, `${option} option argument for XCLAIM`);
+      const number = (): number => parseNumber(value, `${option} option argument for XCLAIM`);
       if (option === 'IDLE') claimOptions = { ...claimOptions, deliveredMs: nowMs - number() };
       else if (option === 'TIME') claimOptions = { ...claimOptions, deliveredMs: number() };
       else if (option === 'RETRYCOUNT')
@@ -138,19 +138,19 @@ function isAlmostFull({ server }: Entries): boolean {
   return canBeFull(eviction) && (usage.keptBytes?.() ?? 0) + deliveryBytes > usage.stats().maxBytes;
 }
 
-/** Returns the maximum entries per command. Each is logged with the consumer's name, and should total about 2 MB. */
+/** Returns the maximum entries per command. Each is logged with the consumer's name, and should total metadata 2 MB. */
 export function maxDelivered(consumer: Uint8Array): number {
   return Math.min(10_000, Math.ceil(1_900_000 / (consumer.length + 140)));
 }
 
-function numberOf(argument: Uint8Array | undefined, what: string): number {
+function parseNumber(argument: Uint8Array | undefined, what: string): number {
   return Number(integer(argument, `ERR Invalid ${what}`));
 }
 
 function autoClaim(args: Arguments, entries: Entries): RespReply {
   const [, key, name, consumer, idle, start, ...options] = args as [Uint8Array, ...Uint8Array[]];
-  const minIdleMs = Math.max(0, numberOf(idle, 'min-idle-time argument for XAUTOCLAIM'));
-  const [from] = rangeOf(start!, utf8('+'));
+  const minIdleMs = Math.max(0, parseNumber(idle, 'min-idle-time argument for XAUTOCLAIM'));
+  const [from] = parseIdRange(start!, utf8('+'));
   let maxCount = 100;
   let isJustId = false;
   for (let at = 0; at < options.length; at++) {
@@ -161,7 +161,7 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
       if (maxCount < 1 || maxCount >= 2 ** 59) throw new RespError('ERR COUNT must be > 0');
     } else throw syntaxError();
   }
-  const [stream, group] = groupIn(entries, key!, name!);
+  const [stream, group] = requireGroup(entries, key!, name!);
   const { nowMs } = entries;
   const claimOptions = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isJustId };
   const found: RespReply[] = [];
@@ -192,7 +192,7 @@ export const streamClaimCommands: readonly RespCommand[] = define('stream', [
     summary: 'Transfers pending entries to another consumer.',
     change: claim,
     divide: (args) => {
-      const to = args.findIndex((one, at) => at >= 5 && isOption(one));
+      const to = args.findIndex((arg, at) => at >= 5 && isOption(arg));
       return { from: 5, to: to < 0 ? args.length : to, check: parseId };
     },
   },

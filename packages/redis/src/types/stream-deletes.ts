@@ -10,7 +10,7 @@ import { modeSyntax, modes } from './stream-references.js';
 import { removeEntries } from './streams.js';
 
 /** The reply for an id. */
-const Outcome = { missing: -1, deleted: 1, needed: 2 } as const;
+const Outcome = { missing: -1, deleted: 1, stillReferenced: 2 } as const;
 
 /** Parses `[KEEPREF | DELREF | ACKED] IDS numids id ...`. Throws a `RespError`. */
 function parse(options: Arguments): { readonly mode: string; readonly ids: Arguments; readonly idsAt: number } {
@@ -34,12 +34,12 @@ function parse(options: Arguments): { readonly mode: string; readonly ids: Argum
   return { mode: mode ?? 'KEEPREF', ids, idsAt };
 }
 
-/** `first` is the position of the first option. */
-function divideIds(first: number): Divide {
+/** Returns a function that locates the ID list, so that a large command can be split. */
+function divideIds(firstOption: number): Divide {
   return (args) => {
-    const parsed = ifValid(() => parse(args.slice(first)));
+    const parsed = ifValid(() => parse(args.slice(firstOption)));
     if (!parsed) return undefined;
-    const from = first + parsed.idsAt;
+    const from = firstOption + parsed.idsAt;
     return { from, to: from + parsed.ids.length, isCounted: true, check: parseId };
   };
 }
@@ -63,21 +63,21 @@ function remove(key: Uint8Array, name: Uint8Array | undefined, options: Argument
     if (ackGroup && !pending) return Outcome.missing;
     if (ackGroup && pending) stream.removePending(ackGroup, pending);
     if (mode === 'ACKED' && (groups.some(({ lastId }) => lastId < id) || pendingIn(id).length > 0))
-      return Outcome.needed;
-    if (mode === 'DELREF') for (const [group, one] of pendingIn(id)) stream.removePending(group, one);
+      return Outcome.stillReferenced;
+    if (mode === 'DELREF') for (const [group, reference] of pendingIn(id)) stream.removePending(group, reference);
     const exists = stream.hasEntry(id);
     if (exists) deleted.push(id);
     return exists || ackGroup ? Outcome.deleted : Outcome.missing;
   };
   // The stream does not show changes before it is saved, and an id can occur twice.
-  const first = new IdMap<number>();
+  const outcomeById = new IdMap<number>();
   const outcomes = ids
-    .map((one) => parseId(one))
+    .map((arg) => parseId(arg))
     .map((id) => {
-      const earlier = first.get(id);
-      if (earlier !== undefined) return !ackGroup && earlier === Outcome.needed ? Outcome.needed : Outcome.missing;
+      const earlier = outcomeById.get(id);
+      if (earlier !== undefined) return !ackGroup && earlier === Outcome.stillReferenced ? Outcome.stillReferenced : Outcome.missing;
       const outcome = removeOne(id);
-      first.set(id, outcome);
+      outcomeById.set(id, outcome);
       return outcome;
     });
   removeEntries(stream, deleted);

@@ -4,10 +4,10 @@ import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 import { type PendingFilter, Stream } from './stream-data.js';
-import { distinctIds, idText, lastId, parseId, rangeOf, type StreamId } from './stream-ids.js';
+import { distinctIds, idText, lastId, parseId, parseIdRange, type StreamId } from './stream-ids.js';
 import type { Group, Pending } from './stream-items.js';
 
-const noKey = (): RespError =>
+const missingKeyError = (): RespError =>
   new RespError(
     'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.',
   );
@@ -17,16 +17,16 @@ function nameOfKey(key: Uint8Array): string {
   return textOf(keyWithoutDatabase(key));
 }
 
-function noGroup(key: Uint8Array, group: Uint8Array, suffix = ''): RespError {
+function missingKeyOrGroupError(key: Uint8Array, group: Uint8Array, suffix = ''): RespError {
   return new RespError(`NOGROUP No such key '${nameOfKey(key)}' or consumer group '${textOf(group)}'${suffix}`);
 }
 
-export function noGroupIn(key: Uint8Array, group: Uint8Array): RespError {
+export function missingGroupError(key: Uint8Array, group: Uint8Array): RespError {
   return new RespError(`NOGROUP No such consumer group '${textOf(group)}' for key name '${nameOfKey(key)}'`);
 }
 
 /** The stream and its group. Throws a `RespError` if one is missing. */
-export function groupIn(
+export function requireGroup(
   entries: Pick<Entries, 'find'>,
   key: Uint8Array,
   name: Uint8Array,
@@ -34,13 +34,13 @@ export function groupIn(
 ): readonly [Stream, Group] {
   const stream = Stream.find(entries, key);
   const group = stream?.group(name);
-  if (!stream || !group) throw noGroup(key, name, suffix);
+  if (!stream || !group) throw missingKeyOrGroupError(key, name, suffix);
   return [stream, group];
 }
 
 /** Returns the entries-read counter for a group positioned at `id`, or undefined if deletions make it unknown. */
-export function readUpTo(stream: Stream, id: StreamId): number | undefined {
-  const { added, lastId: last, highestDeletedId } = stream.about;
+export function entriesReadAt(stream: Stream, id: StreamId): number | undefined {
+  const { added, lastId: last, highestDeletedId } = stream.metadata;
   if (added === 0) return 0;
   const { length } = stream;
   if (length === 0 && id < last) return added;
@@ -56,7 +56,7 @@ export function readUpTo(stream: Stream, id: StreamId): number | undefined {
 
 /** Whether the stream may have a gap from a deleted entry at or after `id`. */
 export function hasGapAfter(stream: Stream, id: StreamId): boolean {
-  const { highestDeletedId } = stream.about;
+  const { highestDeletedId } = stream.metadata;
   const [first] = stream.entries(0n, lastId, { maxCount: 1 });
   return first !== undefined && highestDeletedId >= first.id && highestDeletedId >= id;
 }
@@ -77,18 +77,18 @@ function changeGroups(args: Arguments, entries: Entries): RespReply {
       } else throw syntaxError();
     }
   const found = Stream.find(entries, key!);
-  if (!found && !makesStream) throw noKey();
+  if (!found && !makesStream) throw missingKeyError();
   const stream = found ?? new Stream(undefined);
   const group = stream.group(name!);
-  if (!isCreating && !group && subcommand !== 'DESTROY') throw noGroupIn(key!, name!);
+  if (!isCreating && !group && subcommand !== 'DESTROY') throw missingGroupError(key!, name!);
   switch (subcommand) {
     case 'CREATE':
     case 'SETID': {
       if (isCreating && group) throw new RespError('BUSYGROUP Consumer Group name already exists');
-      const id = textOf(argument!) === '$' ? stream.about.lastId : (isCreating ? parseId : startOf)(argument!);
-      const number = group?.number ?? stream.about.nextGroup;
-      if (!group) stream.about = { ...stream.about, nextGroup: number + 1 };
-      read = read === undefined || read < 0 ? undefined : Math.min(read, stream.about.added);
+      const id = textOf(argument!) === '$' ? stream.metadata.lastId : (isCreating ? parseId : parseGroupPosition)(argument!);
+      const number = group?.number ?? stream.metadata.nextGroup;
+      if (!group) stream.metadata = { ...stream.metadata, nextGroup: number + 1 };
+      read = read === undefined || read < 0 ? undefined : Math.min(read, stream.metadata.added);
       stream.putGroup({ name: name!, number, lastId: id, read });
       stream.save(entries, key!, isCreating ? 'xgroup-create' : 'xgroup-setid');
       return ok;
@@ -111,9 +111,9 @@ function changeGroups(args: Arguments, entries: Entries): RespReply {
 /** The stream and the group of a subcommand of XGROUP. Throws a `RespError`. */
 function existingGroup([, , key, name]: Arguments, entries: Entries): readonly [Stream, Group] {
   const stream = Stream.find(entries, key!);
-  if (!stream) throw noKey();
+  if (!stream) throw missingKeyError();
   const group = stream.group(name!);
-  if (!group) throw noGroupIn(key!, name!);
+  if (!group) throw missingGroupError(key!, name!);
   return [stream, group];
 }
 
@@ -130,7 +130,7 @@ function deleteConsumer(
   const [stream, group] = existingGroup(args, entries);
   if (!stream.consumer(group, consumer!)) return { count: 0, isOver: true };
   const pending = pendingOf(stream, group, { from: 0n, to: lastId, consumer }, maxCount);
-  for (const one of pending) stream.removePending(group, one);
+  for (const entry of pending) stream.removePending(group, entry);
   const isOver = pending.length < maxCount;
   if (isOver) stream.removeConsumer(group, consumer!);
   stream.save(entries, key!, isOver ? 'xgroup-delconsumer' : 'quiet');
@@ -138,7 +138,7 @@ function deleteConsumer(
 }
 
 /** The last id that a group has read: an id, or `-` or `+`. Throws a `RespError`. */
-function startOf(argument: Uint8Array): StreamId {
+function parseGroupPosition(argument: Uint8Array): StreamId {
   const text = textOf(argument);
   return text === '-' ? 0n : text === '+' ? lastId : parseId(argument);
 }
@@ -146,7 +146,7 @@ function startOf(argument: Uint8Array): StreamId {
 /** The first pending entries that pass a filter. */
 export function pendingOf(stream: Stream, group: Group, filter: PendingFilter, maxCount: number): readonly Pending[] {
   const found: Pending[] = [];
-  if (maxCount > 0) for (const one of stream.searchPending(group, filter)) if (found.push(one) >= maxCount) break;
+  if (maxCount > 0) for (const entry of stream.searchPending(group, filter)) if (found.push(entry) >= maxCount) break;
   return found;
 }
 
@@ -155,7 +155,7 @@ function acknowledge([, key, name, ...ids]: Arguments, entries: Entries): RespRe
   const group = stream?.group(name!);
   if (!stream || !group) return 0;
   const found = distinctIds(ids).flatMap((id) => stream.pendingEntry(group, id) ?? []);
-  for (const one of found) stream.removePending(group, one);
+  for (const entry of found) stream.removePending(group, entry);
   if (found.length > 0) stream.save(entries, key!, 'quiet');
   return found.length;
 }
@@ -170,20 +170,20 @@ function listPending([, key, name, ...options]: Arguments, entries: Pick<Entries
   }
   if (options.length > 6 || (rest.length > 0 && rest.length < 3)) throw syntaxError();
   const [start, end, maxCount, consumer] = rest;
-  const [from, to] = start ? rangeOf(start, end!) : [0n, lastId];
+  const [from, to] = start ? parseIdRange(start, end!) : [0n, lastId];
   const count = maxCount ? Math.max(0, Number(integer(maxCount))) : 0;
-  const [stream, group] = groupIn(entries, key!, name!);
-  if (!start) return summary(stream, group);
+  const [stream, group] = requireGroup(entries, key!, name!);
+  if (!start) return summarizePending(stream, group);
   const untilMs = minIdleMs > 0 ? entries.nowMs - minIdleMs : undefined;
-  return pendingOf(stream, group, { from, to, consumer, untilMs }, count).map((one) => [
-    utf8(idText(one.id)),
-    one.consumer,
-    Math.max(0, entries.nowMs - one.deliveredMs),
-    one.deliveries,
+  return pendingOf(stream, group, { from, to, consumer, untilMs }, count).map((entry) => [
+    utf8(idText(entry.id)),
+    entry.consumer,
+    Math.max(0, entries.nowMs - entry.deliveredMs),
+    entry.deliveries,
   ]);
 }
 
-function summary(stream: Stream, group: Group): RespReply {
+function summarizePending(stream: Stream, group: Group): RespReply {
   const [first] = stream.pending(group, 0n, lastId, 1);
   if (!first) return [0, undefined, undefined, nullArray];
   const consumers = stream.owners(group).map(([name, count]) => [name, utf8(`${count}`)]);

@@ -5,7 +5,7 @@ import { define } from '../command/define.js';
 import { integer, word } from '../syntax/arguments.js';
 import { subcommandUsageError } from '../syntax/subcommands.js';
 import { Stream } from './stream-data.js';
-import { hasGapAfter, noGroupIn, pendingOf, readUpTo } from './stream-groups.js';
+import { hasGapAfter, missingGroupError, pendingOf, entriesReadAt } from './stream-groups.js';
 import { idText, lastId, type StreamId } from './stream-ids.js';
 import type { Group, Pending } from './stream-items.js';
 import { entryReply } from './streams.js';
@@ -19,26 +19,26 @@ const idReply = (id: StreamId): Uint8Array => utf8(idText(id));
 
 /** The number of entries that a group has not read yet. Undefined if it is unknown. */
 function lagOf(stream: Stream, { lastId: last, read }: Group): number | undefined {
-  const { added, highestDeletedId } = stream.about;
+  const { added, highestDeletedId } = stream.metadata;
   const [first] = stream.entries(0n, lastId, { maxCount: 1 });
   if (!first) return 0;
   // The group has all remaining entries ahead of it, whatever its counter says.
   if (last < first.id && highestDeletedId < first.id) return stream.length;
-  const known = read !== undefined && !hasGapAfter(stream, last) ? read : readUpTo(stream, last);
+  const known = read !== undefined && !hasGapAfter(stream, last) ? read : entriesReadAt(stream, last);
   return known === undefined ? undefined : added - known;
 }
 
 function describeStream(stream: Stream): [RespReply, RespReply][] {
-  const { length, about } = stream;
+  const { length, metadata } = stream;
   const nodes = Math.ceil(length / nodeEntries);
   const [first] = stream.entries(0n, lastId, { maxCount: 1 });
   return [
     ['length', length],
     ['radix-tree-keys', nodes],
     ['radix-tree-nodes', nodes + 1],
-    ['last-generated-id', idReply(about.lastId)],
-    ['max-deleted-entry-id', idReply(about.highestDeletedId)],
-    ['entries-added', about.added],
+    ['last-generated-id', idReply(metadata.lastId)],
+    ['max-deleted-entry-id', idReply(metadata.highestDeletedId)],
+    ['entries-added', metadata.added],
     ['recorded-first-entry-id', idReply(first?.id ?? 0n)],
   ];
 }
@@ -54,7 +54,7 @@ function describeGroup(stream: Stream, group: Group, maxCount: number): RespRepl
     ['entries-read', group.read],
     ['lag', lagOf(stream, group)],
     ['pel-count', stream.pendingCount(group)],
-    ['pending', pending.map((one) => [idReply(one.id), one.consumer, one.deliveredMs, one.deliveries])],
+    ['pending', pending.map((entry) => [idReply(entry.id), entry.consumer, entry.deliveredMs, entry.deliveries])],
     [
       'consumers',
       stream.consumers(group).map(({ name, seenMs, activeMs }) => {
@@ -72,7 +72,7 @@ function describeGroup(stream: Stream, group: Group, maxCount: number): RespRepl
   ]);
 }
 
-function describe(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): RespReply {
+function runXinfo(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): RespReply {
   const [, , key, argument, ...options] = args;
   const subcommand = word(args[1]);
   const isFull = subcommand === 'STREAM' && word(argument) === 'FULL';
@@ -96,7 +96,7 @@ function describe(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
     );
   if (subcommand === 'CONSUMERS') {
     const group = stream.group(argument!);
-    if (!group) throw noGroupIn(key!, argument!);
+    if (!group) throw missingGroupError(key!, argument!);
     const countOf = stream.pendingCounts(group);
     return stream.consumers(group).map(
       ({ name, seenMs, activeMs }) =>
@@ -130,6 +130,6 @@ export const streamInfoCommands: readonly RespCommand[] = define('stream', [
     keys: [2, 2, 1],
     summary: 'Describes a stream and its consumer groups.',
     subcommands: { consumers: 'key group', groups: 'key', stream: 'key [FULL [COUNT count]]' },
-    read: describe,
+    read: runXinfo,
   },
 ]);

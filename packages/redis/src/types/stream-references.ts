@@ -24,7 +24,7 @@ export function removeOldest(stream: Stream, mode: string | undefined, count: nu
 
 function removeAcknowledged(stream: Stream, count: number, to: StreamId): number {
   const { groups } = stream;
-  const lowest = (ids: readonly StreamId[]): StreamId => ids.reduce((one, other) => (one < other ? one : other));
+  const lowest = (ids: readonly StreamId[]): StreamId => ids.reduce((a, b) => (a < b ? a : b));
   const end = lowest([to, ...groups.map((group) => group.lastId)]);
   const firstPending = lowest(groups.map((group) => stream.pending(group, 0n, end, 1)[0]?.id ?? lastId + 1n));
   // The entries before the first pending one are one range in the log.

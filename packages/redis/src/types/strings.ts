@@ -24,14 +24,14 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import { accepted } from '../command/collections.js';
+import { checkAccepted } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { forEachKey } from '../command/each-key.js';
 import { checkRefused, count, integer, syntaxError, textOf, word, wrongArity, wrongType } from '../syntax/arguments.js';
 import { addDecimals } from '../syntax/decimal.js';
-import { expiryOf, isExpiryWord, never } from '../syntax/expiry-arguments.js';
-import { holdsFor, setOptions } from '../syntax/set-arguments.js';
+import { parseExpiry, isExpiryWord, never } from '../syntax/expiry-arguments.js';
+import { matchesComparison, parseSetOptions } from '../syntax/set-arguments.js';
 import { lcs } from './lcs.js';
 
 /**
@@ -61,13 +61,13 @@ function hasOption(args: Arguments, ...options: readonly string[]): boolean {
  * one log command cannot express.
  */
 function setAfterRead(args: Arguments, entries: Entries): RespReply {
-  const { expiry, condition, compared, wantsOld } = setOptions('set', args, 3, entries.nowMs);
+  const { expiry, condition, compared, wantsOld } = parseSetOptions('set', args, 3, entries.nowMs);
   const [, key, value] = args;
   const found = entries.find(key!);
   if ((wantsOld || compared) && found?.collection) throw wrongType();
   const old = wantsOld || compared ? found?.value : undefined;
   const isWanted =
-    (!condition || (found === undefined) === (condition === ifAbsent)) && (!compared || holdsFor(compared, old));
+    (!condition || (found === undefined) === (condition === ifAbsent)) && (!compared || matchesComparison(compared, old));
   if (isWanted) replaceAny(entries, key!, value!, expiry);
   return wantsOld ? old : isWanted ? ok : undefined;
 }
@@ -83,7 +83,7 @@ export function replaceAny(entries: Entries, key: Uint8Array, value: Uint8Array,
 }
 
 export function okIfWritten(reply: Reply | undefined): RespReply {
-  return !reply || accepted(reply).type === ReplyType.ok ? ok : undefined;
+  return !reply || checkAccepted(reply).type === ReplyType.ok ? ok : undefined;
 }
 
 /** Writes a value that was computed from the old one, with the same media type and time to live. */
@@ -118,7 +118,7 @@ function defineIncrement(
     flags: 'write denyoom fast',
     summary,
     toCommand: (args) => updateCommand(args[1]!, { type: UpdateType.add, amount: amountOf(args), expiry: keepExpiry }),
-    toReply: (reply) => parseInteger(accepted(reply).value!),
+    toReply: (reply) => parseInteger(checkAccepted(reply).value!),
   };
 }
 
@@ -127,7 +127,7 @@ function defineSetWithTtl(name: string, summary: string, unit: 'EX' | 'PX'): Def
     syntax: `${name} key ${unit === 'EX' ? 'seconds' : 'milliseconds'} value`,
     flags: 'write denyoom',
     summary,
-    toCommand: ([, key, time, value], { nowMs }) => setCommand(key!, value!, expiryOf(name, unit, time!, nowMs)),
+    toCommand: ([, key, time, value], { nowMs }) => setCommand(key!, value!, parseExpiry(name, unit, time!, nowMs)),
     toReply: okIfWritten,
     replaceCollection: ([first, key, time, value], entries) =>
       setAfterRead([first!, key!, value!, utf8(unit), time!], entries),
@@ -198,14 +198,14 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     summary: 'Sets the value of a key.',
     toCommand: (args, entries) => {
       if (args.length === 3) return setCommand(args[1]!, args[2]!);
-      const { expiry, condition, wantsOld } = setOptions('set', args, 3, entries.nowMs);
+      const { expiry, condition, wantsOld } = parseSetOptions('set', args, 3, entries.nowMs);
       const [, key, value] = args;
       if (!wantsOld) return setCommand(key!, value!, expiry, condition);
       return updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry }, condition);
     },
-    toReply: (reply, args) => (hasOption(args, 'GET') ? accepted(reply).value : okIfWritten(reply)),
+    toReply: (reply, args) => (hasOption(args, 'GET') ? checkAccepted(reply).value : okIfWritten(reply)),
     // These options need a read: the log cannot compare values, or return the old value when a condition fails.
-    insteadFor: (args) =>
+    fallbackFor: (args) =>
       hasOption(args, 'IFEQ', 'IFNE') || (hasOption(args, 'GET') && hasOption(args, 'NX')) ? setAfterRead : undefined,
     replaceCollection: setAfterRead,
   },
@@ -224,7 +224,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     summary: 'Sets a key and returns its old value.',
     toCommand: ([, key, value]) =>
       updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry: never }),
-    toReply: (reply) => accepted(reply).value,
+    toReply: (reply) => checkAccepted(reply).value,
   },
   {
     syntax: 'getdel key',
@@ -249,7 +249,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
       const value = valueToSend(entries.find(args[1]!));
       // As in Redis, the time is only checked if the key exists.
       if (!value || args.length === 2) return value;
-      const expiry = persists ? never : expiryOf('getex', option, args.at(-1)!, entries.nowMs);
+      const expiry = persists ? never : parseExpiry('getex', option, args.at(-1)!, entries.nowMs);
       const only = persists ? ExpireOnly.ifSome : ExpireOnly.always;
       entries.apply(updateCommand(args[1]!, { type: UpdateType.expire, expiry, only }));
       return value;
@@ -286,7 +286,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     summary: 'Appends to the value of a key.',
     toCommand: ([, key, bytes], { maxValueBytes }) =>
       updateCommand(key!, { type: UpdateType.append, bytes: bytes!, maxBytes: maxValueBytes }),
-    insteadFor: ([, , bytes]) => (bytes!.length === 0 ? appendNothing : undefined),
+    fallbackFor: ([, , bytes]) => (bytes!.length === 0 ? appendNothing : undefined),
   },
   {
     syntax: 'strlen key',

@@ -10,7 +10,7 @@ import {
   readDump,
   typedValue,
 } from '@dcache/protocol/commands';
-import { type FunctionFlag, FunctionLibraries, fill, Stream } from '@dcache/redis';
+import { type FunctionFlag, FunctionLibraries, loadDumpedStream, Stream } from '@dcache/redis';
 import { hasExpired, Store } from '@dcache/store';
 import type { EngineLink } from './engine-link.js';
 import { bulkLane, describeKey, type UsedDatabase, usedDatabases } from './keyspace.js';
@@ -168,6 +168,6 @@ export class EngineBackup {
 function itemsOf(dumped: Exclude<Dumped, { readonly value: Uint8Array }>): readonly [CollectionType, readonly Item[]] {
   if ('items' in dumped) return [dumped.collection, dumped.items];
   const stream = new Stream(undefined);
-  fill(stream, dumped.stream);
+  loadDumpedStream(stream, dumped.stream);
   return [CollectionType.stream, stream.newItems];
 }

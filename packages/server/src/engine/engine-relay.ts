@@ -25,7 +25,7 @@ export class EngineRelay implements RespRelay {
   #lastId = 0;
   /** Never called: the engine itself passes all other messages on. */
   onMessage: RespRelay['onMessage'] = () => {};
-  onQuestion: RespRelay['onQuestion'] = () => [];
+  onQuery: RespRelay['onQuery'] = () => [];
 
   constructor(link: EngineLink, clock: Clock) {
     this.#link = link;
@@ -70,7 +70,7 @@ export class EngineRelay implements RespRelay {
     const [query] = decodeRelayMessages(message);
     const [from, id, ...parts] = query?.parts ?? [];
     if (!from || !id || textOf(from) === this.#name) return;
-    const reply: RelayMessage = { topic: RelayTopic.answer, parts: [id, ...this.onQuestion(parts)] };
+    const reply: RelayMessage = { topic: RelayTopic.answer, parts: [id, ...this.onQuery(parts)] };
     this.#link.read(undefined, ['PUBLISH', replyChannelOf(textOf(from)), encodeRelayMessages([reply])]).catch(() => {
       // The other node continues without this answer.
     });

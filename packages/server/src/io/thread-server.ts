@@ -107,7 +107,7 @@ export class ThreadServer {
     });
     this.#handlers = this.#createHandlers(security);
     clock.every(reportMs, () => this.#report(false));
-    clock.every(forwardIncompleteMs, () => this.#resp.forwardHalves());
+    clock.every(forwardIncompleteMs, () => this.#resp.forwardIncompleteCommands());
   }
 
   /** Handles a message from the main thread. */

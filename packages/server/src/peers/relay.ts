@@ -53,7 +53,7 @@ export class Relay {
   /** Receives the messages of other nodes. */
   onMessage: (message: RelayMessage, from?: number) => void = () => {};
   /** Answers the questions of other nodes. */
-  onQuestion: (parts: readonly Uint8Array[], from?: number) => readonly Uint8Array[] = () => [];
+  onQuery: (parts: readonly Uint8Array[], from?: number) => readonly Uint8Array[] = () => [];
   readonly links: RelayLinks = {
     others: () => this.#peers.others(),
     send: (to, message) => this.#sendFrame(to, encodeRelayMessages([message])) === 'sent',
@@ -125,7 +125,7 @@ export class Relay {
   #receiveOne(message: RelayMessage, respond: SendReply, from: number | undefined): void {
     const [id, ...parts] = message.parts;
     if (message.topic === RelayTopic.ask && id) {
-      const reply = { topic: RelayTopic.answer, parts: [id, ...this.onQuestion(parts, from)] };
+      const reply = { topic: RelayTopic.answer, parts: [id, ...this.onQuery(parts, from)] };
       respond(ForwardFrame.relay, encodeRelayMessages([reply]));
     } else if (message.topic === RelayTopic.answer && id) this.#onResponse(new ByteReader(id).varint(), parts);
     else this.onMessage(message, from);

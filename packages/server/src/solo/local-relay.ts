@@ -5,7 +5,7 @@ import type { RelayLinks, RespRelay } from '@dcache/redis';
 export class LocalRelay implements RespRelay {
   readonly #all: Set<LocalRelay>;
   onMessage: RespRelay['onMessage'] = () => {};
-  onQuestion: RespRelay['onQuestion'] = () => [];
+  onQuery: RespRelay['onQuery'] = () => [];
   readonly links: RelayLinks;
 
   constructor(all: Set<LocalRelay>) {
@@ -17,7 +17,7 @@ export class LocalRelay implements RespRelay {
         [...all][to]!.onMessage(message, id);
         return true;
       },
-      ask: async (to, parts) => [...all][to]!.onQuestion(parts, id),
+      ask: async (to, parts) => [...all][to]!.onQuery(parts, id),
       onChange: () => {},
     };
   }
@@ -31,6 +31,6 @@ export class LocalRelay implements RespRelay {
   }
 
   async ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
-    return [...this.#all].filter((other) => other !== this).map((other) => other.onQuestion(parts));
+    return [...this.#all].filter((other) => other !== this).map((other) => other.onQuery(parts));
   }
 }

@@ -128,14 +128,14 @@ export class Collections implements TreeMemory {
     collections: readonly (StoredCollection | undefined)[],
     combining: Combining,
   ): Steps<StoredCollection> {
-    const sources = collections.map((one) => one?.inTrees());
+    const sources = collections.map((collection) => collection?.inTrees());
     const items = yield* combiningItems(
       this,
       type,
-      sources.map((one) => one?.items),
+      sources.map((source) => source?.items),
       combining,
     );
-    for (const one of sources) one?.release();
+    for (const source of sources) source?.release();
     return packed(new StoredCollection(this, items));
   }
 
@@ -145,7 +145,7 @@ export class Collections implements TreeMemory {
     if (items instanceof PackedItems || count < items.size * COPIED_SHARE) {
       const part = this.create(type);
       for (let done = 0; done < count; done += STEP_ITEMS) {
-        for (const one of collection.range(rank + done, Math.min(STEP_ITEMS, count - done))) append(part, one);
+        for (const item of collection.range(rank + done, Math.min(STEP_ITEMS, count - done))) append(part, item);
         yield;
       }
       return part;
@@ -216,7 +216,7 @@ export class Collections implements TreeMemory {
     const items = collection?.items ?? new PackedItems(type);
     if (items instanceof TreeItems) return growthInTrees(type, keyBytes, added);
     let packed = 0;
-    for (const one of added) packed += packedSize(one);
+    for (const item of added) packed += packedSize(item);
     if (staysPacked(items, added.length, packed)) return keyBytes + ENTRY_OVERHEAD_BYTES + HEADER_BYTES + packed;
     let bytes = growthInTrees(type, keyBytes, added);
     items.each(({ member, value }) => (bytes += itemSize(type, member.length, value.length)));

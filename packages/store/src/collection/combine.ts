@@ -64,8 +64,8 @@ function orZero(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }
 
-const aggregates: Readonly<Record<Combining['aggregate'], (one: number, other: number) => number>> = {
-  sum: (one, other) => orZero(one + other),
+const aggregates: Readonly<Record<Combining['aggregate'], (a: number, b: number) => number>> = {
+  sum: (a, b) => orZero(a + b),
   min: Math.min,
   max: Math.max,
 };
@@ -175,7 +175,7 @@ export function* combiningItems(
   else if (how === 'difference' && operands[0]) yield* subtract(sources, result);
   else if (how === 'intersection' && sources.length === operands.length)
     yield* intersect(
-      [...sources].sort((one, other) => operands[one.at]!.size - operands[other.at]!.size),
+      [...sources].sort((a, b) => operands[a.at]!.size - operands[b.at]!.size),
       result,
       aggregates[aggregate],
     );
@@ -192,7 +192,7 @@ function* subtract([first, ...others]: readonly Source[], result: Result): Steps
 function* intersect(
   [smallest, ...others]: readonly Source[],
   result: Result,
-  aggregate: (one: number, other: number) => number,
+  aggregate: (a: number, b: number) => number,
 ): Steps<void> {
   for (let count = 1; !smallest!.isDone; smallest!.step(), count++) {
     if (others.every((other) => other.seek(smallest!.tree)))
@@ -207,7 +207,7 @@ function* intersect(
 function* unite(
   sources: readonly Source[],
   result: Result,
-  aggregate: (one: number, other: number) => number,
+  aggregate: (a: number, b: number) => number,
 ): Steps<void> {
   const heap = new Heap();
   for (const source of sources) if (!source.isDone) heap.push(source);
@@ -263,20 +263,20 @@ class Heap {
   }
 }
 
-function isBefore(one: Source, other: Source): boolean {
-  return (compareMembers(one, other) || one.at - other.at) < 0;
+function isBefore(a: Source, b: Source): boolean {
+  return (compareMembers(a, b) || a.at - b.at) < 0;
 }
 
-function compareMembers({ tree: one }: Source, { tree: other }: Source): number {
-  return one.head === other.head ? compareKeys(one, other) : one.head - other.head;
+function compareMembers({ tree: a }: Source, { tree: b }: Source): number {
+  return a.head === b.head ? compareKeys(a, b) : a.head - b.head;
 }
 
 /** Compares keys without their heads. */
-function compareKeys(one: PageCursor, other: PageCursor): number {
-  const length = Math.min(one.keyBytes, other.keyBytes);
+function compareKeys(a: PageCursor, b: PageCursor): number {
+  const length = Math.min(a.keyBytes, b.keyBytes);
   for (let i = 0; i < length; i++) {
-    const difference = one.bytes[one.keyAt + i]! - other.bytes[other.keyAt + i]!;
+    const difference = a.bytes[a.keyAt + i]! - b.bytes[b.keyAt + i]!;
     if (difference !== 0) return difference;
   }
-  return one.keyBytes - other.keyBytes;
+  return a.keyBytes - b.keyBytes;
 }

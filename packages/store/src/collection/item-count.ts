@@ -11,9 +11,9 @@ import type { Tree } from './tree.js';
 export const digest: ItemDigest = new ItemDigest();
 
 /** Adds (`sign` 1) or removes (`sign` -1) an item of a hash, set, sorted set or stream. */
-export function countItem(header: CollectionHeader, type: CollectionType, one: Item, sign: 1 | -1): void {
-  digest.count(header.digest, type, one, sign);
-  countSize(header, type, one.member.length, one.value.length, sign);
+export function countItem(header: CollectionHeader, type: CollectionType, item: Item, sign: 1 | -1): void {
+  digest.count(header.digest, type, item, sign);
+  countSize(header, type, item.member.length, item.value.length, sign);
 }
 
 /** Like `countItem`, for the ordered tree's selected item. Only long items are copied. */

@@ -9,14 +9,14 @@ export interface Items
   /** As in `Collection`, but `count` is at least 1, and there is an item at `rank`. */
   range(rank: number, count: number, step?: 1 | -1): Item[];
   /** Calls `visit` with each item in order. */
-  each(visit: (one: Item) => void): void;
+  each(visit: (item: Item) => void): void;
 }
 
 /** See `CollectionDraft.removingEach`. */
 export function removeSingly(
   items: Pick<Items, 'range' | 'removeAt'>,
   ranks: Ranks,
-  visit?: (one: Item) => void,
+  visit?: (item: Item) => void,
 ): void {
   // Each removal changes the ranks after it.
   for (let i = 0; i < ranks.length; i++) {

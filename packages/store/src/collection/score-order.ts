@@ -42,13 +42,13 @@ export function* orderingScores(
 /** `breakTies` orders many positions with equal scores. */
 function* orderingBy(
   scores: Float64Array,
-  compare: (one: number, other: number) => number,
+  compare: (a: number, b: number) => number,
   breakTies: (equal: Uint32Array) => Steps<ArrayLike<number>>,
 ): Steps<Uint32Array> {
   let order = new Uint32Array(scores.length);
   for (let at = 0; at < order.length; at++) order[at] = at;
   if (scores.length < MIN_RADIX_SORTED)
-    return order.sort((one, other) => scores[one]! - scores[other]! || compare(one, other));
+    return order.sort((a, b) => scores[a]! - scores[b]! || compare(a, b));
   const heads = new Uint32Array(scores.length);
   const rests = new Uint32Array(scores.length);
   const key = new ScoreKey();
@@ -81,7 +81,7 @@ function* orderingBy(
 function* orderingTexts(
   equal: Uint32Array,
   loadText: (at: number, view: TextView) => void,
-  compare: (one: number, other: number) => number,
+  compare: (a: number, b: number) => number,
 ): Steps<ArrayLike<number>> {
   const first = emptyView();
   const text = emptyView();
@@ -98,7 +98,7 @@ function* orderingTexts(
     numbers[i] = numberAt(text, common);
     if (i % MANY_EQUAL === 0) yield;
   }
-  const compareEqual = (one: number, other: number): number => compare(equal[one]!, equal[other]!);
+  const compareEqual = (a: number, b: number): number => compare(equal[a]!, equal[b]!);
   const order = yield* orderingBy(numbers, compareEqual, (rest) => mergeSort([...rest], compareEqual));
   return order.map((at) => equal[at]!);
 }
@@ -107,19 +107,19 @@ function emptyView(): TextView {
   return { bytes: noBytes, start: 0, end: 0 };
 }
 
-function compareTexts(one: TextView, other: TextView): number {
-  const length = one.end - one.start;
-  const otherLength = other.end - other.start;
-  const common = commonBytes(one, other, Math.min(length, otherLength));
+function compareTexts(a: TextView, b: TextView): number {
+  const length = a.end - a.start;
+  const otherLength = b.end - b.start;
+  const common = commonBytes(a, b, Math.min(length, otherLength));
   if (common === length || common === otherLength) return length - otherLength;
-  return one.bytes[one.start + common]! - other.bytes[other.start + common]!;
+  return a.bytes[a.start + common]! - b.bytes[b.start + common]!;
 }
 
 /** The number of equal bytes at the start of two texts, at most `max`. */
-function commonBytes(one: TextView, other: TextView, max: number): number {
-  const end = Math.min(max, other.end - other.start);
+function commonBytes(a: TextView, b: TextView, max: number): number {
+  const end = Math.min(max, b.end - b.start);
   let at = 0;
-  while (at < end && one.bytes[one.start + at] === other.bytes[other.start + at]) at++;
+  while (at < end && a.bytes[a.start + at] === b.bytes[b.start + at]) at++;
   return at;
 }
 

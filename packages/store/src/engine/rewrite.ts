@@ -83,7 +83,7 @@ export function assign(
 
 /** Removes the entries of a group. */
 export function deleteGroup(engine: Engine, group: number): void {
-  for (const id of idsOf(engine, (one) => one === group)) {
+  for (const id of idsOf(engine, (candidate) => candidate === group)) {
     engine.remove(id, engine.hashOf(id));
     engine.compactor.run();
   }
@@ -98,7 +98,7 @@ export function exchange(
   groups: readonly [number, number],
   toKey: (key: Uint8Array) => Uint8Array,
 ): void {
-  for (const id of idsOf(engine, (one) => groups.includes(one))) {
+  for (const id of idsOf(engine, (candidate) => groups.includes(candidate))) {
     rename(engine, id, toKey(engine.keyView(id).slice()), engine.entries.revision(id));
     engine.compactor.run();
   }
@@ -110,7 +110,7 @@ export function findKey(
   groups: readonly number[],
   matches: (key: Uint8Array) => boolean,
 ): Uint8Array | undefined {
-  const found = idsOf(engine, (one) => groups.includes(one)).find((id) => matches(engine.keyView(id)));
+  const found = idsOf(engine, (candidate) => groups.includes(candidate)).find((id) => matches(engine.keyView(id)));
   return found === undefined ? undefined : engine.keyView(found).slice();
 }
 

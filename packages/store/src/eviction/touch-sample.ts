@@ -2,7 +2,7 @@ import { scramble } from '../hashing/hash.js';
 import type { AccessPeriods } from './access-periods.js';
 
 /** Number of keys that each table remembers between two calls of `take`. */
-const PLACES = 4096;
+const SLOT_COUNT = 4096;
 
 /**
  * A sample of the entries that were read on this node and for which an access would change the replicated state. It has
@@ -41,27 +41,27 @@ export class TouchSample {
   }
 }
 
-/** A set of ids in which each id has two possible positions. If both are taken, the new id replaces another. */
+/** A set of ids in which each id has two candidate slots. If both are taken, the new id replaces another. */
 class IdTable {
-  readonly #ids: Uint32Array = new Uint32Array(PLACES);
+  readonly #ids: Uint32Array = new Uint32Array(SLOT_COUNT);
   #count = 0;
-  /** The position at which the next `take` continues, so that all places are returned even with a small limit. */
-  #next = 0;
+  /** The slot at which the next `take` resumes, so that every slot is eventually visited even with a small limit. */
+  #nextSlot = 0;
 
   note(id: number): void {
-    const at = this.#positionOf(id);
-    if (this.#ids[at] === 0) this.#count++;
-    this.#ids[at] = id;
+    const slot = this.#slotOf(id);
+    if (this.#ids[slot] === 0) this.#count++;
+    this.#ids[slot] = id;
   }
 
   /** Removes and returns up to `limit` ids. */
   take(limit: number): number[] {
     const ids: number[] = [];
     while (ids.length < this.#count && ids.length < limit) {
-      const id = this.#ids[this.#next]!;
+      const id = this.#ids[this.#nextSlot]!;
       if (id !== 0) ids.push(id);
-      this.#ids[this.#next] = 0;
-      this.#next = (this.#next + 1) & (PLACES - 1);
+      this.#ids[this.#nextSlot] = 0;
+      this.#nextSlot = (this.#nextSlot + 1) & (SLOT_COUNT - 1);
     }
     this.#count -= ids.length;
     return ids;
@@ -69,18 +69,18 @@ class IdTable {
 
   forget(id: number): void {
     if (this.#count === 0) return;
-    const at = this.#positionOf(id);
-    if (this.#ids[at] !== id) return;
-    this.#ids[at] = 0;
+    const slot = this.#slotOf(id);
+    if (this.#ids[slot] !== id) return;
+    this.#ids[slot] = 0;
     this.#count--;
   }
 
-  /** The position that holds the id, or else the best position for it. */
-  #positionOf(id: number): number {
+  /** Returns the slot that holds the id, or else the slot to store it in. */
+  #slotOf(id: number): number {
     const ids = this.#ids;
-    const first = id & (PLACES - 1);
+    const first = id & (SLOT_COUNT - 1);
     if (ids[first] === id) return first;
-    const second = scramble(id) & (PLACES - 1);
+    const second = scramble(id) & (SLOT_COUNT - 1);
     return ids[second] === id || (ids[first] !== 0 && ids[second] === 0) ? second : first;
   }
 }

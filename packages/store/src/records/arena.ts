@@ -211,9 +211,9 @@ export class Arena implements SegmentOwner {
   /** Frees the segments that only a closed view has seen. */
   #freeUnreferenced(): void {
     if (this.#retired.length === 0) return;
-    for (const one of this.#retired.splice(0)) {
-      const [bytes, birth, end] = one;
-      if (this.#epochs.wasSeen(birth, end)) this.#retired.push(one);
+    for (const retired of this.#retired.splice(0)) {
+      const [bytes, birth, end] = retired;
+      if (this.#epochs.wasSeen(birth, end)) this.#retired.push(retired);
       else this.#pool.give(bytes);
     }
   }

@@ -97,10 +97,10 @@ export class SnapshotWriter implements StoreSnapshot {
     const writer = this.#writer;
     const slice = Math.ceil(Math.min(MAX_SLICE_ITEMS, (CHUNK_BYTES * items.size) / items.bytes));
     for (let rank = 0; rank < items.size; rank += slice) {
-      for (const one of items.range(rank, slice)) {
-        if (one.member.length + one.value.length > MAX_WHOLE_VALUE_BYTES) {
+      for (const item of items.range(rank, slice)) {
+        if (item.member.length + item.value.length > MAX_WHOLE_VALUE_BYTES) {
           if (writer.length > 0) yield this.#frame(FrameKind.items);
-          writeItem(writer, type, one);
+          writeItem(writer, type, item);
           const large = writer.copy();
           writer.reset();
           writer.varint(large.length);
@@ -108,7 +108,7 @@ export class SnapshotWriter implements StoreSnapshot {
           yield* partFrames(large);
           continue;
         }
-        writeItem(writer, type, one);
+        writeItem(writer, type, item);
         if (writer.length >= CHUNK_BYTES) yield this.#frame(FrameKind.items);
       }
     }

@@ -1,7 +1,7 @@
 import { hostLimits, TextSet } from '@dcache/base';
 import type { Change } from '@dcache/state';
 import { nameOf } from '@dcache/state';
-import { CopyEnded } from './copy-output.js';
+import { CopyAbortedError } from './copy-output.js';
 
 /** Memory limit for the queued keys. Each key costs its length plus `overheadBytes`. */
 const maxBytes = hostLimits().queues.syncKeyBytes;
@@ -11,24 +11,24 @@ const overheadBytes = 64;
 export class ChangedKeys {
   readonly #names = new TextSet();
   #bytes = 0;
-  #fault: string | undefined;
+  #abortReason: string | undefined;
   /** Called at each change. */
   onChange: () => void = () => {};
 
   add({ kind, key }: Change): void {
-    if (this.#fault) return;
-    if (kind === 'clear' || kind === 'replaced') this.#fault = 'a whole database has changed';
+    if (this.#abortReason) return;
+    if (kind === 'clear' || kind === 'replaced') this.#abortReason = 'a whole database has changed';
     else {
       const { size } = this.#names;
       if (this.#names.add(nameOf(key)).size > size) this.#bytes += key.length + overheadBytes;
-      if (this.#bytes > maxBytes) this.#fault = 'keys are changing faster than the client can read them';
+      if (this.#bytes > maxBytes) this.#abortReason = 'keys are changing faster than the client can read them';
     }
     this.onChange();
   }
 
-  /** Removes and returns the oldest key, if any. Throws `CopyEnded` if the client needs a full resync. */
+  /** Removes and returns the oldest key, if any. Throws `CopyAbortedError` if the client needs a full resync. */
   take(): Uint8Array | undefined {
-    if (this.#fault) throw new CopyEnded(this.#fault);
+    if (this.#abortReason) throw new CopyAbortedError(this.#abortReason);
     const name = this.#names.oldest();
     if (name === undefined) return undefined;
     this.#names.delete(name);

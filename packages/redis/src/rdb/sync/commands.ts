@@ -4,23 +4,23 @@ import { define } from '../../command/define.js';
 import { integer, syntaxError, textOf, word } from '../../syntax/arguments.js';
 import { toError } from '../../syntax/errors.js';
 import { Copy, type CopyOptions } from './copy.js';
-import { CopyEnded } from './copy-output.js';
+import { CopyAbortedError } from './copy-output.js';
 
 /** Maximum number of copies that one node sends. Each can keep the old state of all entries in memory. */
 const maxCopies = 2;
 
 const requestedOptions = new WeakMap<RespClient, CopyOptions>();
-const running = new WeakMap<RespServer, Map<RespClient, Copy>>();
+const activeCopies = new WeakMap<RespServer, Map<RespClient, Copy>>();
 const startedCounts = new WeakMap<RespServer, number>();
 
 /** The number of copies that a node has begun to send. */
-export function copiesOf(server: RespServer): number {
+export function startedCopyCount(server: RespServer): number {
   return startedCounts.get(server) ?? 0;
 }
 
 /** Whether the client is receiving a SYNC copy and has unread output. */
 export function isBehindWithCopy(client: RespClient): boolean {
-  return running.get(client.server)?.has(client) === true && client.buffered().replies > 0;
+  return activeCopies.get(client.server)?.has(client) === true && client.buffered().replies > 0;
 }
 
 function configure(args: Arguments, client: RespClient): RespReply {
@@ -31,7 +31,7 @@ function configure(args: Arguments, client: RespClient): RespReply {
     const name = word(args[at]);
     const value = args[at + 1]!;
     if (name === 'ACK') {
-      running.get(client.server)?.get(client)?.acknowledge();
+      activeCopies.get(client.server)?.get(client)?.acknowledge();
       return noReply;
     }
     if (name === 'RDB-ONLY') options.isFileOnly = integer(value) !== 0n;
@@ -49,8 +49,8 @@ function configure(args: Arguments, client: RespClient): RespReply {
 function sync(_: Arguments, client: RespClient): RespReply {
   const { server } = client;
   const options = requestedOptions.get(client);
-  const copies = running.get(server) ?? new Map<RespClient, Copy>();
-  running.set(server, copies);
+  const copies = activeCopies.get(server) ?? new Map<RespClient, Copy>();
+  activeCopies.set(server, copies);
   if (copies.has(client)) return noReply;
   if (server.engine) throw new RespError('ERR this node stores its data in the engine; copy it from there');
   if (server.isLoading) throw new RespError('LOADING dcache is starting: the node has no data to copy yet');
@@ -59,12 +59,12 @@ function sync(_: Arguments, client: RespClient): RespReply {
     throw new RespError(`ERR this node is already sending ${maxCopies} copies; use another node, or try again later`);
   const copy = new Copy(client, { ...options });
   copies.set(client, copy);
-  startedCounts.set(server, copiesOf(server) + 1);
+  startedCounts.set(server, startedCopyCount(server) + 1);
   void copy
     .send()
     .catch((error: unknown) => {
       // Any other error comes from waiting for a leader. Nothing has been sent yet, so an error reply is safe.
-      if (!(error instanceof CopyEnded)) client.push(toError(error));
+      if (!(error instanceof CopyAbortedError)) client.push(toError(error));
       const reason = (error as Error).message;
       if (reason !== '')
         server.logger.warn(
@@ -86,7 +86,7 @@ export const syncCommands: readonly RespCommand[] = define('server', [
     categories: ['@admin', '@dangerous'],
     summary: 'Sends all data as an RDB file, and then the keys that change.',
     // Requires write access, because it can double the node's memory.
-    right: 'write',
+    permission: 'write',
     isImmediate: true,
     session: sync,
   },
@@ -95,7 +95,7 @@ export const syncCommands: readonly RespCommand[] = define('server', [
     flags: 'admin noscript loading stale allow_busy',
     categories: ['@admin', '@dangerous'],
     summary: 'Configures what SYNC sends.',
-    right: 'write',
+    permission: 'write',
     session: configure,
   },
 ]);

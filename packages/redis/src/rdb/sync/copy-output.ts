@@ -5,11 +5,11 @@ import type { RespClient } from '../../command/command.js';
 /** Sending pauses while the client has more unread output than this. */
 const maxUnreadBytes = 262_144;
 /** How often to poll a slow client, and how long it may stall before its copy is aborted. */
-const checkMs = 5;
+const pollIntervalMs = 5;
 const maxStalledMs = 60_000;
 
 /** Aborts a SYNC copy, such as when the client disconnects, stalls or loses its permission. */
-export class CopyEnded extends Error {}
+export class CopyAbortedError extends Error {}
 
 /** Sends a copy of the data as fast as its client reads, and lets other clients be served in between. */
 export class CopyOutput {
@@ -19,24 +19,24 @@ export class CopyOutput {
     this.#client = client;
   }
 
-  /** Rejects with a `CopyEnded`. */
+  /** Sends the bytes in pieces, waiting for the client to read them. May reject with a `CopyAbortedError`. */
   async send(bytes: Uint8Array): Promise<void> {
     let at = 0;
     do {
-      await this.#waitForRoom();
+      await this.#waitForDrain();
       this.#push([bytes.subarray(at, at + maxUnreadBytes)]);
       at += maxUnreadBytes;
     } while (at < bytes.length);
   }
 
-  async #waitForRoom(): Promise<void> {
+  async #waitForDrain(): Promise<void> {
     const { server, buffered } = this.#client;
     const { clock, resources } = server;
     if (!resources.slices.checkTimeLeft()) await resources.slices.next();
     const untilMs = clock.monotonicMs() + maxStalledMs;
     while (buffered().replies > maxUnreadBytes) {
-      if (clock.monotonicMs() > untilMs) throw new CopyEnded(`the client has read nothing for ${maxStalledMs} ms`);
-      await pause(clock, checkMs);
+      if (clock.monotonicMs() > untilMs) throw new CopyAbortedError(`the client has read nothing for ${maxStalledMs} ms`);
+      await pause(clock, pollIntervalMs);
       this.#push([]);
     }
   }
@@ -44,7 +44,7 @@ export class CopyOutput {
   #push(parts: readonly Uint8Array[]): void {
     const client = this.#client;
     // Recheck access, because after RESET or a new AUTH, revoking the original token would not close the connection.
-    if (client.access !== 'write') throw new CopyEnded('the client no longer has write permission');
-    if (!client.server.clients.has(client.id) || !client.push(new RespEncoded(parts))) throw new CopyEnded('');
+    if (client.access !== 'write') throw new CopyAbortedError('the client no longer has write permission');
+    if (!client.server.clients.has(client.id) || !client.push(new RespEncoded(parts))) throw new CopyAbortedError('');
   }
 }

@@ -3,7 +3,7 @@ import { type Collection, noBytes, utf8 } from '@dcache/base';
 import { databaseOf, encodeRespReply, keyWithoutDatabase, librariesKey } from '@dcache/protocol/commands';
 import type { FrozenEntries } from '@dcache/store';
 import type { RespClient, RespServer } from '../../command/command.js';
-import { hasShortSizes } from '../../shared/encodings.js';
+import { hasShortBacklen } from '../../shared/encodings.js';
 import { fileChunks } from '../file.js';
 import { dumpCollection } from '../payload.js';
 import { ChangedKeys } from './changed-keys.js';
@@ -52,7 +52,7 @@ export class Copy {
         libraries: libraries.all.map(({ code }) => code),
         entries: frozen ?? [],
         nowMs: cache.nowMs(),
-        hasShortSizes: hasShortSizes(encodingLimits),
+        hasShortBacklen: hasShortBacklen(encodingLimits),
       };
       // The length of the file is not known, so a random mark follows it. `redis-cli --cluster backup` accepts this,
       // although it does not announce it with `REPLCONF capa eof`.
@@ -61,7 +61,7 @@ export class Copy {
       for (const chunk of fileChunks(content)) await this.#output.send(chunk);
       await this.#output.send(utf8(mark));
       frozen?.close();
-      if (!isFileOnly) await this.#follow();
+      if (!isFileOnly) await this.#streamChanges();
     } finally {
       frozen?.close();
       stop?.();
@@ -78,13 +78,13 @@ export class Copy {
     this.#changed.onChange();
   }
 
-  async #follow(): Promise<never> {
+  async #streamChanges(): Promise<never> {
     // An empty send detects whether the client has disconnected.
     for (; !this.#isAcknowledged; await this.#waitForChange()) await this.#output.send(noBytes);
     for (;;) {
       const key = this.#changed.take();
       if (key) await this.#sendKey(key);
-      else if (!(await this.#waitForChange())) await this.#command('PING');
+      else if (!(await this.#waitForChange())) await this.#sendCommand('PING');
     }
   }
 
@@ -103,7 +103,7 @@ export class Copy {
   async #sendKey(stored: Uint8Array): Promise<void> {
     const database = databaseOf(stored);
     const key = keyWithoutDatabase(stored);
-    if (database !== this.#database) await this.#command('SELECT', String(database));
+    if (database !== this.#database) await this.#sendCommand('SELECT', String(database));
     this.#database = database;
     const words = await this.#server.cache.readStore({ level: 'local' }, (find) => {
       const found = this.#server.cache.store.withoutTouches(() => find(stored));
@@ -113,14 +113,14 @@ export class Copy {
         return this.#dump(collection).then((dump) => ['RESTORE', key, `${expiresAtMs}`, dump, 'REPLACE', 'ABSTTL']);
       return ['SET', key, found.value, ...(expiresAtMs === 0 ? [] : ['PXAT', `${expiresAtMs}`])];
     });
-    await this.#command(...words);
+    await this.#sendCommand(...words);
   }
 
   async #dump(collection: Collection): Promise<Uint8Array> {
     const { slices } = this.#server.resources;
     const kept = collection.keep();
     try {
-      for (const steps = dumpCollection(kept, hasShortSizes(this.#server.encodingLimits)); ; ) {
+      for (const steps = dumpCollection(kept, hasShortBacklen(this.#server.encodingLimits)); ; ) {
         const { done, value } = steps.next();
         if (done) return value;
         if (!slices.checkTimeLeft()) await slices.next();
@@ -130,7 +130,7 @@ export class Copy {
     }
   }
 
-  #command(...words: readonly (string | Uint8Array)[]): Promise<void> {
+  #sendCommand(...words: readonly (string | Uint8Array)[]): Promise<void> {
     return this.#output.send(encodeRespReply(words, 2));
   }
 }

@@ -12,11 +12,11 @@ export function setDebugMode(args: Arguments, client: EngineUser, table?: Table)
   client.debugger = mode === 'NO' ? undefined : new DebugMode(mode === 'SYNC', table);
   // Leave debug mode on so that it rejects scripts: `redis-cli --ldb` ignores this error, and its user expects that
   // nothing is written.
-  if (client.debugger && !table) throw notWithEngine();
+  if (client.debugger && !table) throw unsupportedEngineError();
   return ok;
 }
 
-function notWithEngine(): RespError {
+function unsupportedEngineError(): RespError {
   return new RespError('ERR SCRIPT DEBUG is not supported with --engine; connect to the engine directly');
 }
 
@@ -40,7 +40,7 @@ class DebugMode {
   }
 
   begin({ name, kind }: RespCommand, args: Arguments, client: RespClient): Promise<RespReply> {
-    if (!this.#table) throw notWithEngine();
+    if (!this.#table) throw unsupportedEngineError();
     if (name.startsWith('evalsha')) throw new RespError('ERR Please use EVAL instead of EVALSHA for debugging');
     if (client.transaction) {
       client.transaction.isBroken = true;
@@ -71,10 +71,10 @@ function startCommandFor(command: RespCommand): SessionCommand {
  */
 const [readingRequest, writingRequest] = define(
   'scripting',
-  (['read', 'write'] as const).map((right) => ({
+  (['read', 'write'] as const).map((permission) => ({
     syntax: 'script [argument ...]',
     summary: 'Controls the script being debugged.',
-    right,
+    permission,
     session: (args, client) => modeOf(client).session!.execute(args),
   })),
 );

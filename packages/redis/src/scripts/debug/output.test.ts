@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
 import { RefusedCallError } from '../../syntax/errors.js';
-import { DebugOutput, View } from './output.js';
+import { DebugOutput, SourceView } from './output.js';
 
 test('the debugger shows no reply for a call that was not started, whatever its error says', () => {
   const hasReply = (error: RespError): boolean => {
-    const output = new DebugOutput(new View(utf8('')));
+    const output = new DebugOutput(new SourceView(utf8('')));
     output.addCall([utf8('get')], error, 2);
     return output.toReply().some(({ text }) => text.startsWith('<reply>'));
   };

@@ -2,17 +2,17 @@ import { RespError, type RespReply, RespReplyWriter, RespSimple, type RespVersio
 import { nameOf } from '@dcache/state';
 import type { Arguments } from '../../command/command.js';
 import { RefusedCallError } from '../../syntax/errors.js';
-import { quoted } from '../../syntax/quoted.js';
+import { quote } from '../../syntax/quoted.js';
 
 /** Limit for the lines of one reply, in bytes. */
 export const maxOutputBytes = 1_048_576;
 /** The approximate memory of a line in addition to its text. */
 const lineBytes = 32;
 /** The number of arguments that are shown of a command. */
-const maxShown = 10;
+const maxShownArguments = 10;
 
 /** The source of a script, its breakpoints, and the settings of the debugging session. */
-export class View {
+export class SourceView {
   readonly lines: readonly string[];
   readonly breakpoints: Set<number> = new Set();
   /** Values are cut at this length. 0 means no limit. */
@@ -29,11 +29,11 @@ export class View {
 
 /** Collects the output lines of one debugger command, as Latin-1 strings. */
 export class DebugOutput {
-  readonly #view: View;
+  readonly #view: SourceView;
   readonly #lines: RespSimple[] = [];
   #bytes = 0;
 
-  constructor(view: View) {
+  constructor(view: SourceView) {
     this.#view = view;
   }
 
@@ -84,15 +84,15 @@ export class DebugOutput {
   /** Adds a command of the script with its reply. */
   addCall(args: Arguments, reply: RespReply, version: RespVersion): void {
     if (this.#isFull) return;
-    const more = args.length > maxShown ? ` ... (${args.length - maxShown} more)` : '';
-    this.add(`<redis> ${args.slice(0, maxShown).map(nameOf).join(' ')}${more}`);
+    const more = args.length > maxShownArguments ? ` ... (${args.length - maxShownArguments} more)` : '';
+    this.add(`<redis> ${args.slice(0, maxShownArguments).map(nameOf).join(' ')}${more}`);
     if (reply instanceof RespError) {
       // As in Redis, a command that was not started has no reply.
       const isRefused = reply instanceof RefusedCallError;
       this.add(`<error> ${isRefused ? reply.message.replace(/^ERR /, '') : `-${reply.message}`}`);
       if (isRefused) return;
     }
-    this.addValue(`<reply> ${describe(reply, version, this.valueBytes)}`);
+    this.addValue(`<reply> ${formatReply(reply, version, this.valueBytes)}`);
   }
 }
 
@@ -107,7 +107,7 @@ const brackets: Readonly<Record<string, readonly [string, string]>> = {
 };
 
 /** Formats a reply, stopping soon after `maxBytes`. Encodes it first, because its shape depends on the RESP version. */
-function describe(reply: RespReply, version: RespVersion, maxBytes: number): string {
+function formatReply(reply: RespReply, version: RespVersion, maxBytes: number): string {
   const writer = new RespReplyWriter();
   writer.version = version;
   writer.write(reply);
@@ -125,7 +125,7 @@ function describe(reply: RespReply, version: RespVersion, maxBytes: number): str
     else if (kind === ',') text += `(double) ${rest}`;
     else if (kind === '#') text += rest === 't' ? '#true' : '#false';
     else if (kind === '_') text += '(null)';
-    else if (kind === '+' || kind === '-') text += quoted(line);
+    else if (kind === '+' || kind === '-') text += quote(line);
     else if (count < 0) text += 'NULL';
     else if (around) {
       text += around[0];
@@ -135,7 +135,7 @@ function describe(reply: RespReply, version: RespVersion, maxBytes: number): str
       }
       text += around[1];
     } else {
-      text += quoted(bytes.subarray(at, at + Math.min(count, maxBytes)));
+      text += quote(bytes.subarray(at, at + Math.min(count, maxBytes)));
       at += count + 2;
     }
   };

@@ -69,9 +69,9 @@ export class Recording {
 
   /** Copies arguments and counts their memory. The originals could keep a much larger buffer alive. */
   keep(args: Arguments): Arguments {
-    for (const one of args) this.bytes += one.length + overheadBytes;
+    for (const arg of args) this.bytes += arg.length + overheadBytes;
     this.checkCapacity(0);
-    return args.map((one) => new Uint8Array(one));
+    return args.map((arg) => new Uint8Array(arg));
   }
 }
 

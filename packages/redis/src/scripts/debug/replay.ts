@@ -5,11 +5,11 @@ import { nameOf } from '@dcache/state';
 import type { Arguments, Entries } from '../../command/command.js';
 import { writeReply, writeTypedReply } from '../../shared/lua-values.js';
 import { failureOf } from '../../syntax/errors.js';
-import { quoted } from '../../syntax/quoted.js';
+import { quote } from '../../syntax/quoted.js';
 import { mayCall } from '../acl-check.js';
-import { call, callHostFunction, type ScriptCall, type Table } from '../evaluate.js';
+import { callCommand, callHostFunction, type ScriptCall, type Table } from '../evaluate.js';
 import { inspector } from './inspector.js';
-import { DebugOutput, type View } from './output.js';
+import { DebugOutput, type SourceView } from './output.js';
 import { applyWrites, overheadBytes, type RecordedCall, type Recording } from './recording.js';
 
 /** A script that is debugged. */
@@ -18,7 +18,7 @@ export interface DebugTarget {
   readonly database: number;
   readonly table: Table;
   readonly recording: Recording;
-  readonly view: View;
+  readonly view: SourceView;
 }
 
 /** What to do at the paused position: resume the script, or have `inspector` execute a request. */
@@ -71,7 +71,7 @@ export class Replay implements LuaHost, LuaDebugger {
     this.output = new DebugOutput(target.view);
   }
 
-  /** Throws as `Scripts.run` does. */
+  /** Runs the script until it stops or ends. Errors from `Scripts.run` propagate. */
   run(): void {
     const { source, keys, args } = this.#target.script;
     try {
@@ -115,7 +115,7 @@ export class Replay implements LuaHost, LuaDebugger {
     const reply = this.#run(args, isRepeated ? this.messages : this.reports, writes);
     if (this.#isResp3) writeTypedReply(result, reply);
     else writeReply(result, reply);
-    this.bytes += writes.reduce((sum, one) => sum + one.length + overheadBytes, result.length + overheadBytes);
+    this.bytes += writes.reduce((sum, write) => sum + write.length + overheadBytes, result.length + overheadBytes);
     recording.checkCapacity(this.bytes);
     const isError = reply instanceof RespError;
     this.calls.push({ reply: result.buffer.slice(0, result.length), isError, writes });
@@ -129,7 +129,7 @@ export class Replay implements LuaHost, LuaDebugger {
     const { table, script } = this.#target;
     if (name === 'request') writeReply(result, this.#nextRequest());
     else if (name === 'acl') writeReply(result, mayCall(args, script.allowed.isReadOnly, table()));
-    else if (name === 'quote') writeReply(result, quoted(args[0]!));
+    else if (name === 'quote') writeReply(result, quote(args[0]!));
     else if (this.#handleWithoutResult(name, args[0] ? nameOf(args[0]) : '')) writeReply(result, undefined);
     else {
       const later = (report: () => void): void => void (this.#isLive && this.reports.push(report));
@@ -176,7 +176,7 @@ export class Replay implements LuaHost, LuaDebugger {
       },
     };
     try {
-      return call(args, entries, script.allowed.isReadOnly, table, this.#selected);
+      return callCommand(args, entries, script.allowed.isReadOnly, table, this.#selected);
     } catch (error) {
       return failureOf(error);
     }

@@ -1,6 +1,6 @@
 import { nameOf } from '@dcache/state';
 import type { Arguments } from '../../command/command.js';
-import type { DebugOutput, View } from './output.js';
+import type { DebugOutput, SourceView } from './output.js';
 import type { Goal } from './replay.js';
 
 /** The number of lines that `list` shows before and after a line. */
@@ -34,14 +34,14 @@ const names = 'step next continue list whole print break trace eval redis maxlen
  */
 export function interpret(
   args: Arguments,
-  view: View,
+  view: SourceView,
   current: number,
   output: DebugOutput,
 ): Goal | 'abort' | undefined {
   const [given = '', ...words] = args.map(nameOf);
-  const name = names.find((one) => [one, one[0]].includes(given.toLowerCase()));
+  const name = names.find((candidate) => [candidate, candidate[0]].includes(given.toLowerCase()));
   const request = (...parts: readonly string[]): Arguments => parts.map((part) => Buffer.from(part, 'latin1'));
-  const [first, second] = words.slice(0, 2).map((one) => Number.parseInt(one, 10) || 0);
+  const [first, second] = words.slice(0, 2).map((word) => Number.parseInt(word, 10) || 0);
   switch (name) {
     case 'step':
     case 'next':
@@ -79,13 +79,13 @@ export function interpret(
   return undefined;
 }
 
-function listBreakpoints({ breakpoints }: View, current: number, output: DebugOutput): void {
+function listBreakpoints({ breakpoints }: SourceView, current: number, output: DebugOutput): void {
   const { size } = breakpoints;
   output.add(size === 0 ? "No breakpoints set. Use 'b <line>' to add one." : `${size} breakpoints set:`);
   for (const line of breakpoints) output.addSource(line, 0, current);
 }
 
-function changeBreakpoint(word: string, { breakpoints, lines }: View, current: number, output: DebugOutput): void {
+function changeBreakpoint(word: string, { breakpoints, lines }: SourceView, current: number, output: DebugOutput): void {
   const line = Number(word);
   if (!/^-?\d+$/.test(word)) output.add(`Invalid argument:'${word}'`);
   else if (line < 0)

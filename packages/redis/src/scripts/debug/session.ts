@@ -13,8 +13,8 @@ import { onOverlay } from '../../execution/entries.js';
 import { bytesOf } from '../../node/reply-bytes.js';
 import { checkRefused } from '../../syntax/arguments.js';
 import { toError } from '../../syntax/errors.js';
-import { keyCount, permissions, type Table } from '../evaluate.js';
-import { DebugOutput, View } from './output.js';
+import { parseKeyCount, permissionsFromFlags, type Table } from '../evaluate.js';
+import { DebugOutput, SourceView } from './output.js';
 import { applyWrites, Recording } from './recording.js';
 import { type DebugTarget, type Goal, Replay } from './replay.js';
 import { interpret } from './requests.js';
@@ -58,12 +58,12 @@ export class DebugSession {
   begin(given: Arguments, isReadOnly: boolean): Promise<RespReply> {
     return this.#respond(() => {
       const { server, database } = this.#client;
-      const end = 3 + keyCount(given);
+      const end = 3 + parseKeyCount(given);
       const recording = new Recording();
       const args = recording.keep(given);
       const source = server.scripts.scriptOf(args[1]!);
-      const allowed = source.flags ? permissions(source.flags, isReadOnly) : { isReadOnly, mayExceed: false };
-      const view = new View(source.text);
+      const allowed = source.flags ? permissionsFromFlags(source.flags, isReadOnly) : { isReadOnly, mayExceed: false };
+      const view = new SourceView(source.text);
       recording.bytes += source.text.length + view.lines.length * lineBytes;
       const script = { source, keys: args.slice(3, end), args: args.slice(end), allowed };
       this.#target = { script, database, table: this.#table, recording, view };
@@ -91,7 +91,7 @@ export class DebugSession {
     const reply = await memory
       .nextTurn()
       .then(run)
-      .catch((error) => this.#end(new DebugOutput(new View(new Uint8Array())), toError(error)));
+      .catch((error) => this.#end(new DebugOutput(new SourceView(new Uint8Array())), toError(error)));
     memory.hold(bytesOf(reply));
     return reply;
   }
@@ -148,7 +148,7 @@ export class DebugSession {
     if (!isCurrent) replay.output.add(`<hint> Meanwhile, ${conflictMessage}. ${effect}`);
     if (result.error) return result;
     recording.addChecks(overlay.checks);
-    for (const one of replay.calls) recording.calls.push(one);
+    for (const call of replay.calls) recording.calls.push(call);
     recording.bytes += replay.bytes;
     if (typeof goal !== 'string' && ['eval', 'redis'].includes(nameOf(goal[0]!))) recording.addRequest(goal);
     recording.position = replay.position;
@@ -170,13 +170,13 @@ export class DebugSession {
     const { server } = this.#client;
     const { cache } = server;
     const write = (entries: Entries, overlay: Overlay): Command => {
-      for (const one of calls) applyWrites(one, entries);
+      for (const call of calls) applyWrites(call, entries);
       const atomic = { mayExceed: script.allowed.mayExceed, receipts: [] };
       return { type: CommandType.transaction, checks: [...checks, ...overlay.checks], writes: overlay.writes, atomic };
     };
     const prepare = (find: Find): Command => onOverlay(server, find, cache.nowMs(), { later: () => {} }, write);
     const reply = isOutdated ? undefined : await cache.write(await cache.readStore({}, prepare));
-    for (const one of reply ? [reply, ...(reply.results?.filter(isRefused) ?? [])] : []) checkRefused(one);
+    for (const result of reply ? [reply, ...(reply.results?.filter(isRefused) ?? [])] : []) checkRefused(result);
     if (reply?.type !== ReplyType.ok) throw new RespError(`ERR ${conflictMessage}; nothing was done`);
     for (const message of messages) message();
   }

@@ -5,7 +5,7 @@ import { commands } from '../connection/table.js';
 import { Monitors } from '../shared/monitors.js';
 import type { RespClient } from './command.js';
 import { define } from './define.js';
-import { rightOf } from './rights.js';
+import { requiredPermission } from './permissions.js';
 
 /** The error for a client with this access that runs the command. Undefined if it may. */
 function refusal(line: string, access: 'read' | 'write' | undefined): string | undefined {
@@ -67,7 +67,7 @@ test('a read-only token can run all commands that only read or change its own co
 });
 
 test('before authentication, only commands that authenticate or end the connection are allowed', () => {
-  const open = [...commands.values()].filter((command) => rightOf(command, []) === 'none').map(({ name }) => name);
+  const open = [...commands.values()].filter((command) => requiredPermission(command, []) === 'none').map(({ name }) => name);
   assert.deepEqual(open.sort(), ['auth', 'hello', 'quit', 'reset']);
   for (const command of commands.values()) {
     if (open.includes(command.name)) continue;
@@ -76,9 +76,9 @@ test('before authentication, only commands that authenticate or end the connecti
   }
 });
 
-test('a command without a right does not compile', () => {
+test('a command without a permission does not compile', () => {
   const described = { syntax: 'x', summary: '', session: () => 'ok' } as const;
-  // @ts-expect-error: `right` is missing.
+  // @ts-expect-error: `permission` is missing.
   define('server', [described]);
-  assert.equal(rightOf(define('server', [{ ...described, right: 'none' }])[0]!, []), 'none');
+  assert.equal(requiredPermission(define('server', [{ ...described, permission: 'none' }])[0]!, []), 'none');
 });

@@ -1,0 +1,17 @@
+import { textOf, word } from '../syntax/arguments.js';
+import type { Arguments, RespCommand, Permission, PermissionResolver } from './command.js';
+
+/** Returns a resolver that requires read permission for these subcommands, and write permission for any other. */
+export function readOnlySubcommands(...subcommands: readonly string[]): PermissionResolver {
+  return (args) => (subcommands.includes(word(args[1])) ? 'read' : 'write');
+}
+
+/** The permission that a command needs with these arguments. */
+export function requiredPermission({ permission }: RespCommand, args: Arguments): Permission {
+  return typeof permission === 'function' ? permission(args) : permission;
+}
+
+/** The name of a command in an error. As in Redis, it contains the subcommand if the permission depends on it. */
+export function nameInError({ name, permission }: RespCommand, args: Arguments): string {
+  return typeof permission === 'function' ? `${name}|${textOf(args[1] ?? new Uint8Array()).toLowerCase()}` : name;
+}
