@@ -4,11 +4,11 @@ import {
   deadlineBeforeStart,
   deadlineWhileRunning,
   faultStatus,
-  handlerThrew,
+  handlerFailure,
   secondMessage,
   truncatedMessage,
-  undecodable,
-  unencodable,
+  decodeFailure,
+  encodeFailure,
 } from './call-faults.js';
 import type { CallHost, StreamOwner } from './call-host.js';
 import { sendMessage, sendStatus } from './call-response.js';
@@ -50,7 +50,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   /** The size of the request in the budget of its client. */
   #requestBytes = 0;
   /** Whether a large request is waiting for its client's request budget. Its window does not grow during that time. */
-  #isWaiting = false;
+  #isWaitingForBudget = false;
   #unary: UnaryCall | undefined;
   /** Called when the handler has responded or failed. */
   #onSettled: (() => void) | undefined;
@@ -58,7 +58,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   #reservedBytes = 0;
   #streaming: StreamCall | undefined;
   /** Set if the method has a stream of requests. */
-  #requests: RequestStream | undefined;
+  #requestStream: RequestStream | undefined;
   /** The first response was dropped because there was no room. The next one is kept. */
   #isPostponed = false;
   #hasResponded = false;
@@ -109,7 +109,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     if (
       isEnd &&
       !this.#reader &&
-      !this.#requests &&
+      !this.#requestStream &&
       length >= 5 &&
       chunk[start] === 0 &&
       u32(chunk, start + 1) === length - 5 &&
@@ -117,10 +117,10 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     )
       return this.#dispatch(chunk.subarray(start + 5, end));
     const bytes = chunk.subarray(start, end);
-    if (this.#requests) return this.#requests.push(bytes, isEnd);
+    if (this.#requestStream) return this.#requestStream.push(bytes, isEnd);
     const messages = this.read(bytes);
     if (!messages) return;
-    this.#consume(length);
+    this.#grantWindow(length);
     // Reject even a partial second message, because a large one would wait forever for flow control.
     const hasSecond = messages.length + Number(this.#request !== undefined) > 1;
     this.#request ??= messages[0];
@@ -130,7 +130,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     const { bytes: request, isCompressed } = this.#request;
     if (!isCompressed) return this.#dispatch(request);
     // Wait for the request budget before decompressing, while the message is still small.
-    this.#enter(maxDecompressedBytes(request, this.#host.maxMessageBytes), request.length, () =>
+    this.#acquireBudget(maxDecompressedBytes(request, this.#host.maxMessageBytes), request.length, () =>
       this.#decompress(request),
     );
   }
@@ -148,22 +148,22 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
    * Allows the client to send more of the request. The initial window has room for small requests. A large one must
    * enter the budget of its client before it gets a larger window.
    */
-  #consume(bytes: number): void {
+  #grantWindow(bytes: number): void {
     const { connection, requests } = this.#host;
     const reader = this.#reader!;
     const needed = reader.neededBytes ?? 0;
     if (needed <= initialWindow) return connection.consume(this.#stream, bytes);
     // Once admitted, the request gets enough window for the whole message.
-    if (this.#requestBytes > 0 || this.#isWaiting) return;
+    if (this.#requestBytes > 0 || this.#isWaitingForBudget) return;
     const start = (): void => {
       this.#requestBytes = needed;
       reader.reserve(() => connection.consume(this.#stream, needed));
     };
     if (requests.enter(needed)) return start();
-    this.#isWaiting = true;
+    this.#isWaitingForBudget = true;
     reader.isPaused = true;
     requests.wait(needed, 0, () => {
-      this.#isWaiting = false;
+      this.#isWaitingForBudget = false;
       if (this.#isOver) return false;
       reader.isPaused = false;
       start();
@@ -198,7 +198,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
       if (this.#isOver || unary.cancelled) return;
       // As for a cancelled call, the handler counts towards the limit until it responds. Its response is ignored.
       unary.cancelled = true;
-      sendStatus(this.#host, this.#stream, this.#failure(deadlineWhileRunning), false);
+      sendStatus(this.#host, this.#stream, this.#failureHeaders(deadlineWhileRunning), false);
     });
   }
 
@@ -208,7 +208,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
 
   consume(bytes: number): void {
     const run = (): void => this.#host.connection.consume(this.#stream, bytes);
-    if (this.#reader) this.#reader.whenRoom(run);
+    if (this.#reader) this.#reader.whenMemoryAvailable(run);
     else run();
   }
 
@@ -222,10 +222,10 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   end(error: StatusError | undefined): void {
     if (this.#isOver) return;
     this.#releaseResources();
-    sendStatus(this.#host, this.#stream, error && this.#failure(error), this.#hasResponded);
+    sendStatus(this.#host, this.#stream, error && this.#failureHeaders(error), this.#hasResponded);
   }
 
-  #failure(error: StatusError): readonly string[] {
+  #failureHeaders(error: StatusError): readonly string[] {
     return this.#host.failure(error, this.#route.method.path);
   }
 
@@ -260,11 +260,11 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     if (this.#host.requests.enter(bytes.length)) {
       this.#requestBytes = bytes.length;
       this.#serve(bytes);
-    } else this.#enter(bytes.length, bytes.length, () => this.#serve(bytes));
+    } else this.#acquireBudget(bytes.length, bytes.length, () => this.#serve(bytes));
   }
 
   /** Calls `run` once the client's budget has room for `bytes`. `heldBytes` is the memory used while waiting. */
-  #enter(bytes: number, heldBytes: number, run: () => void): void {
+  #acquireBudget(bytes: number, heldBytes: number, run: () => void): void {
     if (this.#requestBytes > 0) return run();
     const start = (): boolean => {
       if (this.#isOver) return false;
@@ -323,7 +323,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
         return isKept;
       });
     } catch (error) {
-      this.#handlerThrew(error);
+      this.#onHandlerError(error);
       this.#settle();
     }
   }
@@ -358,7 +358,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     try {
       return this.#route.method.requestDeserialize(bytes) as unknown;
     } catch (error) {
-      this.fail(undecodable(error as Error));
+      this.fail(decodeFailure(error as Error));
       return undefined;
     }
   }
@@ -376,7 +376,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     try {
       bytes = method.responseSerialize(response);
     } catch (thrown) {
-      this.end(unencodable(thrown as Error));
+      this.end(encodeFailure(thrown as Error));
       return true;
     }
     responses.learn(bytes.length);
@@ -395,25 +395,25 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     const call = new StreamCall(method, this.#metadata, this, this.deadlineMs, request);
     this.#streaming = call;
     if (method.requestStream) {
-      this.#requests = new RequestStream(this, call);
+      this.#requestStream = new RequestStream(this, call);
       this.#host.connection.consume(this.#stream, streamWindow);
     }
     if (request !== undefined) call.receiveEnd();
     try {
       handler(call, (error, response) => this.#respond(error, response, true));
     } catch (error) {
-      this.#handlerThrew(error);
+      this.#onHandlerError(error);
     }
   }
 
-  #handlerThrew(error: unknown): void {
-    this.end(handlerThrew(error as Error));
+  #onHandlerError(error: unknown): void {
+    this.end(handlerFailure(error as Error));
     this.#host.handlerFailed(error, this.#route.method.path);
   }
 
   /** Called when the handler has read all messages so far. */
   onAllRead(): void {
-    this.#requests?.poll();
+    this.#requestStream?.poll();
   }
 
   /** Ends the call with an error, and cancels the handler. */
@@ -424,7 +424,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
 
   #releaseResources(): void {
     this.#isOver = true;
-    this.#requests?.close();
+    this.#requestStream?.close();
     this.#reader?.release();
     this.#decompressedShare?.close();
     if (this.#requestBytes > 0) this.#host.requests.leave(this.#requestBytes);

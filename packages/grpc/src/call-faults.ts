@@ -29,16 +29,16 @@ export const truncatedMessage: StatusError = {
   details: 'the call ended in the middle of a message',
 };
 
-export function undecodable({ message }: Error): StatusError {
+export function decodeFailure({ message }: Error): StatusError {
   const details = `the request is not a valid message for this method: ${message}`;
   return { code: Status.internal, fault: 'bad-request', details };
 }
 
-export function unencodable({ message }: Error): StatusError {
+export function encodeFailure({ message }: Error): StatusError {
   return { code: Status.internal, fault: 'handler-failed', details: `failed to encode the response: ${message}` };
 }
 
-export function handlerThrew({ message }: Error): StatusError {
+export function handlerFailure({ message }: Error): StatusError {
   return { code: Status.unknown, fault: 'handler-failed', details: `the handler failed: ${message}` };
 }
 

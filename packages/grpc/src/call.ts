@@ -153,7 +153,7 @@ export class StreamCall extends Duplex {
     this.#deliver();
   }
 
-  /** The client can send more only when the handler reads, so the number of waiting messages is bounded. */
+  /** Passes the next message to a waiting handler. Only this reopens the client's window, which bounds the queue. */
   #deliver(): void {
     if (!this.#isReadRequested) return;
     const next = this.#unread.shift();

@@ -26,7 +26,7 @@ export abstract class MessageReader {
   }
 
   /** Makes `buffer` at least `length` bytes long. `needed` is the size of the message, or Infinity if it is unknown. */
-  protected abstract makeRoom(length: number, needed: number): void;
+  protected abstract ensureCapacity(length: number, needed: number): void;
 
   /** Whether a partial message has arrived. */
   get hasPartialMessage(): boolean {
@@ -80,7 +80,7 @@ export abstract class MessageReader {
   /** Copies the bytes, because a few of them would keep the whole socket buffer in memory. */
   #hold(part: Buffer, needed: number): void {
     const length = this.#heldBytes + part.length;
-    this.makeRoom(length, needed);
+    this.ensureCapacity(length, needed);
     part.copy(this.buffer, this.#heldBytes);
     this.#heldBytes = length;
   }

@@ -1,5 +1,6 @@
 import type { Share, SharedBudget } from '@dcache/base';
 import { type Responder, StreamCall, UnaryCall } from './call.js';
+import { decodeFailure, encodeFailure, handlerFailure, secondMessage, truncatedMessage } from './call-faults.js';
 import type { HeaderList } from './core/header-decoder.js';
 import { CallMetadata } from './metadata.js';
 import { ResponsePostponed, smallBytes } from './response-budget.js';
@@ -63,11 +64,7 @@ export class RelayedCall {
       const request = this.#decode(message);
       if (request !== undefined) this.#streaming.receive(request, message.length);
     } else if (this.#request)
-      this.#end({
-        code: Status.unimplemented,
-        fault: 'bad-request',
-        details: 'this call accepts only one request message',
-      });
+      this.#end(secondMessage);
     else {
       this.#request = message;
       this.#origin.consume(message.length);
@@ -79,11 +76,7 @@ export class RelayedCall {
     if (this.#isOver) return;
     if (this.#streaming) return this.#streaming.receiveEnd();
     if (!this.#request)
-      return this.#end({
-        code: Status.internal,
-        fault: 'bad-request',
-        details: 'the call ended in the middle of a message',
-      });
+      return this.#end(truncatedMessage);
     const request = this.#decode(this.#request);
     if (request === undefined) return;
     if (this.#route.method.responseStream) {
@@ -91,7 +84,7 @@ export class RelayedCall {
       return;
     }
     this.#unary = new UnaryCall(request, this.#metadata, this.#responder, this.#origin.deadlineMs);
-    this.#call(this.#unary);
+    this.#runHandler(this.#unary);
   }
 
   /** Cancels the call because the client has stopped waiting. */
@@ -117,8 +110,8 @@ export class RelayedCall {
     if (moreBytes > 0 && !this.#share.take(moreBytes)) throw new ResponsePostponed(bytes);
   }
 
-  async #callWhenAdmitted(call: UnaryCall | StreamCall, bytes: number): Promise<void> {
-    if (await this.#share?.wait(bytes - this.#share.bytes)) this.#call(call);
+  async #retryWhenAdmitted(call: UnaryCall | StreamCall, bytes: number): Promise<void> {
+    if (await this.#share?.wait(bytes - this.#share.bytes)) this.#runHandler(call);
     else this.#end({ code: Status.resourceExhausted, fault: 'no-room', details: 'not enough memory for the response' });
   }
 
@@ -126,21 +119,20 @@ export class RelayedCall {
     const { method } = this.#route;
     const call = new StreamCall(method, this.#metadata, this.#responder, this.#origin.deadlineMs, request);
     this.#streaming = call;
-    this.#call(call);
+    this.#runHandler(call);
     return call;
   }
 
-  #call(call: UnaryCall | StreamCall): void {
+  #runHandler(call: UnaryCall | StreamCall): void {
     try {
       this.#route.handler(call, (error, response) => {
-        if (error instanceof ResponsePostponed) void this.#callWhenAdmitted(call, error.bytes);
+        if (error instanceof ResponsePostponed) void this.#retryWhenAdmitted(call, error.bytes);
         else if (error) this.#end(error);
         else this.#respond(response);
         return true;
       });
     } catch (error) {
-      const details = `the handler failed: ${(error as Error).message}`;
-      this.#end({ code: Status.unknown, fault: 'handler-failed', details });
+      this.#end(handlerFailure(error as Error));
     }
   }
 
@@ -150,8 +142,7 @@ export class RelayedCall {
     try {
       message = this.#route.method.responseSerialize(response);
     } catch (error) {
-      const details = `failed to encode the response: ${(error as Error).message}`;
-      return this.#end({ code: Status.internal, fault: 'handler-failed', details });
+      return this.#end(encodeFailure(error as Error));
     }
     if (this.#origin.send(message) || !this.#share) this.#end(undefined);
   }
@@ -160,8 +151,7 @@ export class RelayedCall {
     try {
       return this.#route.method.requestDeserialize(message);
     } catch (error) {
-      const details = `the request is not a valid message for this method: ${(error as Error).message}`;
-      this.#end({ code: Status.internal, fault: 'bad-request', details });
+      this.#end(decodeFailure(error as Error));
       return undefined;
     }
   }

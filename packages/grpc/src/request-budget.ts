@@ -39,11 +39,11 @@ export class RequestBudget {
    */
   wait(bytes: number, heldBytes: number, start: () => boolean): void {
     this.#hold(heldBytes);
-    const continued = (): boolean => {
+    const resume = (): boolean => {
       this.#hold(-heldBytes);
       return start();
     };
-    this.#waiting.push({ bytes, start: continued });
+    this.#waiting.push({ bytes, start: resume });
   }
 
   leave(bytes: number): void {

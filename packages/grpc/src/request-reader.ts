@@ -32,22 +32,22 @@ export class RequestReader extends MessageReader {
     const needed = this.neededBytes!;
     const missing = needed - this.buffer.length;
     const grow = (): void => {
-      this.buffer = grown(this.buffer, this.heldBytes, needed);
+      this.buffer = growBuffer(this.buffer, this.heldBytes, needed);
       run();
     };
     if (share.take(missing)) return grow();
-    void share.wait(missing).then((isTaken) => {
+    void share.wait(missing).then((isReserved) => {
       // A failed wait means that the call has ended.
-      if (isTaken) grow();
+      if (isReserved) grow();
     });
   }
 
   /** Calls `run` when there is memory for more of the message. */
-  whenRoom(run: () => void): void {
+  whenMemoryAvailable(run: () => void): void {
     const share = this.#share;
     if (!share || share.fits(0)) return run();
-    void share.wait(stepBytes).then((isTaken) => {
-      if (!isTaken) return;
+    void share.wait(stepBytes).then((isReserved) => {
+      if (!isReserved) return;
       share.give(stepBytes);
       run();
     });
@@ -59,17 +59,17 @@ export class RequestReader extends MessageReader {
     super.release();
   }
 
-  protected makeRoom(length: number, needed: number): void {
+  protected ensureCapacity(length: number, needed: number): void {
     this.#share ??= this.#budget.open(this.#evict);
     this.#share.moved();
     if (length <= this.buffer.length) return;
     const capacity = Math.max(length, Math.min(needed, Math.max(initialBytes, this.buffer.length * 2)));
     this.#share.hold(capacity - this.buffer.length);
-    this.buffer = grown(this.buffer, this.heldBytes, capacity);
+    this.buffer = growBuffer(this.buffer, this.heldBytes, capacity);
   }
 }
 
-function grown(bytes: Buffer, length: number, capacity: number): Buffer {
+function growBuffer(bytes: Buffer, length: number, capacity: number): Buffer {
   const larger = lendBuffer(capacity);
   bytes.copy(larger, 0, 0, length);
   returnBuffer(bytes);

@@ -131,9 +131,9 @@ export class ResponseBudget {
   #waitForShare(bytes: number): void {
     if (this.#waitsForShare || this.#share.fits(bytes)) return;
     this.#waitsForShare = true;
-    void this.#share.wait(bytes).then((isTaken) => {
+    void this.#share.wait(bytes).then((isReserved) => {
       this.#waitsForShare = false;
-      if (!isTaken) return;
+      if (!isReserved) return;
       this.#share.give(bytes);
       this.poll();
     });

@@ -5,21 +5,21 @@ export const i32 = 0x7f;
 export const header: readonly number[] = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
 
 /** An unsigned number in LEB128. */
-export function unsigned(value: number): number[] {
-  return value < 128 ? [value] : [128 | (value & 127), ...unsigned(value >>> 7)];
+export function encodeUnsigned(value: number): number[] {
+  return value < 128 ? [value] : [128 | (value & 127), ...encodeUnsigned(value >>> 7)];
 }
 
 /** Prefixes bytes with their length. */
-export function sized(bytes: readonly number[]): number[] {
-  return unsigned(bytes.length).concat(bytes);
+export function withLengthPrefix(bytes: readonly number[]): number[] {
+  return encodeUnsigned(bytes.length).concat(bytes);
 }
 
 export function vector(items: readonly (readonly number[])[]): number[] {
-  return unsigned(items.length).concat(...(items as number[][]));
+  return encodeUnsigned(items.length).concat(...(items as number[][]));
 }
 
 export function name(text: string): number[] {
-  return sized([...Buffer.from(text)]);
+  return withLengthPrefix([...Buffer.from(text)]);
 }
 
 /** A JavaScript function whose parameters and result are 32-bit integers. */
@@ -33,15 +33,15 @@ export interface Callback {
 export function wrap(callbacks: readonly Callback[]): readonly unknown[] {
   const section = (id: number, encode: (callback: Callback, at: number) => number[]): number[] => [
     id,
-    ...sized(vector(callbacks.map(encode))),
+    ...withLengthPrefix(vector(callbacks.map(encode))),
   ];
-  const named = (at: number): number[] => [...name(String(at)), 0, ...unsigned(at)];
+  const named = (at: number): number[] => [...name(String(at)), 0, ...encodeUnsigned(at)];
   const bytes = Uint8Array.from([
     ...header,
     ...section(Section.type, ({ parameters, hasResult }) => [
       0x60,
-      ...sized(new Array(parameters).fill(i32)),
-      ...sized(hasResult ? [i32] : []),
+      ...withLengthPrefix(new Array(parameters).fill(i32)),
+      ...withLengthPrefix(hasResult ? [i32] : []),
     ]),
     ...section(Section.import, (_, at) => [...name(''), ...named(at)]),
     ...section(Section.export, (_, at) => named(at)),

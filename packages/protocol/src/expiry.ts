@@ -48,7 +48,7 @@ export function readExpiry(reader: ByteReader): Expiry {
   return { type: checkRange(reader.u8(), 3, 'expiry') as ExpiryType, ms: reader.varint() };
 }
 
-/** Throws a `BytesError` for an unknown number. */
-export function checkedOnly(only: number): ExpireOnly {
+/** Validates an encoded expiry condition. Throws a `BytesError` if it is unknown. */
+export function toExpireCondition(only: number): ExpireOnly {
   return checkRange(only, 4, 'expiry condition') as ExpireOnly;
 }

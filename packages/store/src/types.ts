@@ -82,9 +82,9 @@ export interface StoreSnapshot {
 
 /** Receives the data of a snapshot in chunks of any size. `finish()` replaces the state of the store atomically. */
 export interface StoreRestorer {
-  /** Throws a `StoreError` for invalid data. The store is unchanged. */
+  /** Reads the next chunk without changing the store. Throws a `StoreError` for invalid data. */
   write(chunk: Uint8Array): void;
-  /** Throws a `StoreError` if the snapshot is incomplete. The store is then unchanged. */
+  /** Replaces the store's contents. If the snapshot is incomplete, throws a `StoreError` and changes nothing. */
   finish(): void;
   /** Discards the data. The store is unchanged. */
   abort(): void;

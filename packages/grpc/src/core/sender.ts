@@ -192,7 +192,7 @@ export class Sender<Owner> {
       while (at < bytes.length) {
         const length = Math.min(bytes.length - at, this.#window, stream.sendWindow, this.#frameBytes);
         if (length <= 0 || this.#allowedBytes <= 0) break;
-        this.#dataFrame(stream, at + length === bytes.length ? tailOf(bytes, at) : bytes.subarray(at, at + length));
+        this.#writeDataFrame(stream, at + length === bytes.length ? tailOf(bytes, at) : bytes.subarray(at, at + length));
         at += length;
       }
     }
@@ -208,7 +208,7 @@ export class Sender<Owner> {
   prefixed(stream: Stream<Owner>, prefix: Uint8Array, bytes: Uint8Array, isEnd: boolean): void {
     const length = prefix.length + bytes.length;
     if (stream.waitingBytes === 0 && length <= Math.min(this.#window, stream.sendWindow, this.#frameBytes)) {
-      this.#dataHead(stream, length, isEnd ? Flag.endStream : 0);
+      this.#writeDataHeader(stream, length, isEnd ? Flag.endStream : 0);
       this.#out.copy(prefix);
       this.#out.bytes(bytes);
       if (isEnd) this.#events.ended(stream);
@@ -246,13 +246,13 @@ export class Sender<Owner> {
     stream.waitingBytes = 0;
   }
 
-  #dataFrame(stream: Stream<Owner>, bytes: Uint8Array): void {
+  #writeDataFrame(stream: Stream<Owner>, bytes: Uint8Array): void {
     this.#allowedBytes -= bytes.length;
-    this.#dataHead(stream, bytes.length, 0);
+    this.#writeDataHeader(stream, bytes.length, 0);
     this.#out.bytes(bytes);
   }
 
-  #dataHead(stream: Stream<Owner>, length: number, flags: number): void {
+  #writeDataHeader(stream: Stream<Owner>, length: number, flags: number): void {
     this.#window -= length;
     stream.sendWindow -= length;
     stream.sentBytes += length;
@@ -270,7 +270,7 @@ export class Sender<Owner> {
         if (stream.sendWindow > 0) this.#blocked.add(stream);
         return;
       }
-      this.#dataFrame(stream, length === first.length ? first : first.subarray(0, length));
+      this.#writeDataFrame(stream, length === first.length ? first : first.subarray(0, length));
       stream.waitingBytes -= length;
       this.#waitingBytes -= length;
       if (length === first.length) waiting.shift();

@@ -20,24 +20,24 @@ export class StreamTable<Owner> {
     return stream;
   }
 
-  /** The stream must not be in the table. */
+  /** Adds a stream, which must not already be in the table. */
   add(stream: Stream<Owner>): void {
     if (this.#size === this.#slots.length) this.#grow();
     this.#size++;
     this.#link(stream);
   }
 
-  /** Has no effect if the stream is not in the table. */
+  /** Removes a stream if it is in the table. */
   delete(stream: Stream<Owner>): void {
     const slot = this.#slotOf(stream.id);
-    let before: Stream<Owner> | undefined;
-    let at = this.#slots[slot];
-    while (at && at !== stream) {
-      before = at;
-      at = at.next;
+    let previous: Stream<Owner> | undefined;
+    let current = this.#slots[slot];
+    while (current && current !== stream) {
+      previous = current;
+      current = current.next;
     }
-    if (!at) return;
-    if (before) before.next = stream.next;
+    if (!current) return;
+    if (previous) previous.next = stream.next;
     else this.#slots[slot] = stream.next;
     stream.next = undefined;
     this.#size--;
@@ -46,7 +46,7 @@ export class StreamTable<Owner> {
   /** Returns all streams in the order in which they were opened. */
   all(): Stream<Owner>[] {
     const streams: Stream<Owner>[] = [];
-    for (const first of this.#slots) for (let at = first; at; at = at.next) streams.push(at);
+    for (const first of this.#slots) for (let current = first; current; current = current.next) streams.push(current);
     return streams.sort((a, b) => a.id - b.id);
   }
 

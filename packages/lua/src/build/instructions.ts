@@ -1,16 +1,16 @@
-import { unsigned } from '../encoding.js';
+import { encodeUnsigned } from '../encoding.js';
 
 /* The instructions that the patch adds or looks for, with the names of the text format. */
 
 export type Code = readonly number[];
 
 /** A signed number in LEB128. */
-function signed(value: bigint): number[] {
+function encodeSigned(value: bigint): number[] {
   const low = Number(value & 127n);
-  return value >= -64n && value < 64n ? [low] : [128 | low, ...signed(value >> 7n)];
+  return value >= -64n && value < 64n ? [low] : [128 | low, ...encodeSigned(value >> 7n)];
 }
 
-const i32Const = (value: number): Code => [0x41, ...signed(BigInt(value))];
+const i32Const = (value: number): Code => [0x41, ...encodeSigned(BigInt(value))];
 
 export const op = {
   unreachable: 0x00,
@@ -32,13 +32,13 @@ export const op = {
 } as const;
 
 export const code = {
-  call: (index: number): Code => [0x10, ...unsigned(index)],
-  get: (local: number): Code => [0x20, ...unsigned(local)],
-  set: (local: number): Code => [0x21, ...unsigned(local)],
+  call: (index: number): Code => [0x10, ...encodeUnsigned(index)],
+  get: (local: number): Code => [0x20, ...encodeUnsigned(local)],
+  set: (local: number): Code => [0x21, ...encodeUnsigned(local)],
   getGlobal: (index: number): Code => [0x23, index],
   setGlobal: (index: number): Code => [0x24, index],
   i32: (value: number): Code => i32Const(value),
-  i64: (value: bigint): Code => [0x42, ...signed(value)],
+  i64: (value: bigint): Code => [0x42, ...encodeSigned(value)],
   f64: (value: number): Code => {
     const bytes = Buffer.alloc(8);
     bytes.writeDoubleLE(value);

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { header, i32, name, Section, sized, unsigned, vector } from '../encoding.js';
+import { header, i32, name, Section, withLengthPrefix, encodeUnsigned, vector } from '../encoding.js';
 import { layout } from '../layout.js';
 import { edits, hostImports, shortcuts } from './edits.js';
 import { type Code, code, op, Reader } from './instructions.js';
@@ -64,8 +64,8 @@ export function patch(module: Uint8Array): Uint8Array {
       imported = items.length;
     }
     if (id === Section.code)
-      items = section.vector((at) => sized(patchBody(section.sized(), imported + at, parameterCounts[types[at]!]!)));
-    output = output.concat(id, sized(items ? vector(items) : [...bytes]));
+      items = section.vector((at) => withLengthPrefix(patchBody(section.sized(), imported + at, parameterCounts[types[at]!]!)));
+    output = output.concat(id, withLengthPrefix(items ? vector(items) : [...bytes]));
   }
   return Uint8Array.from(output);
 }
@@ -86,7 +86,7 @@ function patchImport(section: Reader, index: number): Code {
     ...name('host'),
     ...name(hostName ?? Buffer.from(field).toString()),
     section.byte(),
-    ...unsigned(section.number()),
+    ...encodeUnsigned(section.number()),
   ];
 }
 
@@ -95,7 +95,7 @@ function patchBody(body: Uint8Array, index: number, parameters: number): Code {
   // Groups of local variables: a count and a type. The counter of iterations is added as the last one.
   const locals = input.vector(() => [input.number(), input.byte()] as const);
   const inLoop = countIteration(locals.reduce((sum, [count]) => sum + count, parameters));
-  const output = vector([...locals.map(([count, type]) => [...unsigned(count), type]), [1, i32]]);
+  const output = vector([...locals.map(([count, type]) => [...encodeUnsigned(count), type]), [1, i32]]);
   const shortcut = shortcuts.get(index);
   if (shortcut !== undefined) {
     const args = Array.from({ length: parameters }, (_, at) => code.get(at)).flat();

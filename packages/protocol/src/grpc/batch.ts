@@ -35,10 +35,10 @@ export function checkBatch({ calls, session }: BatchRequest): SessionStamp | und
   if (calls.length === 0) throw new DcacheError('bad-argument', 'a batch must have at least one call');
   let keys = 0;
   for (const [at, { request, metadata }] of calls.entries()) {
-    if (request.case === undefined) throw malformed(at, 'has no request that this server supports');
+    if (request.case === undefined) throw malformedError(at, 'has no request that this server supports');
     if ('session' in request.value && request.value.session)
-      throw malformed(at, 'has its own session; set one session for the whole batch');
-    if (metadata.length % 2 !== 0) throw malformed(at, 'has a metadata name without a value');
+      throw malformedError(at, 'has its own session; set one session for the whole batch');
+    if (metadata.length % 2 !== 0) throw malformedError(at, 'has a metadata name without a value');
     if (request.case === 'getMany') keys += request.value.keys.length;
     else keys += request.case === 'setMany' ? request.value.sets.length : 1;
   }
@@ -50,6 +50,6 @@ export function checkBatch({ calls, session }: BatchRequest): SessionStamp | und
   return sessionStamp(session);
 }
 
-function malformed(at: number, fault: string): DcacheError {
+function malformedError(at: number, fault: string): DcacheError {
   return new DcacheError('bad-argument', `call ${at} of the batch ${fault}; nothing was done`);
 }

@@ -39,7 +39,7 @@ export function v1NearRequest({ ask, forgotten }: NearWord): NearRequest {
   return create(NearRequestSchema, { ask: BigInt(ask), forgotten: BigInt(forgotten) });
 }
 
-/** Throws a `DcacheError`. */
+/** Decodes a near cache request. Throws a `DcacheError` if it is invalid. */
 export function fromV1NearRequest({ ask, forgotten }: NearRequest): NearWord {
   return { ask: toNumber(ask, 'ask'), forgotten: toNumber(forgotten, 'forgotten') };
 }

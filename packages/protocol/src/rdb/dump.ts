@@ -2,7 +2,7 @@ import { CollectionType, fromLatin1, type Item, TextSet } from '@dcache/base';
 import { crc64 } from './crc64.js';
 import { FileMark } from './file-reader.js';
 import { skipKeyMetadata } from './foreign-values.js';
-import { counted, PayloadError, PayloadReader } from './payload-reader.js';
+import { chargeElement, PayloadError, PayloadReader } from './payload-reader.js';
 import type { DumpedEntry, StreamEnd } from './stream-reader.js';
 import { openValue, type ValuePart, valkeyVersion } from './value-reader.js';
 
@@ -46,7 +46,7 @@ export function visitDump(payload: Uint8Array, visit: (part: ValuePart) => void)
     type = reader.u8();
   }
   const steps = openValue(reader, type, { isValkey, templates });
-  for (let step = 0; step < steps.count; step++) visit(counted(steps.read(reader, step)));
+  for (let step = 0; step < steps.count; step++) visit(chargeElement(steps.read(reader, step)));
   if (!reader.isAtEnd) throw new PayloadError('unexpected data after the value');
   return true;
 }

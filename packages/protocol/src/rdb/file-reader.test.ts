@@ -4,7 +4,7 @@ import { fromLatin1 } from '@dcache/base';
 import { crc64 } from './crc64.js';
 import { readDump } from './dump.js';
 import { RdbFileReader } from './file-reader.js';
-import { packed } from './packed-lists.js';
+import { encodeListpack } from './packed-lists.js';
 import { PayloadError } from './payload-reader.js';
 import { sealed, timeBytes } from './payload-writer.js';
 
@@ -13,7 +13,7 @@ const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1');
 const string = (text: string): string => String.fromCharCode(text.length) + text;
 const time = (ms: number): string => fromLatin1(timeBytes(ms));
 const listpack = (...all: (string | bigint)[]): string =>
-  string(fromLatin1(packed(all.map((one) => (typeof one === 'string' ? bytesOf(one) : one)))));
+  string(fromLatin1(encodeListpack(all.map((one) => (typeof one === 'string' ? bytesOf(one) : one)))));
 const ziplist = (...all: string[]): string => string(`${'\0'.repeat(10)}${all.map((one) => `\0${one}`).join('')}\xff`);
 
 function fileOf(header: string, records: string): Buffer {

@@ -77,7 +77,7 @@ export class RdbFileReader {
     return this.#offset + this.#reader.position;
   }
 
-  /** Throws a `PayloadError`. */
+  /** Parses the next chunk of the file. Throws a `PayloadError` if it is invalid. */
   push(chunk: Uint8Array): void {
     this.#pendingChunks.push(chunk);
     this.#neededBytes -= chunk.length;

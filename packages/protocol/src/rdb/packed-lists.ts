@@ -1,5 +1,5 @@
 import { concatBytes, utf8 } from '@dcache/base';
-import { counted, PayloadError, type PayloadReader } from './payload-reader.js';
+import { chargeElement, PayloadError, type PayloadReader } from './payload-reader.js';
 
 /*
  * Redis's compact encodings, which store a small collection in a single string. All four can be decoded, with integers
@@ -17,7 +17,7 @@ export function decodeListpack(reader: PayloadReader): Uint8Array[] {
   const elements: Uint8Array[] = [];
   for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
     const [element, bytes] = readListpackElement(reader, first);
-    elements.push(counted(element));
+    elements.push(chargeElement(element));
     // Skip the backlen. A leading 0 means that it has one extra byte (see `backlenSize`).
     const isPadded = reader.u8() === 0;
 reader.take(backlenSize(bytes) - (isPadded ? 0 : 1));
@@ -107,7 +107,7 @@ export function decodeZiplist(reader: PayloadReader): Uint8Array[] {
   for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
     if (first === 0xfe) reader.take(4);
     const encoding = reader.u8();
-elements.push(counted(readZiplistElement(reader, encoding)));
+elements.push(chargeElement(readZiplistElement(reader, encoding)));
   }
   return elements;
 }
@@ -134,7 +134,7 @@ export function decodeIntset(reader: PayloadReader): Uint8Array[] {
   if (size !== 2 && size !== 4 && size !== 8)
     throw new PayloadError(`intset elements must be 2, 4 or 8 bytes, got ${size}`);
   const elements: Uint8Array[] = [];
-  for (let left = reader.unsigned(4); left > 0; left--) elements.push(counted(toDecimal(reader.integer(size))));
+  for (let left = reader.unsigned(4); left > 0; left--) elements.push(chargeElement(toDecimal(reader.integer(size))));
   return elements;
 }
 
@@ -150,7 +150,7 @@ export function decodeZipmap(reader: PayloadReader): Uint8Array[] {
     const field = reader.take(readLength(first));
     const length = readLength(reader.u8());
     const unused = reader.u8();
-    elements.push(counted(field), counted(reader.take(length)));
+    elements.push(chargeElement(field), chargeElement(reader.take(length)));
     reader.take(unused);
   }
   return elements;

@@ -34,7 +34,7 @@ const maxExpansion = 88;
 export const maxStringBytes: number = 2 ** 30;
 
 /** Counts an element of a collection, which takes far more memory than its one or two bytes in a dump. */
-export function counted<Element>(element: Element): Element {
+export function chargeElement<Element>(element: Element): Element {
   spend(objectBytes);
   return element;
 }
@@ -148,7 +148,7 @@ export class PayloadReader {
   /** Reads a count, and as many elements. */
   many<Element>(read: () => Element): Element[] {
     const elements: Element[] = [];
-    for (let left = this.length(); left > 0; left--) elements.push(counted(read()));
+    for (let left = this.length(); left > 0; left--) elements.push(chargeElement(read()));
     return elements;
   }
 

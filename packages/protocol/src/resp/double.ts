@@ -60,11 +60,11 @@ function fromHexadecimal(text: string, power: number): number {
   const dropped = BigInt(unit - exponent);
   const belowHalf = (1n << (dropped - 1n)) - 1n;
   const rounded = (digits + belowHalf + ((digits >> dropped) & 1n)) >> dropped;
-  return scaled(Number(rounded), unit);
+  return scaleByPowerOfTwo(Number(rounded), unit);
 }
 
 /** `value` * 2^`exponent`, if a double can express that exactly. */
-function scaled(value: number, exponent: number): number {
+function scaleByPowerOfTwo(value: number, exponent: number): number {
   // `**` is not exact in all versions of V8.
   const half = Math.trunc(Math.abs(exponent) / 2);
   const firstFactor = Number(1n << BigInt(half));

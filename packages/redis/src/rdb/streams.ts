@@ -1,5 +1,5 @@
 import { spend, TextMap } from '@dcache/base';
-import { type DumpedStream, lengthBytes, packed, sameFields, stringParts, timeBytes } from '@dcache/protocol/commands';
+import { type DumpedStream, lengthBytes, packed as encodeListpack, sameFields, stringParts, timeBytes } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { withTemporaryMemory } from '../node/allowance.js';
 import type { Stream } from '../types/stream-data.js';
@@ -81,7 +81,7 @@ function encodeNode(entries: readonly StreamEntry[], hasShortBacklen: boolean): 
     for (const element of [hasSameFields ? BigInt(sameFields) : 0n, ...difference, ...own, BigInt(own.length + 3)])
       elements.push(element);
   }
-  return packed(elements, hasShortBacklen);
+  return encodeListpack(elements, hasShortBacklen);
 }
 
 function* groupParts(stream: Stream, group: Group): Generator<undefined, readonly Uint8Array[]> {

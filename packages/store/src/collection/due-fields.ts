@@ -23,7 +23,7 @@ export class DueFields {
     this.#nowMs = nowMs;
   }
 
-  /** Undefined if there are none. */
+  /** Finds the fields that have expired by `nowMs`. Returns undefined if there are none. */
   static of(fields: Items, times: Collection, nowMs: number): DueFields | undefined {
     const count = times.countBelow(nowMs, true);
     return count === 0 ? undefined : new DueFields(fields, times, nowMs, count);

@@ -29,12 +29,12 @@ export function* orderingScores(
   scores: Float64Array,
   loadText: (at: number, view: TextView) => void,
 ): Steps<Uint32Array> {
-  const one = emptyView();
-  const other = emptyView();
+  const left = emptyView();
+  const right = emptyView();
   const compare = (a: number, b: number): number => {
-    loadText(a, one);
-    loadText(b, other);
-    return compareTexts(one, other);
+    loadText(a, left);
+    loadText(b, right);
+    return compareTexts(left, right);
   };
   return yield* orderingBy(scores, compare, (equal) => orderingTexts(equal, loadText, compare));
 }

@@ -85,7 +85,7 @@ export class EvictionHistory {
     this.#put(hash, origin | sizeClassOf(bytes));
   }
 
-  /** Call it when an entry is removed. An earlier eviction of its key is not the cause of later misses. */
+  /** Forgets any earlier eviction of a removed entry's key, because it is not the cause of later misses. */
   forget(hash: number): void {
     const at = this.#find(hash);
     if (at >= 0) this.#words[at + 1] = 0;

@@ -96,8 +96,8 @@ export class SegmentPool {
   #fullest(except: Slab | undefined): Slab | undefined {
     let best: Slab | undefined;
     for (const slab of this.#slabs.values()) {
-      const hasRoom = this.#freeSegments > 0 ? slab.free.length > 0 : slab.touched < this.#slabSegments;
-      if (hasRoom && slab !== except && slab.used.size > (best?.used.size ?? -1)) best = slab;
+      const hasFreeSegment = this.#freeSegments > 0 ? slab.free.length > 0 : slab.touched < this.#slabSegments;
+      if (hasFreeSegment && slab !== except && slab.used.size > (best?.used.size ?? -1)) best = slab;
     }
     return best;
   }

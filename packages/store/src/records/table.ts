@@ -92,7 +92,7 @@ export class Table {
   add(hash: number, id: number): void {
     let shard = this.#shardOf(hash);
     while (shard.count + 1 > shard.size * MAX_LOAD) {
-      this.#makeRoom(shard);
+      this.#ensureCapacity(shard);
       shard = this.#shardOf(hash);
     }
     insertSlot(shard.slots, shard.size, hash, id);
@@ -166,7 +166,7 @@ export class Table {
     return this.#directory[this.#depth === 0 ? 0 : hash >>> (32 - this.#depth)]!;
   }
 
-  #makeRoom(shard: Shard): void {
+  #ensureCapacity(shard: Shard): void {
     const larger = Math.max(MIN_SLOTS, Math.ceil(shard.size * 1.25));
     if (larger <= MAX_SLOTS || !this.#split(shard)) this.#resize(shard, larger);
   }
