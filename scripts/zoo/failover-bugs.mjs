@@ -345,7 +345,7 @@ export const failoverBugs = [
     episode: 'one fault',
     case: { size: '2', role: 'leader', fault: 'isolation', sequel: 'none', work: 'large value' },
     file: 'raft/dist/loop/busy.js',
-    edits: [['(!reject && number === 0)', '!reject']],
+    edits: [['(!reject && sequence === 0)', '!reject']],
   },
   {
     name: 'counts-a-change-twice',

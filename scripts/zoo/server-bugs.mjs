@@ -51,7 +51,7 @@ export const serverBugs = [
     name: 'opens-a-lease-too-early',
     story: 'a lease opens while the log has entries whose keys are not counted',
     file: 'raft/dist/read/read-lease.js',
-    edits: [['if (applied < Math.min(this.#uncounted, this.#options.core().lastIndex))', 'if (false)']],
+    edits: [['if (applied < Math.min(this.#lastUncountedIndex, this.#options.core().lastIndex))', 'if (false)']],
   },
   {
     name: 'takes-the-leaders-word',
@@ -237,7 +237,7 @@ export const serverBugs = [
     simulation: 'pipelines',
     edits: [
       ['this.#replies.hasError || this.#steps.holdsReplies', 'false'],
-      ['this.#failed.extend()', 'undefined'],
+      ['this.#failedPipeline.extend()', 'undefined'],
     ],
   },
   {

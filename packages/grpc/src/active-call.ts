@@ -3,12 +3,12 @@ import { StreamCall, UnaryCall } from './call.js';
 import {
   deadlineBeforeStart,
   deadlineWhileRunning,
+  decodeFailure,
+  encodeFailure,
   faultStatus,
   handlerFailure,
   secondMessage,
   truncatedMessage,
-  decodeFailure,
-  encodeFailure,
 } from './call-faults.js';
 import type { CallHost, StreamOwner } from './call-host.js';
 import { sendMessage, sendStatus } from './call-response.js';

@@ -63,8 +63,7 @@ export class RelayedCall {
     if (this.#streaming) {
       const request = this.#decode(message);
       if (request !== undefined) this.#streaming.receive(request, message.length);
-    } else if (this.#request)
-      this.#end(secondMessage);
+    } else if (this.#request) this.#end(secondMessage);
     else {
       this.#request = message;
       this.#origin.consume(message.length);
@@ -75,8 +74,7 @@ export class RelayedCall {
   receiveEnd(): void {
     if (this.#isOver) return;
     if (this.#streaming) return this.#streaming.receiveEnd();
-    if (!this.#request)
-      return this.#end(truncatedMessage);
+    if (!this.#request) return this.#end(truncatedMessage);
     const request = this.#decode(this.#request);
     if (request === undefined) return;
     if (this.#route.method.responseStream) {

@@ -1,6 +1,6 @@
 import { formatDouble, hostLimits } from '@dcache/base';
 import { Index, LuaType, type State } from './c-api.js';
-import { tooMuchMemory } from './errors.js';
+import { outOfMemoryError } from './errors.js';
 import type { LuaHost } from './host.js';
 import { asciiBytes, bytesAt, setError, textOf } from './strings.js';
 import { fullFuel, type Vm } from './vm.js';
@@ -62,7 +62,7 @@ export class Calls {
       const type = vm.typeAt(slot);
       if (type === LuaType.string) {
         bytes += vm.lengthAt(slot);
-        if (bytes > maxArgumentBytes) throw tooMuchMemory();
+        if (bytes > maxArgumentBytes) throw outOfMemoryError();
         args[i] = bytesAt(vm, slot);
       } else if (type === LuaType.number) args[i] = asciiBytes(this.#numberText(L, vm.numberAt(slot)));
       else return 'ERR Lua redis lib command arguments must be strings or integers';

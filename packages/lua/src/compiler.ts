@@ -5,7 +5,7 @@ import type { Vm } from './vm.js';
 
 const bytecodeMark = 0x1b;
 
-const notCompiled = (reason: string): LuaError =>
+const compileError = (reason: string): LuaError =>
   new LuaError('invalid', `ERR Error compiling script (new function): ${reason}`);
 
 /**
@@ -27,7 +27,7 @@ export class Compiler {
 
   compile(L: State, source: Uint8Array, name: string): Uint8Array {
     const vm = this.#vm;
-    if (source[0] === bytecodeMark) throw notCompiled('bytecode is not allowed');
+    if (source[0] === bytecodeMark) throw compileError('bytecode is not allowed');
     this.load(L, source, name);
     const output = vm.output.clear();
     vm.c.lua_dump(L, this.#write, 0);
@@ -41,7 +41,7 @@ export class Compiler {
   }
 
   check(L: State, status: number): void {
-    if (status !== Status.ok) throw notCompiled(this.message(L));
+    if (status !== Status.ok) throw compileError(this.message(L));
   }
 
   /** The error on top of the stack. */

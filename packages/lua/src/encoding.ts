@@ -14,11 +14,11 @@ export function withLengthPrefix(bytes: readonly number[]): number[] {
   return encodeUnsigned(bytes.length).concat(bytes);
 }
 
-export function vector(items: readonly (readonly number[])[]): number[] {
+export function encodeVector(items: readonly (readonly number[])[]): number[] {
   return encodeUnsigned(items.length).concat(...(items as number[][]));
 }
 
-export function name(text: string): number[] {
+export function encodeName(text: string): number[] {
   return withLengthPrefix([...Buffer.from(text)]);
 }
 
@@ -30,12 +30,12 @@ export interface Callback {
 }
 
 /** Wraps JavaScript callbacks for use in a WebAssembly table, by passing them through a small generated module. */
-export function wrap(callbacks: readonly Callback[]): readonly unknown[] {
+export function wrapCallbacks(callbacks: readonly Callback[]): readonly unknown[] {
   const section = (id: number, encode: (callback: Callback, at: number) => number[]): number[] => [
     id,
-    ...withLengthPrefix(vector(callbacks.map(encode))),
+    ...withLengthPrefix(encodeVector(callbacks.map(encode))),
   ];
-  const named = (at: number): number[] => [...name(String(at)), 0, ...encodeUnsigned(at)];
+  const functionEntry = (at: number): number[] => [...encodeName(String(at)), 0, ...encodeUnsigned(at)];
   const bytes = Uint8Array.from([
     ...header,
     ...section(Section.type, ({ parameters, hasResult }) => [
@@ -43,8 +43,8 @@ export function wrap(callbacks: readonly Callback[]): readonly unknown[] {
       ...withLengthPrefix(new Array(parameters).fill(i32)),
       ...withLengthPrefix(hasResult ? [i32] : []),
     ]),
-    ...section(Section.import, (_, at) => [...name(''), ...named(at)]),
-    ...section(Section.export, (_, at) => named(at)),
+    ...section(Section.import, (_, at) => [...encodeName(''), ...functionEntry(at)]),
+    ...section(Section.export, (_, at) => functionEntry(at)),
   ]);
   const imports = { '': Object.fromEntries(callbacks.map(({ run }, at) => [at, run])) };
   return Object.values(new WebAssembly.Instance(new WebAssembly.Module(bytes), imports).exports);

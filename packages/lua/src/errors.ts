@@ -14,6 +14,6 @@ export class LuaError extends Error {
   }
 }
 
-export function tooMuchMemory(): LuaError {
+export function outOfMemoryError(): LuaError {
   return new LuaError('memory', 'the script takes too much memory');
 }

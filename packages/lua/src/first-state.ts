@@ -4,7 +4,7 @@ import { offsets } from './layout.js';
 import type { Library } from './libraries/library.js';
 import { Vm } from './vm.js';
 
-const standard = ['base', 'table', 'string', 'math', 'debug'] as const;
+const standardLibraries = ['base', 'table', 'string', 'math', 'debug'] as const;
 /** Capacity reserved for a typical script, so that every run does not repeat the same garbage collection or resize. */
 const spare = { bytes: 1_048_576, strings: 128, slots: 128 } as const;
 
@@ -12,12 +12,12 @@ const spare = { bytes: 1_048_576, strings: 128, slots: 128 } as const;
 export function createState(vm: Vm, compiler: Compiler, libraries: readonly Library[], prelude: string): State {
   const { c } = vm;
   // Call through `vm`, so that the function table does not keep the first instance alive.
-  const openers = standard.map((name) => vm.addressOf((L) => vm.c[`luaopen_${name}`](L)));
+  const openers = standardLibraries.map((name) => vm.addressOf((L) => vm.c[`luaopen_${name}`](L)));
   vm.link();
   vm.saveVariables();
-  const unused = vm.bytes.slice(Vm.imageStart, vm.heapEnd);
+  const pristineMemory = vm.bytes.slice(Vm.imageStart, vm.heapEnd);
   const bytecode = compiler.compile(c.luaL_newstate(), Buffer.from(prelude), '=redis');
-  vm.bytes.set(unused, Vm.imageStart);
+  vm.bytes.set(pristineMemory, Vm.imageStart);
   vm.restoreVariables();
   const L = c.luaL_newstate();
   for (const open of openers) {
@@ -32,7 +32,7 @@ export function createState(vm: Vm, compiler: Compiler, libraries: readonly Libr
   compiler.load(L, bytecode, '=redis');
   compiler.check(L, c.lua_pcall(L, 0, 1, 0));
   c.lua_gc(L, Collector.collect, 0);
-  enlargeStrings(vm, L);
+  growStringTable(vm, L);
   return L;
 }
 
@@ -47,7 +47,7 @@ export function seal(vm: Vm, L: State): void {
 }
 
 /** Grows the string table by creating strings until Lua resizes it. The C API cannot resize it directly. */
-function enlargeStrings(vm: Vm, L: State): void {
+function growStringTable(vm: Vm, L: State): void {
   const global = vm.word(L + offsets.state.global);
   const slots = (): number => vm.word(global + offsets.global.stringSlots);
   const before = slots();

@@ -74,7 +74,10 @@ export class LuaImage {
     return known !== undefined;
   }
 
-  /** Call it after compiling a script. `to` is the end of the heap. A guest evicts only other guests. */
+  /**
+   * Saves the memory image of a script that was just compiled. `to` is the end of the heap. A guest evicts only other
+   * guests.
+   */
   keep(memory: Uint8Array, id: string, to: number, isGuest: boolean): void {
     (isGuest ? this.#guests : this.#own).offer(id, () => this.#difference(memory, to));
   }

@@ -1,7 +1,7 @@
 import { Index, type State, Status } from './c-api.js';
 import { Calls } from './calls.js';
 import { Compiler } from './compiler.js';
-import { LuaError, tooMuchMemory } from './errors.js';
+import { LuaError, outOfMemoryError } from './errors.js';
 import { createState, seal } from './first-state.js';
 import type { LuaHost, LuaInput, LuaResult, LuaSource, LuaTyped } from './host.js';
 import { LuaImage } from './image.js';
@@ -109,7 +109,7 @@ export class LuaMachine<Typed> {
       }
       const status = vm.c.lua_pcall(L, 1, 0, errorHandlerIndex);
       if (status === Status.ok) return this.#result;
-      if (status === Status.outOfMemory) throw tooMuchMemory();
+      if (status === Status.outOfMemory) throw outOfMemoryError();
       const { text, place = `${scriptName}:1` } = this.#parseError(status);
       return this.#options.typed.err(`${text} script: ${script.name}, on ${place}.`);
     } catch (error) {
@@ -122,7 +122,7 @@ export class LuaMachine<Typed> {
   /** Converts an overflow of the WebAssembly or Node.js stack to a memory error, unless it came from the host. */
   #translateError(error: unknown): unknown {
     const isOverflow = error instanceof WebAssembly.RuntimeError || error instanceof RangeError;
-    return isOverflow && !this.#calls.isInHost ? tooMuchMemory() : error;
+    return isOverflow && !this.#calls.isInHost ? outOfMemoryError() : error;
   }
 
   #end(): void {

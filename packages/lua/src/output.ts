@@ -1,6 +1,6 @@
 import { copyBytes } from '@dcache/base';
 import type { CApi, State } from './c-api.js';
-import { tooMuchMemory } from './errors.js';
+import { outOfMemoryError } from './errors.js';
 
 /** Up to this length, a loop is faster than `copyWithin`. */
 const loopBytes = 32;
@@ -57,7 +57,7 @@ export class Output {
     if (length + count <= this.#capacity) return;
     const capacity = 2 * (length + count);
     const start = capacity < 2 ** 30 ? this.#vm.c.malloc(capacity) : 0;
-    if (start === 0) throw tooMuchMemory();
+    if (start === 0) throw outOfMemoryError();
     this.#vm.bytes.copyWithin(start, this.start, this.end);
     this.release();
     this.start = start;

@@ -1,6 +1,6 @@
 import { spend } from '@dcache/base';
 import { LuaType, type State } from './c-api.js';
-import { tooMuchMemory } from './errors.js';
+import { outOfMemoryError } from './errors.js';
 import type { LuaResult, LuaTyped, LuaTypes } from './host.js';
 import { toLong } from './number-text.js';
 import { bytesAt, setError, textOf } from './strings.js';
@@ -49,7 +49,7 @@ export class ResultReader<Typed> {
     const type = vm.typeAt(slot);
     const bytes = type === LuaType.string ? vm.lengthAt(slot) : 0;
     this.#bytes += valueBytes + bytes;
-    if (this.#bytes > maxBytes && this.#bytes > maxBytes + vm.addedBytes) throw tooMuchMemory();
+    if (this.#bytes > maxBytes && this.#bytes > maxBytes + vm.addedBytes) throw outOfMemoryError();
     spend(replyBytes);
     vm.spend(1 + (bytes >> 8));
     let result: LuaResult<Typed>;

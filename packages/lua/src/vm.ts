@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { assert, hostLimits } from '@dcache/base';
 import type { CApi, LuaFunction, State } from './c-api.js';
-import { type Callback, wrap } from './encoding.js';
+import { type Callback, wrapCallbacks } from './encoding.js';
 import { layout } from './layout.js';
 import { Memory } from './memory.js';
 import { formatInteger, formatNumber, isWrittenInFull, parseInteger } from './number-text.js';
@@ -119,9 +119,9 @@ export class Vm extends Memory {
     return this.#firstCallback + this.#callbacks.push(callback) - 1;
   }
 
-  /** Call it once, after the last `addressOf`. */
+  /** Installs the registered callbacks. Call once, after the last `addressOf`. */
   link(): void {
-    this.#wrapped = wrap(this.#callbacks);
+    this.#wrapped = wrapCallbacks(this.#callbacks);
     this.#fillTable();
   }
 

@@ -121,7 +121,9 @@ export class FullDiskPolicy {
     if (spaceQuorum === 'lost' && hasWitness && core.partner !== undefined) {
       if (this.#isFull) return this.#offerLeadership(core) ? 'transferring' : 'closed';
       this.#awaitsWitnessSinceMs ??= clock.monotonicMs();
-      return clock.monotonicMs() - this.#awaitsWitnessSinceMs < witnessWaitTimeouts * electionTimeoutMs ? 'transferring' : 'closed';
+      return clock.monotonicMs() - this.#awaitsWitnessSinceMs < witnessWaitTimeouts * electionTimeoutMs
+        ? 'transferring'
+        : 'closed';
     }
     this.#awaitsWitnessSinceMs = undefined;
     if (spaceQuorum === 'lost') return 'closed';
@@ -166,7 +168,8 @@ export class FullDiskPolicy {
     const canLead = (peer: PeerStatus): boolean => suitabilityOf(peer, status) !== Suitability.none;
     const to = bestSuccessor(status, (peer) => canLead(peer) && !this.#tried.has(peer.id));
     if (to === undefined) {
-      this.#pausedUntilMs ??= nowMs + Math.min(initialPauseTimeouts * 2 ** this.#pauses++, maxPauseTimeouts) * electionTimeoutMs;
+      this.#pausedUntilMs ??=
+        nowMs + Math.min(initialPauseTimeouts * 2 ** this.#pauses++, maxPauseTimeouts) * electionTimeoutMs;
       return false;
     }
     this.#tried.set(to, suitabilityOf(status.peers.find(({ id }) => id === to)!, status));

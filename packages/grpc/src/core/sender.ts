@@ -192,7 +192,10 @@ export class Sender<Owner> {
       while (at < bytes.length) {
         const length = Math.min(bytes.length - at, this.#window, stream.sendWindow, this.#frameBytes);
         if (length <= 0 || this.#allowedBytes <= 0) break;
-        this.#writeDataFrame(stream, at + length === bytes.length ? tailOf(bytes, at) : bytes.subarray(at, at + length));
+        this.#writeDataFrame(
+          stream,
+          at + length === bytes.length ? tailOf(bytes, at) : bytes.subarray(at, at + length),
+        );
         at += length;
       }
     }

@@ -29,7 +29,7 @@ const functions = {
 } as const;
 
 /** Functions patched to try a host fast path first, and return 1 if it succeeds. See `number-text.ts`. */
-export const shortcuts: ReadonlyMap<number, number> = new Map([
+export const fastPaths: ReadonlyMap<number, number> = new Map([
   [functions.luaO_str2d, hostImports.parseInteger],
   [functions.siprintf, hostImports.formatInteger],
   [functions.sprintf, hostImports.formatNumber],
@@ -69,7 +69,7 @@ const wideInteger = [
 ];
 
 /** Patches calls that read an integer argument to use the clamped position from `wideInteger`, if it stored one. */
-function position(name: keyof typeof functions, callee: keyof typeof functions, count: number): Edit {
+function clampPositions(name: keyof typeof functions, callee: keyof typeof functions, count: number): Edit {
   const call = code.call(functions[callee]);
   const stored = code.loadI32(layout.position);
   return edit(name, call, count, [
@@ -89,10 +89,10 @@ export const edits: readonly Edit[] = [
   { ...edit('luaS_newlstr', code.i32(5), 2, code.i32(8)), isFirstOnly: true },
   // `long` and `ptrdiff_t` are 32 bits wide in WebAssembly, but 64 bits wide in Redis.
   edit('lua_tointeger', code.i32(-(2 ** 31)), 1, wideInteger),
-  position('str_sub', 'luaL_checkinteger', 1),
-  position('str_sub', 'luaL_optinteger', 1),
-  position('str_byte', 'luaL_optinteger', 2),
-  position('str_find_aux', 'luaL_optinteger', 1),
+  clampPositions('str_sub', 'luaL_checkinteger', 1),
+  clampPositions('str_sub', 'luaL_optinteger', 1),
+  clampPositions('str_byte', 'luaL_optinteger', 2),
+  clampPositions('str_find_aux', 'luaL_optinteger', 1),
   // `strtoul` computes with 64 bits in local 11, and only its limit and its result are narrower.
   edit('strtoul', code.i64(2n ** 32n - 1n), 4, code.i64(-1n)),
   edit('strtoul', [op.i32WrapI64], 1, [

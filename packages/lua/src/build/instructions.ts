@@ -50,7 +50,15 @@ export const code = {
   storeF64: (address: number, value: Code): Code => [...i32Const(address), ...value, 0x39, 3, 0],
   when: (condition: Code, body: Code): Code => [...condition, 0x04, 0x40, ...body, 0x0b],
   /** An if/else expression with an i32 result. */
-  choose: (condition: Code, whenTrue: Code, whenFalse: Code): Code => [...condition, 0x04, 0x7f, ...whenTrue, 0x05, ...whenFalse, 0x0b],
+  choose: (condition: Code, whenTrue: Code, whenFalse: Code): Code => [
+    ...condition,
+    0x04,
+    0x7f,
+    ...whenTrue,
+    0x05,
+    ...whenFalse,
+    0x0b,
+  ],
 } as const;
 
 /** Reads a module, or a part of it. */

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { header, i32, name, Section, withLengthPrefix, encodeUnsigned, vector } from '../encoding.js';
+import { encodeUnsigned, header, i32, encodeName, Section, encodeVector, withLengthPrefix } from '../encoding.js';
 import { layout } from '../layout.js';
-import { edits, hostImports, shortcuts } from './edits.js';
+import { edits, hostImports, fastPaths } from './edits.js';
 import { type Code, code, op, Reader } from './instructions.js';
 
 /** The SHA-256 of `liblua5.1.wasm` in wasmoon-lua5.1 1.18.10. */
@@ -64,8 +64,10 @@ export function patch(module: Uint8Array): Uint8Array {
       imported = items.length;
     }
     if (id === Section.code)
-      items = section.vector((at) => withLengthPrefix(patchBody(section.sized(), imported + at, parameterCounts[types[at]!]!)));
-    output = output.concat(id, withLengthPrefix(items ? vector(items) : [...bytes]));
+      items = section.vector((at) =>
+        withLengthPrefix(patchBody(section.sized(), imported + at, parameterCounts[types[at]!]!)),
+      );
+    output = output.concat(id, withLengthPrefix(items ? encodeVector(items) : [...bytes]));
   }
   return Uint8Array.from(output);
 }
@@ -83,8 +85,8 @@ function patchImport(section: Reader, index: number): Code {
   const field = section.sized();
   const hostName = Object.entries(hostImports).find(([, at]) => at === index)?.[0];
   return [
-    ...name('host'),
-    ...name(hostName ?? Buffer.from(field).toString()),
+    ...encodeName('host'),
+    ...encodeName(hostName ?? Buffer.from(field).toString()),
     section.byte(),
     ...encodeUnsigned(section.number()),
   ];
@@ -95,11 +97,11 @@ function patchBody(body: Uint8Array, index: number, parameters: number): Code {
   // Groups of local variables: a count and a type. The counter of iterations is added as the last one.
   const locals = input.vector(() => [input.number(), input.byte()] as const);
   const inLoop = countIteration(locals.reduce((sum, [count]) => sum + count, parameters));
-  const output = vector([...locals.map(([count, type]) => [...encodeUnsigned(count), type]), [1, i32]]);
-  const shortcut = shortcuts.get(index);
-  if (shortcut !== undefined) {
+  const output = encodeVector([...locals.map(([count, type]) => [...encodeUnsigned(count), type]), [1, i32]]);
+  const fastPath = fastPaths.get(index);
+  if (fastPath !== undefined) {
     const args = Array.from({ length: parameters }, (_, at) => code.get(at)).flat();
-    output.push(...code.when([...args, ...code.call(shortcut)], [...code.i32(1), op.return]));
+    output.push(...code.when([...args, ...code.call(fastPath)], [...code.i32(1), op.return]));
   }
   const functionEdits = edits.filter((edit) => edit.function === index).map((edit) => ({ ...edit, found: 0 }));
   const setsStack = code.setGlobal(stackPointer);

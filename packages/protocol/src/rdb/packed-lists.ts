@@ -20,7 +20,7 @@ export function decodeListpack(reader: PayloadReader): Uint8Array[] {
     elements.push(chargeElement(element));
     // Skip the backlen. A leading 0 means that it has one extra byte (see `backlenSize`).
     const isPadded = reader.u8() === 0;
-reader.take(backlenSize(bytes) - (isPadded ? 0 : 1));
+    reader.take(backlenSize(bytes) - (isPadded ? 0 : 1));
   }
   return elements;
 }
@@ -50,12 +50,12 @@ export function encodeListpack(elements: readonly (Uint8Array | bigint)[], hasSh
   const parts = elements.flatMap((element) => {
     const encoded = typeof element === 'bigint' ? encodeInteger(element) : encodeString(element);
     const size = encoded.reduce((sum, part) => sum + part.length, 0);
-return [...encoded, encodeBacklen(size, hasShortBacklen)];
+    return [...encoded, encodeBacklen(size, hasShortBacklen)];
   });
   const header = new Uint8Array(6);
   const view = new DataView(header.buffer);
   const totalBytes = parts.reduce((sum, part) => sum + part.length, header.length + 1);
-view.setUint32(0, totalBytes, true);
+  view.setUint32(0, totalBytes, true);
   // A count of 65,535 tells Redis to count the elements itself.
   view.setUint16(4, Math.min(elements.length, 65_535), true);
   return concatBytes([header, ...parts, Uint8Array.of(endMarker)]);
@@ -107,7 +107,7 @@ export function decodeZiplist(reader: PayloadReader): Uint8Array[] {
   for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
     if (first === 0xfe) reader.take(4);
     const encoding = reader.u8();
-elements.push(chargeElement(readZiplistElement(reader, encoding)));
+    elements.push(chargeElement(readZiplistElement(reader, encoding)));
   }
   return elements;
 }

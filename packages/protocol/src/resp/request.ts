@@ -218,7 +218,8 @@ export class RespRequestReader {
    */
   #tieToChunk(large: Uint8Array): void {
     if (this.#bytes.length - large.length > maxCopiedBytes) return;
-    for (const [at, argument] of this.#arguments.entries()) if (argument !== large) this.#arguments[at] = argument.slice();
+    for (const [at, argument] of this.#arguments.entries())
+      if (argument !== large) this.#arguments[at] = argument.slice();
     tie(large, this.#bytes);
   }
 

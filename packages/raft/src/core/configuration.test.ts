@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { type ConfChangeSingle, ConfChangeType } from './conf-change.js';
 import {
-  ConfChangeError,
   applySimpleChange,
+  ConfChangeError,
   emptyConfiguration,
   enterJoint,
   isJoint,
@@ -26,7 +26,9 @@ const steps: fc.Arbitrary<Step[]> = fc.array(fc.record({ how: fc.constantFrom('s
 
 /** Applies the valid steps, and passes the configurations before and after each to `check`. */
 function walk(path: readonly Step[], check: (before: ConfState, after: ConfState) => void): void {
-  let configuration = applySimpleChange(emptyConfiguration, [{ type: ConfChangeType.addNode, nodeId: 1 }]).configuration;
+  let configuration = applySimpleChange(emptyConfiguration, [
+    { type: ConfChangeType.addNode, nodeId: 1 },
+  ]).configuration;
   for (const step of path) {
     try {
       const { configuration: next } =

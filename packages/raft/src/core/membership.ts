@@ -1,9 +1,9 @@
 import { assert } from '@dcache/base';
 import { asConfChangeV2, type ConfChange, decodeConfChange, entersJoint, leavesJoint } from './conf-change.js';
 import {
+  applySimpleChange,
   type ChangedConfiguration,
   ConfChangeError,
-  applySimpleChange,
   enterJoint,
   isVoter,
   leaveJoint,

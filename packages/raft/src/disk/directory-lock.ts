@@ -4,8 +4,8 @@ import { link, open, unlink } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { inheritOwnership } from '@dcache/base/data-directory';
 import { RaftError } from '../errors.js';
-import { fileIdOf, type LockMark, detectLockLoss } from './lock-mark.js';
-import { isAlive, type Owner, currentProcessOwner, readOwner } from './lock-owner.js';
+import { detectLockLoss, fileIdOf, type LockMark } from './lock-mark.js';
+import { currentProcessOwner, isAlive, type Owner, readOwner } from './lock-owner.js';
 import { listenIn, removeSocket } from './lock-socket.js';
 
 /** Interval between checks for a lost lock, in milliseconds. Each write is checked anyway. */

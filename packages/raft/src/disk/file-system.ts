@@ -8,7 +8,7 @@ import { syncFile } from '@dcache/base/sync-file';
 import { RaftError } from '../errors.js';
 import { lockDirectory, markOf } from './directory-lock.js';
 import { FileReserve } from './file-reserve.js';
-import { type LockMark, detectLockLoss } from './lock-mark.js';
+import { detectLockLoss, type LockMark } from './lock-mark.js';
 import { checkOwned, writeAll, writeInWorker } from './write-worker.js';
 
 /**

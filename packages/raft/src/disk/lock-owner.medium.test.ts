@@ -3,7 +3,7 @@ import { mkdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { temporaryDirectory } from '@dcache/testing';
-import { isAlive, currentProcessOwner } from './lock-owner.js';
+import { currentProcessOwner, isAlive } from './lock-owner.js';
 
 test('an owner without a socket in another container keeps its lock only while it writes data', {
   skip: process.platform !== 'linux' && 'only Linux shows the start time of a process in /proc',

@@ -130,7 +130,8 @@ export class SegmentStore {
     const sequences = names.flatMap((name) => parseSegmentName(name) ?? []).sort((a, b) => a - b);
     this.#newest.recover(names);
     if ((sequences.at(-1) ?? 0) < this.#newest.sequence) throw this.#missingSegmentError(this.#newest.sequence);
-    if (sequences.length === 0 && names.some((name) => name.endsWith('.snap'))) throw this.#missingSegmentError(undefined);
+    if (sequences.length === 0 && names.some((name) => name.endsWith('.snap')))
+      throw this.#missingSegmentError(undefined);
     const afterGap = sequences.findLastIndex((sequence, at) => sequences[at - 1] !== sequence - 1);
     this.#leftovers = sequences.splice(0, afterGap);
     let buffer = new Uint8Array(0);
@@ -175,7 +176,10 @@ export class SegmentStore {
    */
   write(payload: Uint8Array, maxIndex: number, isDeferred: boolean): PayloadLocation | Promise<PayloadLocation> {
     const segment = this.current;
-    assert(segment !== undefined && payload.length <= this.availableBytes, 'the current segment has no room for this frame');
+    assert(
+      segment !== undefined && payload.length <= this.availableBytes,
+      'the current segment has no room for this frame',
+    );
     assert(isDeferred || this.#unsynced === 0, 'a synced frame must not follow frames that are not yet durable');
     const position = this.#position;
     const frame = encodeCommitFrame(

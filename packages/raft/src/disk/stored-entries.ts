@@ -195,7 +195,8 @@ export class StoredEntries {
     const first = entries[0];
     if (first === undefined) return;
     // If they replace entries that are only on disk, all entries in memory are obsolete.
-    if (first.index < this.#cache.firstIndex) this.#cache.reset(first.index - 1, this.#locations.term(first.index - 1)!);
+    if (first.index < this.#cache.firstIndex)
+      this.#cache.reset(first.index - 1, this.#locations.term(first.index - 1)!);
     this.#cache.append(entries);
   }
 

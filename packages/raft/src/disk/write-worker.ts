@@ -1,6 +1,6 @@
 import { fdatasyncSync, fstatSync, readlinkSync, writeSync } from 'node:fs';
 import { Worker, workerData } from 'node:worker_threads';
-import { type LockMark, detectLockLossSync } from './lock-mark.js';
+import { detectLockLossSync, type LockMark } from './lock-mark.js';
 
 /**
  * A separate thread for writes on which responses depend. Node's own pool has only four threads, for DNS lookups, key

@@ -66,6 +66,7 @@ export class LeaderWork {
     if (sequence < this.#sequence || this.#hasEnded) return;
     this.#hasEnded = !reject;
     const timeoutMs = this.#timeoutMs;
-    this.#untilMs = nowMs + (reject ? announcementLifetimeTimeouts * timeoutMs : gracePeriodMs(nowMs - this.#startMs, timeoutMs));
+    this.#untilMs =
+      nowMs + (reject ? announcementLifetimeTimeouts * timeoutMs : gracePeriodMs(nowMs - this.#startMs, timeoutMs));
   }
 }

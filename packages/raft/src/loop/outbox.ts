@@ -172,7 +172,8 @@ export class Outbox {
    */
   #mayDelayForLearner(to: NodeId, messages: readonly Message[]): boolean {
     if (this.#areLearnersDue || this.hasCommittedChange || !this.#options.isFollowingLearner(to)) return false;
-    if (messages.length >= maxDelayedLearnerMessages || entriesSize(messages.at(-1)!.entries) >= maxDelayedLearnerBytes) return false;
+    if (messages.length >= maxDelayedLearnerMessages || entriesSize(messages.at(-1)!.entries) >= maxDelayedLearnerBytes)
+      return false;
     return messages.every(({ type }) => type === MessageType.append);
   }
 

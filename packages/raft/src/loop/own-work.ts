@@ -103,7 +103,8 @@ export class OwnWork {
     if (work.blockedSinceMs !== undefined) {
       // The responses that have arrived meanwhile are still unread.
       const blockedMs = this.#clock.monotonicMs() - work.blockedSinceMs;
-      if (this.#isBlockedUnderAnnouncement) this.#excuseFor(this.#timeoutMs + gracePeriodMs(blockedMs, this.#timeoutMs));
+      if (this.#isBlockedUnderAnnouncement)
+        this.#excuseFor(this.#timeoutMs + gracePeriodMs(blockedMs, this.#timeoutMs));
       work.blockedSinceMs = undefined;
       work.lastIndex = this.#core.basicStatus().lastIndex;
     }

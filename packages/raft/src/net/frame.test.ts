@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { RaftError } from '../errors.js';
-import { encodeFrame, FrameKind, createFrameReader } from './frame.js';
+import { createFrameReader, encodeFrame, FrameKind } from './frame.js';
 
 function readAll(
   stream: Uint8Array,

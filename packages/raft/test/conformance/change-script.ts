@@ -1,7 +1,7 @@
 import {
   type ChangedConfiguration,
   ConfChangeError,
-  changeSimply,
+  applySimpleChange,
   enterJoint,
   leaveJoint,
 } from '#src/core/configuration.js';
@@ -36,7 +36,7 @@ export class ChangeScript {
   #changed(directive: Directive): ChangedConfiguration {
     const { configuration } = this.#tracker;
     const changes = parseChanges(directive.input);
-    if (directive.command === 'simple') return changeSimply(configuration, changes);
+    if (directive.command === 'simple') return applySimpleChange(configuration, changes);
     if (directive.command === 'enter-joint')
       return enterJoint(configuration, changes, flag(optionValue(directive, 'autoleave') ?? 'false'));
     if (directive.command !== 'leave-joint') throw new ScriptError('unknown command');

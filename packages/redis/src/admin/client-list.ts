@@ -233,7 +233,8 @@ export function killClients(args: Arguments, self: RespClient): RespReply | Prom
     return isOldForm ? ok : count;
   };
   const count = killLocal(args, self.server, self);
-  const targetsConnection = isOldForm || args.some((arg, at) => at % 2 === 0 && ['ID', 'ADDR', 'LADDR'].includes(word(arg)));
+  const targetsConnection =
+    isOldForm || args.some((arg, at) => at % 2 === 0 && ['ID', 'ADDR', 'LADDR'].includes(word(arg)));
   return count > 0 || !targetsConnection ? toReply(count) : sumPeerCounts(args, self.server).then(toReply);
 }
 

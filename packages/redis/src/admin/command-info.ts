@@ -179,7 +179,10 @@ const unmetered = (reply: RespReply): Sized<RespReply> => ({ reply, bytes: 0 });
  * Joins replies and sums their sizes. The size is checked before encoding, because repeating a short command name can
  * produce a huge reply.
  */
-function joinReplies<Part>(parts: readonly Sized<Part>[], join: (parts: readonly Part[]) => RespReply): Sized<RespReply> {
+function joinReplies<Part>(
+  parts: readonly Sized<Part>[],
+  join: (parts: readonly Part[]) => RespReply,
+): Sized<RespReply> {
   return { reply: join(parts.map(({ reply }) => reply)), bytes: parts.reduce((sum, { bytes }) => sum + bytes, 0) };
 }
 

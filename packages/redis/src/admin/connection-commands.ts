@@ -12,7 +12,7 @@ import { define } from '../command/define.js';
 import { modeOf } from '../shared/roles.js';
 import { integer, syntaxError, textOf, word, wrongArity } from '../syntax/arguments.js';
 import { redisVersion } from '../syntax/version.js';
-import { checkName, runClientCommand, clientSubcommands } from './client-command.js';
+import { checkName, clientSubcommands, runClientCommand } from './client-command.js';
 import { helloRole } from './replication.js';
 
 /** Authenticates with `password`, or `user password`. The password is a token, and any user name is accepted. */

@@ -77,14 +77,17 @@ function runLatency(args: Arguments, { server }: RespClient): RespReply {
   switch (word(args[1])) {
     case 'LATEST': {
       const [second, ms] = samples.at(-1) ?? [];
-      return ms === undefined ? [] : [[slowRequestEvent, second, ms, Math.max(...samples.map(([, sampleMs]) => sampleMs))]];
+      return ms === undefined
+        ? []
+        : [[slowRequestEvent, second, ms, Math.max(...samples.map(([, sampleMs]) => sampleMs))]];
     }
     case 'HISTORY':
       return event === slowRequestEvent ? samples : [];
     case 'HISTOGRAM':
       return histogram(args.slice(2), server);
     case 'RESET': {
-      const isSelected = args.length === 2 || args.slice(2).some((arg) => textOf(arg).toLowerCase() === slowRequestEvent);
+      const isSelected =
+        args.length === 2 || args.slice(2).some((arg) => textOf(arg).toLowerCase() === slowRequestEvent);
       if (isSelected) server.metrics.slow.clear();
       return Number(isSelected && samples.length > 0);
     }

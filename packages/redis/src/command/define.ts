@@ -6,10 +6,10 @@ import { help } from '../syntax/help.js';
 import { countOf } from './collections.js';
 import type {
   ChangeCommand,
+  PermissionResolver,
   ReadCommand,
   Reading,
   RespCommand,
-  PermissionResolver,
   SessionCommand,
   WriteCommand,
 } from './command.js';
@@ -148,9 +148,7 @@ function completeDefinition(group: CommandSpec['group'], definition: Definition)
 /** Adds the subcommands and HELP, which lists them. */
 function withHelp(command: RespCommand, texts: Readonly<Record<string, string>>): RespCommand {
   const subcommands = new Map<string, Subcommand>();
-  for (const [name, syntax] of Object.entries({ ...texts, help: '' }).sort(([a], [b]) =>
-    a < b ? -1 : 1,
-  )) {
+  for (const [name, syntax] of Object.entries({ ...texts, help: '' }).sort(([a], [b]) => (a < b ? -1 : 1))) {
     const arity = arityOf(parseSyntax(syntax));
     subcommands.set(name, { syntax, arity: arity < 0 ? arity - 1 : arity + 1 });
   }

@@ -67,7 +67,9 @@ test('a read-only token can run all commands that only read or change its own co
 });
 
 test('before authentication, only commands that authenticate or end the connection are allowed', () => {
-  const open = [...commands.values()].filter((command) => requiredPermission(command, []) === 'none').map(({ name }) => name);
+  const open = [...commands.values()]
+    .filter((command) => requiredPermission(command, []) === 'none')
+    .map(({ name }) => name);
   assert.deepEqual(open.sort(), ['auth', 'hello', 'quit', 'reset']);
   for (const command of commands.values()) {
     if (open.includes(command.name)) continue;

@@ -1,5 +1,5 @@
 import { textOf, word } from '../syntax/arguments.js';
-import type { Arguments, RespCommand, Permission, PermissionResolver } from './command.js';
+import type { Arguments, Permission, PermissionResolver, RespCommand } from './command.js';
 
 /** Returns a resolver that requires read permission for these subcommands, and write permission for any other. */
 export function readOnlySubcommands(...subcommands: readonly string[]): PermissionResolver {

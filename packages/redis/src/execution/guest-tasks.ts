@@ -87,7 +87,8 @@ export class GuestTasks {
       return;
     }
     this.#cancelledIds.add(id);
-    for (const oldest of this.#cancelledIds) if (this.#cancelledIds.size > maxCancelledIds) this.#cancelledIds.delete(oldest);
+    for (const oldest of this.#cancelledIds)
+      if (this.#cancelledIds.size > maxCancelledIds) this.#cancelledIds.delete(oldest);
     void end([]);
   }
 }

@@ -81,7 +81,9 @@ function toTaskStep(
   const toTaskCommand = (step: Pick<Step, 'requested' | 'args' | 'database'>): TrackedStep['commands'][number] => ({
     database: step.database,
     args:
-      hasTexts && step.requested.name.startsWith('evalsha') ? withText(step.requested.name, step.args, server) : step.args,
+      hasTexts && step.requested.name.startsWith('evalsha')
+        ? withText(step.requested.name, step.args, server)
+        : step.args,
   });
   if (members) return { kind: 'transaction', commands: members.map(toTaskCommand), watched, remember };
   const kind =

@@ -209,7 +209,10 @@ export class TaskQueue {
     if (!hasNotRun) this.#parked.markReady(batch.names);
   }
 
-  /** Requeues a batch that had no effect, at the front. The first `individualRetries` steps each get their own transaction. */
+  /**
+   * Requeues a batch that had no effect, at the front. The first `individualRetries` steps each get their own
+   * transaction.
+   */
   #requeue(batch: TaskBatch, individualRetries: number): void {
     batch.release();
     this.#individualRetries += individualRetries;

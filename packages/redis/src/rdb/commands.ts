@@ -103,7 +103,9 @@ function write(entries: Entries, key: Uint8Array, dumped: Dumped, expiresAtMs: n
 
 function restoreItemsCommand(key: Uint8Array, dumped: Exclude<Dumped, { readonly value: unknown }>): UpdateCommand {
   if ('items' in dumped)
-    return collectionUpdate(key, dumped.collection, 'restore', restoring(dumped.collection, dumped.items), { replaces: true });
+    return collectionUpdate(key, dumped.collection, 'restore', restoring(dumped.collection, dumped.items), {
+      replaces: true,
+    });
   const stream = new Stream(undefined);
   loadDumpedStream(stream, dumped.stream);
   return collectionUpdate(key, CollectionType.stream, 'restore', put(stream.newItems), { replaces: true });
@@ -133,7 +135,8 @@ function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
     toCommand: (_, { nowMs }) => ({
       type: CommandType.transaction,
       checks: replaces ? [] : [{ key, condition: ifAbsent }],
-      writes: isAbsolute && hasExpired(ms, nowMs) ? [{ type: CommandType.delete, key }] : [restoreItems, ...expiryWrites],
+      writes:
+        isAbsolute && hasExpired(ms, nowMs) ? [{ type: CommandType.delete, key }] : [restoreItems, ...expiryWrites],
       atomic: atomically,
     }),
     toReply: (reply) => {

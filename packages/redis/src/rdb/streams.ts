@@ -1,5 +1,12 @@
 import { spend, TextMap } from '@dcache/base';
-import { type DumpedStream, lengthBytes, packed as encodeListpack, sameFields, stringParts, timeBytes } from '@dcache/protocol/commands';
+import {
+  type DumpedStream,
+  packed as encodeListpack,
+  lengthBytes,
+  sameFields,
+  stringParts,
+  timeBytes,
+} from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
 import { withTemporaryMemory } from '../node/allowance.js';
 import type { Stream } from '../types/stream-data.js';

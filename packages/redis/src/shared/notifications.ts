@@ -51,7 +51,11 @@ export class Notifications {
   readonly #onGap: (() => void) | undefined;
   /** Caches the latest texts for each event, because one write can cause thousands of notifications. */
   readonly #texts = new Map<string, EventTexts>();
-  readonly #deliveries = new PacedQueue<Notification>((notification) => this.#deliver(notification), maxPerTurn, maxWaitingBytes);
+  readonly #deliveries = new PacedQueue<Notification>(
+    (notification) => this.#deliver(notification),
+    maxPerTurn,
+    maxWaitingBytes,
+  );
   #flags: ReadonlySet<string> = new Set();
   #stop: () => void = () => {};
 

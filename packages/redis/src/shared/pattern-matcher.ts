@@ -1,9 +1,9 @@
-import { matches, type MatchBudget } from '../syntax/glob.js';
+import { type MatchBudget, matches } from '../syntax/glob.js';
 import { PatternIndex } from './pattern-index.js';
 
 /**
- * Pattern matching budgets, in `MatchBudget` steps. Each message has its own budget, enough for a few patterns. Beyond that,
- * it draws on a shared per-turn budget, because one write can cause many notifications.
+ * Pattern matching budgets, in steps (see `MatchBudget`). Each message has its own budget, enough for a few patterns.
+ * Beyond that, it draws on a shared per-turn budget, because one write can cause many notifications.
  */
 const ownSteps = 2_000;
 const ownStepsPerByte = 16;

@@ -105,7 +105,9 @@ export class ScriptCache<Script extends Cached> {
     const competingShares = [...this.#shares].filter(([owner]) => (owner === writers) === isWriter);
     if (competingShares.reduce((sum, [, { bytes }]) => sum + bytes, 0) <= (isWriter ? maxWriterBytes : maxReaderBytes))
       return false;
-    const [owner, share] = competingShares.reduce((largest, next) => (next[1].bytes > largest[1].bytes ? next : largest));
+    const [owner, share] = competingShares.reduce((largest, next) =>
+      next[1].bytes > largest[1].bytes ? next : largest,
+    );
     for (const [script, { isUsed }] of share.scripts) {
       share.scripts.delete(script);
       if (isUsed) {

@@ -6,7 +6,7 @@ import { type FunctionFlag, FunctionLibraries, functionFlags } from './function-
 import { typedReplies } from './lua-values.js';
 import { ScriptCache, writers } from './script-cache.js';
 
-import { type TimeLimitOptions, startTimeLimit } from './script-time-limit.js';
+import { startTimeLimit, type TimeLimitOptions } from './script-time-limit.js';
 
 const noKeys = (): number => 0;
 

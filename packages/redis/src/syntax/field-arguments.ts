@@ -13,7 +13,7 @@ import {
 } from '@dcache/protocol/commands';
 import { integer, textOf, word } from './arguments.js';
 import type { Arguments } from './command-spec.js';
-import { expireConditions, invalidTimeError, isExpiryWord, never, expiryFromAmount } from './expiry-arguments.js';
+import { expireConditions, expiryFromAmount, invalidTimeError, isExpiryWord, never } from './expiry-arguments.js';
 
 /** The latest expiry time of a field in Redis, in the year 4199. */
 const maxTimeMs = 2n ** 46n - 1n;
@@ -131,7 +131,8 @@ export function parseFieldOptions(command: 'hgetex' | 'hsetex', args: Arguments,
     if (option !== noExpiryOption && !isExpiryWord(option)) return 0;
     if (expiry)
       throw new RespError(`ERR Only one of EX, PX, EXAT, PXAT or ${noExpiryOption} arguments can be specified`);
-    expiry = option !== noExpiryOption ? parseFieldExpiry(command, option, args[at + 1], nowMs) : isSet ? keepExpiry : never;
+    expiry =
+      option !== noExpiryOption ? parseFieldExpiry(command, option, args[at + 1], nowMs) : isSet ? keepExpiry : never;
     return option === noExpiryOption ? 1 : 2;
   });
   return { fields, expiry, rules };

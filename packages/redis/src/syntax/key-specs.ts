@@ -22,8 +22,16 @@ interface KeySpec {
   readonly find: Range | 'counted' | 'pairs';
 }
 
-const single = (flags: string, first: FirstKey = 1): KeySpec => ({ flags, first, find: { last: 0, step: 1, limit: 0 } });
-const many = (flags: string, first: FirstKey = 1, { last = -1, step = 1, limit = 0 }: Partial<Range> = {}): KeySpec => ({
+const single = (flags: string, first: FirstKey = 1): KeySpec => ({
+  flags,
+  first,
+  find: { last: 0, step: 1, limit: 0 },
+});
+const many = (
+  flags: string,
+  first: FirstKey = 1,
+  { last = -1, step = 1, limit = 0 }: Partial<Range> = {},
+): KeySpec => ({
   flags,
   first,
   find: { last, step, limit },
@@ -43,7 +51,10 @@ const table: readonly (readonly [names: string, ...specs: readonly KeySpec[]])[]
     'get getrange substr getbit bitcount bitpos bitfield_ro hget hmget hgetall hkeys hvals hrandfield hscan',
     single(reads),
   ],
-  ['smismember smembers srandmember sscan zscore zmscore zrank zrevrank zcount zlexcount zrange zrevrange', single(reads)],
+  [
+    'smismember smembers srandmember sscan zscore zmscore zrank zrevrank zcount zlexcount zrange zrevrange',
+    single(reads),
+  ],
   ['zrangebyscore zrevrangebyscore zrangebylex zrevrangebylex zrandmember zscan geodist geohash geopos', single(reads)],
   ['georadius_ro georadiusbymember_ro geosearch lindex lrange lpos xrange xrevrange xpending ttl pttl', single(reads)],
   ['expiretime pexpiretime dump httl hpttl hexpiretime hpexpiretime', single(reads)],

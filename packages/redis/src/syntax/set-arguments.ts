@@ -3,7 +3,7 @@ import { equalBytes } from '@dcache/base';
 import { type Condition, type Expiry, ifAbsent, ifPresent, keepExpiry } from '@dcache/protocol/commands';
 import { syntaxError, word } from './arguments.js';
 import type { Arguments } from './command-spec.js';
-import { parseExpiry, isExpiryWord, never } from './expiry-arguments.js';
+import { isExpiryWord, never, parseExpiry } from './expiry-arguments.js';
 
 /** The option IFEQ or IFNE. */
 export interface Comparison {

@@ -2,7 +2,7 @@ import { valueLength, valuePart } from '@dcache/base';
 import { type Found, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries } from '../command/command.js';
 import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
-import { parseBitOffset, longestValueBytes, writePart } from './bits.js';
+import { longestValueBytes, parseBitOffset, writePart } from './bits.js';
 
 type Overflow = 'WRAP' | 'SAT' | 'FAIL';
 

@@ -10,7 +10,7 @@ import {
   type RespReply,
   type UpdateCommand,
 } from '@dcache/protocol/commands';
-import { allRanks, collectionUpdate, collectionOf, cut, itemsIn, put } from '../command/collections.js';
+import { allRanks, collectionOf, collectionUpdate, cut, itemsIn, put } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand, WaitPlan } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { textOf } from '../syntax/arguments.js';

@@ -12,7 +12,7 @@ import {
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { ifValid, word, wrongArity, wrongType } from '../syntax/arguments.js';
-import { matchesComparison, type SetOptions, parseSetOptions } from '../syntax/set-arguments.js';
+import { matchesComparison, parseSetOptions, type SetOptions } from '../syntax/set-arguments.js';
 import { okIfWritten, replaceAny, setMany } from './strings.js';
 
 function deleteIf(entries: Entries, key: Uint8Array, isWanted: boolean): RespReply {

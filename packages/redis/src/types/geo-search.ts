@@ -172,7 +172,10 @@ export function countCandidates(collection: Collection | undefined, search: Sear
 }
 
 /** Finds the locations in the area, in the requested order. Yields when other clients may be served. */
-export function* findMatches(collection: Collection | undefined, search: Search): Generator<undefined, readonly GeoMatch[]> {
+export function* findMatches(
+  collection: Collection | undefined,
+  search: Search,
+): Generator<undefined, readonly GeoMatch[]> {
   const { count, isAny } = search;
   const found: GeoMatch[] = [];
   const isFull = (): boolean => isAny && found.length === count;

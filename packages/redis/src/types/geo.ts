@@ -7,24 +7,24 @@ import {
   type RespReply,
   withoutZeros,
 } from '@dcache/protocol/commands';
-import { collectionUpdate, collectionOf, put } from '../command/collections.js';
+import { collectionOf, collectionUpdate, put } from '../command/collections.js';
 import type { Arguments, Entries, Reading, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { memberLookup } from '../execution/look-ups.js';
 import { checkRefused, syntaxError, word } from '../syntax/arguments.js';
 import {
   coordinatesOfMember,
+  countCandidates,
   findMatches,
   type GeoMatch,
   newSearch,
   parseCoordinates,
+  parseUnit,
   readOptions,
   readRadius,
   type Search,
-  countCandidates,
-  parseUnit,
 } from './geo-search.js';
-import { type Coordinates, decodeGeohash, distanceOf, formatGeohash, encodeGeohash } from './geohash.js';
+import { type Coordinates, decodeGeohash, distanceOf, encodeGeohash, formatGeohash } from './geohash.js';
 
 const { sortedSet } = CollectionType;
 
@@ -133,7 +133,9 @@ function defineSearch(name: string, syntax: string, summary: string, at: number)
       change: (args, entries) => {
         const [collection, search] = parseRadiusSearch(args, entries, at, true);
         const found = finish(findMatches(collection, search));
-        return search.target ? store(entries, search.target, found, search, 'georadiusstore') : searchReply(found, search);
+        return search.target
+          ? store(entries, search.target, found, search, 'georadiusstore')
+          : searchReply(found, search);
       },
       asRead: (args) =>
         keyPositions(args).length === 1

@@ -13,13 +13,19 @@ import {
   type RespReply,
 } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import { checkAccepted, collectionUpdate, collectionFinder, itemsIn } from '../command/collections.js';
+import { checkAccepted, collectionFinder, collectionUpdate, itemsIn } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { memberLookup } from '../execution/look-ups.js';
 import { ifValid } from '../syntax/arguments.js';
 import { never } from '../syntax/expiry-arguments.js';
-import { parseExpireOptions, type FieldOptions, parseFieldExpiry, parseFieldOptions, parseFields } from '../syntax/field-arguments.js';
+import {
+  type FieldOptions,
+  parseExpireOptions,
+  parseFieldExpiry,
+  parseFieldOptions,
+  parseFields,
+} from '../syntax/field-arguments.js';
 
 const { hash } = CollectionType;
 const hashOf = collectionFinder(hash);

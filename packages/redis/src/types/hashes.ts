@@ -9,7 +9,7 @@ import {
   type RespShape,
   restoring,
 } from '@dcache/protocol/commands';
-import { checkAccepted, collectionUpdate, collectionFinder, countOf, put } from '../command/collections.js';
+import { checkAccepted, collectionFinder, collectionUpdate, countOf, put } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
@@ -60,14 +60,20 @@ function incrementByFloat([, key, field, amount]: Arguments, entries: Entries): 
 
 export const hashCommands: readonly RespCommand[] = define('hash', [
   ...defineCommonCommands({
-type: hash, itemNoun: 'field', names: { size: 'hlen', remove: 'hdel', scan: 'hscan', random: 'hrandfield' }, toScanElements: withValue, pairOption: { keyword: 'WITHVALUES', toPair: withValue } }),
+    type: hash,
+    itemNoun: 'field',
+    names: { size: 'hlen', remove: 'hdel', scan: 'hscan', random: 'hrandfield' },
+    toScanElements: withValue,
+    pairOption: { keyword: 'WITHVALUES', toPair: withValue },
+  }),
   defineSet('hset', 'Sets fields, and returns how many are new.', (added) => added),
   defineSet('hmset', 'Sets several fields.', () => ok),
   {
     syntax: 'hsetnx key field value',
     flags: 'write denyoom fast',
     summary: 'Sets a field if it does not exist.',
-    toCommand: ([, key, field, value]) => collectionUpdate(key!, hash, 'hset', put([item(field!, value!)], PutRule.absent)),
+    toCommand: ([, key, field, value]) =>
+      collectionUpdate(key!, hash, 'hset', put([item(field!, value!)], PutRule.absent)),
   },
   {
     syntax: 'hget key field',

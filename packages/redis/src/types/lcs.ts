@@ -33,7 +33,8 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
   }
   if (isLength && isIndex) throw new RespError('ERR If you want both the length and indexes, please just use IDX.');
   const found = [find(args[1]!), find(args[2]!)];
-  if (found.some((entry) => entry?.collection)) throw new RespError('ERR The specified keys must contain string values');
+  if (found.some((entry) => entry?.collection))
+    throw new RespError('ERR The specified keys must contain string values');
   const [a, b] = found.map((entry) => entry?.value ?? new Uint8Array()) as [Uint8Array, Uint8Array];
   const width = b.length + 1;
   if ((a.length + 1) * width > maxCells)

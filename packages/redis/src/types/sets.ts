@@ -1,6 +1,15 @@
 import { CollectionType, type Combining, item } from '@dcache/base';
 import { ItemsOperationType, parseInteger, ReplyType, RespError, RespSet } from '@dcache/protocol/commands';
-import { checkAccepted, pluckItems, collectionUpdate, collectionFinder, cut, itemsIn, put, randomRange } from '../command/collections.js';
+import {
+  checkAccepted,
+  collectionFinder,
+  collectionUpdate,
+  cut,
+  itemsIn,
+  pluckItems,
+  put,
+  randomRange,
+} from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
@@ -58,7 +67,10 @@ function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combinati
 
 export const setCommands: readonly RespCommand[] = define('set', [
   ...defineCommonCommands({
-type: set, itemNoun: 'member', names: { size: 'scard', remove: 'srem', scan: 'sscan', random: 'srandmember' } }),
+    type: set,
+    itemNoun: 'member',
+    names: { size: 'scard', remove: 'srem', scan: 'sscan', random: 'srandmember' },
+  }),
   {
     syntax: 'sadd key member ...',
     flags: 'write denyoom fast',

@@ -153,7 +153,9 @@ function sortAndStore(args: Arguments, entries: Entries, database: number): Resp
   if (!target) return found;
   const elements = found.map((value) => value ?? noBytes);
   const operation = { type: ItemsOperationType.insert, at: -1, elements } as const;
-  checkRefused(entries.apply(collectionUpdate(target, CollectionType.list, 'sortstore', operation, { replaces: true })));
+  checkRefused(
+    entries.apply(collectionUpdate(target, CollectionType.list, 'sortstore', operation, { replaces: true })),
+  );
   return elements.length;
 }
 

@@ -14,7 +14,7 @@ import {
   neededKeys,
 } from '../execution/set-algebra.js';
 import { ifValid, integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
-import { scoredReply, parseScore } from '../syntax/scores.js';
+import { parseScore, scoredReply } from '../syntax/scores.js';
 
 type AggregateName = Combining['aggregate'];
 
@@ -85,7 +85,8 @@ function parseRequest(
         .slice(i + 1, i + 1 + keys.length)
         .map((weight) => parseScore(weight, 'ERR weight value is not a float'));
       i += keys.length;
-    } else if (option === 'AGGREGATE' && hasOptions && parseAggregate(args[i + 1])) aggregate = parseAggregate(args[++i])!;
+    } else if (option === 'AGGREGATE' && hasOptions && parseAggregate(args[i + 1]))
+      aggregate = parseAggregate(args[++i])!;
     else if (option === 'WITHSCORES' && at === 1) withScores = true;
     else throw syntaxError();
   }
@@ -113,7 +114,10 @@ function defineSetOperation(
         return {
           collections: request.collections,
           *toSteps(collections) {
-            return scoredReply(sortByScore(yield* combineCollections(collections, request.combining)), request.withScores);
+            return scoredReply(
+              sortByScore(yield* combineCollections(collections, request.combining)),
+              request.withScores,
+            );
           },
         };
       },

@@ -1,13 +1,13 @@
 import { CollectionType } from '@dcache/base';
 import { type ItemRange, ItemsOperationType, RespError } from '@dcache/protocol/commands';
 import { partOf, selectedRanks } from '@dcache/state';
-import { collectionUpdate, collectionOf } from '../command/collections.js';
+import { collectionOf, collectionUpdate } from '../command/collections.js';
 import type { Arguments, Entries } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
 import { createListing, defineListing } from '../execution/listing.js';
 import { count, syntaxError, word } from '../syntax/arguments.js';
-import { parseMemberRange, scoredShape, parseScoreRange } from '../syntax/scores.js';
+import { parseMemberRange, parseScoreRange, scoredShape } from '../syntax/scores.js';
 
 const { sortedSet } = CollectionType;
 

@@ -31,7 +31,7 @@ test('all parts of a stream are decoded as they were encoded', () => {
   fc.assert(
     fc.property(parts, ({ about, entry, group, consumer, pending }) => {
       const written = new Stream(undefined);
-      written.about = about;
+      written.metadata = about;
       written.putEntry(entry.id, entry.fields);
       written.putGroup(group);
       written.putConsumer(group, consumer);
@@ -40,7 +40,7 @@ test('all parts of a stream are decoded as they were encoded', () => {
       for (const one of written.newItems) draft.put(one);
       const read = new Stream(draft);
       assert.deepEqual(
-        [read.about, read.entries(0n, lastId), read.groups, read.consumers(group), read.pending(group, 0n, lastId)],
+        [read.metadata, read.entries(0n, lastId), read.groups, read.consumers(group), read.pending(group, 0n, lastId)],
         [about, [entry], [group], [consumer], [pending]],
       );
     }),

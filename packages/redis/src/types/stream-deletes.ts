@@ -75,7 +75,8 @@ function remove(key: Uint8Array, name: Uint8Array | undefined, options: Argument
     .map((arg) => parseId(arg))
     .map((id) => {
       const earlier = outcomeById.get(id);
-      if (earlier !== undefined) return !ackGroup && earlier === Outcome.stillReferenced ? Outcome.stillReferenced : Outcome.missing;
+      if (earlier !== undefined)
+        return !ackGroup && earlier === Outcome.stillReferenced ? Outcome.stillReferenced : Outcome.missing;
       const outcome = removeOne(id);
       outcomeById.set(id, outcome);
       return outcome;

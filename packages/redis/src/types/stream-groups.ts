@@ -85,7 +85,8 @@ function changeGroups(args: Arguments, entries: Entries): RespReply {
     case 'CREATE':
     case 'SETID': {
       if (isCreating && group) throw new RespError('BUSYGROUP Consumer Group name already exists');
-      const id = textOf(argument!) === '$' ? stream.metadata.lastId : (isCreating ? parseId : parseGroupPosition)(argument!);
+      const id =
+        textOf(argument!) === '$' ? stream.metadata.lastId : (isCreating ? parseId : parseGroupPosition)(argument!);
       const number = group?.number ?? stream.metadata.nextGroup;
       if (!group) stream.metadata = { ...stream.metadata, nextGroup: number + 1 };
       read = read === undefined || read < 0 ? undefined : Math.min(read, stream.metadata.added);

@@ -5,7 +5,7 @@ import { define } from '../command/define.js';
 import { integer, word } from '../syntax/arguments.js';
 import { subcommandUsageError } from '../syntax/subcommands.js';
 import { Stream } from './stream-data.js';
-import { hasGapAfter, missingGroupError, pendingOf, entriesReadAt } from './stream-groups.js';
+import { entriesReadAt, hasGapAfter, missingGroupError, pendingOf } from './stream-groups.js';
 import { idText, lastId, type StreamId } from './stream-ids.js';
 import type { Group, Pending } from './stream-items.js';
 import { entryReply } from './streams.js';

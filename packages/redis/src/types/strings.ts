@@ -30,7 +30,7 @@ import { type Definition, define } from '../command/define.js';
 import { forEachKey } from '../command/each-key.js';
 import { checkRefused, count, integer, syntaxError, textOf, word, wrongArity, wrongType } from '../syntax/arguments.js';
 import { addDecimals } from '../syntax/decimal.js';
-import { parseExpiry, isExpiryWord, never } from '../syntax/expiry-arguments.js';
+import { isExpiryWord, never, parseExpiry } from '../syntax/expiry-arguments.js';
 import { matchesComparison, parseSetOptions } from '../syntax/set-arguments.js';
 import { lcs } from './lcs.js';
 
@@ -67,7 +67,8 @@ function setAfterRead(args: Arguments, entries: Entries): RespReply {
   if ((wantsOld || compared) && found?.collection) throw wrongType();
   const old = wantsOld || compared ? found?.value : undefined;
   const isWanted =
-    (!condition || (found === undefined) === (condition === ifAbsent)) && (!compared || matchesComparison(compared, old));
+    (!condition || (found === undefined) === (condition === ifAbsent)) &&
+    (!compared || matchesComparison(compared, old));
   if (isWanted) replaceAny(entries, key!, value!, expiry);
   return wantsOld ? old : isWanted ? ok : undefined;
 }

@@ -136,7 +136,7 @@ export class Collections implements TreeMemory {
       combining,
     );
     for (const source of sources) source?.release();
-    return packed(new StoredCollection(this, items));
+    return packIfSmall(new StoredCollection(this, items));
   }
 
   /** A new collection with a range of the items of another one. The result belongs to no entry yet. */
@@ -153,7 +153,7 @@ export class Collections implements TreeMemory {
     const part = this.memory.isAttempting ? collection.draft() : this.twin(collection);
     yield* part.removingAt(rank + count, part.size - rank - count);
     yield* part.removingAt(0, rank);
-    return packed(part);
+    return packIfSmall(part);
   }
 
   /**
@@ -227,7 +227,7 @@ export class Collections implements TreeMemory {
    * Frees pages of deleted collections in proportion to the bytes that a write has used. Otherwise values could fill
    * the memory of a large collection a second time before its pages are free.
    */
-  owe(bytes: number): void {
+  freeInProportion(bytes: number): void {
     if (!this.memory.hasGarbage) return;
     this.#owedBytes += FREED_BYTES_PER_BYTE * bytes;
     if (this.#owedBytes < this.memory.pageBytes) return;
@@ -260,7 +260,7 @@ export function growthInTrees(type: CollectionType, keyBytes: number, added: rea
   return bytes;
 }
 
-function packed(collection: StoredCollection): StoredCollection {
+function packIfSmall(collection: StoredCollection): StoredCollection {
   collection.pack();
   return collection;
 }

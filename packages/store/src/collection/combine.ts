@@ -53,25 +53,25 @@ class Source {
   }
 
   get score(): number {
-    return orZero((this.type === CollectionType.set ? 1 : scoreIn(this.tree)) * this.#weight);
+    return nanToZero((this.type === CollectionType.set ? 1 : scoreIn(this.tree)) * this.#weight);
   }
 }
 
 const soughtKey = new Uint8Array(MAX_KEY_BYTES);
 
 /** Converts NaN to 0. As in Redis, this applies to the sum of opposite infinities and to 0 times infinity. */
-function orZero(score: number): number {
+function nanToZero(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }
 
 const aggregates: Readonly<Record<Combining['aggregate'], (a: number, b: number) => number>> = {
-  sum: (a, b) => orZero(a + b),
+  sum: (a, b) => nanToZero(a + b),
   min: Math.min,
   max: Math.max,
 };
 
 /** Collects the members of the result in the order of the sources. */
-class Result {
+class ResultBuilder {
   readonly #trees: TreeMemory;
   readonly #type: CollectionType;
   readonly #header = new CollectionHeader();
@@ -118,22 +118,22 @@ class Result {
     this.#positions[this.#count++] = this.#members.selectLastPosition();
   }
 
-  *finishing(): Steps<TreeItems> {
+  *finishInSteps(): Steps<TreeItems> {
     const members = this.#members.finish();
     const { tree } = this.#trees;
     const roots =
       this.#type === CollectionType.set
         ? { ordered: members, scores: 0 }
-        : { ordered: yield* this.#inOrder(), scores: members };
+        : { ordered: yield* this.#buildScoreTree(), scores: members };
     return new TreeItems(tree, this.#type, this.#header, roots);
   }
 
   /** Creates the tree that is ordered by scores, then by members. */
-  *#inOrder(): Steps<number> {
+  *#buildScoreTree(): Steps<number> {
     const { memory } = this.#trees;
     const scores = this.#scores.subarray(0, this.#count);
-    const one = new Tree(memory);
-    const select = (at: number): Tree => one.selectAt(this.#pages[at]!, this.#positions[at]!);
+    const cursor = new Tree(memory);
+    const select = (at: number): Tree => cursor.selectAt(this.#pages[at]!, this.#positions[at]!);
     const order = yield* orderingScores(scores, (at, view) => {
       const { bytes, keyAt, keyBytes } = select(at);
       view.bytes = bytes;
@@ -150,7 +150,7 @@ class Result {
       scoreKey.write(key);
       copyBytes(bytes, keyAt, key, SCORE_REST_BYTES, keyBytes);
       const value =
-        keyBytes <= MAX_MEMBER_BYTES ? noBytes : withMember(memberItem(one, CollectionType.sortedSet).member, noBytes);
+        keyBytes <= MAX_MEMBER_BYTES ? noBytes : withMember(memberItem(cursor, CollectionType.sortedSet).member, noBytes);
       builder.add(scoreKey.head, key, SCORE_REST_BYTES + keyBytes, value);
     }
     return builder.finish();
@@ -169,7 +169,7 @@ export function* combiningItems(
 ): Steps<TreeItems> {
   const sizes = operands.map((items) => items?.size ?? 0);
   const maxCount = how === 'union' ? sizes.reduce((sum, size) => sum + size, 0) : (sizes[0] ?? 0);
-  const result = new Result(trees, type, maxCount);
+  const result = new ResultBuilder(trees, type, maxCount);
   const sources = operands.flatMap((items, at) => (items ? [new Source(trees, items, at, weights[at] ?? 1)] : []));
   if (how === 'union') yield* unite(sources, result, aggregates[aggregate]);
   else if (how === 'difference' && operands[0]) yield* subtract(sources, result);
@@ -179,10 +179,10 @@ export function* combiningItems(
       result,
       aggregates[aggregate],
     );
-  return yield* result.finishing();
+  return yield* result.finishInSteps();
 }
 
-function* subtract([first, ...others]: readonly Source[], result: Result): Steps<void> {
+function* subtract([first, ...others]: readonly Source[], result: ResultBuilder): Steps<void> {
   for (let count = 1; !first!.isDone; first!.step(), count++) {
     if (!others.some((other) => other.seek(first!.tree))) result.add(first!, first!.score);
     if (count % STEP_ITEMS === 0) yield;
@@ -191,7 +191,7 @@ function* subtract([first, ...others]: readonly Source[], result: Result): Steps
 
 function* intersect(
   [smallest, ...others]: readonly Source[],
-  result: Result,
+  result: ResultBuilder,
   aggregate: (a: number, b: number) => number,
 ): Steps<void> {
   for (let count = 1; !smallest!.isDone; smallest!.step(), count++) {
@@ -204,11 +204,7 @@ function* intersect(
   }
 }
 
-function* unite(
-  sources: readonly Source[],
-  result: Result,
-  aggregate: (a: number, b: number) => number,
-): Steps<void> {
+function* unite(sources: readonly Source[], result: ResultBuilder, aggregate: (a: number, b: number) => number): Steps<void> {
   const heap = new Heap();
   for (const source of sources) if (!source.isDone) heap.push(source);
   for (let first = heap.pop(), count = 1; first; first = heap.pop(), count++) {

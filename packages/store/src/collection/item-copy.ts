@@ -19,7 +19,7 @@ export function allocateUnfilled(length: number): Uint8Array {
  * Returns scratch memory that is valid only until the next call. Allocating a new buffer costs several times as much as
  * filling and hashing it.
  */
-export function borrow(length: number): Uint8Array {
+export function borrowScratch(length: number): Uint8Array {
   if (length > SCRATCH_BYTES) return unfilledBytes(length);
   scratch ??= new Uint8Array(SCRATCH_BYTES);
   return scratch.subarray(0, length);

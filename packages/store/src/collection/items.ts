@@ -13,7 +13,7 @@ export interface Items
 }
 
 /** See `CollectionDraft.removingEach`. */
-export function removeSingly(
+export function removeOneByOne(
   items: Pick<Items, 'range' | 'removeAt'>,
   ranks: Ranks,
   visit?: (item: Item) => void,

@@ -102,15 +102,15 @@ export class PageCursor {
     let low = isLeaf ? 0 : 1;
     let high = this.count;
     // Stream keys have no head and are usually appended, so try the last item first.
-    for (let splitPoint = head === 0 ? high - 1 : (low + high) >>> 1; low < high; splitPoint = (low + high) >>> 1) {
-      const slot = first - splitPoint * SLOT_WORDS;
+    for (let middle = head === 0 ? high - 1 : (low + high) >>> 1; low < high; middle = (low + high) >>> 1) {
+      const slot = first - middle * SLOT_WORDS;
       let order = halves[slot]! * 65_536 + halves[slot + 1]! - head;
       if (order === 0) {
-        this.selectItem(splitPoint);
+        this.selectItem(middle);
         order = this.compare(key, keyBytes);
       }
-      if (order < 0 || (order === 0 && !isLeaf)) low = splitPoint + 1;
-      else high = splitPoint;
+      if (order < 0 || (order === 0 && !isLeaf)) low = middle + 1;
+      else high = middle;
     }
     return isLeaf ? low : low - 1;
   }
@@ -197,15 +197,15 @@ export class PageCursor {
   protected splitPoint(index: number, bytes: number): readonly [cut: number, isRight: boolean] {
     const half = (this.memory.pageBytes - HEAD_BYTES - this.freeBytes + bytes) / 2;
     let isRight = true;
-    let removeItem = 0;
+    let keptCount = 0;
     for (let left = 0; ; ) {
-      const isNew = isRight && removeItem === index;
-      if (!isNew) this.selectItem(removeItem);
+      const isNew = isRight && keptCount === index;
+      if (!isNew) this.selectItem(keptCount);
       const size = isNew ? bytes : itemBytes(this.keyBytes, this.valueBytes);
-      if (left + size / 2 >= half) return [removeItem, isRight];
+      if (left + size / 2 >= half) return [keptCount, isRight];
       left += size;
       if (isNew) isRight = false;
-      else removeItem++;
+      else keptCount++;
     }
   }
 

@@ -47,8 +47,7 @@ function* orderingBy(
 ): Steps<Uint32Array> {
   let order = new Uint32Array(scores.length);
   for (let at = 0; at < order.length; at++) order[at] = at;
-  if (scores.length < MIN_RADIX_SORTED)
-    return order.sort((a, b) => scores[a]! - scores[b]! || compare(a, b));
+  if (scores.length < MIN_RADIX_SORTED) return order.sort((a, b) => scores[a]! - scores[b]! || compare(a, b));
   const heads = new Uint32Array(scores.length);
   const rests = new Uint32Array(scores.length);
   const key = new ScoreKey();

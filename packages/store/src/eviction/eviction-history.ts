@@ -50,7 +50,9 @@ export class EvictionHistory {
   missedBytes = 0;
   /** The same sum for writes that created an evicted key. Every replica sees these, so only one may report them. */
   recreatedBytes = 0;
-  /** Which queue caused the recent misses: a moving average from -1 (only the main queue) to 1 (only the small queue). */
+  /**
+   * Which queue caused the recent misses: a moving average from -1 (only the main queue) to 1 (only the small queue).
+   */
   imbalance = 0;
   readonly #host: HistoryHost;
   #words = new Int32Array();

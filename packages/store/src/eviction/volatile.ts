@@ -24,7 +24,7 @@ export abstract class Volatile extends Eviction {
     return expiry.first;
   }
 
-  override retimed(id: number): void {
+  override onExpiryChange(id: number): void {
     const { entries } = this.host;
     const queue = (entries.bits(id) & Bit.expires) === 0 ? Queue.small : Queue.main;
     if (entries.queue(id) !== queue) this.move(id, queue);

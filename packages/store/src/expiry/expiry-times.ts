@@ -8,12 +8,12 @@ const NO_OFFSET = 0xffff_ffff;
 /** Maximum difference between the times in a compact page, in milliseconds: 24.8 days. */
 const MAX_SPAN_MS = 2 ** 31;
 
-/** The times of 1,024 ids: either `offsets` from `baseMs`, or `whole` times if they differ too much. */
+/** The times of 1,024 ids: either `offsets` from `baseMs`, or `absolute` times if they differ too much. */
 interface Page {
   baseMs: number;
   offsets: Uint32Array | undefined;
   /** Infinity for an id without an expiry time. */
-  whole: Float64Array | undefined;
+  absolute: Float64Array | undefined;
   /** The number of ids with an expiry time. */
   count: number;
   birth: number;
@@ -41,7 +41,7 @@ export class ExpiryTimes {
     return this.#allocatedBytes;
   }
 
-  /** In milliseconds. Infinity if there is none. */
+  /** Returns an entry's expiry time in milliseconds, or Infinity if it has none. */
   read(id: number): number {
     return timeOf(this.#pages[id >>> PAGE_SHIFT], id & (PAGE_IDS - 1));
   }
@@ -61,13 +61,13 @@ export class ExpiryTimes {
     }
     if (page.offsets !== undefined)
       page.offsets[at] = timeMs === Number.POSITIVE_INFINITY ? NO_OFFSET : timeMs - page.baseMs;
-    else page.whole![at] = timeMs;
+    else page.absolute![at] = timeMs;
     page.count += Number(before === Number.POSITIVE_INFINITY) - Number(timeMs === Number.POSITIVE_INFINITY);
     // Without times, the page can become compact again.
-    if (page.count === 0 && page.whole !== undefined) {
+    if (page.count === 0 && page.absolute !== undefined) {
       this.#pages[pageIndex] = undefined;
-      this.#pool.give(asBlock(page.whole));
-      this.#allocatedBytes -= page.whole.byteLength;
+      this.#pool.give(asBlock(page.absolute));
+      this.#allocatedBytes -= page.absolute.byteLength;
     }
     return before;
   }
@@ -85,8 +85,8 @@ export class ExpiryTimes {
     const birth = this.#epochs.current;
     const owned: Page = page
       ? { ...page, birth }
-      : { baseMs: baseFor(timeMs, timeMs), offsets: undefined, whole: undefined, count: 0, birth };
-    if (page?.whole) owned.whole = asTimes(this.#pool.replace(asBlock(page.whole), page.birth));
+      : { baseMs: baseFor(timeMs, timeMs), offsets: undefined, absolute: undefined, count: 0, birth };
+    if (page?.absolute) owned.absolute = asTimes(this.#pool.replace(asBlock(page.absolute), page.birth));
     else if (page) owned.offsets = this.#pool.replace(page.offsets!, page.birth);
     else owned.offsets = this.#pool.take(PAGE_IDS).fill(NO_OFFSET);
     if (page === undefined) this.#allocatedBytes += PAGE_IDS * 4;
@@ -96,19 +96,19 @@ export class ExpiryTimes {
 
   /** Changes the page so that it can store a time outside of its range. */
   #widen(page: Page, timeMs: number): void {
-    const whole = new Float64Array(PAGE_IDS).fill(Number.POSITIVE_INFINITY);
+    const absolute = new Float64Array(PAGE_IDS).fill(Number.POSITIVE_INFINITY);
     let min = timeMs;
     let max = timeMs;
     for (let at = 0; at < PAGE_IDS; at++) {
       const time = timeOf(page, at);
-      whole[at] = time;
+      absolute[at] = time;
       if (time === Number.POSITIVE_INFINITY) continue;
       min = Math.min(min, time);
       max = Math.max(max, time);
     }
     if (max - min > MAX_SPAN_MS) {
-      page.whole = asTimes(this.#pool.take(2 * PAGE_IDS));
-      page.whole.set(whole);
+      page.absolute = asTimes(this.#pool.take(2 * PAGE_IDS));
+      page.absolute.set(absolute);
       this.#pool.give(page.offsets!);
       page.offsets = undefined;
       this.#allocatedBytes += PAGE_IDS * 4;
@@ -117,7 +117,7 @@ export class ExpiryTimes {
     page.baseMs = baseFor(min, max);
     const offsets = page.offsets!;
     for (let at = 0; at < PAGE_IDS; at++)
-      offsets[at] = whole[at] === Number.POSITIVE_INFINITY ? NO_OFFSET : whole[at]! - page.baseMs;
+      offsets[at] = absolute[at] === Number.POSITIVE_INFINITY ? NO_OFFSET : absolute[at]! - page.baseMs;
   }
 }
 
@@ -137,7 +137,7 @@ function asBlock({ buffer, byteOffset }: Float64Array): Uint32Array {
 
 function timeOf(page: Page | undefined, at: number): number {
   if (page === undefined) return Number.POSITIVE_INFINITY;
-  if (page.offsets === undefined) return page.whole![at]!;
+  if (page.offsets === undefined) return page.absolute![at]!;
   const offset = page.offsets[at]!;
   return offset === NO_OFFSET ? Number.POSITIVE_INFINITY : page.baseMs + offset;
 }

@@ -25,10 +25,10 @@ class Level {
  * node. Each node contains the winner of its children, so the root contains the entry that expires next.
  *
  * ```
- * level 2 one node: the winner of all, by time, then by `isBefore`
- * level 1 a node for each 1,024 ids
- * level 0 a node for each 32 ids
- * times 4 bytes an id (`ExpiryTimes`)
+ * level 2   one node: the winner of all, by time, then by `isBefore`
+ * level 1   a node for each 1,024 ids
+ * level 0   a node for each 32 ids
+ * times     4 bytes per id (`ExpiryTimes`)
  * ```
  *
  * The order is total, so it does not depend on the ids or on earlier operations. An entry needs 4.4 bytes.

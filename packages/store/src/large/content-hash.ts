@@ -51,7 +51,7 @@ export class ContentHash {
     return this.#cachedHashes.allocatedBytes;
   }
 
-  /** Call it after the record of an entry was written. `length` is the record's length. */
+  /** Adds an entry to the hash. Call after writing its record. `length` is the record's length. */
   add(id: number, length: number): void {
     if (length < MIN_CACHED_BYTES) return this.#term(id, length).add();
     this.#waiting.add(id);
@@ -59,7 +59,7 @@ export class ContentHash {
     while (this.#waitingBytes > MAX_WAITING_BYTES && this.#waiting.size > 1) this.#hashOldest();
   }
 
-  /** Call it before the record of an entry is changed or freed. */
+  /** Removes an entry from the hash. Call before changing or freeing its record. */
   remove(id: number, length: number): void {
     if (length >= MIN_CACHED_BYTES && this.#waiting.delete(id)) this.#waitingBytes -= length;
     else this.#term(id, length).subtract();

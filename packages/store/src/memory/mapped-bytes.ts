@@ -54,7 +54,9 @@ export class OwnBuffers {
    */
   take(length: number, count: number): OwnBuffer {
     this.#isBusy = true;
-    const at = this.#spare.findLastIndex((spare) => spare.bytes.length >= length && spare.touchedBytes <= 1.25 * length);
+    const at = this.#spare.findLastIndex(
+      (spare) => spare.bytes.length >= length && spare.touchedBytes <= 1.25 * length,
+    );
     if (at >= 0) return this.#remove(at);
     return { bytes: mappedBytes(ArrayBuffer, length + Math.floor(length / 8), count), touchedBytes: 0 };
   }

@@ -77,7 +77,9 @@ export class SegmentPool {
    */
   compact(count: number): void {
     while (this.#freeSegments > 0) {
-      const slab = [...this.#slabs.values()].reduce((emptiest, next) => (next.used.size < emptiest.used.size ? next : emptiest));
+      const slab = [...this.#slabs.values()].reduce((emptiest, next) =>
+        next.used.size < emptiest.used.size ? next : emptiest,
+      );
       const spareBytes = (this.#freeSegments - slab.free.length - slab.used.size) * this.segmentBytes;
       if (slab.used.size > 0 && spareBytes < MARGIN_BYTES) return;
       for (const [bytes, [owner, segment]] of slab.used) {

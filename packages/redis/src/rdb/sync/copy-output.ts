@@ -35,7 +35,8 @@ export class CopyOutput {
     if (!resources.slices.checkTimeLeft()) await resources.slices.next();
     const untilMs = clock.monotonicMs() + maxStalledMs;
     while (buffered().replies > maxUnreadBytes) {
-      if (clock.monotonicMs() > untilMs) throw new CopyAbortedError(`the client has read nothing for ${maxStalledMs} ms`);
+      if (clock.monotonicMs() > untilMs)
+        throw new CopyAbortedError(`the client has read nothing for ${maxStalledMs} ms`);
       await pause(clock, pollIntervalMs);
       this.#push([]);
     }

@@ -85,7 +85,12 @@ function listBreakpoints({ breakpoints }: SourceView, current: number, output: D
   for (const line of breakpoints) output.addSource(line, 0, current);
 }
 
-function changeBreakpoint(word: string, { breakpoints, lines }: SourceView, current: number, output: DebugOutput): void {
+function changeBreakpoint(
+  word: string,
+  { breakpoints, lines }: SourceView,
+  current: number,
+  output: DebugOutput,
+): void {
   const line = Number(word);
   if (!/^-?\d+$/.test(word)) output.add(`Invalid argument:'${word}'`);
   else if (line < 0)
