@@ -16,17 +16,17 @@ export class SharedHeaders {
 
   /** Returns the current headers for a plain HTTP response. */
   forHttp(): readonly FixedHeader[] {
-    this.#renew();
+    this.#refresh();
     return this.#date;
   }
 
   /** Returns the current headers for a gRPC response. */
   forGrpc(): readonly FixedHeader[] {
-    this.#renew();
+    this.#refresh();
     return this.#grpc;
   }
 
-  #renew(): void {
+  #refresh(): void {
     const second = Math.floor(this.#clock.wallMs() / 1_000);
     if (second === this.#second) return;
     this.#second = second;

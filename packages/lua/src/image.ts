@@ -68,21 +68,21 @@ export class LuaImage {
 
   /** Restores the image with script `id` compiled. If that is not cached, restores the base image and returns false. */
   restore(memory: Uint8Array, id: string | undefined): boolean {
-    const known = id === undefined ? undefined : (this.#own.kept.get(id) ?? this.#guests.kept.get(id));
-    if (!known) memory.set(this.#base, this.#from);
-    else for (const { at, bytes } of known.parts) memory.set(bytes, at);
-    return known !== undefined;
+    const cached = id === undefined ? undefined : (this.#own.kept.get(id) ?? this.#guests.kept.get(id));
+    if (!cached) memory.set(this.#base, this.#from);
+    else for (const { at, bytes } of cached.parts) memory.set(bytes, at);
+    return cached !== undefined;
   }
 
   /**
-   * Saves the memory image of a script that was just compiled. `to` is the end of the heap. A guest evicts only other
-   * guests.
+   * Offers the memory to the cache after script `id` was compiled. `to` is the end of the heap. Guest scripts evict
+   * only other guest scripts.
    */
   keep(memory: Uint8Array, id: string, to: number, isGuest: boolean): void {
-    (isGuest ? this.#guests : this.#own).offer(id, () => this.#difference(memory, to));
+    (isGuest ? this.#guests : this.#own).offer(id, () => this.#diffFromBase(memory, to));
   }
 
-  #difference(memory: Uint8Array, to: number): Compiled {
+  #diffFromBase(memory: Uint8Array, to: number): Compiled {
     const from = this.#from;
     const end = Math.max(to, from + this.#base.length);
     const baseOf = (start: number, stop: number): Uint8Array => this.#base.subarray(start - from, stop - from);

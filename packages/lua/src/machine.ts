@@ -47,7 +47,7 @@ export class LuaMachine<Typed> {
   readonly #reader: ResultReader<Typed>;
   readonly #image: LuaImage;
   readonly #state: State;
-  readonly #ask: number;
+  readonly #askAddress: number;
   #input: LuaInput | undefined;
   #result: LuaResult<Typed>;
 
@@ -64,7 +64,7 @@ export class LuaMachine<Typed> {
     const libraries = [bitLibrary(vm), jsonLibrary(vm), msgpackLibrary(vm), randomLibrary(vm, this.#random), host];
     const main = vm.addressOf((L) => this.#main(L));
     this.#options = options;
-    this.#ask = vm.addressOf(hostCallback(false));
+    this.#askAddress = vm.addressOf(hostCallback(false));
     this.#reader = new ResultReader(vm, options.typed);
     this.#state = createState(vm, this.#compiler, libraries, prelude(options));
     vm.c.lua_pushcclosure(this.#state, main, 0);
@@ -86,7 +86,7 @@ export class LuaMachine<Typed> {
     } catch (error) {
       throw this.#translateError(error);
     } finally {
-      this.#end();
+      this.#cleanUp();
     }
   }
 
@@ -105,7 +105,7 @@ export class LuaMachine<Typed> {
       this.#random.seed(host.debugger?.seed);
       if (host.debugger) {
         this.#compiler.load(L, host.debugger.source, '=redis');
-        this.#compiler.check(L, this.#hook.attach(L, this.#ask));
+        this.#compiler.check(L, this.#hook.attach(L, this.#askAddress));
       }
       const status = vm.c.lua_pcall(L, 1, 0, errorHandlerIndex);
       if (status === Status.ok) return this.#result;
@@ -115,7 +115,7 @@ export class LuaMachine<Typed> {
     } catch (error) {
       throw this.#translateError(error);
     } finally {
-      this.#end();
+      this.#cleanUp();
     }
   }
 
@@ -125,7 +125,7 @@ export class LuaMachine<Typed> {
     return isOverflow && !this.#calls.isInHost ? outOfMemoryError() : error;
   }
 
-  #end(): void {
+  #cleanUp(): void {
     this.#calls.host = this.#input = this.#result = undefined;
     this.#calls.isInHost = false;
     if (this.#vm.hasGrown) this.#vm.renew();

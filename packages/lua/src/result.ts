@@ -40,10 +40,10 @@ export class ResultReader<Typed> {
   /** Converts the value on top of the stack, and removes it. */
   read(L: State): LuaResult<Typed> {
     this.#bytes = 0;
-    return this.#value(L, 1);
+    return this.#readValue(L, 1);
   }
 
-  #value(L: State, depth: number): LuaResult<Typed> {
+  #readValue(L: State, depth: number): LuaResult<Typed> {
     const vm = this.#vm;
     const slot = vm.slot(L, -1);
     const type = vm.typeAt(slot);
@@ -55,13 +55,13 @@ export class ResultReader<Typed> {
     let result: LuaResult<Typed>;
     if (type === LuaType.string) result = bytesAt(vm, slot);
     else if (type === LuaType.number) result = toInteger(vm.numberAt(slot));
-    else if (type === LuaType.table) result = this.#table(L, depth);
+    else if (type === LuaType.table) result = this.#readTable(L, depth);
     else if (type === LuaType.boolean && vm.isTrueAt(slot)) result = 1;
     vm.pop(L, 1);
     return result;
   }
 
-  #table(L: State, depth: number): LuaResult<Typed> {
+  #readTable(L: State, depth: number): LuaResult<Typed> {
     const vm = this.#vm;
     const { c } = vm;
     const table = vm.count(L);
@@ -73,7 +73,7 @@ export class ResultReader<Typed> {
     for (let at = 0; at < fieldCount; at++) {
       const field = fields[at]!;
       const hasField = this.#pushField(L, table, this.#names[at]!) === field[1];
-      const result = hasField ? this.#typedValue(L, field[0], depth) : undefined;
+      const result = hasField ? this.#readTypedValue(L, field[0], depth) : undefined;
       vm.pop(L, vm.count(L) - table);
       if (result !== undefined) return result;
     }
@@ -81,7 +81,7 @@ export class ResultReader<Typed> {
     for (;;) {
       vm.getItem(L, table, items.length + 1);
       if (vm.typeAt(vm.slot(L, -1)) === LuaType.nil) break;
-      items.push(this.#value(L, depth + 1));
+      items.push(this.#readValue(L, depth + 1));
     }
     vm.pop(L, 1);
     return items;
@@ -96,17 +96,17 @@ export class ResultReader<Typed> {
   }
 
   /** Converts the typed field on top of the stack. Returns undefined if its content is invalid. */
-  #typedValue(L: State, field: keyof LuaTypes<Typed>, depth: number): Typed | undefined {
+  #readTypedValue(L: State, field: keyof LuaTypes<Typed>, depth: number): Typed | undefined {
     const vm = this.#vm;
     const typed = this.#typed;
     switch (field) {
       case 'double':
         return typed.double(vm.numberAt(vm.slot(L, -1)));
       case 'map':
-        return typed.map(this.#entries(L, depth, (key) => [key, this.#value(L, depth + 1)] as const));
+        return typed.map(this.#readEntries(L, depth, (key) => [key, this.#readValue(L, depth + 1)] as const));
       case 'set':
         return typed.set(
-          this.#entries(L, depth, (key) => {
+          this.#readEntries(L, depth, (key) => {
             vm.pop(L, 1);
             return key;
           }),
@@ -114,17 +114,17 @@ export class ResultReader<Typed> {
       case 'verbatim_string':
         if (this.#pushField(L, vm.count(L), vm.name('string')) !== LuaType.string) return undefined;
     }
-    return typed[field](textOf(this.#value(L, depth) as Uint8Array));
+    return typed[field](textOf(this.#readValue(L, depth) as Uint8Array));
   }
 
   /** Maps the entries of the table on top of the stack. `convert` receives each key and must pop its value. */
-  #entries<Entry>(L: State, depth: number, convert: (key: LuaResult<Typed>) => Entry): Entry[] {
+  #readEntries<Entry>(L: State, depth: number, convert: (key: LuaResult<Typed>) => Entry): Entry[] {
     const { c } = this.#vm;
     const table = this.#vm.count(L);
     const entries: Entry[] = [];
     for (c.lua_pushnil(L); c.lua_next(L, table); ) {
       c.lua_pushvalue(L, -2);
-      entries.push(convert(this.#value(L, depth + 1)));
+      entries.push(convert(this.#readValue(L, depth + 1)));
     }
     return entries;
   }

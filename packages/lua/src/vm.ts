@@ -119,7 +119,7 @@ export class Vm extends Memory {
     return this.#firstCallback + this.#callbacks.push(callback) - 1;
   }
 
-  /** Installs the registered callbacks. Call once, after the last `addressOf`. */
+  /** Adds the registered callbacks to the module's function table. Call it once, after the last `addressOf`. */
   link(): void {
     this.#wrapped = wrapCallbacks(this.#callbacks);
     this.#fillTable();
@@ -222,7 +222,7 @@ export class Vm extends Memory {
       name,
       provided[name] ?? unsupportedImport(name),
     ]);
-    const { exports } = instanceOf(compiled, { host: Object.fromEntries(imports) });
+    const { exports } = createInstance(compiled, { host: Object.fromEntries(imports) });
     // The copy has faster properties.
     const c = { ...exports } as unknown as CApi;
     this.setViews(c.memory.buffer);
@@ -247,7 +247,7 @@ export class Vm extends Memory {
 }
 
 /** Instantiates the module. This can fail because V8 reserves about 10 GB of address space for each instance. */
-function instanceOf(...args: ConstructorParameters<typeof WebAssembly.Instance>): WebAssembly.Instance {
+function createInstance(...args: ConstructorParameters<typeof WebAssembly.Instance>): WebAssembly.Instance {
   try {
     return new WebAssembly.Instance(...args);
   } catch (cause) {

@@ -65,7 +65,7 @@ const types: readonly string[] = [
   'application/x-www-form-urlencoded',
 ];
 
-const typeIndexes: ReadonlyMap<string, number> = new Map(types.map((type, number) => [type, number]));
+const typeIndexes: ReadonlyMap<string, number> = new Map(types.map((type, typeIndex) => [type, typeIndex]));
 
 /** A flag: the type is stored before the value. */
 const typeInValue = 0x100;
@@ -82,8 +82,8 @@ export function typedValue(
   value: Uint8Array,
 ): { readonly value: Uint8Array; readonly flags: number } {
   if (contentType === undefined || contentType === '') return { value, flags: 0 };
-  const number = typeIndexes.get(contentType);
-  if (number !== undefined) return { value, flags: number };
+  const typeIndex = typeIndexes.get(contentType);
+  if (typeIndex !== undefined) return { value, flags: typeIndex };
   const { length } = contentType;
   if (length > maxTypeBytes)
     throw new DcacheError('bad-argument', `Content-Type is ${length} bytes; the limit is ${maxTypeBytes}`);

@@ -2,7 +2,7 @@
 
 import { type Command, CommandType, type TransactionWrite } from './command.js';
 import { DcacheError } from './errors.js';
-import { timesFields } from './levels.js';
+import { setsFieldExpiry } from './levels.js';
 import { withMarkerChecks } from './marker-checks.js';
 import type { RemoteJob } from './resp/job-codec.js';
 
@@ -35,7 +35,7 @@ export function earlierForm(command: Command): Command {
     case CommandType.swap:
       return { ...command, checksKeys: undefined };
     case CommandType.update:
-      if (timesFields(command.update)) throw needsUpgrade('hash field expiry');
+      if (setsFieldExpiry(command.update)) throw needsUpgrade('hash field expiry');
       return command.newTtlMs === undefined ? command : { ...command, newTtlMs: undefined };
     case CommandType.configure:
       if (command.only === 'eviction' || command.eviction === 'volatile')

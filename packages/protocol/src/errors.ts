@@ -1,6 +1,6 @@
 /**
- * The table of all error codes, with their equivalent in each protocol. The gRPC numbers are gRPC status codes. The
- * HTTP status codes are from RFC 9110 (507: RFC 4918, 429: RFC 6585).
+ * The equivalents of an error code: a gRPC status code, an HTTP status (RFC 9110; 507 is from RFC 4918 and 429 from RFC
+ * 6585), and the first word of a Redis error.
  */
 export interface ErrorRow {
   readonly grpc: number;
@@ -33,6 +33,7 @@ export type ErrorCode =
   | 'disk-full'
   | 'unsupported';
 
+/** Maps every error code to its equivalent in each protocol. */
 export const errorTable: Readonly<Record<ErrorCode, ErrorRow>> = {
   /** A key, value, option or body that is always invalid. */
   'bad-argument': { grpc: 3, http: 400, resp: 'ERR' },

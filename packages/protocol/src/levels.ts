@@ -49,7 +49,8 @@ function levelOfKey(key: Uint8Array, baseLevel: number): number {
   return isLibrariesKey(key) ? collectionsLevel : databasesLevel;
 }
 
-export function timesFields(update: Update): boolean {
+/** Whether an update sets or removes the expiry of hash fields. */
+export function setsFieldExpiry(update: Update): boolean {
   if (update.type !== UpdateType.items) return false;
   return update.operation.type === ItemsOperationType.expire || update.operation.type === ItemsOperationType.putTimed;
 }
@@ -65,7 +66,7 @@ export function levelOf(command: Command): number {
     case CommandType.delete:
       return levelOfKey(command.key, 1);
     case CommandType.update: {
-      if (command.newTtlMs !== undefined || timesFields(command.update)) return atomicLevel;
+      if (command.newTtlMs !== undefined || setsFieldExpiry(command.update)) return atomicLevel;
       const { type } = command.update;
       if (type === UpdateType.items || type === UpdateType.move || 'event' in command.update) return collectionsLevel;
       return levelOfKey(command.key, 2);

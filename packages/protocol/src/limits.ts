@@ -37,6 +37,7 @@ const oversizeClauses = {
   command: 'the command takes # bytes',
 } as const;
 
+/** Formats the opening clause of a size error, in a form that `isAboutValueLimit` recognizes. */
 export function oversize(what: keyof typeof oversizeClauses, bytes: number | string): string {
   return oversizeClauses[what].replace('#', String(bytes));
 }
@@ -62,7 +63,7 @@ export function valueSizeFault(bytes: number, { maxValueBytes }: Limits): string
     : undefined;
 }
 
-/** Throws `bad-argument` for an empty key, and `too-large` for one above the limit. */
+/** Validates a client's key. Throws `bad-argument` if it is empty or reserved, and `too-large` above the limit. */
 export function checkKey(key: Uint8Array, limits: Limits): void {
   if (key.length === 0)
     throw new DcacheError('bad-argument', `the key is empty; a key must be 1 to ${limits.maxKeyBytes} bytes`);

@@ -110,27 +110,27 @@ export function resolveOptions(options: StoreOptions): ResolvedOptions {
     throw new TypeError(
       'hash cannot be combined with sharing, because readers derive their hash function from the seed',
     );
-  const seed = integer(
+  const seed = checkInteger(
     'seed',
     options.seed ?? randomInt(2 ** 48 - 1),
     Number.MIN_SAFE_INTEGER,
     Number.MAX_SAFE_INTEGER,
   );
   return {
-    maxBytes: integer('maxBytes', options.maxBytes ?? 2 ** 30, 0, Number.MAX_SAFE_INTEGER),
+    maxBytes: checkInteger('maxBytes', options.maxBytes ?? 2 ** 30, 0, Number.MAX_SAFE_INTEGER),
     eviction,
-    maxKeyBytes: integer('maxKeyBytes', options.maxKeyBytes ?? MAX_KEY_BYTES, 0, MAX_KEY_BYTES),
-    maxValueBytes: integer('maxValueBytes', options.maxValueBytes ?? 512 * 2 ** 20, 0, MAX_VALUE_BYTES),
+    maxKeyBytes: checkInteger('maxKeyBytes', options.maxKeyBytes ?? MAX_KEY_BYTES, 0, MAX_KEY_BYTES),
+    maxValueBytes: checkInteger('maxValueBytes', options.maxValueBytes ?? 512 * 2 ** 20, 0, MAX_VALUE_BYTES),
     seed,
     hash: options.hash ?? seededHash(seed),
     groupOf: options.groupOf ?? (() => 0),
-    segmentBytes: integer('segmentBytes', options.segmentBytes ?? 2 ** 20, 4096, 64 * 2 ** 20),
+    segmentBytes: checkInteger('segmentBytes', options.segmentBytes ?? 2 ** 20, 4096, 64 * 2 ** 20),
     sharing,
   };
 }
 
 /** Returns `value` if it is an integer in the range. Throws a `TypeError` otherwise. */
-export function integer(name: string, value: number, min: number, max: number): number {
+export function checkInteger(name: string, value: number, min: number, max: number): number {
   if (!Number.isSafeInteger(value) || value < min || value > max)
     throw new TypeError(`${name} must be an integer from ${min} to ${max}, got ${String(value)}`);
   return value;

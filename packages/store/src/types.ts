@@ -82,9 +82,9 @@ export interface StoreSnapshot {
 
 /** Receives the data of a snapshot in chunks of any size. `finish()` replaces the state of the store atomically. */
 export interface StoreRestorer {
-  /** Reads the next chunk without changing the store. Throws a `StoreError` for invalid data. */
+  /** Adds the next chunk. Throws a `StoreError` for invalid data, leaving the store unchanged. */
   write(chunk: Uint8Array): void;
-  /** Replaces the store's contents. If the snapshot is incomplete, throws a `StoreError` and changes nothing. */
+  /** Replaces the store's state. Throws a `StoreError` if the snapshot is incomplete, leaving the store unchanged. */
   finish(): void;
   /** Discards the data. The store is unchanged. */
   abort(): void;

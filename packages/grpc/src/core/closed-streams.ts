@@ -33,7 +33,7 @@ export class ClosedStreams {
   readonly #gaps: (readonly [below: number, above: number])[] = [];
 
   /** Records a newly opened stream. `last` is the previous highest stream ID. */
-  opened(id: number, last: number): void {
+  onOpened(id: number, last: number): void {
     // Clients increase the id by two, so this condition is nearly always true.
     if (id <= last + 2) return;
     this.#gaps.push([last, id]);
@@ -46,11 +46,11 @@ export class ClosedStreams {
   }
 
   /** Call when the client finishes a stream that the server had already closed. */
-  ended(id: number): void {
+  onClientEnded(id: number): void {
     this.#closed.delete(id);
   }
 
-  by(id: number): ClosedBy {
+  reasonOf(id: number): ClosedBy {
     const by = this.#closed.get(id);
     if (by) return by;
     return this.#gaps.some(([below, above]) => id > below && id < above) ? 'skipped' : 'end';

@@ -68,7 +68,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
       return;
     }
     if (id <= this.lastStream) return this.onLateFrame(id, isEnd);
-    this.#closed.opened(id, this.lastStream);
+    this.#closed.onOpened(id, this.lastStream);
     this.lastStream = id;
     if (headers !== this.#lastList) {
       this.#lastHead = requestHead(headers);
@@ -101,10 +101,10 @@ export class Connection<Owner> extends Endpoint<Owner> {
 
   /** DATA or HEADERS on a stream that is closed (RFC 9113 §5.1, §5.1.1). */
   protected onLateFrame(id: number, isEnd: boolean): void {
-    switch (this.#closed.by(id)) {
+    switch (this.#closed.reasonOf(id)) {
       case 'server':
         // The client sent this before it received the reset of the stream: ignore it.
-        if (isEnd) this.#closed.ended(id);
+        if (isEnd) this.#closed.onClientEnded(id);
         return;
       case 'client':
         return this.sender.resetStream(id, ErrorCode.streamClosed);

@@ -13,13 +13,13 @@ export class ControlFrames<Owner> {
   acknowledgements = 0;
   readonly #isClient: boolean;
   readonly #sender: Sender<Owner>;
-  readonly #open: () => Iterable<Stream<Owner>>;
+  readonly #openStreams: () => Iterable<Stream<Owner>>;
 
   /** `open` returns the open streams. */
   constructor(role: 'client' | 'server', sender: Sender<Owner>, open: () => Iterable<Stream<Owner>>) {
     this.#isClient = role === 'client';
     this.#sender = sender;
-    this.#open = open;
+    this.#openStreams = open;
   }
 
   onSettings(flags: number, id: number, bytes: Uint8Array, start: number, end: number): void {
@@ -65,7 +65,7 @@ export class ControlFrames<Owner> {
         this.maxStreams = value;
         return;
       case Setting.initialWindowSize:
-        return this.#sender.setStreamWindow(value, this.#open());
+        return this.#sender.setStreamWindow(value, this.#openStreams());
       case Setting.maxFrameSize:
         return this.#sender.setFrameBytes(value);
       default:

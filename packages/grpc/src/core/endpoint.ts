@@ -36,6 +36,7 @@ export abstract class Endpoint<Owner> {
   #validTrailers: HeaderList | undefined;
   #error: Http2Error | undefined;
   #isClosed = false;
+  /** Set after `takeOutput`, so that only the first new output triggers the `output` event. */
   #wasEmpty = false;
 
   constructor(role: 'client' | 'server', events: StreamEvents<Owner>, limits: Partial<ConnectionLimits>) {
@@ -178,6 +179,7 @@ export abstract class Endpoint<Owner> {
     return !stream.isLocalEnded && !stream.isClosed;
   }
 
+  /** Triggers the `output` event if the output has just become non-empty. */
   protected noteOutput(): void {
     if (!this.#wasEmpty || this.sender.isEmpty) return;
     this.#wasEmpty = false;
@@ -263,7 +265,7 @@ export abstract class Endpoint<Owner> {
     stream.receiveWindow -= length;
     if (stream.receiveWindow < 0)
       return this.#failStream(stream, ErrorCode.flowControlError, 'DATA exceeds the flow control window');
-    if (!this.#fitsLength(stream, to - from, isEnd)) return;
+    if (!this.#checkContentLength(stream, to - from, isEnd)) return;
     if (to - from !== length) this.consume(stream, length - (to - from));
     stream.isRemoteEnded = isEnd;
     if (isEnd) this.onRemoteEnd(stream);
@@ -279,7 +281,7 @@ export abstract class Endpoint<Owner> {
   }
 
   /** Checks the length of the body against its content-length (RFC 9113 §8.1.1). Resets the stream if it is wrong. */
-  #fitsLength(stream: Stream<Owner>, bytes: number, isEnd: boolean): boolean {
+  #checkContentLength(stream: Stream<Owner>, bytes: number, isEnd: boolean): boolean {
     if (stream.missingBytes === undefined) return true;
     stream.missingBytes -= bytes;
     if (isEnd ? stream.missingBytes === 0 : stream.missingBytes >= 0) return true;
@@ -301,7 +303,7 @@ export abstract class Endpoint<Owner> {
       }
       this.#validTrailers = headers;
     }
-    if (!this.#fitsLength(stream, 0, true)) return false;
+    if (!this.#checkContentLength(stream, 0, true)) return false;
     stream.isRemoteEnded = true;
     this.onRemoteEnd(stream);
     return true;

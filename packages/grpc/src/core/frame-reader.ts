@@ -24,7 +24,7 @@ export class Http2FrameReader {
     this.#onFrame = onFrame;
   }
 
-  /** Parses input and reports each complete frame. Throws an `Http2Error` for a wrong preface or an oversized frame. */
+  /** Passes each complete frame to the callback. Throws an `Http2Error` for a wrong preface or an oversized frame. */
   read(bytes: Uint8Array): void {
     let at = 0;
     for (; at < bytes.length && this.#prefaceBytes < clientPreface.length; at++, this.#prefaceBytes++)

@@ -51,7 +51,7 @@ export class HeaderDecoder {
   #bytes: Uint8Array = this.#newer.bytes;
   #at = 0;
   #end = 0;
-  #changed = false;
+  #hasTableChanged = false;
 
   constructor(maxTableBytes: number, maxListBytes: number) {
     this.#maxTableBytes = maxTableBytes;
@@ -66,9 +66,9 @@ export class HeaderDecoder {
     this.#bytes = bytes;
     this.#at = start;
     this.#end = end;
-    this.#changed = false;
+    this.#hasTableChanged = false;
     const list = this.#readList();
-    if (this.#changed) {
+    if (this.#hasTableChanged) {
       this.#newer.length = 0;
       this.#older.length = 0;
     } else if (end - start <= maxCachedBytes && list !== tooLong) {
@@ -155,7 +155,7 @@ export class HeaderDecoder {
   }
 
   #insert(entry: readonly [string, string]): void {
-    this.#changed = true;
+    this.#hasTableChanged = true;
     const bytes = entry[0].length + entry[1].length + entryOverhead;
     this.#shrinkTo(this.#tableLimit - bytes);
     // An entry that is larger than the table empties the table and is not stored (RFC 7541 §4.4).
@@ -165,7 +165,7 @@ export class HeaderDecoder {
   }
 
   #resize(limit: number): void {
-    this.#changed = true;
+    this.#hasTableChanged = true;
     if (limit > this.#maxTableBytes)
       throw invalidBlock(`the table size is ${limit} bytes; the limit is ${this.#maxTableBytes}`);
     this.#tableLimit = limit;

@@ -43,7 +43,7 @@ export class HeaderEncoder {
   /** The limit of the peer: its SETTINGS_HEADER_TABLE_SIZE. */
   #limit = defaultTableBytes;
   /** The smallest limit since the last block, if the next block must contain it. */
-  #smallest: number | undefined;
+  #smallestLimit: number | undefined;
   /** The last blocks of response headers and of requests or trailers. The next ones are usually the same. */
   #lastResponse: CachedBlock | undefined;
   #lastTrailers: CachedBlock | undefined;
@@ -54,7 +54,7 @@ export class HeaderEncoder {
    */
   setTableLimit(bytes: number): void {
     if (bytes < this.#limit || Math.min(bytes, defaultTableBytes) !== this.#tableBytes)
-      this.#smallest = Math.min(this.#smallest ?? bytes, bytes);
+      this.#smallestLimit = Math.min(this.#smallestLimit ?? bytes, bytes);
     this.#limit = bytes;
   }
 
@@ -63,24 +63,24 @@ export class HeaderEncoder {
    * arguments or the result.
    */
   encode(status: number, fixed: readonly FixedHeader[], others: readonly string[] = []): readonly number[] {
-    const isPlain = this.#smallest === undefined;
+    const isCacheable = this.#smallestLimit === undefined;
     const last = status === 0 ? this.#lastTrailers : this.#lastResponse;
     const hasSameOthers = last?.others === others || (others.length === 0 && last?.others.length === 0);
-    if (isPlain && hasSameOthers && last?.fixed === fixed && last.status === status && last.inserted === this.#inserted)
+    if (isCacheable && hasSameOthers && last?.fixed === fixed && last.status === status && last.inserted === this.#inserted)
       return last.bytes;
     const inserted = this.#inserted;
     const bytes = this.#encode(status, fixed, others);
     // A newly inserted header becomes an index in the next block, so this block cannot be reused.
-    if (!isPlain || inserted !== this.#inserted) return bytes;
-    const known = { status, fixed, others, inserted, bytes };
-    if (status === 0) this.#lastTrailers = known;
-    else this.#lastResponse = known;
+    if (!isCacheable || inserted !== this.#inserted) return bytes;
+    const cached = { status, fixed, others, inserted, bytes };
+    if (status === 0) this.#lastTrailers = cached;
+    else this.#lastResponse = cached;
     return bytes;
   }
 
   #encode(status: number, fixed: readonly FixedHeader[], others: readonly string[]): readonly number[] {
     const out: number[] = [];
-    if (this.#smallest !== undefined) this.#resize(out, this.#smallest);
+    if (this.#smallestLimit !== undefined) this.#resize(out, this.#smallestLimit);
     if (status === 200) out.push(0x88);
     else if (status !== 0) writeLiteral(out, ':status', String(status), 0);
     for (const header of fixed) this.#writeFixed(out, header);
@@ -89,7 +89,7 @@ export class HeaderEncoder {
   }
 
   #resize(out: number[], smallest: number): void {
-    this.#smallest = undefined;
+    this.#smallestLimit = undefined;
     this.#lastResponse = undefined;
     this.#lastTrailers = undefined;
     this.#tableBytes = Math.min(this.#limit, defaultTableBytes);

@@ -19,13 +19,13 @@ const endOfString = 256;
 const maxLength = 30;
 
 /** Symbols in the order of their codes. */
-const sorted: readonly number[] = codeLengths
+const sortedSymbols: readonly number[] = codeLengths
   .map((_, symbol) => symbol)
   .sort((a, b) => codeLengths[a]! - codeLengths[b]! || a - b);
-/** For each code length: the first code, its symbol's index in `sorted`, and the number of codes. */
+/** For each code length: the first code, its symbol's index in `sortedSymbols`, and the number of codes. */
 const firstCode = new Float64Array(maxLength + 1);
-const firstAt = new Uint16Array(maxLength + 1);
-const codesOf = new Uint16Array(maxLength + 1);
+const firstSymbolIndex = new Uint16Array(maxLength + 1);
+const codeCounts = new Uint16Array(maxLength + 1);
 /** Lookup table for the next eight bits. For a code of at most eight bits, contains symbol × 16 + length, else 0. */
 const shortCodes = new Uint16Array(256);
 
@@ -34,12 +34,12 @@ const shortCodes = new Uint16Array(256);
   let at = 0;
   for (let length = 1; length <= maxLength; length++) {
     firstCode[length] = code;
-    firstAt[length] = at;
-    while (at < sorted.length && codeLengths[sorted[at]!] === length) {
-      if (length <= 8) shortCodes.fill(sorted[at]! * 16 + length, code << (8 - length), (code + 1) << (8 - length));
+    firstSymbolIndex[length] = at;
+    while (at < sortedSymbols.length && codeLengths[sortedSymbols[at]!] === length) {
+      if (length <= 8) shortCodes.fill(sortedSymbols[at]! * 16 + length, code << (8 - length), (code + 1) << (8 - length));
       code++;
       at++;
-      codesOf[length]!++;
+      codeCounts[length]!++;
     }
     code *= 2;
   }
@@ -83,8 +83,8 @@ export function huffmanDecode(bytes: Uint8Array, start: number, end: number): st
         count += 8;
       }
       const offset = Math.floor(bits / 2 ** (count - codeLength)) - firstCode[codeLength]!;
-      if (offset < 0 || offset >= codesOf[codeLength]!) continue;
-      const symbol = sorted[firstAt[codeLength]! + offset]!;
+      if (offset < 0 || offset >= codeCounts[codeLength]!) continue;
+      const symbol = sortedSymbols[firstSymbolIndex[codeLength]! + offset]!;
       if (symbol === endOfString) return undefined;
       text += String.fromCharCode(symbol);
       count -= codeLength;

@@ -11,37 +11,37 @@ export function bitLibrary(vm: Vm): Library {
     sum[0] = vm.c.luaL_checknumber(L, index) + 6_755_399_441_055_744;
     return words[0]!;
   };
-  const result = (L: State, bits: number): number => {
+  const pushBits = (L: State, bits: number): number => {
     vm.pushNumber(L, bits | 0);
     return 1;
   };
-  const combining =
+  const variadicOperation =
     (combine: (a: number, b: number) => number): LuaFunction =>
     (L) => {
       const count = vm.count(L);
       let bits = bitsOf(L, 1);
       vm.spend(count >> 2);
       for (let index = 2; index <= count; index++) bits = combine(bits, bitsOf(L, index));
-      return result(L, bits);
+      return pushBits(L, bits);
     };
-  const shifting =
+  const shiftOperation =
     (shift: (bits: number, count: number) => number): LuaFunction =>
     (L) =>
-      result(L, shift(bitsOf(L, 1), bitsOf(L, 2) & 31));
+      pushBits(L, shift(bitsOf(L, 1), bitsOf(L, 2) & 31));
   return library(vm, 'bit', {
-    tobit: (L) => result(L, bitsOf(L, 1)),
-    bnot: (L) => result(L, ~bitsOf(L, 1)),
-    band: combining((a, b) => a & b),
-    bor: combining((a, b) => a | b),
-    bxor: combining((a, b) => a ^ b),
-    lshift: shifting((bits, count) => bits << count),
-    rshift: shifting((bits, count) => bits >>> count),
-    arshift: shifting((bits, count) => bits >> count),
-    rol: shifting((bits, count) => (bits << count) | (bits >>> (32 - count))),
-    ror: shifting((bits, count) => (bits >>> count) | (bits << (32 - count))),
+    tobit: (L) => pushBits(L, bitsOf(L, 1)),
+    bnot: (L) => pushBits(L, ~bitsOf(L, 1)),
+    band: variadicOperation((a, b) => a & b),
+    bor: variadicOperation((a, b) => a | b),
+    bxor: variadicOperation((a, b) => a ^ b),
+    lshift: shiftOperation((bits, count) => bits << count),
+    rshift: shiftOperation((bits, count) => bits >>> count),
+    arshift: shiftOperation((bits, count) => bits >> count),
+    rol: shiftOperation((bits, count) => (bits << count) | (bits >>> (32 - count))),
+    ror: shiftOperation((bits, count) => (bits >>> count) | (bits << (32 - count))),
     bswap: (L) => {
       const bits = bitsOf(L, 1);
-      return result(L, (bits << 24) | ((bits & 0xff00) << 8) | ((bits >> 8) & 0xff00) | (bits >>> 24));
+      return pushBits(L, (bits << 24) | ((bits & 0xff00) << 8) | ((bits >> 8) & 0xff00) | (bits >>> 24));
     },
     // Returns up to eight low hexadecimal digits. A negative count selects uppercase.
     tohex: (L) => {

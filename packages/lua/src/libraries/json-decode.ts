@@ -29,13 +29,13 @@ export class JsonDecoder {
   decode(L: State): number {
     this.#settings = settingsOf(this.#vm, L);
     this.#start = this.#at = this.#vm.c.luaL_checklstring(L, 1, 0);
-    this.#value(L, 1);
-    if (this.#next() !== 0) this.#unexpected(L, 'the end');
+    this.#parseValue(L, 1);
+    if (this.#peek() !== 0) this.#failUnexpected(L, 'the end');
     return 1;
   }
 
   /** Skips white space, and returns the next byte. */
-  #next(): number {
+  #peek(): number {
     const { bytes } = this.#vm;
     let byte = bytes[this.#at]!;
     if (byte > 0x20) return byte;
@@ -45,16 +45,16 @@ export class JsonDecoder {
     return byte;
   }
 
-  #value(L: State, depth: number): void {
-    const first = this.#next();
+  #parseValue(L: State, depth: number): void {
+    const first = this.#peek();
     this.#vm.spend(2);
-    if (first === Char.quote) this.#string(L, 'value');
-    else if (isDigit(first)) this.#number(L, 'value');
-    else if (first === Char.objectBegin || first === Char.arrayBegin) this.#table(L, first === Char.objectBegin, depth);
-    else if (this.#scalar(L, 'value') === undefined) this.#unexpected(L, 'value');
+    if (first === Char.quote) this.#parseString(L, 'value');
+    else if (isDigit(first)) this.#parseNumber(L, 'value');
+    else if (first === Char.objectBegin || first === Char.arrayBegin) this.#parseTable(L, first === Char.objectBegin, depth);
+    else if (this.#parseScalar(L, 'value') === undefined) this.#failUnexpected(L, 'value');
   }
 
-  #table(L: State, isObject: boolean, depth: number): void {
+  #parseTable(L: State, isObject: boolean, depth: number): void {
     const vm = this.#vm;
     const { c } = vm;
     const last = isObject ? Char.objectEnd : Char.arrayEnd;
@@ -62,32 +62,32 @@ export class JsonDecoder {
     if (depth > this.#setting(Setting.maxDecodedDepth) || !c.lua_checkstack(L, 4))
       vm.fail(L, `Found too many nested data structures (${depth}) at character ${this.#at - this.#start}`);
     c.lua_createtable(L, 0, 0);
-    if (this.#next() !== last)
+    if (this.#peek() !== last)
       for (let position = 1; ; position++, this.#at++) {
-        if (isObject) this.#key(L);
-        this.#value(L, depth + 1);
+        if (isObject) this.#parseKey(L);
+        this.#parseValue(L, depth + 1);
         if (isObject) c.lua_rawset(L, -3);
         else c.lua_rawseti(L, -2, position);
-        const next = this.#next();
+        const next = this.#peek();
         if (next === last) break;
-        if (next !== Char.comma) this.#unexpected(L, isObject ? 'comma or object end' : 'comma or array end');
+        if (next !== Char.comma) this.#failUnexpected(L, isObject ? 'comma or object end' : 'comma or array end');
       }
     this.#at++;
   }
 
-  #key(L: State): void {
-    if (this.#next() !== Char.quote) this.#unexpected(L, 'object key string');
-    this.#string(L, 'object key string');
-    if (this.#next() !== Char.colon) this.#unexpected(L, 'colon');
+  #parseKey(L: State): void {
+    if (this.#peek() !== Char.quote) this.#failUnexpected(L, 'object key string');
+    this.#parseString(L, 'object key string');
+    if (this.#peek() !== Char.colon) this.#failUnexpected(L, 'colon');
     this.#at++;
   }
 
   /** Pushes a scalar value and returns its token name, or returns undefined if the next token is not a scalar. */
-  #scalar(L: State, expected: string): string | undefined {
+  #parseScalar(L: State, expected: string): string | undefined {
     const vm = this.#vm;
     const first = vm.bytes[this.#at];
-    if (first === Char.quote) return this.#string(L, expected);
-    if (isDigit(first) || first === Char.minus) return this.#number(L, expected);
+    if (first === Char.quote) return this.#parseString(L, expected);
+    if (isDigit(first) || first === Char.minus) return this.#parseNumber(L, expected);
     const isTrue = this.#consumeWord('true');
     if (isTrue || this.#consumeWord('false')) {
       vm.pushBoolean(L, isTrue);
@@ -98,7 +98,7 @@ export class JsonDecoder {
       return 'T_NULL';
     }
     const isNumber = this.#setting(Setting.decodesInvalid) && /^(\+|inf|nan)/i.test(vm.latin1(this.#at, 3));
-    return isNumber ? this.#number(L, expected) : undefined;
+    return isNumber ? this.#parseNumber(L, expected) : undefined;
   }
 
   #consumeWord(word: string): boolean {
@@ -108,10 +108,10 @@ export class JsonDecoder {
     return true;
   }
 
-  #string(L: State, expected: string): string {
+  #parseString(L: State, expected: string): string {
     const vm = this.#vm;
     const first = ++this.#at;
-    for (vm.output.clear(); ; this.#escape(L, expected)) {
+    for (vm.output.clear(); ; this.#parseEscape(L, expected)) {
       const { bytes } = vm;
       const plain = this.#at;
       let end = plain;
@@ -135,7 +135,7 @@ export class JsonDecoder {
   }
 
   /** Writes an escaped character, or a pair of surrogates, in UTF-8. */
-  #escape(L: State, expected: string): void {
+  #parseEscape(L: State, expected: string): void {
     const { bytes, output } = this.#vm;
     const letter = String.fromCharCode(bytes[this.#at + 1]!);
     const escapeIndex = escapeLetters.indexOf(letter);
@@ -169,7 +169,7 @@ export class JsonDecoder {
     return unit;
   }
 
-  #number(L: State, expected: string): string {
+  #parseNumber(L: State, expected: string): string {
     const vm = this.#vm;
     const { bytes } = vm;
     const start = this.#at;
@@ -203,10 +203,10 @@ export class JsonDecoder {
   }
 
   /** Raises an error that names the next token. */
-  #unexpected(L: State, expected: string): never {
+  #failUnexpected(L: State, expected: string): never {
     const at = this.#at;
     const name =
-      punctuationNames[punctuation.indexOf(String.fromCharCode(this.#vm.bytes[at]!))] ?? this.#scalar(L, expected);
+      punctuationNames[punctuation.indexOf(String.fromCharCode(this.#vm.bytes[at]!))] ?? this.#parseScalar(L, expected);
     this.#at = at;
     return this.#fail(L, expected, name ?? 'invalid token');
   }

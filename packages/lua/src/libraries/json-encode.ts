@@ -30,27 +30,27 @@ export class JsonEncoder {
     const vm = this.#vm;
     this.#settings = settingsOf(vm, L);
     vm.output.clear();
-    this.#value(L, 1);
+    this.#writeValue(L, 1);
     return vm.output.push(L);
   }
 
   /** Writes the value on top of the stack, and removes it. */
-  #value(L: State, depth: number): void {
+  #writeValue(L: State, depth: number): void {
     const vm = this.#vm;
     const slot = vm.slot(L, -1);
     const type = vm.typeAt(slot);
     vm.spend(1);
-    if (type === LuaType.string) this.#string(slot);
-    else if (type === LuaType.number) this.#number(L, vm.numberAt(slot));
+    if (type === LuaType.string) this.#writeString(slot);
+    else if (type === LuaType.number) this.#writeNumber(L, vm.numberAt(slot));
     else if (type === LuaType.boolean) vm.output.addText(vm.isTrueAt(slot) ? 'true' : 'false');
-    else if (type === LuaType.table) this.#table(L, depth);
+    else if (type === LuaType.table) this.#writeTable(L, depth);
     // The only userdata that a script can see is `cjson.null`.
     else if (type === LuaType.nil || type === LuaType.userdata) vm.output.addText('null');
     else this.#fail(L, type, 'type not supported');
     vm.pop(L, 1);
   }
 
-  #string(slot: number): void {
+  #writeString(slot: number): void {
     const vm = this.#vm;
     const { output } = vm;
     let from = vm.textAt(slot);
@@ -72,30 +72,30 @@ export class JsonEncoder {
     output.addByte(Char.quote);
   }
 
-  #number(L: State, number: number): void {
+  #writeNumber(L: State, number: number): void {
     const vm = this.#vm;
     const invalid = Number.isFinite(number) ? Invalid.written : this.#setting(Setting.invalidNumbers);
     if (invalid === Invalid.refused) this.#fail(L, LuaType.number, 'must not be NaN or Infinity');
     vm.output.addText(invalid === Invalid.null ? 'null' : vm.numberText(L, number, this.#setting(Setting.digits)));
   }
 
-  #table(L: State, depth: number): void {
+  #writeTable(L: State, depth: number): void {
     const vm = this.#vm;
     const { c, output } = vm;
     if (depth > this.#setting(Setting.maxDepth) || !c.lua_checkstack(L, 4))
       vm.fail(L, `Cannot serialise, excessive depth (${depth})`);
     const table = vm.count(L);
-    const length = this.#lengthOf(L, table);
-    if (length === 0) return this.#object(L, table, depth);
+    const length = this.#arrayLength(L, table);
+    if (length === 0) return this.#writeObject(L, table, depth);
     for (let position = 1; position <= length; position++) {
       output.addByte(position === 1 ? Char.arrayBegin : Char.comma);
       vm.getItem(L, table, position);
-      this.#value(L, depth + 1);
+      this.#writeValue(L, depth + 1);
     }
     output.addByte(Char.arrayEnd);
   }
 
-  #object(L: State, table: number, depth: number): void {
+  #writeObject(L: State, table: number, depth: number): void {
     const vm = this.#vm;
     const { c, output } = vm;
     output.addByte(Char.objectBegin);
@@ -104,20 +104,20 @@ export class JsonEncoder {
       if (count > 0) output.addByte(Char.comma);
       const key = vm.slot(L, -2);
       const type = vm.typeAt(key);
-      if (type === LuaType.string) this.#string(key);
+      if (type === LuaType.string) this.#writeString(key);
       else if (type === LuaType.number) {
         output.addByte(Char.quote);
-        this.#number(L, vm.numberAt(key));
+        this.#writeNumber(L, vm.numberAt(key));
         output.addByte(Char.quote);
       } else this.#fail(L, type, 'table key must be a number or string');
       output.addByte(Char.colon);
-      this.#value(L, depth + 1);
+      this.#writeValue(L, depth + 1);
     }
     output.addByte(Char.objectEnd);
   }
 
   /** The highest key of a table whose keys are all positive integers. Otherwise 0. */
-  #lengthOf(L: State, table: number): number {
+  #arrayLength(L: State, table: number): number {
     const vm = this.#vm;
     let last = 0;
     let count = 0;

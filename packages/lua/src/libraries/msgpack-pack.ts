@@ -22,48 +22,48 @@ export class Packer {
     vm.output.clear();
     for (let index = 1; index <= count; index++) {
       vm.c.lua_pushvalue(L, index);
-      this.#value(L, 0);
+      this.#writeValue(L, 0);
     }
     return vm.output.push(L);
   }
 
   /** Writes the value on top of the stack, and removes it. */
-  #value(L: State, depth: number): void {
+  #writeValue(L: State, depth: number): void {
     const vm = this.#vm;
     vm.spend(1);
     const slot = vm.slot(L, -1);
     const type = vm.typeAt(slot);
-    if (type === LuaType.number) this.#number(vm.numberAt(slot));
-    else if (type === LuaType.string) this.#string(vm.textAt(slot), vm.lengthAt(slot));
+    if (type === LuaType.number) this.#writeNumber(vm.numberAt(slot));
+    else if (type === LuaType.string) this.#writeString(vm.textAt(slot), vm.lengthAt(slot));
     else if (type === LuaType.boolean) vm.output.addByte(vm.isTrueAt(slot) ? 0xc3 : 0xc2);
-    else if (type === LuaType.table && depth < maxDepth) this.#table(L, depth);
+    else if (type === LuaType.table && depth < maxDepth) this.#writeTable(L, depth);
     else vm.output.addByte(0xc0);
     vm.pop(L, 1);
   }
 
-  #string(text: number, length: number): void {
+  #writeString(text: number, length: number): void {
     const size = length < 0x100 ? 0 : length < 0x1_0000 ? 1 : 2;
     if (length < 32) this.#vm.output.addByte(0xa0 + length);
-    else this.#integer(0xd9 + size, length, 1 << size);
+    else this.#writeInteger(0xd9 + size, length, 1 << size);
     this.#vm.output.addRange(text, length);
   }
 
-  #number(number: number): void {
+  #writeNumber(number: number): void {
     const vm = this.#vm;
     if (!Number.isInteger(number) || number >= 2 ** 63 || number < -(2 ** 63)) {
       const isSingle = Math.fround(number) === number || Number.isNaN(number);
-      const at = this.#head(isSingle ? 0xca : 0xcb, isSingle ? 4 : 8);
+      const at = this.#writeTag(isSingle ? 0xca : 0xcb, isSingle ? 4 : 8);
       return isSingle ? vm.view.setFloat32(at, number) : vm.view.setFloat64(at, number);
     }
     if (number >= -32 && number < 128) return vm.output.addByte(number);
     // The integer takes 2^`size` bytes.
     const magnitude = number >= 0 ? number : -2 * number - 1;
     const size = magnitude < 0x100 ? 0 : magnitude < 0x1_0000 ? 1 : magnitude < 2 ** 32 ? 2 : 3;
-    this.#integer((number >= 0 ? 0xcc : 0xd0) + size, number, 1 << size);
+    this.#writeInteger((number >= 0 ? 0xcc : 0xd0) + size, number, 1 << size);
   }
 
-  /** A table whose keys are 1 to its size is an array. */
-  #table(L: State, depth: number): void {
+  /** Writes a table as an array if its keys are 1 to its size, and otherwise as a map. */
+  #writeTable(L: State, depth: number): void {
     const vm = this.#vm;
     const { c } = vm;
     const table = vm.count(L);
@@ -73,37 +73,37 @@ export class Packer {
     for (c.lua_pushnil(L); c.lua_next(L, table); vm.pop(L, 1), count++)
       last = Math.max(last, positionOfKey(vm, L) || Number.POSITIVE_INFINITY);
     if (last === count) {
-      this.#count(count, 0x90, 0xdc);
+      this.#writeContainerHeader(count, 0x90, 0xdc);
       for (let position = 1; position <= count; position++) {
         vm.getItem(L, table, position);
-        this.#value(L, depth + 1);
+        this.#writeValue(L, depth + 1);
       }
       return;
     }
-    this.#count(count, 0x80, 0xde);
-    for (c.lua_pushnil(L); c.lua_next(L, table); this.#value(L, depth + 1)) {
+    this.#writeContainerHeader(count, 0x80, 0xde);
+    for (c.lua_pushnil(L); c.lua_next(L, table); this.#writeValue(L, depth + 1)) {
       c.lua_pushvalue(L, -2);
-      this.#value(L, depth + 1);
+      this.#writeValue(L, depth + 1);
     }
   }
 
   /** Writes an array or map header: `fixTag + count`, `wideTag` and 16 bits, or `wideTag + 1` and 32 bits. */
-  #count(count: number, fixTag: number, wideTag: number): void {
+  #writeContainerHeader(count: number, fixTag: number, wideTag: number): void {
     if (count < 16) this.#vm.output.addByte(fixTag + count);
-    else if (count < 0x1_0000) this.#integer(wideTag, count, 2);
-    else this.#integer(wideTag + 1, count, 4);
+    else if (count < 0x1_0000) this.#writeInteger(wideTag, count, 2);
+    else this.#writeInteger(wideTag + 1, count, 4);
   }
 
-  #integer(head: number, value: number, length: number): void {
-    const at = this.#head(head, length);
+  #writeInteger(tag: number, value: number, length: number): void {
+    const at = this.#writeTag(tag, length);
     const { bytes, view } = this.#vm;
     if (length === 8) view.setBigInt64(at, BigInt(value));
     else for (let i = 0; i < length; i++) bytes[at + i] = value >> (8 * (length - 1 - i));
   }
 
   /** Writes a type byte, reserves `length` bytes after it, and returns their address. */
-  #head(head: number, length: number): number {
-    this.#vm.output.addByte(head);
+  #writeTag(tag: number, length: number): number {
+    this.#vm.output.addByte(tag);
     return this.#vm.output.reserve(length);
   }
 }

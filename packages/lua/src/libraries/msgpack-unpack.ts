@@ -39,7 +39,7 @@ export class Unpacker {
     let count = 0;
     for (; this.#at < this.#end && (isAll || count < limit); count++) {
       vm.c.luaL_checkstack(L, 4, this.#tooMany);
-      this.#value(L, 1);
+      this.#readValue(L, 1);
     }
     if (isAll) return count;
     vm.pushNumber(L, this.#at === this.#end ? -1 : this.#at - text);
@@ -47,60 +47,60 @@ export class Unpacker {
     return count + 1;
   }
 
-  #value(L: State, depth: number): void {
+  #readValue(L: State, depth: number): void {
     const vm = this.#vm;
-    const head = vm.bytes[this.#take(L, 1)]!;
+    const tag = vm.bytes[this.#consume(L, 1)]!;
     vm.spend(1);
-    if (head < 0x80 || head >= 0xe0) vm.pushNumber(L, (head << 24) >> 24);
-    else if (head < 0xa0) this.#table(L, head & 15, head < 0x90, depth);
-    else if (head < 0xc0) this.#string(L, head & 31);
-    else if (head === 0xc0) vm.c.lua_pushnil(L);
-    else if (head === 0xc2 || head === 0xc3) vm.pushBoolean(L, head === 0xc3);
-    else if (head >= 0xc4 && head <= 0xc6) this.#string(L, this.#unsigned(L, 1 << (head - 0xc4)));
-    else if (head === 0xca) vm.pushNumber(L, vm.view.getFloat32(this.#take(L, 4)));
-    else if (head === 0xcb) vm.pushNumber(L, vm.view.getFloat64(this.#take(L, 8)));
-    else if (head >= 0xcc && head <= 0xce) vm.pushNumber(L, this.#unsigned(L, 1 << (head - 0xcc)));
+    if (tag < 0x80 || tag >= 0xe0) vm.pushNumber(L, (tag << 24) >> 24);
+    else if (tag < 0xa0) this.#readTable(L, tag & 15, tag < 0x90, depth);
+    else if (tag < 0xc0) this.#readString(L, tag & 31);
+    else if (tag === 0xc0) vm.c.lua_pushnil(L);
+    else if (tag === 0xc2 || tag === 0xc3) vm.pushBoolean(L, tag === 0xc3);
+    else if (tag >= 0xc4 && tag <= 0xc6) this.#readString(L, this.#readUnsigned(L, 1 << (tag - 0xc4)));
+    else if (tag === 0xca) vm.pushNumber(L, vm.view.getFloat32(this.#consume(L, 4)));
+    else if (tag === 0xcb) vm.pushNumber(L, vm.view.getFloat64(this.#consume(L, 8)));
+    else if (tag >= 0xcc && tag <= 0xce) vm.pushNumber(L, this.#readUnsigned(L, 1 << (tag - 0xcc)));
     // Redis reads unsigned 64-bit integers as signed.
-    else if (head >= 0xcf && head <= 0xd3) vm.pushNumber(L, this.#signed(L, 1 << (head & 3)));
-    else if (head >= 0xd9 && head <= 0xdb) this.#string(L, this.#unsigned(L, 1 << (head - 0xd9)));
-    else if (head >= 0xdc) this.#table(L, this.#unsigned(L, 2 << (head & 1)), head >= 0xde, depth);
+    else if (tag >= 0xcf && tag <= 0xd3) vm.pushNumber(L, this.#readSigned(L, 1 << (tag & 3)));
+    else if (tag >= 0xd9 && tag <= 0xdb) this.#readString(L, this.#readUnsigned(L, 1 << (tag - 0xd9)));
+    else if (tag >= 0xdc) this.#readTable(L, this.#readUnsigned(L, 2 << (tag & 1)), tag >= 0xde, depth);
     else vm.fail(L, 'Bad data format in input.');
   }
 
-  #table(L: State, count: number, isMap: boolean, depth: number): void {
+  #readTable(L: State, count: number, isMap: boolean, depth: number): void {
     const { c } = this.#vm;
     if (depth > maxDepth) this.#vm.fail(L, `stack overflow (${tooMany})`);
     c.luaL_checkstack(L, 6, this.#tooMany);
     const reserved = Math.min(count, maxReserved);
     c.lua_createtable(L, isMap ? 0 : reserved, isMap ? reserved : 0);
     for (let position = 1; position <= count; position++) {
-      this.#value(L, depth + 1);
+      this.#readValue(L, depth + 1);
       if (isMap) {
-        this.#value(L, depth + 1);
+        this.#readValue(L, depth + 1);
         c.lua_rawset(L, -3);
       } else c.lua_rawseti(L, -2, position);
     }
   }
 
-  #string(L: State, length: number): void {
-    this.#vm.c.lua_pushlstring(L, this.#take(L, length), length);
+  #readString(L: State, length: number): void {
+    this.#vm.c.lua_pushlstring(L, this.#consume(L, length), length);
   }
 
   /** Reads an unsigned integer of 1, 2 or 4 bytes. */
-  #unsigned(L: State, length: number): number {
-    const at = this.#take(L, length);
+  #readUnsigned(L: State, length: number): number {
+    const at = this.#consume(L, length);
     const { view } = this.#vm;
     return length === 1 ? view.getUint8(at) : length === 2 ? view.getUint16(at) : view.getUint32(at);
   }
 
-  #signed(L: State, length: number): number {
-    if (length === 8) return this.#signed(L, 4) * 2 ** 32 + this.#unsigned(L, 4);
+  #readSigned(L: State, length: number): number {
+    if (length === 8) return this.#readSigned(L, 4) * 2 ** 32 + this.#readUnsigned(L, 4);
     const unusedBits = 32 - 8 * length;
-    return (this.#unsigned(L, length) << unusedBits) >> unusedBits;
+    return (this.#readUnsigned(L, length) << unusedBits) >> unusedBits;
   }
 
   /** Consumes `length` input bytes and returns their address. */
-  #take(L: State, length: number): number {
+  #consume(L: State, length: number): number {
     if (length > this.#end - this.#at) this.#vm.fail(L, 'Missing bytes in input.');
     this.#at += length;
     return this.#at - length;

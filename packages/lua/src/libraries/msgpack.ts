@@ -9,12 +9,12 @@ import { Unpacker } from './msgpack-unpack.js';
 export function msgpackLibrary(vm: Vm): Library {
   const packer = new Packer(vm);
   const unpacker = new Unpacker(vm);
-  const long = (L: State, index: number): number => Number(toLong(vm.c.luaL_checknumber(L, index)));
-  const offset = (L: State, index: number): number => (vm.c.lua_type(L, index) <= LuaType.nil ? 0 : long(L, index));
+  const longArgument = (L: State, index: number): number => Number(toLong(vm.c.luaL_checknumber(L, index)));
+  const offsetArgument = (L: State, index: number): number => (vm.c.lua_type(L, index) <= LuaType.nil ? 0 : longArgument(L, index));
   return library(vm, 'cmsgpack', {
     pack: (L) => packer.pack(L),
     unpack: (L) => unpacker.unpack(L, 0, 0),
-    unpack_one: (L) => unpacker.unpack(L, 1, offset(L, 2)),
-    unpack_limit: (L) => unpacker.unpack(L, long(L, 2), offset(L, 3)),
+    unpack_one: (L) => unpacker.unpack(L, 1, offsetArgument(L, 2)),
+    unpack_limit: (L) => unpacker.unpack(L, longArgument(L, 2), offsetArgument(L, 3)),
   });
 }

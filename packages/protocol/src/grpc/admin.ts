@@ -26,7 +26,7 @@ export interface NodeStatus {
   readonly id: string;
   readonly raftId: number;
   readonly rpcAddr: string;
-  /** Undefined while the node is not in a cluster. */
+  /** The cluster's ID, or undefined before the node joins one. */
   readonly cluster: string | undefined;
   readonly role: string;
   readonly term: number;
@@ -92,7 +92,7 @@ export interface SavedMoment {
   readonly liveBytes: number;
   /** The name of the node that created the snapshot. */
   readonly id: string;
-  /** Undefined if the node is not in a cluster. */
+  /** The cluster's ID, or undefined if the node is not in one. */
   readonly cluster: string | undefined;
   /** Index of the last applied entry. Within a cluster, a snapshot with a higher index includes all earlier writes. */
   readonly appliedIndex: number;
@@ -204,10 +204,12 @@ export function grpcSaveLevel(request: SnapshotSaveRequest, metadata: string | u
   return v1ReadLevel(request.consistency, metadata) ?? ReadLevel.linearizable;
 }
 
-/** The first chunk also contains the size and log position. */
-export function grpcSnapshotChunk(data: Uint8Array, moment?: SavedMoment): SnapshotChunk {
-  if (!moment) return create(SnapshotChunkSchema, { data });
-  const { id, cluster = '', entries, liveBytes, appliedIndex, appliedTerm, stampMs } = moment;
+/**
+ * Builds one chunk of a snapshot download. Pass `snapshot` for the first, which also carries the size and log position.
+ */
+export function grpcSnapshotChunk(data: Uint8Array, snapshot?: SavedMoment): SnapshotChunk {
+  if (!snapshot) return create(SnapshotChunkSchema, { data });
+  const { id, cluster = '', entries, liveBytes, appliedIndex, appliedTerm, stampMs } = snapshot;
   return create(SnapshotChunkSchema, {
     data,
     id,

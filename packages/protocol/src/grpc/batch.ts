@@ -2,7 +2,7 @@ import type { SessionStamp } from '../command.js';
 import { DcacheError } from '../errors.js';
 import type { BatchCall, BatchRequest, BatchResponse, BatchResult } from '../gen/dcache/v1/cache_pb.js';
 import { sessionStamp } from './cache.js';
-import { stampInit } from './requests.js';
+import { toStampMessage } from './requests.js';
 
 /** The names of the methods that a batch can contain. */
 export type BatchMethod = NonNullable<BatchCall['request']['case']>;
@@ -22,7 +22,7 @@ export function v1BatchCall(method: BatchMethod, request: unknown, metadata: rea
 }
 
 export function v1BatchRequest(calls: BatchCall[], session: SessionStamp | undefined): BatchRequest {
-  return { $typeName: 'dcache.v1.BatchRequest', calls, session: session && stampInit(session), retry: false };
+  return { $typeName: 'dcache.v1.BatchRequest', calls, session: session && toStampMessage(session), retry: false };
 }
 
 export function v1BatchResponse(outcomes: readonly BatchOutcome[]): BatchResponse {

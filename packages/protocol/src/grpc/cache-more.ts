@@ -52,7 +52,7 @@ export function v1ScanLimit(limit: number): number {
   return limit === 0 ? maxManyKeys : limit;
 }
 
-/** `nowMs` is log time. */
+/** Builds one page of a scan. Remaining TTLs are relative to the log time `nowMs`. */
 export function v1ScanResponse(found: readonly FoundKey[], cursor: string, nowMs: number): ScanResponse {
   const keys = found.map(({ key, revision, expiresAtMs }) => {
     return { key, revision: BigInt(revision), ttlMs: BigInt(ttlLeft(expiresAtMs, nowMs)) };

@@ -58,9 +58,7 @@ import {
 import { encodeBatchResponse, encodeGetResponse } from './large-entry.js';
 import { type GrpcMethods, grpcMethods } from './method.js';
 
-/**
- * The methods of the service `dcache.v1.Cache`. These functions convert requests to commands, and replies to responses.
- */
+/** The methods of the service `dcache.v1.Cache`. */
 export const cacheServiceV1: GrpcMethods<typeof Cache> = withFastCodecs(grpcMethods(Cache));
 
 function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof Cache> {
@@ -166,7 +164,7 @@ export function v1CloseSessionCommand(session: bigint): Command {
   return { type: CommandType.closeSession, id: toNumber(session, 'session') };
 }
 
-/** `nowMs` is log time. */
+/** Builds the response to a `Get`. The remaining TTL is relative to the log time `nowMs`. */
 export function v1GetResponse(found: Found | undefined, nowMs: number): GetResponse {
   return create(GetResponseSchema, found ? { entry: entryMessage(found, nowMs) } : {});
 }
@@ -185,7 +183,7 @@ export function v1SetResponse(reply: Reply): SetResponse {
   return create(SetResponseSchema, { revision: BigInt(checkStamped(reply)) });
 }
 
-/** The keys have consecutive revisions, and the reply contains the last one. */
+/** Builds the response to a `SetMany`. The keys have consecutive revisions, and the reply contains the last one. */
 export function v1SetManyResponse(reply: Reply, count: number): SetManyResponse {
   if (reply.type !== ReplyType.ok && reply.count !== undefined) throwSetManyError(reply, reply.count);
   const last = checkStamped(reply);
@@ -284,6 +282,7 @@ function toCondition(condition: SetRequest['condition'] | DeleteRequest['conditi
   }
 }
 
+/** Validates and converts a request's optional session stamp. */
 export function sessionStamp(stamp: SessionStampMessage | undefined): SessionStamp | undefined {
   if (!stamp) return undefined;
   const session = toNumber(stamp.session, 'session');
@@ -303,6 +302,7 @@ function checkCount(count: number, name: string): void {
     throw new DcacheError('bad-argument', `a call must have 1 to ${maxManyKeys} ${name}, got ${count}`);
 }
 
+/** Converts the uint64 field `name` to a number. Throws `bad-argument` if it exceeds `max`. */
 export function toNumber(value: bigint, name: string, max: number = Number.MAX_SAFE_INTEGER): number {
   if (value > BigInt(max)) throw new DcacheError('bad-argument', `${name} must be from 0 to ${max}, got ${value}`);
   return Number(value);

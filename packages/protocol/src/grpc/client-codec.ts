@@ -31,7 +31,7 @@ export function encodeGetRequest({ key, consistency, $unknown }: GetRequest): Bu
   if ($unknown || consistency < 0) return undefined;
   writeBytes(1, key);
   if (consistency !== 0) writer.u8(varintTag(2)).varint(consistency);
-  return takeMessage();
+  return finishMessage();
 }
 
 export function encodeSetRequest(request: SetRequest): Buffer | undefined {
@@ -49,7 +49,7 @@ export function encodeSetRequest(request: SetRequest): Buffer | undefined {
   if (condition.case) writer.u8(varintTag(conditionFields[condition.case])).varint(Number(condition.value));
   if (session) writeStamp(7, session);
   if (request.noTtl) writer.u8(varintTag(8)).u8(1);
-  return takeMessage();
+  return finishMessage();
 }
 
 export function encodeIncrementRequest({
@@ -68,7 +68,7 @@ export function encodeIncrementRequest({
   writeNumber(3, ttlMs);
   if (noTtl) writer.u8(varintTag(4)).u8(1);
   if (session) writeStamp(5, session);
-  return takeMessage();
+  return finishMessage();
 }
 
 function isPlainStamp({ session, sequence, lowestUnanswered, ordered, $unknown }: SessionStamp): boolean {
@@ -138,7 +138,7 @@ export function decodeIncrementResponse(bytes: Buffer): IncrementResponse | unde
   });
 }
 
-/** In the order of their field numbers in `BatchCall` and `BatchResult`. */
+/** The methods of a batch, in the order of their field numbers in `BatchCall` and `BatchResult`. */
 const batchFields = ['get', 'getMany', 'set', 'setMany', 'delete', 'increment', 'touch'] as const;
 
 type BatchCodecs = Record<
@@ -159,7 +159,7 @@ export function encodeBatchRequest(batch: BatchRequest, codecs: BatchCodecs): Bu
   }
   if (session) writeStamp(2, session);
   if (retry !== undefined) writer.u8(varintTag(3)).u8(Number(retry));
-  return takeMessage();
+  return finishMessage();
 }
 
 export function decodeBatchResponse(bytes: Buffer, codecs: BatchCodecs): BatchResponse | undefined {
@@ -185,7 +185,7 @@ function isSafeUnsigned(value: bigint): boolean {
   return value >= 0n && value <= maxNumber;
 }
 
-/** Fields with the default value are left out. */
+/** Writes a varint field, unless it has the default value 0. */
 function writeNumber(field: number, value: bigint): void {
   if (value !== 0n) writer.u8(varintTag(field)).varint(Number(value));
 }
@@ -194,8 +194,11 @@ function writeBytes(field: number, bytes: Uint8Array): void {
   if (bytes.length > 0) writer.u8(bytesTag(field)).large(bytes);
 }
 
-/** Returns a copy, so that the caller may change its arrays while the message waits to be sent. */
-function takeMessage(): Buffer {
+/**
+ * Returns a copy of the written message and resets the writer. The caller may then change its arrays while the message
+ * waits to be sent.
+ */
+function finishMessage(): Buffer {
   const { length } = writer;
   const parts = writer.parts();
   try {

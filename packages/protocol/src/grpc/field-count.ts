@@ -14,6 +14,7 @@ export function checkFieldCount(schema: DescMessage, bytes: Uint8Array): void {
     throw new Error(`the message has more than ${maxFields} fields; a call is limited to ${maxManyKeys} keys`);
 }
 
+/** Subtracts a message's fields, including nested ones, from the budget `left`. Stops once it is negative. */
 function fieldsLeft(schema: DescMessage, bytes: Uint8Array, left: number): number {
   const reader = new BinaryReader(bytes);
   while (reader.pos < reader.len && --left >= 0) {

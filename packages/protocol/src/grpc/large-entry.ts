@@ -25,7 +25,7 @@ export function encodeGetResponse(response: GetResponse): Buffer {
     const bytes = toBinary(GetResponseSchema, response);
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
-  const bytes = joinParts(partsOf(response));
+  const bytes = joinParts(encodeGetParts(response));
   returnBuffer(entry.value);
   return bytes;
 }
@@ -42,22 +42,22 @@ export function encodeBatchResponse(batch: BatchResponse): Buffer {
   const hasLargeValue = (gets: GetResponse[]) => gets.some(({ entry }) => entry && entry.value.length > smallBytes);
   if (!reads.some(hasLargeValue)) return asBuffer(toBinary(BatchResponseSchema, batch));
   const parts = batch.results.flatMap((result, at) => {
-    if (!hasLargeValue(reads[at]!)) return field(firstField, [toBinary(BatchResultSchema, result)]);
-    const gets = reads[at]!.flatMap((get) => field(firstField, partsOf(get)));
-    return field(firstField, result.response.case === 'get' ? gets : field(secondField, gets));
+    if (!hasLargeValue(reads[at]!)) return encodeField(firstField, [toBinary(BatchResultSchema, result)]);
+    const gets = reads[at]!.flatMap((get) => encodeField(firstField, encodeGetParts(get)));
+    return encodeField(firstField, result.response.case === 'get' ? gets : encodeField(secondField, gets));
   });
   return joinParts(parts);
 }
 
-function partsOf({ entry }: GetResponse): Uint8Array[] {
+function encodeGetParts({ entry }: GetResponse): Uint8Array[] {
   if (!entry) return [];
   const rest = toBinary(EntrySchema, create(EntrySchema, { revision: entry.revision, ttlMs: entry.ttlMs }));
-  return field(firstField, [...field(firstField, [entry.value]), rest]);
+  return encodeField(firstField, [...encodeField(firstField, [entry.value]), rest]);
 }
 
 /** Adds the tag and length of a field to the parts of its content. */
-function field(tag: number, parts: readonly Uint8Array[]): Uint8Array[] {
-  return [Uint8Array.of(tag, ...varint(lengthOf(parts))), ...parts];
+function encodeField(tag: number, parts: readonly Uint8Array[]): Uint8Array[] {
+  return [Uint8Array.of(tag, ...encodeVarint(lengthOf(parts))), ...parts];
 }
 
 function lengthOf(parts: readonly Uint8Array[]): number {
@@ -74,7 +74,7 @@ function joinParts(parts: readonly Uint8Array[]): Buffer {
   return bytes;
 }
 
-function varint(value: number): readonly number[] {
+function encodeVarint(value: number): readonly number[] {
   const bytes: number[] = [];
   let left = value;
   for (; left > 0x7f; left >>>= 7) bytes.push((left & 0x7f) | 0x80);

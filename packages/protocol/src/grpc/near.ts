@@ -39,13 +39,13 @@ export function v1NearRequest({ ask, forgotten }: NearWord): NearRequest {
   return create(NearRequestSchema, { ask: BigInt(ask), forgotten: BigInt(forgotten) });
 }
 
-/** Decodes a near cache request. Throws a `DcacheError` if it is invalid. */
+/** Decodes a near cache's message. Throws a `DcacheError` if a number is out of range. */
 export function fromV1NearRequest({ ask, forgotten }: NearRequest): NearWord {
   return { ask: toNumber(ask, 'ask'), forgotten: toNumber(forgotten, 'forgotten') };
 }
 
-export function v1NearResponse(news: NearNews): NearResponse {
-  const { cache = 0, ask = 0, leaseMs = 0, number = 0, keys = [], isAll = false } = news;
+export function v1NearResponse(message: NearNews): NearResponse {
+  const { cache = 0, ask = 0, leaseMs = 0, number = 0, keys = [], isAll = false } = message;
   return create(NearResponseSchema, {
     cache: BigInt(cache),
     ask: BigInt(ask),
@@ -65,7 +65,10 @@ export function v1GetNearRequest(key: Uint8Array, cache: number): GetNearRequest
   return create(GetNearRequestSchema, { key, cache: BigInt(cache) });
 }
 
-/** `nowMs` is log time. */
+/**
+ * Builds the response to a `GetNear`. `keep` lets the client cache the entry. The remaining TTL is relative to the log
+ * time `nowMs`.
+ */
 export function v1GetNearResponse(found: Found | undefined, nowMs: number, keep: boolean): GetNearResponse {
   const { entry } = v1GetResponse(found, nowMs);
   return create(GetNearResponseSchema, entry ? { entry, keep } : {});

@@ -8,7 +8,7 @@ import {
 } from '../gen/dcache/v1/cache_pb.js';
 import type { WatchedKind, WatchedNews, WatchFilter } from '../watch.js';
 
-const numbers: Readonly<Record<WatchedKind, ChangeKind>> = {
+const wireKinds: Readonly<Record<WatchedKind, ChangeKind>> = {
   set: ChangeKind.SET,
   delete: ChangeKind.DELETE,
   touch: ChangeKind.TOUCH,
@@ -16,7 +16,7 @@ const numbers: Readonly<Record<WatchedKind, ChangeKind>> = {
   evicted: ChangeKind.EVICTED,
   clear: ChangeKind.CLEAR,
 };
-const kinds = new Map(Object.entries(numbers).map(([kind, number]) => [number, kind as WatchedKind]));
+const kindsByNumber = new Map(Object.entries(wireKinds).map(([kind, number]) => [number, kind as WatchedKind]));
 
 export function v1WatchRequest(filter: WatchFilter, position: string): WatchRequest {
   return create(WatchRequestSchema, {
@@ -27,7 +27,7 @@ export function v1WatchRequest(filter: WatchFilter, position: string): WatchRequ
 
 export function v1WatchResponse({ changes, position, isCompacted }: WatchedNews): WatchResponse {
   return create(WatchResponseSchema, {
-    changes: changes.map((change) => ({ ...change, kind: numbers[change.kind], revision: BigInt(change.revision) })),
+    changes: changes.map((change) => ({ ...change, kind: wireKinds[change.kind], revision: BigInt(change.revision) })),
     position,
     compacted: isCompacted,
   });
@@ -37,7 +37,7 @@ export function v1WatchResponse({ changes, position, isCompacted }: WatchedNews)
 export function fromV1WatchResponse({ changes, position, compacted }: WatchResponse): WatchedNews {
   return {
     changes: changes.map((change) => ({
-      kind: kinds.get(change.kind) ?? 'set',
+      kind: kindsByNumber.get(change.kind) ?? 'set',
       key: change.key,
       revision: Number(change.revision),
       position: change.position,

@@ -32,7 +32,7 @@ export function formatEtag(revision: number): string {
   return `"${revision}"`;
 }
 
-/** Parses a read's If-Match and If-None-Match headers. Throws `bad-argument` for an invalid list of ETags. */
+/** Parses the If-Match and If-None-Match headers of a read. Throws `bad-argument` for an invalid list of ETags. */
 export function parseReadConditions(match: Header, noneMatch: Header): ReadConditions {
   return { ifMatch: parseEtags('If-Match', match), ifNoneMatch: parseEtags('If-None-Match', noneMatch) };
 }

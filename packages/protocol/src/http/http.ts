@@ -252,8 +252,8 @@ function parseQuery(method: string, query: string): Parameters {
 }
 
 /**
- * `query` starts with its `?`. Unknown parameters are refused, because ignoring them could have the wrong effect: with
- * `?tll=5s`, the value would never expire.
+ * Parses `query`, which starts with its `?`. Unknown parameters are refused, because ignoring them could have the wrong
+ * effect: with `?tll=5s`, the value would never expire.
  */
 function readQuery(method: string, query: string): Parameters {
   const allowed = Object.hasOwn(parameters, method) ? parameters[method]! : undefined;
@@ -274,7 +274,7 @@ function readQuery(method: string, query: string): Parameters {
   return found;
 }
 
-/** The server's own pages have no parameters. */
+/** Rejects any query parameter, because the server's own pages have none. */
 function checkNoParameters(path: string, query: string): void {
   for (const name of new URLSearchParams(query).keys())
     throw new DcacheError(

@@ -10,6 +10,7 @@ import { expiryOf, openValue, type ValuePart, type ValueSteps } from './value-re
  *   file     ("REDIS" | version:4 digits, or "VALKEY" | version:3 digits) | record* | 0xff | crc64:u64, since version 5
  *   record   type:u8 | key:string | value, or one of the following marks and its data
  */
+/** The opcodes of records other than keys. */
 export const FileMark = {
   template: 0xf2,
   /** In Valkey: the slots that a node is receiving. */
@@ -77,14 +78,14 @@ export class RdbFileReader {
     return this.#offset + this.#reader.position;
   }
 
-  /** Parses the next chunk of the file. Throws a `PayloadError` if it is invalid. */
+  /** Adds the next chunk of the file, and parses as far as possible. Throws a `PayloadError` for invalid data. */
   push(chunk: Uint8Array): void {
     this.#pendingChunks.push(chunk);
     this.#neededBytes -= chunk.length;
     if (this.#neededBytes <= 0) this.#resume();
   }
 
-  /** Throws a `PayloadError` unless the file is complete. */
+  /** Parses the remaining input. Throws a `PayloadError` unless the file is complete. */
   finish(): void {
     this.#resume();
     if (!this.#isComplete) throw new PayloadError(this.position === 0 ? 'not an RDB file' : 'unexpected end of file');

@@ -21,7 +21,7 @@ export function orUnreadable<Part>(read: () => Part): Part | Unreadable {
   }
 }
 
-/** Throws a `PayloadError` if the number is negative or too large. */
+/** Converts a bigint to a number. Throws a `PayloadError` if it is negative or too large. */
 function toSafeNumber(value: bigint): number {
   if (value < 0n || value > Number.MAX_SAFE_INTEGER) throw new PayloadError(`the number ${value} is out of range`);
   return Number(value);

@@ -147,13 +147,13 @@ function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] 
     if (!/^-?\d{1,20}$/.test(text)) throw new PayloadError('expected a number, got a string');
     return BigInt(text);
   };
-  const takeElements = (count: bigint): Uint8Array[] => {
+  const readElements = (count: bigint): Uint8Array[] => {
     const found: Uint8Array[] = [];
     for (let left = count; left > 0n; left--) found.push(next());
     return found;
   };
   const count = integer() + integer();
-  const names = takeElements(integer());
+  const names = readElements(integer());
   integer();
   const entries: DumpedEntry[] = [];
   for (let left = count; left > 0n; left--) {
@@ -161,7 +161,7 @@ function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] 
     const ms = msOf(first) + integer();
     const sequence = sequenceOf(first) + integer();
     const id = idOf(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
-    const fields = (flags & sameFields) === 0 ? takeElements(2n * integer()) : names.flatMap((name) => [name, next()]);
+    const fields = (flags & sameFields) === 0 ? readElements(2n * integer()) : names.flatMap((name) => [name, next()]);
     integer();
     if ((flags & deleted) === 0) entries.push({ id, fields });
   }

@@ -26,14 +26,14 @@ export interface RemoteCommand {
 }
 
 // Append only: the indexes are part of the protocol.
-const kinds = ['single', 'transaction', 'part', 'wait'] as const;
+const stepKinds = ['single', 'transaction', 'part', 'wait'] as const;
 
 /**
  * One command, or a MULTI transaction. `part` is one round of a multi-round command. `wait` is a blocking command that
  * waits on the leader, and must be its job's only step.
  */
 export interface JobStep {
-  readonly kind: (typeof kinds)[number];
+  readonly kind: (typeof stepKinds)[number];
   readonly commands: readonly RemoteCommand[];
   /** The keys of WATCH. */
   readonly watched: readonly Check[];
@@ -99,15 +99,15 @@ const Tag = {
   simple: 9,
 } as const;
 const ResultTag = { failed: 2, steps: 4 } as const;
-const stepsKind = 3;
+const jobFormat = 3;
 
 export function encodeJobRequest({ number, term, nonce, jobs }: JobRequest): Uint8Array {
   const writer = new ByteWriter(1_024).varint(number).varint(term).u64(nonce).varint(jobs.length);
   for (const { steps, version, maxBytes, isAlone, hasTexts } of jobs) {
     const flags = Number(isAlone) | (Number(hasTexts) << 1);
-    writer.u8(stepsKind).u8(version).u8(flags).varint(maxBytes).varint(steps.length);
+    writer.u8(jobFormat).u8(version).u8(flags).varint(maxBytes).varint(steps.length);
     for (const { kind, commands, watched } of steps) {
-      writeCommands(writer.u8(kinds.indexOf(kind)), commands);
+      writeCommands(writer.u8(stepKinds.indexOf(kind)), commands);
       writeChecks(writer, watched, false);
     }
   }
@@ -122,7 +122,7 @@ function writeCommands(writer: ByteWriter, commands: readonly RemoteCommand[]): 
   }
 }
 
-/** The arguments are views of `bytes`. Throws a `BytesError`. */
+/** Decodes a request. Its arguments are views of `bytes`. Throws a `BytesError` if it is malformed. */
 export function decodeJobRequest(bytes: Uint8Array): JobRequest {
   const reader = new ByteReader(bytes);
   const number = reader.varint();
@@ -133,14 +133,14 @@ export function decodeJobRequest(bytes: Uint8Array): JobRequest {
 
 function readJob(reader: ByteReader): RemoteJob {
   const kind = reader.u8();
-  if (kind !== stepsKind) throw new BytesError(`unknown job kind ${kind}`);
+  if (kind !== jobFormat) throw new BytesError(`unknown job kind ${kind}`);
   const version = reader.u8() === 3 ? 3 : 2;
   const readCommands = (): RemoteCommand[] =>
     reader.many(() => ({ database: reader.u8(), args: reader.many(() => reader.bytes()) }));
   const flags = reader.u8();
   const maxBytes = reader.varint();
   const steps = reader.many(() => {
-    const stepKind = kinds[reader.u8()];
+    const stepKind = stepKinds[reader.u8()];
     if (!stepKind) throw new BytesError('unknown job step kind');
     return { kind: stepKind, commands: readCommands(), watched: readChecks(reader, false) };
   });
@@ -188,7 +188,9 @@ export function requestOfResults(bytes: Uint8Array): Pick<JobResults, 'nonce' | 
   return { nonce: reader.u64(), number: reader.varint() };
 }
 
-/** The replies are views of `bytes`. Throws a `BytesError`. */
+/**
+ * Decodes the results of a request. Their replies are views of `bytes`. Throws a `BytesError` if they are malformed.
+ */
 export function decodeJobResults(bytes: Uint8Array): JobResults {
   const reader = new ByteReader(bytes);
   const nonce = reader.u64();

@@ -26,12 +26,12 @@ export class ReplyReader {
   #pendingChunks: Buffer[] = [];
   #pendingBytes = 0;
   #neededBytes = 0;
-  readonly #open: PartialAggregate[] = [];
+  readonly #openAggregates: PartialAggregate[] = [];
   readonly #maxBytes: number;
   /** The memory that the current reply needs so far. */
   #replyBytes = 0;
   /** The rest of a string that is skipped, in bytes. */
-  #skippedBytes = 0;
+  #bytesToSkip = 0;
 
   constructor(maxBytes: number = Number.POSITIVE_INFINITY) {
     this.#maxBytes = maxBytes;
@@ -57,32 +57,32 @@ export class ReplyReader {
     for (;;) {
       const item = this.#readElement();
       if (item === undefined) return undefined;
-      const isTooLarge = this.#count(item instanceof Uint8Array ? item.length : 0);
+      const isTooLarge = this.#countElement(item instanceof Uint8Array ? item.length : 0);
       let value = item;
-      let top = this.#open.at(-1);
+      let top = this.#openAggregates.at(-1);
       // An array that was just opened is not an element yet.
       if (top && value === top.items) continue;
       while (top) {
         if (isTooLarge) top.items.length = 0;
         else top.items.push(value);
         if (--top.missing > 0) break;
-        this.#open.pop();
-        value = compound(top);
-        top = this.#open.at(-1);
+        this.#openAggregates.pop();
+        value = buildAggregate(top);
+        top = this.#openAggregates.at(-1);
       }
       if (top) continue;
       this.#replyBytes = 0;
-      return isTooLarge ? this.#tooLarge() : value;
+      return isTooLarge ? this.#tooLargeError() : value;
     }
   }
 
   /** Counts an element. Returns whether the reply exceeds the limit. */
-  #count(bytes: number): boolean {
+  #countElement(bytes: number): boolean {
     this.#replyBytes += bytes + elementBytes;
     return this.#replyBytes > this.#maxBytes;
   }
 
-  #tooLarge(): ServerError {
+  #tooLargeError(): ServerError {
     return new ServerError(
       `ERR the engine ran the command, but its reply exceeds ${this.#maxBytes} bytes; request fewer keys or items`,
     );
@@ -90,29 +90,29 @@ export class ReplyReader {
 
   /** Skips part of an oversized string. Returns null at its end, or undefined if more input is needed. */
   #skip(): null | undefined {
-    const count = Math.min(this.#skippedBytes, this.#bytes.length - this.#at);
+    const count = Math.min(this.#bytesToSkip, this.#bytes.length - this.#at);
     this.#at += count;
-    this.#skippedBytes -= count;
-    return this.#skippedBytes === 0 ? null : this.#wait(0);
+    this.#bytesToSkip -= count;
+    return this.#bytesToSkip === 0 ? null : this.#awaitInput(0);
   }
 
   #readElement(): ServerReply | undefined {
-    if (this.#skippedBytes > 0) return this.#skip();
+    if (this.#bytesToSkip > 0) return this.#skip();
     const bytes = this.#bytes;
     const at = this.#at;
     const end = at < bytes.length ? bytes.indexOf(lineFeed, at) : -1;
-    if (end === -1) return this.#wait(0);
+    if (end === -1) return this.#awaitInput(0);
     const kind = bytes[at];
     if (kind === Kind.bulk || kind === Kind.verbatim) {
-      const length = integerOf(bytes, at + 1, end - 1);
+      const length = parseDecimal(bytes, at + 1, end - 1);
       const begin = end + 1;
       if (length >= 0 && this.#replyBytes + length > this.#maxBytes) {
-        this.#count(length);
+        this.#countElement(length);
         this.#at = begin;
-        this.#skippedBytes = length + 2;
+        this.#bytesToSkip = length + 2;
         return this.#skip();
       }
-      if (length >= 0 && begin + length + 2 > bytes.length) return this.#wait(begin - at + length + 2);
+      if (length >= 0 && begin + length + 2 > bytes.length) return this.#awaitInput(begin - at + length + 2);
       this.#at = length < 0 ? begin : begin + length + 2;
       if (length < 0) return null;
       // Verbatim text begins with its format, such as `txt:`.
@@ -122,7 +122,7 @@ export class ReplyReader {
     this.#at = end + 1;
     switch (kind) {
       case Kind.integer: {
-        const value = integerOf(bytes, at + 1, end - 1);
+        const value = parseDecimal(bytes, at + 1, end - 1);
         return Number.isSafeInteger(value) ? value : BigInt(bytes.toString('latin1', at + 1, end - 1));
       }
       case Kind.simple:
@@ -132,11 +132,11 @@ export class ReplyReader {
       case Kind.array:
       case Kind.map:
       case Kind.set: {
-        const missing = integerOf(bytes, at + 1, end - 1) * (kind === Kind.map ? 2 : 1);
+        const missing = parseDecimal(bytes, at + 1, end - 1) * (kind === Kind.map ? 2 : 1);
         if (missing < 0) return nullArray;
         const open: PartialAggregate = { kind, items: [], missing };
-        if (missing === 0) return compound(open);
-        this.#open.push(open);
+        if (missing === 0) return buildAggregate(open);
+        this.#openAggregates.push(open);
         return open.items;
       }
       case Kind.null:
@@ -156,7 +156,7 @@ export class ReplyReader {
   }
 
   /** Keeps the rest of the chunk until the element can be complete. */
-  #wait(neededBytes: number): undefined {
+  #awaitInput(neededBytes: number): undefined {
     if (this.#at < this.#bytes.length) {
       this.#pendingChunks = [this.#bytes.subarray(this.#at)];
       this.#pendingBytes = this.#bytes.length - this.#at;
@@ -169,7 +169,7 @@ export class ReplyReader {
 }
 
 /** Builds an array, set or map once all its elements have arrived. */
-function compound({ kind, items }: PartialAggregate): ServerReply {
+function buildAggregate({ kind, items }: PartialAggregate): ServerReply {
   if (kind === Kind.set) return new RespSet(items.map(toReply));
   if (kind !== Kind.map) return items;
   const replies = items.map(toReply);
@@ -180,8 +180,8 @@ function doubleOf(text: string): number {
   return /^-?inf/.test(text) ? (text[0] === '-' ? -1 : 1) * Number.POSITIVE_INFINITY : Number(text);
 }
 
-/** Exact up to 2^53. A larger result is not a safe integer. */
-function integerOf(bytes: Buffer, from: number, to: number): number {
+/** Parses a decimal integer. The result is exact only if it is a safe integer. */
+function parseDecimal(bytes: Buffer, from: number, to: number): number {
   const isNegative = bytes[from] === 0x2d;
   let value = 0;
   for (let at = isNegative ? from + 1 : from; at < to; at++) value = value * 10 + bytes[at]! - 0x30;

@@ -40,7 +40,7 @@ const maxArguments = 1_048_576;
 const maxSkippedBytes = 536_870_912;
 /** Approximate memory of an argument in addition to its bytes. */
 const argumentOverheadBytes = 100;
-/** Room for more arguments is allocated when they arrive. */
+/** The most argument slots that are allocated up front. The array grows as further arguments arrive. */
 const maxAllocatedArguments = 16;
 /** Limits for a client that is not authenticated. Sufficient for AUTH and HELLO. */
 const maxUnauthenticatedArguments = 10;
@@ -81,16 +81,16 @@ export class RespRequestReader {
   #wantedLength = 0;
   #joined: Uint8Array | undefined;
   /**
-   * Whether the current command began at the start of `#bytes`. `#large` is its large argument in that chunk, if any.
+   * Whether the current command began at the start of `#bytes`. `#largeArgument` is its large argument in that chunk, if any.
    */
   #startsChunk = false;
-  #large: Uint8Array | undefined;
+  #largeArgument: Uint8Array | undefined;
   /** Whether the next line is incomplete. */
   #waitsForLine = false;
-  /** The current command's arguments so far. `#missing` counts the rest, and is -1 between commands. */
+  /** The current command's arguments so far. `#missingArguments` counts the rest, and is -1 between commands. */
   #arguments = noArguments;
   #count = 0;
-  #missing = -1;
+  #missingArguments = -1;
   #argumentBytes = 0;
   /** Number of bytes to skip for an argument, and the length of the longest skipped argument of this command. */
   #bytesToSkip = 0;
@@ -123,7 +123,7 @@ export class RespRequestReader {
     this.#pendingChunks.push(chunk);
     this.#pendingBytes += chunk.length;
     if (left + this.#pendingBytes < this.#wantedBytes) return;
-    if (this.#wantedLength > maxEagerBytes) return this.#join(left);
+    if (this.#wantedLength > maxEagerBytes) return this.#joinLargeArgument(left);
     if (this.#waitsForLine && left + this.#pendingBytes <= maxLineBytes && !chunk.includes(lineFeed)) return;
     this.#setInput(concatBytes([this.#bytes.subarray(this.#at), ...this.#pendingChunks]));
     for (const chunk of this.#pendingChunks) returnBuffer(chunk);
@@ -132,7 +132,7 @@ export class RespRequestReader {
   }
 
   /** Assembles a large argument from its chunks, then continues with the rest of the last chunk. */
-  #join(left: number): void {
+  #joinLargeArgument(left: number): void {
     const joined = lendBuffer(this.#wantedBytes);
     joined.set(this.#bytes.subarray(this.#at));
     if (this.#startsChunk && this.#at <= maxCopiedBytes) {
@@ -163,7 +163,7 @@ export class RespRequestReader {
     this.#offset = bytes.byteOffset;
     this.#at = 0;
     this.#startsChunk = false;
-    this.#large = undefined;
+    this.#largeArgument = undefined;
     this.#wantedBytes = 0;
     this.#wantedLength = 0;
     this.#waitsForLine = false;
@@ -174,7 +174,7 @@ export class RespRequestReader {
    * for a skipped command, and a `RespProtocolError` if it cannot continue.
    */
   next(): readonly Uint8Array[] | undefined {
-    while (this.#missing === -1) {
+    while (this.#missingArguments === -1) {
       if (this.#at >= this.#bytes.length) return undefined;
       if (this.#bytes[this.#at] !== star) {
         const inline = this.#readInline();
@@ -188,24 +188,24 @@ export class RespRequestReader {
       if (this.isStranger && count > maxUnauthenticatedArguments)
         throw new RespProtocolError('unauthenticated multibulk length');
       if (count <= 0) continue;
-      this.#missing = count;
+      this.#missingArguments = count;
       this.#hasTooManyArguments = count > (this.#limits.maxArguments ?? maxArguments);
       this.#arguments = new Array<Uint8Array>(Math.min(count, maxAllocatedArguments));
     }
-    while (this.#missing > 0 || this.#bytesToSkip > 0) {
+    while (this.#missingArguments > 0 || this.#bytesToSkip > 0) {
       if (this.#bytesToSkip > 0) return undefined;
       const argument = this.#readArgument();
       if (argument === undefined) return undefined;
       if (!this.#hasTooManyArguments) this.#arguments[this.#count++] = argument;
-      this.#missing--;
+      this.#missingArguments--;
     }
     const args = this.#arguments;
-    if (this.#large && this.#startsChunk && this.#at === this.#bytes.length) this.#tieToChunk(this.#large);
-    this.#large = undefined;
+    if (this.#largeArgument && this.#startsChunk && this.#at === this.#bytes.length) this.#tieToChunk(this.#largeArgument);
+    this.#largeArgument = undefined;
     this.#arguments = noArguments;
     this.#count = 0;
     this.#argumentBytes = 0;
-    this.#missing = -1;
+    this.#missingArguments = -1;
     if (this.#longestSkippedBytes === 0 && !this.#hasTooManyArguments) return args;
     const skippedBytes = this.#longestSkippedBytes;
     this.#longestSkippedBytes = 0;
@@ -248,7 +248,7 @@ export class RespRequestReader {
       return undefined;
     }
     const argument = new Uint8Array(this.#buffer, this.#offset + this.#at, length);
-    if (length > maxEagerBytes) this.#large = argument;
+    if (length > maxEagerBytes) this.#largeArgument = argument;
     this.#at = end + 2;
     this.#argumentBytes += length;
     return argument;

@@ -260,7 +260,7 @@ export function writeAll(fd: number, bytes: Uint8Array, position: number): void 
   for (let at = 0; at < bytes.length; ) at += writeSync(fd, bytes, at, bytes.length - at, position + at);
 }
 
-/** Throws if the lock is lost, or the file is deleted. */
+/** Verifies that this process still owns the log. Throws if the lock was lost or the file was deleted. */
 export function checkOwned(fd: number, lock: LockMark | undefined): void {
   if (!lock) return;
   const loss = detectLockLossSync(lock);

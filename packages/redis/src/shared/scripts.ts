@@ -13,7 +13,7 @@ const noKeys = (): number => 0;
 export interface Script extends LuaSource {
   /** The whole script. Unlike `source`, it includes the shebang line. */
   readonly text: Uint8Array;
-  /** Undefined if the script has no shebang line. */
+  /** The flags of the shebang line, or undefined if the script has none. */
   readonly flags: readonly FunctionFlag[] | undefined;
 }
 

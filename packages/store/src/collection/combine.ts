@@ -5,7 +5,7 @@ import { MAX_MEMBER_BYTES } from './member-key.js';
 import type { PageCursor } from './page-cursor.js';
 import { SCORE_REST_BYTES, ScoreKey } from './score-key.js';
 import { orderingScores } from './score-order.js';
-import { memberItem, scoreIn, withMember } from './selected-item.js';
+import { readMemberItem, scoreIn, withMember } from './selected-item.js';
 import type { TreeMemory } from './stored-collection.js';
 import { MAX_KEY_BYTES, Tree } from './tree.js';
 import { SPARE_BYTES, TreeBuilder } from './tree-builder.js';
@@ -109,7 +109,7 @@ class ResultBuilder {
       countSize(this.#header, this.#type, tree.keyBytes, 0, 1);
       this.#members.addKeyOf(tree, scoreValue);
     } else {
-      const { member } = memberItem(tree, type);
+      const { member } = readMemberItem(tree, type);
       countItem(this.#header, this.#type, item(member, noBytes, score), 1);
       this.#members.addKeyOf(tree, withMember(member, scoreValue));
     }
@@ -150,7 +150,7 @@ class ResultBuilder {
       scoreKey.write(key);
       copyBytes(bytes, keyAt, key, SCORE_REST_BYTES, keyBytes);
       const value =
-        keyBytes <= MAX_MEMBER_BYTES ? noBytes : withMember(memberItem(cursor, CollectionType.sortedSet).member, noBytes);
+        keyBytes <= MAX_MEMBER_BYTES ? noBytes : withMember(readMemberItem(cursor, CollectionType.sortedSet).member, noBytes);
       builder.add(scoreKey.head, key, SCORE_REST_BYTES + keyBytes, value);
     }
     return builder.finish();

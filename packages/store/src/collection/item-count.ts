@@ -3,7 +3,7 @@ import { type CollectionHeader, itemSize } from './collection-header.js';
 import { ItemDigest } from './item-digest.js';
 import { MAX_MEMBER_BYTES } from './member-key.js';
 import { SCORE_REST_BYTES, scoreOf } from './score-key.js';
-import { orderedItem } from './selected-item.js';
+import { readOrderedItem } from './selected-item.js';
 import type { Tree } from './tree.js';
 
 // Adds or removes items in the header of a collection. Elements of lists also need `ItemDigest.link`.
@@ -21,7 +21,7 @@ export function countSelected(header: CollectionHeader, type: CollectionType, tr
   const { bytes, keyAt, keyBytes, valueBytes } = tree;
   const isSorted = type === CollectionType.sortedSet;
   const memberBytes = isSorted ? keyBytes - SCORE_REST_BYTES : keyBytes;
-  if (tree.isLong || memberBytes > MAX_MEMBER_BYTES) return countItem(header, type, orderedItem(tree, type), sign);
+  if (tree.isLong || memberBytes > MAX_MEMBER_BYTES) return countItem(header, type, readOrderedItem(tree, type), sign);
   if (isSorted) {
     const score = scoreOf(tree.head, bytes, keyAt);
     digest.countScored(header.digest, bytes, keyAt + SCORE_REST_BYTES, memberBytes, score, sign);

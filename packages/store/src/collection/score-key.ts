@@ -1,10 +1,10 @@
 import { wordAt, writeWord } from './words.js';
 
-/** The score without the part that is in the head of a key. */
+/** The size of an encoded score's lower half, which follows the head of a key. */
 export const SCORE_REST_BYTES = 4;
 
 const float = new Float64Array(1);
-/** The same number. The low word is first on all processors that Node.js supports. */
+/** The bits of `float` as two words. The low word is first on all processors that Node.js supports. */
 const words = new Uint32Array(float.buffer);
 
 /**

@@ -9,7 +9,7 @@ const MIN_RADIX_SORTED = 4_096;
 /** Scores that are visited in one step. */
 const STEP_SCORES = 16_384;
 /** Runs of equal scores longer than this are sorted in steps. */
-const MANY_EQUAL = 2_048;
+const MANY_TIES = 2_048;
 
 /** Number of bytes of a text that one number contains, in base 257. The digit 0 is the end of the text. */
 const NUMBER_BYTES = 6;
@@ -36,14 +36,16 @@ export function* orderingScores(
     loadText(b, right);
     return compareTexts(left, right);
   };
-  return yield* orderingBy(scores, compare, (equal) => orderingTexts(equal, loadText, compare));
+  return yield* sortByNumber(scores, compare, (ties) => sortByText(ties, loadText, compare));
 }
 
-/** `breakTies` orders many positions with equal scores. */
-function* orderingBy(
+/**
+ * Returns the indexes of `scores` in ascending order. `compare` orders short runs of ties, and `breakTies` long ones.
+ */
+function* sortByNumber(
   scores: Float64Array,
   compare: (a: number, b: number) => number,
-  breakTies: (equal: Uint32Array) => Steps<ArrayLike<number>>,
+  breakTies: (ties: Uint32Array) => Steps<ArrayLike<number>>,
 ): Steps<Uint32Array> {
   let order = new Uint32Array(scores.length);
   for (let at = 0; at < order.length; at++) order[at] = at;
@@ -60,13 +62,13 @@ function* orderingBy(
   let next = new Uint32Array(scores.length);
   for (const numbers of [rests, heads])
     for (const shift of [0, DIGIT_BITS])
-      if (yield* sortingByDigit(numbers, shift, order, next)) [order, next] = [next, order];
+      if (yield* sortByDigit(numbers, shift, order, next)) [order, next] = [next, order];
   for (let from = 0, to = 1, stepAt = 0; from < order.length; from = to++) {
     while (to < order.length && scores[order[to]!] === scores[order[from]!]) to++;
-    const equal = order.subarray(from, to);
-    if (equal.length > MANY_EQUAL) equal.set(yield* breakTies(equal));
-    else if (equal.length > 1) equal.sort(compare);
-    if (to - stepAt < MANY_EQUAL) continue;
+    const ties = order.subarray(from, to);
+    if (ties.length > MANY_TIES) ties.set(yield* breakTies(ties));
+    else if (ties.length > 1) ties.sort(compare);
+    if (to - stepAt < MANY_TIES) continue;
     yield;
     stepAt = to;
   }
@@ -77,29 +79,29 @@ function* orderingBy(
  * Sorts texts by packing the bytes after their common prefix into numbers, because comparing a million texts takes
  * seconds. Only the remaining ties are compared.
  */
-function* orderingTexts(
-  equal: Uint32Array,
+function* sortByText(
+  ties: Uint32Array,
   loadText: (at: number, view: TextView) => void,
   compare: (a: number, b: number) => number,
 ): Steps<ArrayLike<number>> {
   const first = emptyView();
   const text = emptyView();
-  loadText(equal[0]!, first);
+  loadText(ties[0]!, first);
   let common = first.end - first.start;
-  for (let i = 1; i < equal.length; i++) {
-    loadText(equal[i]!, text);
+  for (let i = 1; i < ties.length; i++) {
+    loadText(ties[i]!, text);
     common = commonBytes(first, text, common);
-    if (i % MANY_EQUAL === 0) yield;
+    if (i % MANY_TIES === 0) yield;
   }
-  const numbers = new Float64Array(equal.length);
-  for (let i = 0; i < equal.length; i++) {
-    loadText(equal[i]!, text);
+  const numbers = new Float64Array(ties.length);
+  for (let i = 0; i < ties.length; i++) {
+    loadText(ties[i]!, text);
     numbers[i] = numberAt(text, common);
-    if (i % MANY_EQUAL === 0) yield;
+    if (i % MANY_TIES === 0) yield;
   }
-  const compareEqual = (a: number, b: number): number => compare(equal[a]!, equal[b]!);
-  const order = yield* orderingBy(numbers, compareEqual, (rest) => mergeSort([...rest], compareEqual));
-  return order.map((at) => equal[at]!);
+  const compareEqual = (a: number, b: number): number => compare(ties[a]!, ties[b]!);
+  const order = yield* sortByNumber(numbers, compareEqual, (rest) => mergeSort([...rest], compareEqual));
+  return order.map((at) => ties[at]!);
 }
 
 function emptyView(): TextView {
@@ -122,6 +124,7 @@ function commonBytes(a: TextView, b: TextView, max: number): number {
   return at;
 }
 
+/** Packs `NUMBER_BYTES` bytes of a text into a number with the same sort order. */
 function numberAt({ bytes, start, end }: TextView, from: number): number {
   let number = 0;
   for (let at = start + from; at < start + from + NUMBER_BYTES; at++)
@@ -130,7 +133,7 @@ function numberAt({ bytes, start, end }: TextView, from: number): number {
 }
 
 /** One radix sort pass. Returns false if all numbers have the same digit, in which case `order` is already sorted. */
-function* sortingByDigit(numbers: Uint32Array, shift: number, order: Uint32Array, sorted: Uint32Array): Steps<boolean> {
+function* sortByDigit(numbers: Uint32Array, shift: number, order: Uint32Array, sorted: Uint32Array): Steps<boolean> {
   const ends = new Uint32Array(DIGITS);
   for (let i = 0; i < numbers.length; i++) {
     ends[(numbers[i]! >>> shift) & (DIGITS - 1)]!++;

@@ -63,11 +63,11 @@ export class TreeBuilder extends PageCursor {
     return this.count - 1;
   }
 
-  /** Returns the root. */
+  /** Links the last page of each level to its parent, and returns the root. */
   finish(): number {
     if (this.#pages.length === 0) return this.memory.take(0);
     // Adding a page to the level above can add another level.
-    for (let level = 0; level < this.#pages.length - 1; level++) this.#close(level);
+    for (let level = 0; level < this.#pages.length - 1; level++) this.#linkToParent(level);
     return this.#pages.at(-1)!;
   }
 
@@ -86,7 +86,7 @@ export class TreeBuilder extends PageCursor {
     const page = this.#pages[level];
     if (page !== undefined) this.selectPage(page);
     if (page === undefined || this.freeBytes < itemBytes(keyBytes, valueBytes) + (level === 0 ? this.#spareBytes : 0)) {
-      if (page !== undefined) this.#close(level);
+      if (page !== undefined) this.#linkToParent(level);
       this.#pages[level] = this.memory.take(level);
       this.#totals[level] = 0;
       this.selectPage(this.#pages[level]!);
@@ -96,7 +96,7 @@ export class TreeBuilder extends PageCursor {
   }
 
   /** Adds the last page of a level to the level above. */
-  #close(level: number): void {
+  #linkToParent(level: number): void {
     const page = this.#pages[level]!;
     const total = this.#totals[level]!;
     this.selectPage(page);

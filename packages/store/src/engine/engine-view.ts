@@ -23,7 +23,7 @@ export interface EngineView {
 }
 
 /** Opens a view of the current state. */
-export function viewOf(engine: Engine): EngineView {
+export function openView(engine: Engine): EngineView {
   const view = {
     settings: { ...engine.settings },
     nowMs: engine.nowMs,

@@ -1,6 +1,6 @@
 import { visibleRanks } from '@dcache/base';
 import { StoreError } from '../errors.js';
-import { integer } from '../options.js';
+import { checkInteger } from '../options.js';
 import { equalAt } from '../records/record.js';
 import type { EntryMeta, ScanEntry, ScanOptions, ScanPage } from '../types.js';
 import type { Engine } from './engine.js';
@@ -10,7 +10,7 @@ const MAX_SCANNED = 10_000;
 
 /** See `Store.scan`. `generation` is the number of engines that the store has had. */
 export function scan(engine: Engine, options: ScanOptions, generation: number): ScanPage {
-  const limit = integer('limit', options.limit, 1, Number.MAX_SAFE_INTEGER);
+  const limit = checkInteger('limit', options.limit, 1, Number.MAX_SAFE_INTEGER);
   const prefix = options.prefix ?? new Uint8Array(0);
   const entries: ScanEntry[] = [];
   let [hash, from] = readCursor(engine, options.cursor, generation);

@@ -18,7 +18,7 @@ const noBytes = new Uint8Array(0);
 const noView = new DataView(noBytes.buffer);
 const NONE = -1;
 /** Free bytes before a record with its own buffer, so that its value can stay in place if its key becomes longer. */
-const HEAD_ROOM_BYTES = 256;
+const HEADROOM_BYTES = 256;
 
 /**
  * Stores records in large buffers outside the garbage-collected heap. A segment is filled from its start. It is only
@@ -34,9 +34,10 @@ export class Arena implements SegmentOwner {
   readonly bytes: Uint8Array[] = [];
   /** The same memory as `DataView`s. */
   readonly views: DataView[] = [];
-  readonly #isOwn: boolean[] = [];
+  readonly #isDedicated: boolean[] = [];
   readonly #used: number[] = [];
   readonly #live: number[] = [];
+  /** The epoch in which each segment was opened. */
   readonly #births: number[] = [];
   /** Changes each time a segment number is reused. 0 while the number is unused. */
   readonly #serials: number[] = [];
@@ -47,6 +48,7 @@ export class Arena implements SegmentOwner {
   /** Segments without records that a view may still read, with their epochs. */
   readonly #retired: (readonly [bytes: Uint8Array, birth: number, end: number])[] = [];
   readonly #pool: SegmentPool;
+  /** The segment that each `Stream` is filling. */
   readonly #active: [number, number] = [NONE, NONE];
   readonly #epochs: Epochs;
   readonly #index: SharedIndex | undefined;
@@ -55,10 +57,10 @@ export class Arena implements SegmentOwner {
   /** Number of standard-size segments that contain records. */
   #standardSegments = 0;
   #standardLiveBytes = 0;
-  #ownBytes = 0;
-  #ownCount = 0;
+  #dedicatedLiveBytes = 0;
+  #dedicatedCount = 0;
   /** The sum of `used` for the buffers of single records. */
-  #ownUsedBytes = 0;
+  #dedicatedUsedBytes = 0;
   readonly #ownBuffers = new OwnBuffers();
   /** The position of the record that `reserve` has placed. */
   segment: number = 0;
@@ -73,11 +75,11 @@ export class Arena implements SegmentOwner {
   }
 
   get liveBytes(): number {
-    return this.#standardLiveBytes + this.#ownBytes;
+    return this.#standardLiveBytes + this.#dedicatedLiveBytes;
   }
 
   get allocatedBytes(): number {
-    return (this.#standardSegments + this.#spare.length) * this.segmentBytes + this.#ownUsedBytes;
+    return (this.#standardSegments + this.#spare.length) * this.segmentBytes + this.#dedicatedUsedBytes;
   }
 
   /**
@@ -90,8 +92,8 @@ export class Arena implements SegmentOwner {
   }
 
   /** Whether the buffer contains a single record. */
-  isOwn(segment: number): boolean {
-    return this.#isOwn[segment]!;
+  isDedicated(segment: number): boolean {
+    return this.#isDedicated[segment]!;
   }
 
   /** The size of the used part of a segment, in bytes. */
@@ -110,11 +112,11 @@ export class Arena implements SegmentOwner {
    */
   reserve(length: number, stream: Stream): void {
     if (length > this.segmentBytes / 4) {
-      const { bytes, touchedBytes } = this.#ownBuffers.take(HEAD_ROOM_BYTES + length, this.#ownCount);
+      const { bytes, touchedBytes } = this.#ownBuffers.take(HEADROOM_BYTES + length, this.#dedicatedCount);
       this.segment = this.#open(bytes, true);
-      this.offset = HEAD_ROOM_BYTES;
-      this.#setDedicatedSize(this.segment, length, Math.max(touchedBytes, HEAD_ROOM_BYTES + length));
-      this.#ownCount++;
+      this.offset = HEADROOM_BYTES;
+      this.#setDedicatedSize(this.segment, length, Math.max(touchedBytes, HEADROOM_BYTES + length));
+      this.#dedicatedCount++;
       return;
     }
     let active = this.#active[stream];
@@ -135,15 +137,15 @@ export class Arena implements SegmentOwner {
   /** Changes the offset and length of a record within its dedicated buffer. Returns false if that is not possible. */
   resize(segment: number, offset: number, length: number): boolean {
     const fits = offset >= 0 && offset < this.segmentBytes && offset + length <= this.bytes[segment]!.length;
-    if (!fits || !this.#isOwn[segment] || this.isSeen(segment)) return false;
+    if (!fits || !this.#isDedicated[segment] || this.isSeen(segment)) return false;
     this.#setDedicatedSize(segment, length, Math.max(this.#used[segment]!, offset + length));
     return true;
   }
 
   /** Updates the size counters for a dedicated buffer. */
   #setDedicatedSize(segment: number, liveBytes: number, usedBytes: number): void {
-    this.#ownBytes += liveBytes - this.#live[segment]!;
-    this.#ownUsedBytes += usedBytes - this.#used[segment]!;
+    this.#dedicatedLiveBytes += liveBytes - this.#live[segment]!;
+    this.#dedicatedUsedBytes += usedBytes - this.#used[segment]!;
     this.#live[segment] = liveBytes;
     this.#used[segment] = usedBytes;
   }
@@ -151,11 +153,11 @@ export class Arena implements SegmentOwner {
   /** Frees a record and marks it as dead. */
   free(segment: number, offset: number, length: number): void {
     markDead(this.bytes[segment]!, offset);
-    if (this.#isOwn[segment]) {
+    if (this.#isDedicated[segment]) {
       if (!this.isSeen(segment))
         this.#ownBuffers.give({ bytes: this.bytes[segment]!, touchedBytes: this.#used[segment]! });
       this.#setDedicatedSize(segment, 0, 0);
-      this.#ownCount--;
+      this.#dedicatedCount--;
       this.#drop(segment);
       return;
     }
@@ -180,7 +182,7 @@ export class Arena implements SegmentOwner {
     let best = NONE;
     let bestLive = this.segmentBytes * 0.875;
     for (let segment = 0; segment < this.bytes.length; segment++) {
-      if (this.#live[segment]! >= bestLive || this.#isOwn[segment] || this.bytes[segment] === noBytes) continue;
+      if (this.#live[segment]! >= bestLive || this.#isDedicated[segment] || this.bytes[segment] === noBytes) continue;
       if (segment === this.#active[0] || segment === this.#active[1] || this.isSeen(segment)) continue;
       best = segment;
       bestLive = this.#live[segment]!;
@@ -226,16 +228,16 @@ export class Arena implements SegmentOwner {
     return segment;
   }
 
-  #open(bytes: Uint8Array, isOwn: boolean): number {
+  #open(bytes: Uint8Array, isDedicated: boolean): number {
     const segment = this.#nextNumber();
     this.#freeNumbers.pop();
     this.moved(segment, bytes);
-    this.#isOwn[segment] = isOwn;
+    this.#isDedicated[segment] = isDedicated;
     this.#used[segment] = 0;
     this.#live[segment] = 0;
     this.#births[segment] = this.#epochs.current;
     this.#serials[segment] = ++this.#lastSerial;
-    if (this.#index) this.sharedIds[segment] = isOwn ? PRIVATE : this.#index.idOf(bytes);
+    if (this.#index) this.sharedIds[segment] = isDedicated ? PRIVATE : this.#index.idOf(bytes);
     return segment;
   }
 

@@ -40,10 +40,12 @@ export class Compactor {
   readonly #hash: KeyHash;
   readonly #record: RecordView;
   readonly #index: SharedIndex | undefined;
+  /** Bytes written or freed for which no compaction work has been done yet. */
   #debtBytes = 0;
   /** Bytes that must be written or freed before the next search for a segment. */
   #cooldownBytes = 0;
   #isIdle = false;
+  /** The segment being emptied or -1, its serial number when it was selected, and the offset of its next record. */
   #victim = -1;
   #serial = 0;
   #at = 0;
@@ -65,7 +67,7 @@ export class Compactor {
   }
 
   /** Notes that a record of this length was written or freed. */
-  owe(length: number): void {
+  addDebt(length: number): void {
     this.#isIdle = false;
     this.#debtBytes += length;
     this.#cooldownBytes -= length;
@@ -93,11 +95,12 @@ export class Compactor {
     const pace = FULL_PACE * urgency ** 2;
     const budget = Math.min(MAX_STEP_BYTES, this.#debtBytes * pace);
     let left = budget;
-    while (left > 0 && this.#hasVictim()) left -= this.#step();
+    while (left > 0 && this.#selectVictim()) left -= this.#step();
     this.#debtBytes = left > 0 || pace === 0 ? 0 : this.#debtBytes - budget / pace;
   }
 
-  #hasVictim(): boolean {
+  /** Keeps the current segment or selects the next. Returns false if none is worth compacting. */
+  #selectVictim(): boolean {
     const arena = this.#arena;
     if (this.#victim >= 0 && arena.serialOf(this.#victim) === this.#serial && !arena.isSeen(this.#victim)) return true;
     this.#victim = -1;

@@ -106,7 +106,7 @@ export class Entries {
 
   /** Sets the position of the record. */
   place(id: number, segment: number, offset: number): void {
-    this.#layout.setPlace(this.#pages.write(id), this.#pages.at(id), segment, offset);
+    this.#layout.setPosition(this.#pages.write(id), this.#pages.at(id), segment, offset);
   }
 
   /** Sets whether the entry has an expiry time. The digest does not depend on it. */
@@ -116,9 +116,9 @@ export class Entries {
   }
 
   setTouches(id: number, touches: number): void {
-    this.#term(id).subtract();
+    this.#digestTerm(id).subtract();
     setBits(this.#pages.write(id), this.#pages.at(id), (this.bits(id) & ~Bit.touches) | touches);
-    this.#term(id).add();
+    this.#digestTerm(id).add();
   }
 
   /** Sets the revision and updates the digest. This runs for every write, so it avoids reading rows repeatedly. */
@@ -152,7 +152,7 @@ export class Entries {
   /** Adds an entry to a queue as the newest one. It must not be in a queue. */
   push(id: number, queue: Queue, touches: number = this.touches(id)): void {
     const before = this.newest[queue];
-    if (before !== 0) this.#term(before).subtract();
+    if (before !== 0) this.#digestTerm(before).subtract();
     const page = this.#pages.write(id);
     const at = this.#pages.at(id);
     page[at + OLDER] = before;
@@ -162,11 +162,11 @@ export class Entries {
     if (before === 0) this.oldest[queue] = id;
     else {
       this.#pages.write(before)[this.#pages.at(before) + NEWER] = id;
-      this.#term(before).add();
+      this.#digestTerm(before).add();
     }
     this.newest[queue] = id;
     this.counts[queue]++;
-    this.#term(id).add();
+    this.#digestTerm(id).add();
   }
 
   /** Removes an entry from its queue. */
@@ -174,14 +174,14 @@ export class Entries {
     const queue = this.queue(id);
     const older = this.older(id);
     const newer = this.newer(id);
-    this.#term(id).subtract();
-    if (older !== 0) this.#term(older).subtract();
+    this.#digestTerm(id).subtract();
+    if (older !== 0) this.#digestTerm(older).subtract();
     if (newer === 0) this.newest[queue] = older;
     else this.#pages.write(newer)[this.#pages.at(newer) + OLDER] = older;
     if (older === 0) this.oldest[queue] = newer;
     else {
       this.#pages.write(older)[this.#pages.at(older) + NEWER] = newer;
-      this.#term(older).add();
+      this.#digestTerm(older).add();
     }
     this.counts[queue]--;
   }
@@ -204,13 +204,13 @@ export class Entries {
   }
 
   #link(id: number, newer: number): void {
-    this.#term(id).subtract();
+    this.#digestTerm(id).subtract();
     this.#pages.write(id)[this.#pages.at(id) + NEWER] = newer;
     if (newer !== 0) this.#pages.write(newer)[this.#pages.at(newer) + OLDER] = id;
-    this.#term(id).add();
+    this.#digestTerm(id).add();
   }
 
-  #term(id: number): Digest {
+  #digestTerm(id: number): Digest {
     const newer = this.newer(id);
     const bits = this.bits(id) & hashedBits;
     return this.digest.ofNumbers(this.revision(id), newer === 0 ? -1 : this.revision(newer), bits);

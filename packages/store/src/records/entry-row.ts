@@ -11,14 +11,14 @@
  * enough for 512 GiB. The high parts share a word because revisions are below 2^53.
  */
 export const STRIDE = 5;
-const PLACE = 0;
+const POSITION = 0;
 const SHARED = 1;
 export const OLDER = 2;
 export const NEWER = 3;
 const REVISION = 4;
 
-const PLACE_BITS = 39;
-const PLACE_SHIFT = 25;
+const POSITION_BITS = 39;
+const POSITION_SHIFT = 25;
 const BITS_SHIFT = 21;
 const BITS_MASK = 0xf;
 const REVISION_MASK = 0x1f_ffff;
@@ -36,24 +36,24 @@ export class RowLayout {
   }
 
   offset(page: Uint32Array, at: number): number {
-    return page[at + PLACE]! & this.#offsetMask;
+    return page[at + POSITION]! & this.#offsetMask;
   }
 
   segment(page: Uint32Array, at: number): number {
-    const high = page[at + SHARED]! >>> PLACE_SHIFT;
-    return (page[at + PLACE]! >>> this.#offsetBits) | (high << (32 - this.#offsetBits));
+    const high = page[at + SHARED]! >>> POSITION_SHIFT;
+    return (page[at + POSITION]! >>> this.#offsetBits) | (high << (32 - this.#offsetBits));
   }
 
-  setPlace(page: Uint32Array, at: number, segment: number, offset: number): void {
-    page[at + PLACE] = (segment << this.#offsetBits) | offset;
+  setPosition(page: Uint32Array, at: number, segment: number, offset: number): void {
+    page[at + POSITION] = (segment << this.#offsetBits) | offset;
     const high = segment >>> (32 - this.#offsetBits);
-    page[at + SHARED] = (high << PLACE_SHIFT) | (page[at + SHARED]! & (2 ** PLACE_SHIFT - 1));
+    page[at + SHARED] = (high << POSITION_SHIFT) | (page[at + SHARED]! & (2 ** POSITION_SHIFT - 1));
   }
 }
 
 /** The limit for the numbers of segments of this size. */
 export function maxSegments(segmentBytes: number): number {
-  return 2 ** (PLACE_BITS - Math.ceil(Math.log2(segmentBytes)));
+  return 2 ** (POSITION_BITS - Math.ceil(Math.log2(segmentBytes)));
 }
 
 export function bitsOf(page: Uint32Array, at: number): number {

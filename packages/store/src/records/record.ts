@@ -8,11 +8,11 @@ const DEAD = 2;
  * in its place (see `Arena`).
  *
  * ```
- * varint key length * 4 + (2 when dead) + (1 if flags follow)
- * varint value length
- * u32 flags, big-endian; only when they are not 0
- * bytes key
- * bytes value
+ * varint  key length * 4 + (2 when dead) + (1 if flags follow)
+ * varint  value length
+ * u32     flags, big-endian; only when they are not 0
+ * bytes   key
+ * bytes   value
  * ```
  *
  * The dead bit is set when the record is freed, for the compactor. Readers of a view ignore it. Data that can change

@@ -30,7 +30,7 @@ interface Shard {
 
 /**
  * A multimap from 32-bit hashes to 32-bit ids that grows in small steps: extendible hashing (Fagin et al., TODS 1979)
- * with small shards. The high bits of the hash select the shard in a directory, and `home` the position in the
+ * with small shards. The high bits of the hash select the shard in a directory, and `homeSlot` the position in the
  * shard. A full shard is rehashed alone: it grows by a quarter or is split in two. So no operation moves more than
  * `MAX_SLOTS` pairs, and none reads a key. An id needs 9.4 to 11.8 bytes.
  *
@@ -63,7 +63,7 @@ export class Table {
     const shard = this.#shardOf(hash);
     this.#slots = shard.slots;
     this.#hash = hash;
-    this.#at = home(hash, shard.size) * 2;
+    this.#at = homeSlot(hash, shard.size) * 2;
     return this.next();
   }
 
@@ -103,7 +103,7 @@ export class Table {
   remove(hash: number, id: number): boolean {
     const shard = this.#shardOf(hash);
     const { slots, size } = shard;
-    let hole = home(hash, size);
+    let hole = homeSlot(hash, size);
     while (slots[hole * 2 + 1] !== id) {
       if (slots[hole * 2 + 1] === 0) return false;
       if (++hole === size) hole = 0;
@@ -112,7 +112,7 @@ export class Table {
     for (;;) {
       if (++at === size) at = 0;
       if (slots[at * 2 + 1] === 0) break;
-      const from = home(slots[at * 2]!, size);
+      const from = homeSlot(slots[at * 2]!, size);
       // A pair may move back only if the search for it passes the empty slot.
       const isBetween = hole <= at ? hole < from && from <= at : hole < from || from <= at;
       if (isBetween) continue;
@@ -183,8 +183,8 @@ export class Table {
   }
 
   /**
-   * Returns false if the next hash bit is equal for nearly all pairs. This only happens with a bad hash function, or
-   * chosen keys.
+   * Splits a shard by its next hash bit. Returns false if that bit is equal for nearly all pairs. This only happens
+   * with a bad hash function, or chosen keys.
    */
   #split(shard: Shard): boolean {
     const shift = 31 - shard.depth;
@@ -220,12 +220,12 @@ function newShard(pool: IndexPool, size: number, depth: number): Shard {
 }
 
 /** The preferred slot for a hash: its product with `MULTIPLIER` in 32 bits, scaled to the number of slots. */
-function home(hash: number, size: number): number {
+function homeSlot(hash: number, size: number): number {
   return ((Math.imul(hash, MULTIPLIER) >>> 0) * size * 2 ** -32) | 0;
 }
 
 function insertSlot(slots: Uint32Array, size: number, hash: number, id: number): void {
-  let slot = home(hash, size);
+  let slot = homeSlot(hash, size);
   while (slots[slot * 2 + 1] !== 0) if (++slot === size) slot = 0;
   slots[slot * 2] = hash;
   slots[slot * 2 + 1] = id;

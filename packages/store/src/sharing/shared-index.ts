@@ -82,20 +82,20 @@ export class SharedIndex {
 
   /** Makes readers of this hash wait until the next `change`. Needed before a record is overwritten in place. */
   lock(hash: number): void {
-    this.#select(hash);
-    this.#begin();
+    this.#selectShard(hash);
+    this.#lockShard();
   }
 
   add(hash: number, segment: number, offset: number, revision: number, expiresAtMs: number): void {
-    this.#select(hash);
-    while (this.#words[this.#base + Head.slots]! >= MAX_USED && this.#split(hash)) this.#select(hash);
-    this.#begin();
+    this.#selectShard(hash);
+    while (this.#words[this.#base + Head.slots]! >= MAX_USED && this.#split(hash)) this.#selectShard(hash);
+    this.#lockShard();
     if (this.#words[this.#base + Head.slots]! >= MAX_FULL) this.#words[this.#base + Head.omitted]!++;
     else {
       const at = this.#allocateSlot(hash, segment, offset);
-      this.#setNumbers(at, revision, expiresAtMs);
+      this.#setRevisionAndExpiry(at, revision, expiresAtMs);
     }
-    this.#end();
+    this.#unlockShard();
   }
 
   /** Updates the position, revision and expiry time of an entry. Ends a `lock`. */
@@ -108,27 +108,27 @@ export class SharedIndex {
     revision?: number,
     expiresAtMs = 0,
   ): void {
-    this.#select(hash);
-    this.#begin();
+    this.#selectShard(hash);
+    this.#lockShard();
     const at = this.#find(hash, segment, offset);
     if (at !== -1) {
       this.#words[at + Slot.segment] = toSegment;
       this.#words[at + Slot.offset] = toOffset;
-      if (revision !== undefined) this.#setNumbers(at, revision, expiresAtMs);
+      if (revision !== undefined) this.#setRevisionAndExpiry(at, revision, expiresAtMs);
     }
-    this.#end();
+    this.#unlockShard();
   }
 
   remove(hash: number, segment: number, offset: number): void {
-    this.#select(hash);
-    this.#begin();
+    this.#selectShard(hash);
+    this.#lockShard();
     const at = this.#find(hash, segment, offset);
     if (at === -1) this.#words[this.#base + Head.omitted]!--;
-    else this.#clear(at);
-    this.#end();
+    else this.#clearSlot(at);
+    this.#unlockShard();
   }
 
-  #select(hash: number): void {
+  #selectShard(hash: number): void {
     const shard = this.directory[directoryIndex(hash)]!;
     this.#words = this.slabs[Math.floor(shard / SHARDS_PER_SLAB)]!;
     this.#base = (shard % SHARDS_PER_SLAB) * SHARD_WORDS;
@@ -138,14 +138,14 @@ export class SharedIndex {
    * Locks the current shard by making its sequence odd. An atomic store only orders the operations before it, so the
    * load is needed to keep later writes from being reordered ahead of it.
    */
-  #begin(): void {
+  #lockShard(): void {
     const at = this.#base + Head.sequence;
     const sequence = this.#words[at]!;
     if ((sequence & 1) === 0) Atomics.store(this.#words, at, sequence + 1);
     Atomics.load(this.#words, at);
   }
 
-  #end(): void {
+  #unlockShard(): void {
     const at = this.#base + Head.sequence;
     Atomics.store(this.#words, at, this.#words[at]! + 1);
   }
@@ -176,7 +176,7 @@ export class SharedIndex {
     return at;
   }
 
-  #setNumbers(at: number, revision: number, expiresAtMs: number): void {
+  #setRevisionAndExpiry(at: number, revision: number, expiresAtMs: number): void {
     const words = this.#words;
     if (revision >= MAX_NUMBER || expiresAtMs >= MAX_NUMBER) {
       words[at + Slot.high] = NO_NUMBERS;
@@ -190,7 +190,7 @@ export class SharedIndex {
   /**
    * Empties a slot. Moves later slots back if a search would no longer find them (Knuth, TAOCP 3, §6.4, algorithm R).
    */
-  #clear(at: number): void {
+  #clearSlot(at: number): void {
     const words = this.#words;
     const first = this.#base + HEAD_WORDS;
     let hole = (at - first) / SLOT_WORDS;
@@ -215,7 +215,7 @@ export class SharedIndex {
     if (depth === DIRECTORY_BITS) return false;
     const added = this.#addShard(depth + 1);
     this.#depths[shard] = depth + 1;
-    this.#begin();
+    this.#lockShard();
     const first = base + HEAD_WORDS;
     const slots = words.slice(first, first + SLOTS * SLOT_WORDS);
     words.fill(0, first, first + SLOTS * SLOT_WORDS);
@@ -238,7 +238,7 @@ export class SharedIndex {
       Atomics.store(this.directory, position, added);
     this.#words = words;
     this.#base = base;
-    this.#end();
+    this.#unlockShard();
     return true;
   }
 

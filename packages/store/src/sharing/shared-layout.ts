@@ -37,7 +37,8 @@ export const NO_NUMBERS = -1;
 /**
  * The words of the header, which exists as long as the `StoreSharing`: the number of the current index, log time as a
  * 64-bit float, a sequence that is odd while one operation changes several entries, and the clocks of `EvictionHistory`
- * as 64-bit floats.
+ * as 64-bit floats. `HEADER_INDEX` and `HEADER_SEQUENCE` index 32-bit words, and the others index floats, so they do
+ * not overlap.
  */
 export const HEADER_BYTES = 64;
 export const HEADER_INDEX = 0;
@@ -56,7 +57,9 @@ export function homeOf(hash: number): number {
   return hash & (SLOTS - 1);
 }
 
-/** The length is explicit, because access is slower through a view that tracks the length of a mapped buffer. */
+/**
+ * Creates the view of a slab. Its length is explicit, because a view that tracks a mapped buffer's length is slower.
+ */
 export function slabOf(buffer: ArrayBufferLike): Int32Array {
   return new Int32Array(buffer, 0, SHARDS_PER_SLAB * SHARD_WORDS);
 }

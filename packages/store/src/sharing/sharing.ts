@@ -85,7 +85,7 @@ export class StoreSharing implements IndexListener {
    */
   together<Result>(operation: () => Result): Result {
     Atomics.add(this.#words, HEADER_SEQUENCE, 1);
-    // As in `SharedIndex.#begin`.
+    // As in `SharedIndex.#lockShard`.
     Atomics.load(this.#words, HEADER_SEQUENCE);
     try {
       return operation();

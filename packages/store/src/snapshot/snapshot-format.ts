@@ -7,26 +7,26 @@ import type { EvictionPolicy } from '../options.js';
  * A snapshot is a sequence of frames. It can be divided into chunks at any position.
  *
  * ```
- * u32 length of the payload, at most MAX_PAYLOAD_BYTES
- * u8 kind
- * bytes payload
- * u32 CRC-32 of kind and payload
+ * u32    length of the payload, at most MAX_PAYLOAD_BYTES
+ * u8     kind
+ * bytes  payload
+ * u32    CRC-32 of kind and payload
  * ```
  *
  * The order is: one `header`, the entries in the order of their queues (small before main, oldest first), the ghosts
  * (oldest first), and `end` with the state hash, which verifies the restored state.
  *
  * ```
- * header u32 'dcst', u8 version, u8 policy, varint maxBytes, maxKeyBytes, maxValueBytes, nowMs,
- *         varint entries, varint number of the oldest ghost's place
- * entry u8 EntryBit, varint revision, [varint expiry], [varint flags], varint-length key,
- *         varint value length, and the value unless it comes in parts
- * part the next bytes of the value of the entry before, or of a large item
- * items the next items of the entry before, whose value only describes them: see `entry-parts.ts`. Each part begins a
- * frame
- * largeItem varint length of an item that follows in parts
- * ghost u32, u32
- * end text: the state hash
+ * header     u32 'dcst', u8 version, u8 policy, varint maxBytes, maxKeyBytes, maxValueBytes, nowMs,
+ *            varint entries, varint position of the oldest ghost
+ * entry      u8 EntryBit, varint revision, [varint expiry], [varint flags], varint-length key,
+ *            varint value length, and the value unless it comes in parts
+ * part       the next bytes of the previous entry's value, or of a large item
+ * items      the next items of the previous entry, whose value only describes them. Each part of a
+ *            collection (see `entry-parts.ts`) begins a new frame.
+ * largeItem  varint length of an item that follows in parts
+ * ghost      u32, u32
+ * end        text: the state hash
  * ```
  *
  * Append only: these numbers are the format. Another layout needs another version. A snapshot without collections has

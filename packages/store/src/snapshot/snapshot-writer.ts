@@ -63,59 +63,59 @@ export class SnapshotWriter implements StoreSnapshot {
   *#frames(): Generator<Uint8Array, void, undefined> {
     const writer = this.#writer;
     this.#writeHeader();
-    yield this.#frame(FrameKind.header);
+    yield this.#flushFrame(FrameKind.header);
     for (const queue of [Queue.small, Queue.main] as const) {
       for (let id = this.#view.entries.oldest[queue]; id !== 0; id = this.#view.entries.newer(id)) {
         const value = this.#writeEntry(id);
         if (this.#collection) {
-          yield this.#frame(FrameKind.entries);
+          yield this.#flushFrame(FrameKind.entries);
           for (const part of [this.#collection, this.#collection.times])
-            if (part?.items instanceof TreeItems) yield* this.#items(part.items);
+            if (part?.items instanceof TreeItems) yield* this.#itemFrames(part.items);
           continue;
         }
         if (value === undefined && writer.length < CHUNK_BYTES) continue;
-        yield this.#frame(FrameKind.entries);
+        yield this.#flushFrame(FrameKind.entries);
         if (value === undefined) continue;
         yield* partFrames(value);
       }
     }
-    if (writer.length > 0) yield this.#frame(FrameKind.entries);
+    if (writer.length > 0) yield this.#flushFrame(FrameKind.entries);
     const [from, to] = this.#view.ghostRange;
     for (let position = from; position < to; position++) {
       const [a, b] = this.#view.ghostAt(position);
       writer.u32(a).u32(b);
-      if (writer.length >= CHUNK_BYTES) yield this.#frame(FrameKind.ghosts);
+      if (writer.length >= CHUNK_BYTES) yield this.#flushFrame(FrameKind.ghosts);
     }
-    if (writer.length > 0) yield this.#frame(FrameKind.ghosts);
+    if (writer.length > 0) yield this.#flushFrame(FrameKind.ghosts);
     writer.text(this.#view.stateHash);
-    yield this.#frame(FrameKind.end);
+    yield this.#flushFrame(FrameKind.end);
   }
 
   /** The items of an entry, whose pages do not change while the view is open. */
-  *#items(items: TreeItems): Generator<Uint8Array, void, undefined> {
+  *#itemFrames(items: TreeItems): Generator<Uint8Array, void, undefined> {
     const { type } = items;
     const writer = this.#writer;
     const slice = Math.ceil(Math.min(MAX_SLICE_ITEMS, (CHUNK_BYTES * items.size) / items.bytes));
     for (let rank = 0; rank < items.size; rank += slice) {
       for (const item of items.range(rank, slice)) {
         if (item.member.length + item.value.length > MAX_WHOLE_VALUE_BYTES) {
-          if (writer.length > 0) yield this.#frame(FrameKind.items);
+          if (writer.length > 0) yield this.#flushFrame(FrameKind.items);
           writeItem(writer, type, item);
           const large = writer.copy();
           writer.reset();
           writer.varint(large.length);
-          yield this.#frame(FrameKind.largeItem);
+          yield this.#flushFrame(FrameKind.largeItem);
           yield* partFrames(large);
           continue;
         }
         writeItem(writer, type, item);
-        if (writer.length >= CHUNK_BYTES) yield this.#frame(FrameKind.items);
+        if (writer.length >= CHUNK_BYTES) yield this.#flushFrame(FrameKind.items);
       }
     }
-    if (writer.length > 0) yield this.#frame(FrameKind.items);
+    if (writer.length > 0) yield this.#flushFrame(FrameKind.items);
   }
 
-  #frame(kind: FrameKind): Uint8Array {
+  #flushFrame(kind: FrameKind): Uint8Array {
     const frame = encodeFrame(kind, this.#writer.finish());
     this.#writer.reset();
     return frame;
@@ -134,7 +134,7 @@ export class SnapshotWriter implements StoreSnapshot {
       .varint(ghostRange[0]);
   }
 
-  /** Returns the value if it is too large for the payload of its entry. */
+  /** Writes an entry. Returns its value if that is too large for the payload and must follow in parts. */
   #writeEntry(id: number): Uint8Array | undefined {
     const { entries, segments, hand, timeMs, collections } = this.#view;
     const record = new RecordView();
