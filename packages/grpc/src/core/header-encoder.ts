@@ -66,7 +66,13 @@ export class HeaderEncoder {
     const isCacheable = this.#smallestLimit === undefined;
     const last = status === 0 ? this.#lastTrailers : this.#lastResponse;
     const hasSameOthers = last?.others === others || (others.length === 0 && last?.others.length === 0);
-    if (isCacheable && hasSameOthers && last?.fixed === fixed && last.status === status && last.inserted === this.#inserted)
+    if (
+      isCacheable &&
+      hasSameOthers &&
+      last?.fixed === fixed &&
+      last.status === status &&
+      last.inserted === this.#inserted
+    )
       return last.bytes;
     const inserted = this.#inserted;
     const bytes = this.#encode(status, fixed, others);

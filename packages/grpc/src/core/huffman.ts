@@ -36,7 +36,8 @@ const shortCodes = new Uint16Array(256);
     firstCode[length] = code;
     firstSymbolIndex[length] = at;
     while (at < sortedSymbols.length && codeLengths[sortedSymbols[at]!] === length) {
-      if (length <= 8) shortCodes.fill(sortedSymbols[at]! * 16 + length, code << (8 - length), (code + 1) << (8 - length));
+      if (length <= 8)
+        shortCodes.fill(sortedSymbols[at]! * 16 + length, code << (8 - length), (code + 1) << (8 - length));
       code++;
       at++;
       codeCounts[length]!++;

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { encodeUnsigned, header, i32, encodeName, Section, encodeVector, withLengthPrefix } from '../encoding.js';
+import { encodeName, encodeUnsigned, encodeVector, header, i32, Section, withLengthPrefix } from '../encoding.js';
 import { layout } from '../layout.js';
-import { edits, hostImports, fastPaths } from './edits.js';
+import { edits, fastPaths, hostImports } from './edits.js';
 import { type Code, code, op, Reader } from './instructions.js';
 
 /** The SHA-256 of `liblua5.1.wasm` in wasmoon-lua5.1 1.18.10. */

@@ -50,7 +50,8 @@ export class JsonDecoder {
     this.#vm.spend(2);
     if (first === Char.quote) this.#parseString(L, 'value');
     else if (isDigit(first)) this.#parseNumber(L, 'value');
-    else if (first === Char.objectBegin || first === Char.arrayBegin) this.#parseTable(L, first === Char.objectBegin, depth);
+    else if (first === Char.objectBegin || first === Char.arrayBegin)
+      this.#parseTable(L, first === Char.objectBegin, depth);
     else if (this.#parseScalar(L, 'value') === undefined) this.#failUnexpected(L, 'value');
   }
 

@@ -10,7 +10,8 @@ export function msgpackLibrary(vm: Vm): Library {
   const packer = new Packer(vm);
   const unpacker = new Unpacker(vm);
   const longArgument = (L: State, index: number): number => Number(toLong(vm.c.luaL_checknumber(L, index)));
-  const offsetArgument = (L: State, index: number): number => (vm.c.lua_type(L, index) <= LuaType.nil ? 0 : longArgument(L, index));
+  const offsetArgument = (L: State, index: number): number =>
+    vm.c.lua_type(L, index) <= LuaType.nil ? 0 : longArgument(L, index);
   return library(vm, 'cmsgpack', {
     pack: (L) => packer.pack(L),
     unpack: (L) => unpacker.unpack(L, 0, 0),

@@ -80,10 +80,9 @@ export class RespRequestReader {
   /** The incomplete argument's length. If it is large, `#joined` holds it once it has fully arrived. */
   #wantedLength = 0;
   #joined: Uint8Array | undefined;
-  /**
-   * Whether the current command began at the start of `#bytes`. `#largeArgument` is its large argument in that chunk, if any.
-   */
+  /** Whether the current command began at the start of `#bytes`. */
   #startsChunk = false;
+  /** The current command's large argument within `#bytes`, if any. */
   #largeArgument: Uint8Array | undefined;
   /** Whether the next line is incomplete. */
   #waitsForLine = false;
@@ -200,7 +199,8 @@ export class RespRequestReader {
       this.#missingArguments--;
     }
     const args = this.#arguments;
-    if (this.#largeArgument && this.#startsChunk && this.#at === this.#bytes.length) this.#tieToChunk(this.#largeArgument);
+    if (this.#largeArgument && this.#startsChunk && this.#at === this.#bytes.length)
+      this.#tieToChunk(this.#largeArgument);
     this.#largeArgument = undefined;
     this.#arguments = noArguments;
     this.#count = 0;

@@ -1,7 +1,7 @@
 import {
+  applySimpleChange,
   type ChangedConfiguration,
   ConfChangeError,
-  applySimpleChange,
   enterJoint,
   leaveJoint,
 } from '#src/core/configuration.js';

@@ -150,7 +150,9 @@ class ResultBuilder {
       scoreKey.write(key);
       copyBytes(bytes, keyAt, key, SCORE_REST_BYTES, keyBytes);
       const value =
-        keyBytes <= MAX_MEMBER_BYTES ? noBytes : withMember(readMemberItem(cursor, CollectionType.sortedSet).member, noBytes);
+        keyBytes <= MAX_MEMBER_BYTES
+          ? noBytes
+          : withMember(readMemberItem(cursor, CollectionType.sortedSet).member, noBytes);
       builder.add(scoreKey.head, key, SCORE_REST_BYTES + keyBytes, value);
     }
     return builder.finish();
@@ -204,7 +206,11 @@ function* intersect(
   }
 }
 
-function* unite(sources: readonly Source[], result: ResultBuilder, aggregate: (a: number, b: number) => number): Steps<void> {
+function* unite(
+  sources: readonly Source[],
+  result: ResultBuilder,
+  aggregate: (a: number, b: number) => number,
+): Steps<void> {
   const heap = new Heap();
   for (const source of sources) if (!source.isDone) heap.push(source);
   for (let first = heap.pop(), count = 1; first; first = heap.pop(), count++) {
