@@ -80,7 +80,7 @@ test('the replies to a pipeline of subscriptions wait for one confirmation of th
   const confirmations: (() => void)[] = [];
   const confirm = (): Promise<void> => new Promise((resolve) => confirmations.push(resolve));
   Object.assign(node.server.relay, { confirm, links: { others: () => [2] } });
-  Object.assign(node.server, { remoteSubscribers: { feed: { sending: () => [] } } });
+  Object.assign(node.server, { remoteSubscribers: { feed: { sendInSteps: () => [] } } });
   const { send, replies } = node.connect();
   await send('SUBSCRIBE first', 'SUBSCRIBE second');
   await send('UNSUBSCRIBE first');

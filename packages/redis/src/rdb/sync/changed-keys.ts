@@ -17,7 +17,8 @@ export class ChangedKeys {
 
   add({ kind, key }: Change): void {
     if (this.#abortReason) return;
-    if (kind === 'clear' || kind === 'replaced') this.#abortReason = 'a database was flushed or replaced during the copy';
+    if (kind === 'clear' || kind === 'replaced')
+      this.#abortReason = 'a database was flushed or replaced during the copy';
     else {
       const { size } = this.#names;
       if (this.#names.add(nameOf(key)).size > size) this.#bytes += key.length + overheadBytes;
