@@ -53,7 +53,7 @@ test('both remedies of the error work for each of these classes', () =>
   run(`
     const plain = await createCache();
     for (const value of Object.values(instances)) {
-      const message = /; replace it with plain data, or convert this class in the option codec: see "Database rows"/;
+      const message = /; replace it with plain data, or convert this class with the codec option; see "Database rows"/;
       assert.throws(() => plain.set('k', { value }), { code: 'not-cloneable', message });
       const data = JSON.parse(JSON.stringify(value));
       assert.deepEqual(plain.set('k', data).get('k'), data);
