@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeTags as encodeMeta } from '@dcache/serf';
-import { type Announcement, announcementOf, encodeTags, encodeTagsWithinLimit } from './announcement.js';
+import { type Announcement, announcementOf, encodeTags, encodeTagsWithinLimit, logFieldsOf } from './announcement.js';
 
 const decode = (tags: Record<string, string>): Announcement => announcementOf({ tags: new Map(Object.entries(tags)) });
 
@@ -103,4 +103,10 @@ test('the tags of a fault fit into gossip beside the longest settings', () => {
   }
   const usual = { ...longest, zone: undefined, rpcAddr: '10.0.0.1:9200' };
   assert.deepEqual(encodeTagsWithinLimit(usual), { fitted: encodeTags(usual), omitted: [] });
+});
+
+test('a change is logged with stable field names and values', () => {
+  const fields = logFieldsOf({ isLeader: false, bootstrapPhase: 'searching', zone: 'a' });
+  assert.deepEqual(fields, { leads: false, founder: 'asks', zone: 'a' });
+  assert.deepEqual(logFieldsOf(undefined), {});
 });

@@ -221,3 +221,12 @@ export function announcementOf({ tags }: { readonly tags: Tags }): Announcement 
   decoded.set(tags, announcement);
   return announcement;
 }
+
+/** Returns the log fields for a change. `leads` and `founder` are named after their tags, as log queries expect. */
+export function logFieldsOf({ isLeader, bootstrapPhase, ...rest }: Partial<Announcement> = {}): object {
+  return {
+    ...rest,
+    ...(isLeader !== undefined && { leads: isLeader }),
+    ...(bootstrapPhase && { founder: phaseValues[bootstrapPhase] }),
+  };
+}
