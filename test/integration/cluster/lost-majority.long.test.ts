@@ -34,7 +34,10 @@ test('after two of three nodes have restarted, the cluster serves again, empty, 
       changes.some(({ kind }) => kind === 'compacted'),
       'the watch reports that it does not know all changes',
     );
-    assert.match(survivor.output, /a majority of the voters, restarted without data; acknowledged writes may be lost/);
+    assert.match(
+      survivor.output,
+      /a majority of the voters \(.+\) restarted without data; acknowledged writes may be lost/,
+    );
     assert.match((await http(survivor.rpcPort, 'GET', '/-/metrics')).text, /^dcache_renewals_total 1$/m);
     await cluster.converged();
   } finally {

@@ -34,11 +34,17 @@ export function checkTls(tls: TlsOptions): void {
     throw new ArgumentError('tls has only one of cert and key; set both or neither');
   // OpenSSL ignores unknown content in the list of authorities.
   if (ca !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(pemText(ca)))
-    throw new ArgumentError('tls.ca contains no certificate; it must be PEM, -----BEGIN CERTIFICATE-----');
+    throw new ArgumentError(
+      'tls.ca contains no certificate; it must be PEM text with a -----BEGIN CERTIFICATE----- line',
+    );
   if (cert !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(pemText(cert)))
-    throw new ArgumentError('tls.cert contains no certificate; it must be PEM, -----BEGIN CERTIFICATE-----');
+    throw new ArgumentError(
+      'tls.cert contains no certificate; it must be PEM text with a -----BEGIN CERTIFICATE----- line',
+    );
   if (key !== undefined && !/-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(pemText(key)))
-    throw new ArgumentError('tls.key contains no private key; it must be PEM, -----BEGIN PRIVATE KEY-----');
+    throw new ArgumentError(
+      'tls.key contains no private key; it must be PEM text with a -----BEGIN PRIVATE KEY----- line',
+    );
   tryContext('tls.ca', 'certificates in PEM format', { ca });
   tryContext('tls.cert', 'a certificate in PEM format', { cert });
   tryContext('tls.key', 'a private key in PEM format without a passphrase', { key });

@@ -290,7 +290,7 @@ function storeFamilies({ store, unevictableBytes = 0 }: NodeStats): Family[] {
     gauge('store_live_bytes', 'Logical size of all entries, which counts toward the memory limit.', store.liveBytes),
     gauge(
       'store_unevictable_bytes',
-      'Bytes that the eviction policy never frees. Writes fail when they reach the limit.',
+      'Bytes that cannot be evicted. Writes fail when this value reaches the memory limit.',
       unevictableBytes,
     ),
     gauge('store_max_bytes', 'The memory limit, in logical bytes.', store.maxBytes),
