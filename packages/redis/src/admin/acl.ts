@@ -24,7 +24,7 @@ const usersNotSupported = (): RespError =>
     )}`,
   );
 
-/** The commands that need write permission, with `|` before a subcommand. */
+/** Lists the commands that need write permission. Subcommands are written as `command|subcommand`. */
 function commandsNeedingWrite(table: Table): readonly string[] {
   return [...table.values()].flatMap((command) => {
     const names = typeof command.permission === 'function' ? [...(command.subcommands?.keys() ?? [])] : [''];

@@ -5,7 +5,7 @@ import { subcommandUsageError } from '../syntax/subcommands.js';
 import { describeClient, killClients, listClients, unblockClient } from './client-list.js';
 import { setCaching, setTracking, trackingInfo } from './tracking-commands.js';
 
-/** Limit for CLIENT PAUSE: a day, in milliseconds. */
+/** The longest allowed CLIENT PAUSE: one day. */
 const maxPauseMs = 86_400_000;
 
 /** The syntax of each CLIENT subcommand. */

@@ -1,6 +1,6 @@
 /**
- * The subcommands of CLIENT that concern other clients. The ids of clients are unique in the cluster. A node passes
- * such a command to the other nodes, and each runs it on its own clients.
+ * The CLIENT subcommands that act on other clients. Client IDs are unique across the cluster, so a node can forward
+ * such a command to the other nodes, each of which runs it on its own clients.
  */
 import type { NodeStatus } from '@dcache/protocol';
 import {
@@ -16,10 +16,10 @@ import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 
 type Node = Pick<NodeStatus, 'id' | 'rpcAddr'>;
 
-/** The field `waits-for` shows this many keys, and this many bytes of each. */
+/** The `waits-for` field shows at most this many keys, each truncated to `maxShownBytes`. */
 const maxShownKeys = 8;
 const maxShownBytes = 128;
-/** A node sends at most this much of its list to another node, in bytes: about 2,500 clients. */
+/** The page size for sending the client list to another node. A page holds about 2,500 clients. */
 const maxPageBytes = 1_000_000;
 /** Identifies a CLIENT query to other nodes. The query's second part is the client ID after which to resume. */
 const queryKind = 'client';
@@ -68,7 +68,7 @@ export function describeClient(client: RespClient, node: Node): string {
     multi: transaction ? transaction.queue.length : -1,
     watch: client.watched.size,
     qbuf: requests,
-    // Buffers have no unused part here, and arguments are views of `qbuf`.
+    // Our buffers have no spare capacity, and arguments are views into `qbuf`.
     'qbuf-free': 0,
     'argv-mem': 0,
     'multi-mem': queuedBytes,
@@ -116,7 +116,7 @@ function parseClientId(argument: Uint8Array): number | undefined {
   return id !== undefined && id > 0n ? Number(id) : undefined;
 }
 
-/** The ids of `CLIENT LIST ID id ...`. Undefined for the other forms. */
+/** Parses the IDs in `CLIENT LIST ID id ...`. Returns undefined for other forms of the command. */
 function parseListedIds(args: Arguments): ReadonlySet<number> | undefined {
   if (args.length <= 3 || word(args[2]) !== 'ID') return undefined;
   return new Set(
@@ -128,7 +128,7 @@ function parseListedIds(args: Arguments): ReadonlySet<number> | undefined {
   );
 }
 
-/** The clients of this node that `CLIENT LIST [TYPE type] [ID id ...]` selects, in the order of their ids. */
+/** Returns the local clients that match `CLIENT LIST [TYPE type] [ID id ...]`, in ID order. */
 function selectClients(args: Arguments, { clients }: RespServer): readonly RespClient[] {
   const all = [...clients.values()];
   if (args.length === 4 && word(args[2]) === 'TYPE') return all.filter(typeFilter(args[3]!));
@@ -203,7 +203,7 @@ function killFilter(option: string, value: Uint8Array, server: RespServer): (cli
   }
 }
 
-/** Disconnects the clients of this node that CLIENT KILL selects, and returns their number. */
+/** Disconnects the local clients that match a CLIENT KILL command, and returns how many there were. */
 function killLocal(args: Arguments, server: RespServer, self?: RespClient): number {
   const isOldForm = args.length === 3;
   let skipsMe = !isOldForm;

@@ -12,7 +12,7 @@ import { flagSet, hasKeys, keySpecsOf, keyUses } from '../syntax/key-specs.js';
 import { subcommandFlags } from '../syntax/subcommand-flags.js';
 import { hasArity } from '../syntax/subcommands.js';
 
-/** The categories of access control, in the order in which Redis returns them. */
+/** The ACL categories, in the order in which Redis returns them. */
 export const categories: readonly string[] = [
   '@keyspace',
   '@read',
@@ -36,7 +36,7 @@ export const categories: readonly string[] = [
   '@transaction',
   '@scripting',
 ];
-/** Groups whose category has another name. */
+/** Command groups whose ACL category has a different name. */
 const categoryOf: Readonly<Partial<Record<Group, string>>> = {
   generic: '@keyspace',
   'sorted-set': '@sortedset',
@@ -72,7 +72,7 @@ function describe(command: RespCommand): CommandDescription {
   const subcommands = [...command.subcommands].map(([subcommandName, { arity, syntax }]): CommandDescription => {
     const id = `${name}|${subcommandName}`;
     const details = { name: id, arity, syntax, summary, group, flags: subcommandFlags(name, subcommandName) };
-    // All subcommands of COMMAND have the categories of COMMAND.
+    // COMMAND's subcommands inherit its categories.
     const others = (name === 'command' && command.categories) || [];
     const found = categoriesOf({ ...details, categories: others });
     return { ...details, categories: found, keys: hasKeys(id) ? keys : undefined, subcommands: [] };
@@ -104,7 +104,7 @@ function docsReply({ name, summary, group, syntax, subcommands }: CommandDescrip
   return [name, details];
 }
 
-/** The commands of a category, which is named without its `@`. A command with subcommands is replaced by them. */
+/** Lists the commands in a category, given without its `@`. Subcommands are listed in place of their parent. */
 export function commandsIn(category: string, table: Table): readonly string[] {
   return [...table.values()]
     .map(describe)
@@ -134,7 +134,7 @@ function listCommands(args: Arguments, all: readonly CommandDescription[]): Resp
   }
 }
 
-/** The keys of a command with all of its arguments, and how it uses them. Throws Redis-compatible errors. */
+/** Extracts the keys and their access flags from a full command line. Throws Redis-compatible errors. */
 function keysOf(args: Arguments, all: Table): NonNullable<ReturnType<typeof keyUses>> {
   const command = args[0] && all.get(textOf(args[0]).toLowerCase());
   const subcommand = command?.subcommands?.get(textOf(args[1] ?? args[0]!).toLowerCase());

@@ -46,7 +46,7 @@ function currentSettings(server: RespServer): Readonly<Record<string, string>> {
   };
 }
 
-/** What a CONFIG SET changes in the cluster: the limits of the cache, and the stored settings. */
+/** The cluster-wide effect of a CONFIG SET: a change to the cache limits, a stored setting, or both. */
 interface Change {
   readonly limit?: Partial<Omit<ConfigureCommand, 'type'>>;
   readonly stored?: readonly [name: string, text: string];
@@ -80,7 +80,7 @@ const settingsWithFlags: ReadonlySet<string> = new Set(['notify-keyspace-events'
 /** How long CONFIG GET waits for a leader before replying with local values. */
 const catchUpMs = 250;
 
-/** Resolves when this node has applied all acknowledged changes of these settings. */
+/** Resolves once this node has applied all acknowledged setting changes. */
 function catchUp(server: RespServer): Promise<void> | undefined {
   return server.hasCache ? server.cache.readStore({ level: 'linearizable' }, () => {}) : undefined;
 }
@@ -135,7 +135,7 @@ export function runConfig(args: Arguments, client: RespClient): RespReply | Prom
   }
 }
 
-/** Changes all of the settings or none. */
+/** Implements CONFIG SET. Either all of the settings are changed, or none are. */
 async function setConfig(args: Arguments, { server }: RespClient): Promise<RespReply> {
   if (args.length % 2 !== 0) throw syntaxError();
   const pairs = Array.from({ length: args.length / 2 }, (_, at) => ({
@@ -153,7 +153,7 @@ async function setConfig(args: Arguments, { server }: RespClient): Promise<RespR
     try {
       if (seen.has(name)) throw new RespError('duplicate parameter');
       seen.add(name);
-      // Programs often set a value that is already set.
+      // Skip unchanged values, which applications often send.
       if (text === currentValues[name] && (server.engine || !settingsWithFlags.has(name))) return {};
       // The slow request log belongs to the node, not the engine.
       if (server.engine && name !== 'latency-monitor-threshold')
@@ -172,7 +172,7 @@ async function setConfig(args: Arguments, { server }: RespClient): Promise<RespR
   return ok;
 }
 
-/** The settings for `OBJECT ENCODING`, also by the names that they had before Redis 7.0. */
+/** Returns the `OBJECT ENCODING` settings under both their current names and their names from before Redis 7.0. */
 function limitsOf({ encodingLimits }: RespServer): Readonly<Record<string, string>> {
   const names = Object.entries(encodingLimits).flatMap(([name, limit]) => [
     [name, String(limit)],

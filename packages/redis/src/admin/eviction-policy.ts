@@ -1,4 +1,4 @@
-/** The eviction policies by their names in Redis. */
+/** Converts between dcache's eviction policies and Redis's policy names. */
 import { RespError } from '@dcache/protocol/commands';
 import { canBeFull, type EvictionPolicy } from '@dcache/store';
 import type { RespServer } from '../command/command.js';

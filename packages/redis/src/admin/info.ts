@@ -15,7 +15,7 @@ import { sentinelFields } from './sentinel-commands.js';
 
 type Fields = Readonly<Record<string, string | number>>;
 
-/** Sections that INFO returns only if they are named, or for `all` or `everything`. */
+/** Sections that INFO returns only if requested by name, or through `all` or `everything`. */
 const optionalSections: ReadonlySet<string> = new Set(['commandstats', 'latencystats']);
 const sentinelSections: ReadonlySet<string> = new Set(['Server', 'Clients', 'Stats', 'CPU', 'Sentinel']);
 
@@ -111,7 +111,7 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
       used_memory_scripts: scripts.bytes.texts,
       mem_fragmentation_ratio: ratio(rss, liveBytes),
       mem_fragmentation_bytes: rss - liveBytes,
-      // The store is the allocator of the entries.
+      // Report the store as the allocator, since it manages the entries' memory.
       allocator_allocated: liveBytes,
       allocator_active: allocatedBytes,
       allocator_resident: rss,

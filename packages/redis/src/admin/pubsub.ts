@@ -17,9 +17,9 @@ const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1');
 const switchBytes = bytesOf(switchChannel);
 /** The prefix of a query that asks the leader for all nodes' subscriptions. */
 const allNodes = bytesOf('all-nodes');
-/** Confirmations that are created in one step. */
+/** The number of confirmations to build per step. */
 const repliesPerStep = 5_000;
-/** The size of the names that PUBSUB handles in one step. */
+/** The number of bytes of channel names that PUBSUB processes per step. */
 const stepBytes = 524_288;
 
 /** The number of subscriptions in a reply. Redis counts shard subscriptions separately. */
@@ -145,10 +145,10 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
         client.hasPublished = true;
         return publisher.publishDirectly(message);
       };
-      // The count comes first, because a subscriber may unsubscribe as soon as it has the message.
+      // Count before sending, because a subscriber may unsubscribe as soon as it receives the message.
       return remoteSubscribers?.update()?.then(send) ?? send();
     },
-    // A script may run again, so its messages are sent only after the last run.
+    // A script may be retried, so its messages are sent only after the final run.
     runInScript: (args, { server, later }) => {
       const count = server.publisher.receivers(toMessage(args, 0));
       later(() => server.publisher.publishAsEffect(toMessage(args, server.cache.revision)), true);
@@ -242,7 +242,7 @@ async function runPubsub(args: Arguments, client: RespClient): Promise<RespReply
   const { relay, publisher } = server;
   if (!publisher.usesStream)
     return runAcrossTurns(toReply([handlePubsubQuery(server, query), ...(await relay.ask(query))]), client);
-  // Each node has the counts of all nodes, but only the leader has them before a subscriber gets its reply.
+  // Every node caches the cluster's counts, but only the leader is sure to have them before a SUBSCRIBE is confirmed.
   const leader = relay.stream!.remoteLeader;
   const forAll = [allNodes, ...query];
   const leaderReply = leader === undefined ? undefined : await relay.links!.ask(leader, forAll);

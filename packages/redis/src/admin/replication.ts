@@ -27,8 +27,8 @@ function replicationOf(caller: Caller, isAlwaysMaster: boolean): Replication {
 }
 
 /**
- * The reply to ROLE. Clients of Sentinel compare it with the role that they were told, so on the mixed port, a follower
- * is a replica.
+ * Builds the ROLE reply. Sentinel clients check it against the role that the Sentinel gave them, so a follower reports
+ * itself as a replica on the mixed port.
  */
 export function roleReply(caller: Caller): RespReply {
   if (roleOf(caller) === 'sentinel') return ['sentinel', [...caller.server.masters.names]];

@@ -14,7 +14,7 @@ import { memoryStats } from './memory-stats.js';
 /** Redis's placeholder for an unknown client address. Clients parse this field, so it must be well-formed. */
 const unknownClient = '?:0';
 
-/** Returns the slowest requests of the last ten minutes, of all protocols. */
+/** Implements SLOWLOG, which reports the slowest requests of the last ten minutes across all protocols. */
 function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
   const slowest = server.metrics.slow.slowest();
   switch (word(args[1])) {
@@ -34,7 +34,7 @@ function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespR
   }
 }
 
-/** WAIT: every acknowledged write is already on a majority, and there is no information about further nodes. */
+/** Implements WAIT. Every acknowledged write is already on a majority, and nothing is known about the other nodes. */
 function countReplicas([, wanted, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (integer(timeout) < 0n) throw new RespError('ERR timeout is negative');
   count(wanted);

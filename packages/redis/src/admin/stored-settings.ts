@@ -70,8 +70,8 @@ export function followSettings(server: RespServer): void {
 }
 
 /**
- * Resolves when the settings are in the log, and in effect on this node. A node with an engine has no log, and changes
- * only itself.
+ * Resolves once the settings are in the log and in effect on this node. A node that uses an engine has no log, so it
+ * applies them only locally.
  */
 export async function storeSettings(settings: Settings, server: RespServer): Promise<void> {
   if (settings.length === 0) return;

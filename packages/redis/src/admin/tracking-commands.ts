@@ -4,7 +4,7 @@ import type { Arguments, RespClient } from '../command/command.js';
 import { mayRedirect, type TrackingOptions } from '../shared/tracking.js';
 import { count, syntaxError, word } from '../syntax/arguments.js';
 
-/** Maximum number of prefixes of a client. Each is compared with all others. */
+/** Maximum number of prefixes per client. Each has to be checked against all the others. */
 const maxPrefixes = 1_000;
 const maxPrefixesBytes = 131_072;
 

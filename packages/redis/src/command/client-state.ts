@@ -3,7 +3,7 @@ import type { Check, RespError } from '@dcache/protocol';
 import type { SubscriptionKind } from '../shared/subscriptions.js';
 import type { ClientTracking } from '../shared/tracking.js';
 
-/** A command that waits for data, such as BLPOP. */
+/** A blocking command, such as BLPOP, that is waiting for data. */
 export interface Waiting {
   /** The awaited keys, including their database prefix. */
   readonly keys?: readonly Uint8Array[] | undefined;
@@ -15,8 +15,9 @@ export interface Waiting {
   /** Ends the wait as if it had timed out, or with an error. */
   unblock(error?: RespError): void;
   /**
-   * Ends the wait without a reply. The client has `disconnected`, it has closed its sending side (`end-of-input`), or
-   * the node is `closing` the connection. In the last case, the client still gets items that were taken for it.
+   * Ends the wait without a reply, because the client has `disconnected`, the client has half-closed the connection
+   * (`end-of-input`), or the node is `closing` it. In the last case, the client still receives any items that were
+   * already popped for it.
    */
   leave(reason: 'disconnected' | 'end-of-input' | 'closing'): void;
 }
@@ -30,19 +31,19 @@ export class ClientState {
   database = 0;
   lastCommand = '';
   readonly watched: TextMap<Check> = new TextMap();
-  /** CLIENT TRACKING; only `Tracking` sets it. */
+  /** The CLIENT TRACKING state. Only `Tracking` may set it. */
   tracking: ClientTracking | undefined;
-  /** The subscribed names of each kind. Only `Subscriptions` may change them. */
+  /** The client's subscriptions, by kind. Only `Subscriptions` may change them. */
   readonly subscriptions: Readonly<Record<SubscriptionKind, TextSet>> = {
     channel: new TextSet(),
     pattern: new TextSet(),
     shard: new TextSet(),
   };
-  /** The command that waits for data. Nothing else runs meanwhile. */
+  /** The command that is currently blocked. The client's later commands do not run until it finishes. */
   waiting: Waiting | undefined;
   /** Whether CLIENT PAUSE is delaying the client's next command. */
   isPaused = false;
-  /** The revision of the cache after the last write of this client. */
+  /** The cache revision after this client's last write. */
   revision = 0;
   /** Whether the client has published outside the leader's stream. If so, its next write waits for the other nodes. */
   hasPublished = false;
@@ -52,7 +53,7 @@ export class ClientState {
   isNoTouch = false;
   /** Whether the connection represents a single HTTP request, which never moves to another node. */
   isHttpRequest = false;
-  /** `CLIENT REPLY`. */
+  /** The reply mode, set by `CLIENT REPLY`. */
   replies: 'on' | 'off' | 'skip' | 'skip-next' = 'on';
 
   get isBlocked(): boolean {

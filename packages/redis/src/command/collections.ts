@@ -30,7 +30,7 @@ export function typeName(flags: number): string {
   return type === undefined ? 'string' : collectionNames[type];
 }
 
-/** The collection of a key. Undefined if the key is missing. Throws a `RespError` for a key of another type. */
+/** Returns a key's collection, or undefined if the key is missing. Throws a `RespError` if it has the wrong type. */
 export function collectionOf(
   { find }: Pick<Entries, 'find'>,
   key: Uint8Array,
@@ -48,7 +48,7 @@ export function collectionFinder(
   return (entries, key) => collectionOf(entries, key!, type);
 }
 
-/** Builds the log command that updates a collection. With `replaces`, the key's old value is deleted first. */
+/** Builds the log command that updates a collection. If `replaces` is set, the old value is deleted first. */
 export function collectionUpdate(
   key: Uint8Array,
   collection: CollectionType,
@@ -71,7 +71,7 @@ export function remove(members: readonly Uint8Array[]): ItemsOperation {
 
 type CutOptions = Partial<Pick<Cut, 'isReverse' | 'isOutside' | 'isReturned'>> & { readonly maxCount?: number };
 
-/** Removes the items of a range, and returns them with `isReturned`. */
+/** Builds an operation that removes a range of items. If `isReturned` is set, the reply includes them. */
 export function cut(range: ItemRange, options: CutOptions = {}): Cut {
   const { maxCount = Number.MAX_SAFE_INTEGER, isReverse = false, isOutside = false, isReturned = false } = options;
   return { type: ItemsOperationType.cut, range, most: maxCount, isReverse, isOutside, isReturned };

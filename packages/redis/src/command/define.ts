@@ -31,9 +31,9 @@ type DerivedField =
   | 'subcommands';
 type Declared<Command extends CommandSpec> = Omit<Command, DerivedField> &
   Partial<Pick<CommandSpec, 'arity' | 'keys' | 'keysAt' | 'group' | 'flags'>> & {
-    /** The name of the command in lower case, and its arguments: see `CommandSpec.syntax`. */
+    /** The lowercase command name, followed by its arguments. See `CommandSpec.syntax`. */
     readonly syntax: string;
-    /** The syntax of each subcommand, by its name in lower case. HELP is added. */
+    /** The syntax of each subcommand, keyed by lowercase name. HELP is added automatically. */
     readonly subcommands?: Readonly<Record<string, string>>;
   };
 
@@ -48,14 +48,14 @@ export type Definition =
   | (Declared<ChangeCommand> & { readonly change: ChangeCommand['run']; readonly permission?: PermissionResolver })
   | (Declared<SessionCommand> & { readonly session: SessionCommand['run'] } & Pick<SessionCommand, 'permission'>);
 
-/** Completes the definitions of a group. */
+/** Turns a group's definitions into commands by filling in the derived fields. */
 export function define(group: CommandSpec['group'], definitions: readonly Definition[]): readonly RespCommand[] {
   return definitions.map((definition) => withUniformShape(completeDefinition(group, definition)));
 }
 
 type Field = keyof ReadCommand | keyof WriteCommand | keyof ChangeCommand | keyof SessionCommand;
 
-/** Every field of every kind. */
+/** The fields of all command kinds. Only the keys matter: the type ensures that none is missing. */
 const allFields: Readonly<Record<Field, 0>> = {
   name: 0,
   kind: 0,

@@ -1,9 +1,9 @@
 import type { Arguments } from './command.js';
 
-/** Number of keys between two checks of the time. */
+/** The number of keys to process before yielding, so that the caller can check its time slice. */
 const stepKeys = 256;
 
-/** Calls `run` for each argument after the name of the command, and yields regularly. */
+/** Calls `run` for each argument after the command name, yielding periodically. */
 export function* forEachKey(args: Arguments, run: (key: Uint8Array) => void): Generator<undefined, void> {
   // Avoid `slice`: copying a million arguments would take as long as several steps.
   for (let at = 1; at < args.length; at++) {

@@ -1,9 +1,12 @@
 import type { JobRequest, JobStep, RemoteJob } from '@dcache/protocol/commands';
 
-/** Consecutive commands of one connection that the leader runs, because at least one of them reads before it writes. */
+/**
+ * Consecutive commands from one connection that must run on the leader, because at least one of them reads before it
+ * writes.
+ */
 export interface LeaderTask extends RemoteJob {
   readonly steps: readonly TrackedStep[];
-  /** Reserves memory for the replies, in bytes. Returns false if there is too little. */
+  /** Reserves memory for the replies. Returns false if not enough is available. */
   readonly fits: (bytes: number) => boolean;
   readonly stop?: TaskStop | undefined;
   /** Set for a task from another node: its request, and its index in that request. */
@@ -11,7 +14,7 @@ export interface LeaderTask extends RemoteJob {
 }
 
 export interface TrackedStep extends JobStep {
-  /** Set if the client tracks the keys that this step reads. */
+  /** Records the keys that this step reads. Set only if the client uses CLIENT TRACKING. */
   readonly remember?: ((names: readonly string[]) => void) | undefined;
 }
 

@@ -11,7 +11,7 @@ export function requiredPermission({ permission }: RespCommand, args: Arguments)
   return typeof permission === 'function' ? permission(args) : permission;
 }
 
-/** The name of a command in an error. As in Redis, it contains the subcommand if the permission depends on it. */
+/** The command name for error messages. As in Redis, it includes the subcommand if the permission depends on it. */
 export function nameInError({ name, permission }: RespCommand, args: Arguments): string {
   return typeof permission === 'function' ? `${name}|${textOf(args[1] ?? new Uint8Array()).toLowerCase()}` : name;
 }

@@ -22,7 +22,7 @@ function checkCount(command: RespCommand, args: Arguments): void {
     return;
   const [noun, counted] =
     command.kind === 'session' ? ['arguments', args.slice(1)] : ['keys', keysIn(command, args) ?? []];
-  // Each stream has a second argument, its id.
+  // XREAD takes two arguments per stream: the key and an ID.
   const limit = command.name === 'xread' ? maxCount / 2 : maxCount;
   if (counted.length > limit)
     throw new RespError(
@@ -43,8 +43,8 @@ export function needsCluster(command: RespCommand): boolean {
 export const isPublish = ({ name }: RespCommand): boolean => name === 'publish' || name === 'spublish';
 
 /**
- * Throws if an isolated node must reject the command. If the node only has no leader, most commands pass: they wait for
- * a leader or read at the `local` level.
+ * Throws if an isolated node must reject the command. If the node is merely leaderless, most commands are allowed: they
+ * wait for a leader or read at the `local` consistency level.
  */
 function checkAvailable(command: RespCommand, { server, transaction }: RespClient): void {
   if (isPublish(command) && !transaction && isEmbeddedStandby(server)) return;
@@ -58,7 +58,7 @@ function checkAvailable(command: RespCommand, { server, transaction }: RespClien
 
 /**
  * Checks whether this client may run the command now, and returns the command. Every command is checked here before it
- * runs or is queued, on this node and on an engine. Throws a `RespError`.
+ * runs or is queued, even if an engine will run it. Throws a `RespError`.
  */
 export function admitCommand(command: RespCommand | undefined, args: Arguments, client: RespClient): RespCommand {
   const { access } = client;

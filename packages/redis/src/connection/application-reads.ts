@@ -25,7 +25,7 @@ const supportedCommands = new Set(
   ].flatMap((line) => line.split(' ')),
 );
 
-/** A read that can run in the thread of an application. */
+/** A read that can run directly on the application's thread. */
 export class ApplicationRead {
   readonly name: string;
   readonly hasOneKey: boolean;

@@ -39,7 +39,7 @@ export interface StarterHost {
   readonly refusal: () => ReturnType<FailedPipeline['refusalAt']>;
   readonly extendFailure: () => void;
   readonly failPipeline: () => void;
-  /** Lets the connection continue at the end of this turn. */
+  /** Schedules the connection to resume at the end of this event loop turn. */
   readonly schedule: () => void;
   readonly destroy: () => void;
 }
@@ -91,14 +91,14 @@ export class CommandStarter {
     return hasStarted;
   }
 
-  /** Commands that start or end together share one reading of the clocks. Call this when time may have passed. */
+  /** Discards the clock reading shared by commands that start or end together. Call when time may have passed. */
   resetClockReading(): void {
     this.#clockReading = undefined;
     if (this.#endMs !== 0) this.#earlierEndMs = this.#endMs;
     this.#endMs = 0;
   }
 
-  /** Returns the memory for the reply to the command that runs outside of the steps. */
+  /** Returns the reply memory reservation for the command that is running outside the step queue. */
   openReplyMemory(): ReplyReservation {
     const slot = this.#running;
     const memory = slot?.replyMemory ?? this.#host.memory.openReplyMemory();

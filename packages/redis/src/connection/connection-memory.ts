@@ -4,7 +4,7 @@ import { RespError } from '@dcache/protocol/commands';
 import type { ReplyReservation, Resources } from '../node/resources.js';
 import { UnreadReplies } from './unread-replies.js';
 
-/** Memory that is reserved at a time for an incomplete command, in bytes. */
+/** Memory for an incomplete command is reserved in increments of at least this size. */
 const minReservationBytes = 65_536;
 
 const stalledError = withoutStack(

@@ -8,7 +8,7 @@ import { ReplyQueue, type Slot } from './reply-queue.js';
 
 /** The server reads no further commands while a client has this many bytes of unread replies. */
 const maxUnreadBytes = 1_048_576;
-/** A client with more bytes of unread messages is disconnected. */
+/** A client is disconnected once its unread messages exceed this size. */
 const maxPushedBytes = hostLimits().queues.subscriberBytes;
 /** Maximum input to discard after the last reply, while the client has not yet noticed the close. */
 const maxDroppedBytes = 1_048_576;
@@ -45,7 +45,7 @@ export class ConnectionOutput {
     return this.sender.waitingBytes + this.writer.length;
   }
 
-  /** Whether the client keeps up with its replies. */
+  /** Whether the client is reading its replies fast enough. */
   get isKeepingUp(): boolean {
     return this.unreadBytes < maxUnreadBytes;
   }

@@ -31,7 +31,7 @@ function messageStep(command: SessionCommand, args: Arguments, owner: StepOwner)
   return step;
 }
 
-/** Whether a command of a failed pipeline must not run. */
+/** Whether to reject a command because an earlier command in its pipeline failed. */
 function isRefused(command: RespCommand, args: Arguments, client: RespClient, refusal: Refusal): boolean {
   if (isWriting(command, args, client)) return true;
   const reads = command.kind !== 'session' || command.name === 'watch';

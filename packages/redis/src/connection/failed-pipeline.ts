@@ -1,17 +1,17 @@
 /** If fewer bytes than this arrive in one event loop turn, the pipeline is assumed to have ended. */
 const streamingBytes = 8_192;
 
-/** What a failed pipeline needs to know of its connection. */
+/** The connection state that `FailedPipeline` depends on. */
 export interface PipelineInput {
-  /** All bytes that have arrived. */
+  /** The total number of bytes received. */
   readonly receivedBytes: number;
-  /** Whether the connection reads no more input for now. */
+  /** Whether the connection has paused reading. */
   readonly isPaused: boolean;
-  /** Whether an error waits for the reply to an earlier command. */
+  /** Whether an error is queued behind an earlier command's reply. */
   readonly hasHeldError: boolean;
 }
 
-/** Which commands of a connection are refused at a position of its input. */
+/** Which commands are rejected at a given position in the connection's input. */
 export type Refusal = 'none' | 'writes' | 'all';
 
 /**
@@ -27,16 +27,16 @@ export type Refusal = 'none' | 'writes' | 'all';
 export class FailedPipeline {
   readonly #input: () => PipelineInput;
   readonly #onEnd: () => void;
-  /** Commands that end at or before this position of the input are refused. Infinite while the pipeline is open. */
+  /** Commands that end at or before this input position are rejected. Infinite while the pipeline is open. */
   #untilBytes = 0;
   /** Reads that end at or before this position may run. Invariant: at most `#untilBytes`. */
   #readsUntilBytes = 0;
-  /** The errors may be in the output buffer of the connection. */
+  /** Whether the errors may still be in the connection's output buffer. */
   #mayBeBuffered = false;
   /** Whether replies are held back while `poll` checks for more input. */
   isWaiting = false;
 
-  /** `onEnd` is called when the replies need not wait any more. */
+  /** `onEnd` is called when replies no longer need to be held back. */
   constructor(input: () => PipelineInput, onEnd: () => void) {
     this.#input = input;
     this.#onEnd = onEnd;

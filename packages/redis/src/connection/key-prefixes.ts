@@ -3,7 +3,7 @@ import { ifValid } from '../syntax/arguments.js';
 import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
 import { forEachKey } from '../syntax/key-places.js';
 
-/** Keys that get their prefix in one turn of the event loop. */
+/** The number of keys to prefix per event loop turn. */
 export const stepKeys = 20_000;
 
 /** Adds database prefixes like `withStoredKeys`, but spreads the work over several event loop turns. */

@@ -38,13 +38,13 @@ export function saveConnection(socket: Socket, old: RespClient, input: PendingIn
     client.writer.version = version;
     client.grant(access, authorization);
     for (const { key } of watched.values()) client.watched.set(nameOf(key), { key, condition: alwaysChanged });
-    // ioredis sends a script once for each connection, and does not repeat it after NOSCRIPT in a pipeline.
+    // ioredis sends each script only once per connection, and does not resend it after NOSCRIPT in a pipeline.
     client.server.scripts.cache.moveFrom(scripts);
     return input;
   });
 }
 
-/** Gives `client` the state that this socket had on the last node. Returns undefined for a new connection. */
+/** Restores the state that this socket's client had on the previous node. Returns undefined for a new connection. */
 export function restoreConnection(socket: Socket, client: RespClient): PendingInput | undefined {
   const restore = restorers.get(socket);
   restorers.delete(socket);

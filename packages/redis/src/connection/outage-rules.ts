@@ -12,7 +12,7 @@ import type { Slot } from './reply-queue.js';
  * unanswered commands, though without its WATCH (docs/design/failover.md#what-clients-see).
  */
 
-/** Whether a command that needs the cluster waits before its admission. */
+/** Whether commands that need the cluster must be held until an election or failover completes. */
 export function waitsForService({ server, isHttpRequest }: RespClient): boolean {
   const { kind } = server.isolation.availability;
   return kind === 'electing' || (kind === 'failing-over' && !isHttpRequest && server.holdsCommands?.() === true);
@@ -29,7 +29,7 @@ export function isTransientError(error: RespError, { outage, isolation }: RespSe
 /** Whether the client can resend these commands without applying a write twice. The first command has failed. */
 export function mayBeRepeated(unanswered: readonly Slot[], hasRunningSteps: boolean): boolean {
   const writes = (slot: Slot): boolean => (slot instanceof Step ? mayWrite(slot) : slot.reply instanceof OutageError);
-  // No write overtakes one that has failed.
+  // If the failed command is a write, later writes cannot run, because they must not overtake it.
   const mayStillRun = hasRunningSteps && !writes(unanswered[0]!);
   const hasNoEffect = ({ isDone, reply }: Slot): boolean =>
     isDone ? reply instanceof OutageError && !(reply instanceof UnknownOutcomeError) : !mayStillRun;

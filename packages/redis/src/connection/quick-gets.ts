@@ -5,16 +5,16 @@ import type { RespCache } from '../node/cache.js';
 import { beginsWithGet, replyBufferBytes } from '../shared/get-fast-path.js';
 import { maxAheadBytes } from './unread-replies.js';
 
-/** What `QuickGets` needs of its connection. */
+/** What `QuickGets` needs from its connection. The "general path" is the connection's normal command processing. */
 export interface QuickConnection {
   readonly client: RespClient;
   /** Whether no command, reply or message is pending. */
   readonly isIdle: boolean;
-  /** The size of the last reply of the general path. */
+  /** The size of the last reply sent through the general path. */
   readonly lastReplyBytes: number;
   /** Sends replies immediately. The connection must be idle. */
   send(replies: Uint8Array): void;
-  /** Gives received bytes to the general path, which reads them in a later turn. */
+  /** Hands received bytes back to the general path, which parses them in a later turn. */
   giveBack(bytes: Uint8Array): void;
 }
 
@@ -29,7 +29,7 @@ export class QuickGets {
     this.#connection = connection;
   }
 
-  /** Whether a GET waits for the read barrier. */
+  /** Whether a GET is waiting for the read barrier. */
   get isReading(): boolean {
     return this.#heldBytes > 0;
   }
@@ -111,7 +111,7 @@ export class QuickGets {
   }
 }
 
-/** Whether the state of the connection does not affect simple commands. */
+/** Whether the connection is free of any state that would affect simple commands. */
 export function isPlain(client: RespClient): boolean {
   const { access, database, isSubscribed, replies, server, tracking, transaction, writer } = client;
   return (

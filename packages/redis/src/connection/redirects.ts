@@ -1,6 +1,6 @@
 /*
- * Sends the clients of the Redis Cluster port to the leader while this node drains. Some libraries, such as go-redis,
- * reload the topology after `MOVED`, but not after a refused connection.
+ * Redirects Redis Cluster clients to the leader while this node is draining. Some libraries, such as go-redis, reload
+ * the topology after `MOVED`, but not after a refused connection.
  */
 
 import { RespError, slotOf } from '@dcache/protocol/commands';
@@ -48,8 +48,9 @@ function targetOf(client: RespClient): string | undefined {
 }
 
 /**
- * Of the libraries that send their name, only go-redis is known to follow `MOVED` for all requests. In ioredis and
- * node-redis, it fails transactions and pipelines. Older versions of ioredis send no name, but begin with INFO.
+ * Whether the client's library can safely be redirected. Of the libraries that identify themselves, only go-redis is
+ * known to follow `MOVED` for all requests. In ioredis and node-redis, `MOVED` fails transactions and pipelines. Older
+ * ioredis versions send no name, but can be recognized because they start with INFO.
  */
 function needsRedirect({ libraryName, hasSentInfo }: RespClient): boolean {
   return libraryName ? libraryName.startsWith('go-redis') : !hasSentInfo;

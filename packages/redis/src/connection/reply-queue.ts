@@ -15,9 +15,9 @@ import type { ReplyReservation } from '../node/resources.js';
 export interface Slot {
   reply: RespReply | undefined;
   isDone: boolean;
-  /** CLIENT REPLY suppresses the reply, but not messages. */
+  /** Whether CLIENT REPLY suppresses this reply. Pushed messages are never suppressed. */
   isSilent: boolean;
-  /** The size of a message that waits for the replies before it. */
+  /** The message size, if this slot holds a pushed message that is queued behind earlier replies. */
   readonly pushedBytes?: number;
   /** Set for the reply to MULTI. */
   opensTransaction?: boolean;
@@ -28,7 +28,7 @@ export interface Slot {
 /** `unanswered` returns the error's slot and all later slots. */
 type OnError = (error: RespError, unanswered: () => readonly Slot[]) => boolean;
 
-/** The expected size of the first reply, in bytes. */
+/** The initial estimate of the reply size, used until a reply has been measured. */
 const firstReplyBytes = 131_072;
 
 /** Buffers a connection's replies so that they are written in command order. */
@@ -36,13 +36,13 @@ export class ReplyQueue {
   readonly #writer: RespReplyWriter;
   readonly #onError: OnError;
   readonly #slots: Slot[] = [];
-  /** The messages that wait for replies before them, in bytes. */
+  /** The total size of the pushed messages that are queued behind earlier replies. */
   pushedBytes = 0;
   /** The expected size of a reply, based on the largest recent ones, in bytes. */
   replyBytes: number = firstReplyBytes;
   /** Size of the most recent reply, or 0 before the first. */
   lastBytes = 0;
-  /** No further reply is written. */
+  /** Once set, no more replies are written. */
   isAbandoned = false;
   /**
    * The number of MULTI and QUEUED replies held back until the next reply. They are sent or dropped together with it,
@@ -64,12 +64,12 @@ export class ReplyQueue {
     return this.#slots.at(-1);
   }
 
-  /** Whether an error is in the queue. After `write`, it waits for the reply to an earlier command. */
+  /** Whether the queue contains an error. Any error left after `write` is waiting for an earlier command's reply. */
   get hasError(): boolean {
     return this.#slots.some(({ isDone, reply }) => isDone && reply instanceof RespError);
   }
 
-  /** The expected memory of all replies in the queue, in bytes. */
+  /** The estimated total size of the queued replies. */
   get expectedBytes(): number {
     return this.#slots.length * this.replyBytes;
   }
@@ -145,7 +145,7 @@ export class ReplyQueue {
   }
 }
 
-/** Confirmations of subscriptions count as messages. */
+/** Whether a reply is a pushed message. Subscription confirmations count as messages. */
 function isMessage(reply: RespReply): boolean {
   return reply instanceof RespPush || (reply instanceof RespReplies && reply.all.every(isMessage));
 }

@@ -2,16 +2,13 @@ import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { requiredPermission } from '../command/permissions.js';
 import { hasArity } from '../syntax/subcommands.js';
 
-/**
- * Whether a command runs although its client has disconnected. Its reply is not needed, but other clients see its
- * effect.
- */
+/** Whether a command should run even if its client has disconnected, because other clients can see its effects. */
 export function runsAfterDisconnect(command: RespCommand, { transaction }: RespClient): boolean {
   if (command.kind === 'session') return command.outlivesClient ?? false;
   return transaction !== undefined || command.kind !== 'read';
 }
 
-/** Time for which the scripts of a client still start after it has disconnected, in milliseconds. */
+/** How long after a client disconnects its pipelined scripts may still start. */
 const lateScriptsMs = 1_000;
 
 /**
@@ -33,7 +30,7 @@ export function isPaused(command: RespCommand, args: Arguments, client: RespClie
   return pause.holdsAll || isWriting(command, args, client);
 }
 
-/** Whether other clients can see an effect of a command. */
+/** Whether a command has effects that other clients can see. */
 export function isWriting(command: RespCommand, args: Arguments, { server, transaction }: RespClient): boolean {
   const isWrite = (candidate: RespCommand, given: Arguments): boolean =>
     candidate.kind === 'write' || (candidate.kind === 'change' && !candidate.declaresNoWrites?.(given, server));

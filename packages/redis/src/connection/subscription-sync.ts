@@ -6,7 +6,7 @@ import { isEmbeddedStandby } from './outage-rules.js';
 /** What `SubscriptionSync` needs from its connection. */
 export interface SyncedConnection {
   readonly client: RespClient;
-  /** The number of bytes that have arrived, and how many of them belong to later commands than the current one. */
+  /** Returns the total number of bytes received, and how many of them come after the current command. */
   readonly input: () => { readonly receivedBytes: number; readonly heldBytes: number };
   /** Called when a wait ends. */
   readonly resume: () => void;
@@ -24,7 +24,7 @@ export class SubscriptionSync {
   /** Input up to this position is covered by a completed barrier. */
   #syncedBytes = 0;
   #isCatchingUp = false;
-  /** The input up to this byte has run. */
+  /** All commands up to this input position have run. */
   #ranBytes = 0;
   /** Each hold delays new messages until the input up to position `bytes` has run. */
   readonly #holds: { readonly bytes: number; readonly release: () => void }[] = [];
@@ -62,7 +62,7 @@ export class SubscriptionSync {
     return false;
   }
 
-  /** Input that arrives during a wait is not parsed yet, and may contain further subscriptions. */
+  /** Call when input arrives. During a wait it is not parsed yet, so it may contain further subscriptions. */
   noteInput(): void {
     if (!this.#isCatchingUp && !this.isAnnouncing) return;
     const { client, input } = this.#connection;
@@ -78,7 +78,7 @@ export class SubscriptionSync {
     while (this.#holds[0] && (!waits || this.#holds[0].bytes <= this.#ranBytes)) this.#holds.shift()!.release();
   }
 
-  /** After a change of the subscriptions, holds the replies until a `PUBLISH` on any node would count them. */
+  /** After a subscription change, holds the replies until a `PUBLISH` on any node would reflect the change. */
   announce(): void {
     const { client, resume, destroy } = this.#connection;
     if (!client.hasChangedSubscriptions || this.isAnnouncing) return;

@@ -69,5 +69,5 @@ export const definitions: readonly RespCommand[] = [
   ...define('server', [defineCommandInfo(() => commands), aclCommand(() => commands)]),
 ];
 
-/** Every command, by its name in lower case. An engine can have more subcommands. */
+/** All commands, keyed by lowercase name. An engine may support additional subcommands. */
 export const commands: CommandTable<RespCommand> = new CommandTable(definitions);

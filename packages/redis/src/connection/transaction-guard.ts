@@ -5,8 +5,8 @@ import type { ReplyQueue } from './reply-queue.js';
 const maxChecks = 2;
 
 /**
- * Keeps a connection open while its client relies on a WATCH or MULTI. ioredis restores neither on a new connection,
- * and reports no error: the transaction would overwrite the write of another client, or run as single commands.
+ * Keeps a connection open while its client relies on a WATCH or MULTI. ioredis silently loses both when it reconnects,
+ * so the transaction would overwrite another client's write, or run as separate commands.
  */
 export class TransactionGuard {
   /** Whether the client relies on a WATCH or MULTI. Stays true until the reply to EXEC has been sent. */

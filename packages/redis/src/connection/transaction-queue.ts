@@ -4,9 +4,9 @@ import type { Queued, RespClient, RespCommand, RespServer, Transaction } from '.
 import { toError } from '../syntax/errors.js';
 import { selectedBy } from '../types/databases.js';
 
-/** Limit for the commands between MULTI and EXEC, in bytes. */
+/** The maximum total size of the commands between MULTI and EXEC. */
 const maxQueuedBytes = hostLimits().request.transactionBytes;
-/** The approximate memory of an argument in addition to its bytes. */
+/** The estimated memory overhead per argument. */
 const argumentOverheadBytes = 160;
 
 /** Queues a command for EXEC. If it is not allowed, marks the transaction as failed and throws a `RespError`. */

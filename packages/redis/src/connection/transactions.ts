@@ -20,7 +20,7 @@ import { failureOf, toError } from '../syntax/errors.js';
 import { notifyMonitors } from '../types/databases.js';
 import { runOnEngine } from './engine-replies.js';
 
-/** Maximum number of keys that a client watches. EXEC checks all of them in one turn. */
+/** The maximum number of keys that a client may watch. EXEC checks them all in one event loop turn. */
 const maxWatched = 10_000;
 
 /** Replies up to this size take no more memory than their commands. */
@@ -45,7 +45,7 @@ function sessionRunner(client: RespClient): (command: SessionCommand, args: Argu
     try {
       reply = await command.run(args, client);
     } catch (error) {
-      // The other commands have run, so the transaction cannot fail any more.
+      // The other commands have already run, so the transaction as a whole can no longer fail.
       return toDcacheError(error).code === 'too-large' ? toError(error) : failureOf(error);
     }
     const bytes = bytesOf(reply);
@@ -64,7 +64,7 @@ export function canQueueExec({ transaction, server }: RespClient): boolean {
   return transaction.queue.every(({ command, args }) => command.kind !== 'session' || isForLeader(command, args));
 }
 
-/** Ends the transaction of a client, and returns its step. */
+/** Takes the client's queued transaction, and returns a step that runs it. */
 export function transactionStep(command: RespCommand, owner: StepOwner): Step {
   const { client } = owner;
   const step = new Step(owner, command, [], client.database, client.server.tracking.reader(client));
@@ -82,7 +82,7 @@ function takeTransaction(client: RespClient): [queue: readonly Queued[], checks:
   return [transaction.queue, checks];
 }
 
-/** Runs the commands that use entries as one step, and then the session commands. */
+/** Runs a transaction's data commands as one step, followed by its session commands. */
 async function exec(args: Arguments, client: RespClient): Promise<RespReply> {
   const { server } = client;
   if (server.engine) return execOnEngine(server.engine, ...takeTransaction(client), client);
@@ -194,7 +194,7 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
       for (const [at, key] of keys.entries()) {
         const revision = revisions[at]!;
         const type = revision === 0 ? ConditionType.absent : ConditionType.revision;
-        // The first WATCH of a key counts.
+        // If a key is watched more than once, keep the revision from the first WATCH.
         if (!client.watched.has(nameOf(key)))
           client.watched.set(nameOf(key), { key: new Uint8Array(key), condition: { type, revision } });
       }

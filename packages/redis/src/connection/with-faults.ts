@@ -4,7 +4,7 @@ import { runStep } from '../execution/run-step.js';
 import type { Step, StepOwner } from '../execution/step.js';
 import { failTransaction } from './transaction-queue.js';
 
-/** Runs a command with the faults that a test has asked for. `dispatch` admits it. */
+/** Runs a command through `dispatch`, injecting any faults that a test has configured. */
 export function runWithFaults(
   faults: RespFaults,
   command: RespCommand | undefined,

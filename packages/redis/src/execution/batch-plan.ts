@@ -6,11 +6,11 @@ import { estimateReplyBytes } from './reads.js';
 import { mayNeedTask, type Step } from './step.js';
 import { canAlwaysEvict, maxReadBytes, writeCount } from './write-batch.js';
 
-/** Limit for the arguments of steps that share a batch or a task, in bytes. */
+/** The maximum total argument size of the steps in one batch or task. */
 export const maxGroupBytes = 262_144;
 /** Limits a batch's reply. Sessions store at most 64 KiB for retries, so a leader failure could lose a larger reply. */
 const maxStoredReplyBytes = 49_152;
-/** The size of the result of a write without its value. */
+/** The size of a write's result, excluding any returned value. */
 const resultBytes = 32;
 /** A key with a shorter TTL than this may expire before the next log entry. */
 const minTtlMs = 1_000;
@@ -37,11 +37,11 @@ export class BatchPlan {
   #isTask = false;
   /** Whether a step must be atomic. A batch guarantees that only if it has a single step. */
   #needsOwnBatch = false;
-  /** No further step may follow. */
+  /** Once set, the plan accepts no more steps. */
   #isClosed = false;
   /** Whether a write made a value's size unpredictable, so that no read may follow. */
   #hasUnpredictableSize = false;
-  /** The sizes of the arguments, of the replies to reads, and of the results of writes. */
+  /** The total sizes of the arguments, the read replies and the write results, respectively. */
   #bytes = 0;
   #readBytes = 0;
   #resultBytes = 0;
@@ -154,7 +154,7 @@ function addsItems(write: Command): boolean {
   return type === ItemsOperationType.put || type === ItemsOperationType.insert;
 }
 
-/** Whether a write only sets a time to live, and leaves the leader time to serve waiting clients. */
+/** Whether a write only sets a TTL that is long enough for the leader to serve blocked clients first. */
 function expiresLater(write: Command, nowMs: number): boolean {
   if (write.type !== CommandType.update || write.update.type !== UpdateType.expire) return false;
   const { type, ms } = write.update.expiry;

@@ -42,7 +42,7 @@ export class GuestTasks {
 
   /** Handles a task request. A request without tasks cancels the original. Throws a `BytesError` if it is malformed. */
   receive(payload: Uint8Array, sendResults: SendResults, from: number): void {
-    // Copied, because the memory of the frame is reused.
+    // Copy the payload, because the frame's buffer is reused.
     const { jobs: tasks, nonce, number, term } = decodeJobRequest(new Uint8Array(payload));
     const id = `${nonce}:${number}`;
     const end: FinishRequest = (results, isEnd = true) =>
@@ -74,7 +74,7 @@ export class GuestTasks {
     });
   }
 
-  /** Stops the tasks of a node whose connection has ended. Otherwise items could be taken for clients that are gone. */
+  /** Stops a disconnected node's tasks, so that no items are popped for clients that can no longer receive them. */
   leave(id: number): void {
     for (const { from, stops } of this.#requests.values()) if (from === id) for (const signal of stops) signal.stop();
   }
@@ -100,7 +100,7 @@ const lostReply = withoutStack(
   new DcacheError('unknown-outcome', 'the command ran, but its reply was lost when the leader failed'),
 );
 
-/** What a task has done. */
+/** A finished task and its results. */
 interface CompletedTask {
   readonly queued: { readonly task: LeaderTask };
   readonly outcomes: readonly StepOutcome[];

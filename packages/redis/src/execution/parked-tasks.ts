@@ -4,11 +4,11 @@ import { type Change, nameOf } from '@dcache/state';
 import type { RespServer, WaitPlan } from '../command/command.js';
 import type { LeaderTask } from '../command/leader-task.js';
 
-/** A task on the node that runs it. */
+/** A task and its scheduling state on the leader. */
 export interface QueuedTask {
   readonly task: LeaderTask;
   readonly settle: (result: JobResult | DcacheError) => void;
-  /** The monotonic time of its arrival. */
+  /** When the task arrived, on the monotonic clock. */
   readonly sinceMs: number;
   /** Set when a blocking command found no items and had to wait. */
   plan: WaitPlan | undefined;
@@ -57,7 +57,7 @@ export class ParkedTasks {
       if (tasks) tasks.add(queued);
       else this.#byName.set(name, new Set([queued]));
     }
-    // A listener is called for every write of the node. So it exists only while a task waits.
+    // The listener runs on every write, so register it only while tasks are waiting.
     this.#stopListening ??= this.#server().cache.listen((change) => this.#onChange(change));
   }
 
@@ -88,7 +88,7 @@ export class ParkedTasks {
   }
 
   #onChange({ kind, key }: Change): void {
-    // A change without a key concerns a whole database, so every waiting task must read again.
+    // A change without a key affects a whole database, so every waiting task must be retried.
     if (kind !== 'expire') this.markReady(key.length === 0 ? this.#byName.keys() : [nameOf(key)]);
   }
 }

@@ -1,7 +1,7 @@
 import { DcacheError } from '@dcache/protocol/commands';
 import type { Step } from './step.js';
 
-/** Runs consecutive steps of the kind `message` with one round trip to the leader. Never rejects. */
+/** Runs consecutive `message` steps in one round trip to the leader. Never rejects. */
 export function publishTogether(steps: readonly Step[]): Promise<void> {
   const { server, revision } = steps[0]!.owner.client;
   const messages = steps.map(({ message }) => (message!.revision === revision ? message! : { ...message!, revision }));

@@ -12,18 +12,18 @@ import { encodeIfLarge, encodeInSteps, isLarge, listingBytes, replyOf } from './
 import { combineInSteps, isLargeCombination } from './set-algebra.js';
 import { maxGroupedArguments, type Step } from './step.js';
 
-/** A read with more arguments runs alone. */
+/** A read with more arguments than this is not grouped with other reads. */
 export const maxInlineArguments = 128;
 /** Commands that scan all keys run in steps if the cache has more entries than this. */
 const maxEntries = 10_000;
-/** Time for the steps of a command in one turn of the event loop, in milliseconds. */
+/** How long an incremental command may run per event loop turn. */
 const stepsMs = 5;
 /** Maximum number of steps in one turn. */
 const maxSteps = 50;
 /** A group of reads is cut off once its replies exceed this size. */
 const maxGroupReplyBytes = 524_288;
 
-/** The result of a read that must run alone, because it needs steps, time or memory. */
+/** Returned for a read that cannot be grouped, because it must run incrementally or needs too much time or memory. */
 const mustRunAlone: unique symbol = Symbol('the command runs alone');
 
 function isLong({ isLong = false, group }: ReadCommand): boolean {
@@ -37,7 +37,7 @@ function needsSteps({ command, args, owner }: Step): boolean {
     : owner.client.server.cache.usage.stats().entries > maxEntries;
 }
 
-/** Runs a read without waiting, with an allowance of its own. Throws the error of the command. */
+/** Runs a read synchronously, with its own memory allowance. Command errors are thrown. */
 function readNow(step: Step, entries: ReadableEntries, call: Call = step): RespReply | typeof mustRunAlone {
   if (step.args.length > maxInlineArguments || needsSteps(step)) return mustRunAlone;
   const result = runRead(call, entries, deferringStrategies[step.owner.client.writer.version], new Allowance());
@@ -92,7 +92,7 @@ function readWithinLimits(steps: readonly Step[], find: Find): readonly (RespRep
       const reply = readNow(step, entries);
       if (reply === mustRunAlone) break;
       const bytes = bytesOf(reply);
-      // A large reply may have to wait for memory. Then the command runs again.
+      // A large reply may have to wait for memory, in which case the command is retried.
       if (bytes > smallBytes && !step.openReplyMemory().fits(bytes)) break;
       allBytes += bytes;
       results.push(reply);
@@ -103,7 +103,7 @@ function readWithinLimits(steps: readonly Step[], find: Find): readonly (RespRep
   return results;
 }
 
-/** Runs consecutive reads after one barrier, and ends at least one of them. Returns a promise if it has to wait. */
+/** Runs consecutive reads behind one barrier, finishing at least one. Returns a promise if it has to wait. */
 export function readTogether(steps: readonly Step[]): Promise<void> | undefined {
   const first = steps[0]!;
   const { cache } = first.owner.client.server;
@@ -170,7 +170,7 @@ export function estimateReplyBytes(step: Step): number {
   }
 }
 
-/** Runs a read that can be large or long, or a transaction that only reads. */
+/** Runs a potentially large or slow read, or a read-only transaction. */
 export async function readAlone(step: Step): Promise<RespReply> {
   const { members, owner } = step;
   const { server } = owner.client;
@@ -257,10 +257,7 @@ function readCollections(step: Step): Promise<RespReply> {
 const incrementalStrategy: ReadStrategy<Steps> = (command, { args, database }, entries) =>
   command.runInSteps!(args, entries, database);
 
-/**
- * Runs a command in steps. Each step sees the current entries, so the reply can contain changes that others made
- * meanwhile.
- */
+/** Runs a command incrementally. Each step sees the current entries, so the reply may reflect concurrent changes. */
 function readInSteps(step: Step): Promise<RespReply> {
   const { server } = step.owner.client;
   const memory = step.openReplyMemory();

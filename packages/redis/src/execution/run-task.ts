@@ -6,10 +6,10 @@ import { textOf } from '../syntax/arguments.js';
 import type { Step } from './step.js';
 import { roundResultOf } from './task-step.js';
 
-/** The replies to a task need no reserved memory up to this size, in bytes. */
+/** A task's replies need a memory reservation only if they exceed this size. */
 export const unreservedBytes = 65_536;
 
-/** What a connection has learned from its last tasks. */
+/** Estimates based on a connection's recent tasks. */
 export interface TaskHints {
   /** Expected reply size for the next task, based on recent large replies. */
   replyBytes: number;

@@ -11,7 +11,7 @@ type Node = Pick<RespServer, 'scripts' | 'relay'>;
 /** Caches the owner ID of each client's read-only token, because hashing takes longer than a short script. */
 const readers = new WeakMap<object, { readonly authorization: string; readonly owner: Owner }>();
 
-/** The owner of the scripts that a client stores. It is the same on all nodes. */
+/** Returns the owner ID for the scripts that a client stores. The ID is the same on all nodes. */
 export function ownerOf(client: Pick<RespClient, 'access' | 'authorization'>): Owner {
   const { access, authorization = '' } = client;
   if (access !== 'read') return writers;
@@ -23,7 +23,7 @@ export function ownerOf(client: Pick<RespClient, 'access' | 'authorization'>): O
   return known.owner;
 }
 
-/** Stores the script with this text on all nodes. Throws a `RespError` for an invalid first line. */
+/** Stores a script on all nodes, given its source. Throws a `RespError` if its shebang line is invalid. */
 export function storeScript(text: Uint8Array, owner: Owner, node: Node): Script {
   return share(node.scripts.scriptOf(text), owner, node);
 }

@@ -17,7 +17,7 @@ import type { Combination } from '../command/item-replies.js';
 import { Allowance } from '../node/allowance.js';
 import { syntaxError, word } from '../syntax/arguments.js';
 
-/** Items between two checks of the time. */
+/** The number of items to process between time checks. */
 const stepItems = 1_000;
 
 /** In a difference, a set counts as small if the first set is at least this many times larger. */
@@ -38,7 +38,7 @@ export function nanToZero(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }
 
-/** As in Redis, zero and negative zero are equal, so the first one stays. */
+/** The AGGREGATE functions. As in Redis, 0 and -0 compare equal, so `min` and `max` keep whichever comes first. */
 export const aggregates: Readonly<Record<Combining['aggregate'], Aggregate>> = {
   sum: (a, b) => nanToZero(a + b),
   min: (a, b) => (b < a ? b : a),
@@ -106,7 +106,7 @@ const subtract: Combine = function* ([first, ...others]) {
 
 const combiners = { union: unite, intersection: intersect, difference: subtract };
 
-/** Combines collections, up to `maxCount` members. Yields when other clients may be served. */
+/** Combines collections into at most `maxCount` members. Yields periodically so that other clients can be served. */
 export function combineCollections(
   collections: Combination['collections'],
   { how, weights, aggregate }: Combining,
@@ -143,7 +143,7 @@ export function defineCombination(
   return { ...spec, combine, read: run };
 }
 
-/** Counts the common members for SINTERCARD and ZINTERCARD. `[LIMIT limit]` begins at the argument `from`. */
+/** Counts the common members for SINTERCARD and ZINTERCARD. `from` is the argument index of `[LIMIT limit]`. */
 export function countIntersection(
   args: Arguments,
   from: number,

@@ -1,5 +1,5 @@
 /**
- * Commands with a very long list of independent keys or ids run as several commands
+ * Splits a command with a very long list of independent keys or IDs into several smaller commands, called slices
  * (docs/design/commands.md#large-commands).
  */
 import { DcacheError, isUnknownOutcome, RespError, type RespReply } from '@dcache/protocol/commands';
@@ -11,10 +11,7 @@ import { runTask } from './run-task.js';
 import { maxGroupedArguments, nestedOwner, Step } from './step.js';
 import { writeAlone } from './write-batch.js';
 
-/**
- * Runs the slices one after the other. Continues even if the client disconnects, so that the command is applied
- * completely.
- */
+/** Runs the slices sequentially. Continues even if the client disconnects, so that the whole command is applied. */
 export async function runInSlices(step: Step, { from, to, isCounted, check }: Division): Promise<RespReply> {
   const { args, owner } = step;
   const { slices } = owner.client.server.resources;

@@ -15,7 +15,7 @@ import type { TrackKeys } from './invoke.js';
 import { isForLeader } from './publishing.js';
 import { isShareable } from './single-write.js';
 
-/** A write with more arguments runs alone. */
+/** A write with more arguments than this is not grouped with other steps. */
 export const maxGroupedArguments = 10_000;
 /** A `change` command that is converted to a plain write runs alone if its arguments exceed this size. */
 export const largeChangeBytes = 65_536;
@@ -34,7 +34,7 @@ export class ClockReading {
     this.monotonicMs = server.clock.monotonicMs();
   }
 
-  /** Log time. Most commands do not need it. */
+  /** The current log time. Read lazily, because most commands do not need it. */
   get nowMs(): number {
     this.#nowMs ??= this.#server.data.nowMs();
     return this.#nowMs;
@@ -45,12 +45,12 @@ export class ClockReading {
   }
 }
 
-/** The connection of a step. */
+/** The connection that a step belongs to. */
 export interface StepOwner {
   readonly client: RespClient;
-  /** Returns new memory for a reply. */
+  /** Creates a memory reservation for a reply. */
   readonly openReplyMemory: () => ReplyReservation;
-  /** The time at which the commands that have arrived are admitted. */
+  /** Returns the clock reading shared by the commands that are currently being admitted. */
   readonly clockReading: () => ClockReading;
   /** Called when a step has its reply. */
   readonly ended: (step: Step) => void;
@@ -68,7 +68,7 @@ const noChecks: readonly Check[] = [];
 /** A command or a transaction, from its admission until its reply is sent. */
 export class Step {
   readonly owner: StepOwner;
-  /** The command that the client has named. */
+  /** The command that the client requested. */
   readonly requested: RespCommand;
   /** The definition to run. For some arguments, this is a simpler form of `requested` (see `plainForm`). */
   command: RespCommand;
@@ -91,7 +91,7 @@ export class Step {
   write: Command | undefined = undefined;
   /** The argument range to split, if the command runs in slices. */
   division: Division | undefined = undefined;
-  /** The commands of a transaction. */
+  /** The queued commands, if this step is a transaction. */
   members: readonly Step[] | undefined = undefined;
   watched: readonly Check[] = noChecks;
   /** The size of the arguments. */
@@ -121,7 +121,7 @@ export class Step {
     return this.owner.client.isNoTouch && this.command.name !== 'touch';
   }
 
-  /** The memory for the reply. */
+  /** Returns the reply's memory reservation, creating it on first use. */
   openReplyMemory(): ReplyReservation {
     this.replyMemory ??= this.owner.openReplyMemory();
     return this.replyMemory;
@@ -157,7 +157,7 @@ export function classify(step: Step): Step {
     step.kind = command.kind === 'read' ? 'read' : 'task';
     return step;
   }
-  // A command that removes more than 99 items may need steps for its reply.
+  // A count of three or more digits may remove so many items that the reply must be built incrementally.
   if (args.length > maxGroupedArguments || (command.removal?.(args) && (args[2]?.length ?? 0) > 2)) return step;
   // Validation happens later, for the whole batch. If any write is invalid, the writes are retried individually.
   const write = command.toCommand(args, owner.clockReading(), database);
@@ -172,7 +172,7 @@ function divisionOf(command: RespCommand, args: Arguments): Division | undefined
   return division && division.to - division.from > maxGroupedArguments ? division : undefined;
 }
 
-/** Some options of SET need a second write if the key has a collection. Nothing may come between the two. */
+/** Whether this is a SET whose options need a second write if the key holds a collection. The two must be atomic. */
 export function mayNeedTask({ write, command }: Step): boolean {
   return write?.type === CommandType.update && command.kind === 'write' && command.replaceCollection !== undefined;
 }
@@ -190,7 +190,7 @@ export function nestedOwner({ client, openReplyMemory, clockReading }: StepOwner
   return { client, openReplyMemory, clockReading, ended: ignore };
 }
 
-/** Makes `step` the transaction of these commands. The caller runs the session commands among them. */
+/** Turns `step` into a transaction of the queued commands. The caller must run any session commands itself. */
 export function classifyTransaction(step: Step, queue: readonly Queued[], watched: readonly Check[]): Step {
   const { owner, remember } = step;
   const memberOwner = nestedOwner(owner);

@@ -83,8 +83,8 @@ export class TaskQueue {
   }
 
   /**
-   * Ends the parked tasks with `notRun`, so that they go to the new leader. A taken task must wait: its entry can still
-   * be committed.
+   * Settles parked tasks with `notRun`, so that they are resent to the new leader. Taken tasks must keep waiting,
+   * because their log entry may still be committed.
    */
   releaseParked(): void {
     for (const queued of this.#parked.all) if (!queued.isTaken) this.#settle(queued, notRun);
@@ -127,8 +127,8 @@ export class TaskQueue {
   }
 
   /**
-   * Refuses the tasks that have waited for `maxQueuedMs`. Those that were parked are exempt, because their clients have
-   * chosen to wait.
+   * Rejects tasks that have been queued for longer than `maxQueuedMs`. Previously parked tasks are exempt, because
+   * their clients chose to wait.
    */
   #dropOverdue(): void {
     const dueMs = this.#server().clock.monotonicMs() - maxQueuedMs;

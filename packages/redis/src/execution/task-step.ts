@@ -11,7 +11,7 @@ export function commandOf(args: Arguments, server: RespServer): RespCommand {
   throw new RespError(`ERR the leader does not support the command '${textOf(args[0]!)}'; finish the upgrade`);
 }
 
-/** Whether a step has the digest of a script that this node does not know. */
+/** Whether a step refers to a script digest that this node does not recognize. */
 export function lacksScript({ commands }: TrackedStep, server: RespServer): boolean {
   return commands.some(
     ({ args }) => server.commandNamed(args[0]!)?.name.startsWith('evalsha') && !server.scripts.get(textOf(args[1]!)),
@@ -47,12 +47,12 @@ export function runTaskStep({ kind, commands, remember }: TrackedStep, entries: 
   return runOn(call, entries);
 }
 
-/** Nodes send the result of a round as two integers. */
+/** Encodes a round's result as two integers, so that it can be sent between nodes. */
 function toOutcome({ count, isOver }: RoundResult): RespReply {
   return [count, Number(isOver)];
 }
 
-/** The result of a step of the kind `part`. Undefined for other steps, and if it has failed. */
+/** Decodes the result of a `part` step. Returns undefined if the step failed or is of another kind. */
 export function roundResultOf({ kind }: TrackedStep, outcome: StepOutcome): RoundResult | undefined {
   if (kind !== 'part' || !Array.isArray(outcome)) return undefined;
   return { count: Number(outcome[0]), isOver: outcome[1] === 1 };

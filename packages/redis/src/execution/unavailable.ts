@@ -1,4 +1,4 @@
-/** What happens to a pipeline when the cluster is not available for one of its commands. */
+/** Rules for failing the rest of a pipeline after one of its commands finds the cluster unavailable. */
 
 import { DcacheError } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';

@@ -31,7 +31,7 @@ import { type ReadableEntries, readWhole, runRead } from './invoke.js';
 import { encodeRemoval } from './listing.js';
 import { maxGroupedArguments, mayNeedTask, type Step } from './step.js';
 
-/** The replies to the reads of a batch need reserved memory beyond this size, in bytes. */
+/** A batch's read replies need a memory reservation only if they exceed this size. */
 export const maxReadBytes = 2_097_152;
 
 const missedReadError = (): DcacheError =>
@@ -53,7 +53,7 @@ export class WriteBatch implements WriteReceiver {
   readonly #steps: readonly Step[];
   readonly #reads: Step[] = [];
   readonly #command: Command;
-  /** Whether `#command` is the write of the only step. */
+  /** Whether the batch has a single step, whose write is used directly as `#command`. */
   readonly #isPlain: boolean;
   readonly #onEnd: (reply: Reply | undefined, error?: unknown) => void;
   #endTracking: ((revisions: readonly number[]) => void) | undefined;
@@ -137,7 +137,7 @@ export class WriteBatch implements WriteReceiver {
       const { results = [] } = reply;
       try {
         checkRefused(reply);
-        // A batch has no checks, so only a refusal can stop it.
+        // A batch has no checks, so it succeeds unless it is rejected outright.
         assert(reply.type === ReplyType.ok, 'unexpected reply to a write batch');
         if (this.#steps.length === 1 && !canAlwaysEvict(first) && results.every(hasNoRoom)) checkRefused(results[0]!);
       } catch (error) {
@@ -159,7 +159,7 @@ export class WriteBatch implements WriteReceiver {
   }
 }
 
-/** Whether a write always finds room, so that no transaction is refused as a whole. */
+/** Whether eviction can always make room for a write, so that a transaction is never rejected as a whole. */
 export function canAlwaysEvict({ owner }: Step): boolean {
   return !canBeFull(owner.client.server.cache.eviction);
 }
@@ -199,7 +199,7 @@ function endWrite(step: Step, reply: Reply): void {
   step.end(result);
 }
 
-/** Runs a write that has very many arguments, returns many items, or concerns a whole database. */
+/** Runs a write that has a very long argument list, returns many items, or affects a whole database. */
 export async function writeAlone(step: Step): Promise<RespReply> {
   const { args } = step;
   const { client } = step.owner;

@@ -7,9 +7,9 @@ import { bytesOf, overheadBytes } from './reply-bytes.js';
 
 /** A request may copy this multiple of its memory limit in total, which bounds its running time. */
 const maxTurnover = 16;
-/** Smaller collections do not raise the limit. */
+/** `noteCollection` ignores collections below this size. */
 const largeCollectionBytes = 65_536;
-/** The heap is checked after every this many counted bytes, so small requests never pay for a check. */
+/** The number of bytes charged between heap checks. Small requests never pay for a check. */
 const heapCheckBytes = 1_048_576;
 
 /**
@@ -23,7 +23,7 @@ const heapCheckBytes = 1_048_576;
 export class Allowance implements Meter {
   readonly #reserve: ((bytes: number) => void) | undefined;
   #maxBytes = maxReadBytes;
-  /** Copies that the request may still refer to. */
+  /** The size of the copies that the request may still reference. */
   #heldBytes = 0;
   /** The total size of all copies, including those already released. */
   #totalBytes = 0;
@@ -32,7 +32,10 @@ export class Allowance implements Meter {
    */
   #uncountedCollections: [key: Uint8Array, bytes: number][] | undefined;
   #counted: TextSet | undefined;
-  /** The values and changes that a transaction keeps until it is in the log. They have the same limit, separately. */
+  /**
+   * The size of the values and changes that a transaction retains until it is in the log. It is checked against the
+   * limit separately from the copies.
+   */
   keptBytes = 0;
   #uncheckedBytes = 0;
 
@@ -47,7 +50,7 @@ export class Allowance implements Meter {
     return meter instanceof Allowance ? meter : undefined;
   }
 
-  /** Runs the request, or one of its steps. Throws a `DcacheError` at the limit. */
+  /** Runs the request, or one of its steps. Throws a `DcacheError` if the limit is exceeded. */
   run<Result>(work: () => Result): Result {
     return withMeter(this, work);
   }
@@ -119,7 +122,7 @@ export class Allowance implements Meter {
     this.#counted ??= new TextSet();
     for (const [key, bytes] of this.#uncountedCollections?.splice(0) ?? []) {
       const name = nameOf(key);
-      // Twice: for the items, and for the result that is made of them.
+      // Allow twice the size: once for the items, and once for the result built from them.
       if (!this.#counted.has(name)) this.#maxBytes += 2 * bytes;
       this.#counted.add(name);
     }

@@ -1,17 +1,20 @@
-/** The continuous backup of a node. */
+/** The node's continuous backup to an object store, as Redis commands see it. */
 export interface RespBackup {
   /** Whether this node is uploading a snapshot. */
   readonly isSaving: boolean;
-  /** Whether the last `BGSAVE` of this node has failed, or the continuous backup fails. */
+  /** Whether this node's last `BGSAVE` failed, or the continuous backup is currently failing. */
   readonly hasSaveFailed: boolean;
-  /** Call when input arrives. Immediately updates the availability if the writer's lease has expired. */
+  /**
+   * Updates the node's `Availability` immediately if the lease that allows writing to the backup has expired. Call this
+   * whenever client input arrives.
+   */
   checkLease(): void;
   /**
-   * Starts uploading all acknowledged writes and a snapshot. Returns a promise if the request must wait for admission.
-   * Throws or rejects with a `DcacheError` if the node cannot save.
+   * Starts uploading all acknowledged writes and a snapshot. Returns a promise if the node cannot accept the request
+   * yet. Throws or rejects with a `DcacheError` if the node cannot save.
    */
   save(): Promise<void> | void;
-  /** The time of the latest state in the backup, in milliseconds since 1970. Undefined if it is unknown. */
+  /** Resolves with the Unix time of the latest backed-up state, in milliseconds, or undefined if it is unknown. */
   savedAtMs(): Promise<number | undefined>;
   /** Returns locally known state, without querying the object store. */
   stats(): { readonly savedAtMs: number | undefined };
@@ -19,12 +22,12 @@ export interface RespBackup {
 
 /** Whether a node with a backup can serve current data. */
 export type Availability =
-  /** With `electing`, commands wait at their admission, because a leader is expected in a moment. */
+  /** Commands are accepted. During an election, they are held before they start, because a leader is expected soon. */
   | { readonly kind: 'normal' | 'electing'; readonly reason?: undefined }
-  /** Commands fail. With `failing-over`, they first wait for a limited time: see `RespServer.holdsCommands`. */
+  /** Commands are rejected. During a failover, they are first held for a while (see `RespServer.holdsCommands`). */
   | { readonly kind: 'failing-over' | 'unavailable'; readonly reason: string };
 
-/** The outages of an embedded node, whose clients have no other node to go to. */
+/** Reports on outages of an embedded node, whose clients cannot switch to another node. */
 export interface RespOutage {
   /** Whether the outage is temporary: the node recently lost or changed its leader, and expects to serve again. */
   checkTransient(): boolean;

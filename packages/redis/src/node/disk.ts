@@ -4,8 +4,8 @@ export interface RespDisk {
   readonly fsync: 'always' | 'everysec' | 'no';
   /** Whether all acknowledged writes would survive a crash of the machine. */
   readonly isSynced: boolean;
-  /** Whether writes are refused because the disk is full. */
+  /** Whether writes are being rejected because the disk is full. */
   readonly isFull: boolean;
-  /** With `everysec`: resolves when all writes that were acknowledged before the call are synced. */
+  /** Resolves once all writes acknowledged before the call are on disk. Used under the `everysec` policy. */
   sync(): Promise<void>;
 }

@@ -4,16 +4,16 @@ import type { Clock } from '@dcache/base';
 import type { DcacheError, ErrorCode } from '@dcache/protocol/commands';
 
 export interface Metrics {
-  /** The upper bounds of `Series.counts`, in seconds. */
+  /** The upper bounds of the histogram buckets in `Series.counts`, in seconds. */
   readonly boundsSeconds: readonly number[];
   readonly series: readonly Series[];
   readonly slow: SlowRequests;
   readonly frequencies: Frequencies;
-  /** Whether single requests are logged or traced. */
+  /** Whether individual requests are logged or traced. */
   readonly tracesRequests: boolean;
   hits: number;
   misses: number;
-  /** The clients that were disconnected because their node had missed messages, or because they did not read them. */
+  /** Counts subscribers disconnected because the node missed messages (`gap`) or they read too slowly (`slow`). */
   readonly disconnectedSubscribers: Record<'gap' | 'slow', number>;
   of(protocol: string, verb: string): Series;
   nextId(): number | undefined;
@@ -32,18 +32,18 @@ export interface Metrics {
   observeRead(isHit: boolean): void;
 }
 
-/** The durations of all requests with one protocol and verb. */
+/** A latency histogram for one combination of protocol and verb. */
 export interface Series {
   readonly protocol: string;
   readonly verb: string;
-  /** One count for each bound, and one for slower requests. */
+  /** The request count for each bucket, followed by the count of requests above the highest bound. */
   readonly counts: Float64Array;
   readonly count: number;
   readonly sumSeconds: number;
 }
 
 export interface SlowRequests {
-  /** Requests that take at least this long are logged. 0 for none. */
+  /** Requests that take at least this long are logged. 0 disables the log. */
   thresholdMs: number;
   readonly maxLength: number;
   /** The slowest requests of the last ten minutes, slowest first. */

@@ -11,10 +11,10 @@ import {
   RespVerbatim,
 } from '@dcache/protocol/commands';
 
-/** The memory of a reply without its text, in bytes. */
+/** The estimated memory overhead of a reply, excluding its content. */
 export const overheadBytes = 64;
 
-/** The approximate memory of a reply in bytes. */
+/** Estimates a reply's memory usage in bytes. */
 export function bytesOf(reply: RespReply): number {
   if (reply instanceof Uint8Array) return reply.length + overheadBytes;
   if (typeof reply === 'string') return reply.length + overheadBytes;

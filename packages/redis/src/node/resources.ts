@@ -1,12 +1,12 @@
-/** The memory and time that the clients of all protocols share. */
+/** The memory budgets and event loop time shared by all clients, regardless of protocol. */
 
 import type { Socket } from 'node:net';
 import type { Share, SharedBudget } from '@dcache/base';
 
 export interface Resources {
-  /** Memory for requests that are not complete. */
+  /** The memory budget for partially received requests. */
   readonly requests: SharedBudget;
-  /** Memory for replies that clients have not read. */
+  /** The memory budget for replies that clients have not read yet. */
   readonly answers: SharedBudget;
   readonly slices: {
     /** Whether a large request may run in this turn of the event loop. */
@@ -14,16 +14,16 @@ export interface Resources {
     /** Resolves in a later turn. `bytes` is the size of the work, if known. */
     next(bytes?: number): Promise<void>;
   };
-  /** The share of a connection in `answers`. */
+  /** Returns a connection's share of the `answers` budget. */
   responseShareOf(socket: Socket): Share;
   createReservation(share: Share): ReplyReservation;
 }
 
-/** The memory of one reply. Sizes are in bytes. */
+/** The memory reserved for one reply. Sizes are in bytes. */
 export interface ReplyReservation {
-  /** Reserves memory. Returns false if there is too little. */
+  /** Tries to reserve memory. Returns false if not enough is available. */
   fits(bytes: number): boolean;
-  /** Reserves memory for a reply that exists already. */
+  /** Reserves memory for a reply that has already been built. */
   hold(bytes: number): void;
   /**
    * Runs `read`, which must call `admit` with its reply size. If memory or time is short, `admit` aborts the read, and

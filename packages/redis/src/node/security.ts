@@ -1,10 +1,10 @@
-/** What a token allows. */
+/** The access level that a token grants. */
 export type Access = 'read' | 'write';
 
-/** Throws a `DcacheError` if the token in `authorization` does not allow the access. */
+/** Throws a `DcacheError` unless the token in `authorization` grants the requested access. */
 export type Authorize = (authorization: string | undefined, access: Access) => void;
 
-/** Calls `revoked` when the token is revoked. Returns a function that stops this. */
+/** Calls `revoked` when the token is revoked. Returns a function that unregisters the callback. */
 export type HoldToken = (authorization: string | undefined, access: Access, revoked: () => void) => () => void;
 
 /** Prevents an exception in a client input handler from crashing the process. */

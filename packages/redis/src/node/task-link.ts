@@ -15,10 +15,11 @@ export interface TaskLink {
   /** Resolves when a task that has waited since `sinceMs` should try again. Rejects when it has waited too long. */
   waitForLeader(sinceMs: number): Promise<void>;
   /**
-   * Sends a request to the leader. Returns false without a remote leader, or if its connection is down or congested.
+   * Sends a request to the leader. Returns false if there is no remote leader, or if the connection to it is down or
+   * congested.
    */
   send(request: Uint8Array): boolean;
-  /** On the leader: handles a request of the node `from`. `payload` is valid during the call. */
+  /** Called on the leader for each request. `from` is the sender's ID. `payload` is valid only during the call. */
   onRequest: (payload: Uint8Array, sendResults: SendResults, from: number) => void;
   /** Called on the leader when the connection to a node closes. */
   onLeave: (id: number) => void;

@@ -11,9 +11,12 @@ import type { Guard } from './security.js';
 export interface IoThread {
   readonly cache: {
     readonly inspector: Inspector;
-    /** Finds values at the default level, now or after a barrier. Undefined if the main thread has to read. */
+    /**
+     * Returns a lookup function at the default consistency level, immediately or after a read barrier. Returns
+     * undefined if the read must run on the main thread.
+     */
     views(): FindView | Promise<FindView> | undefined;
-    /** Reads keys in one state of the store. Returns undefined if the main thread has to do it. */
+    /** Reads keys from a consistent state of the store. Returns undefined if the read must run on the main thread. */
     readStore<Result>(view: FindView, read: (find: Find) => Result): { readonly result: Result } | undefined;
     write(command: Command): Promise<Reply>;
   };
@@ -42,12 +45,10 @@ export interface RelayEvents {
   readonly onPlain?: (state: PlainState) => void;
 }
 
-/**
- * The connection that the main thread has for a client of an I/O thread. It writes its replies to the client's socket.
- */
+/** The main thread's counterpart to an I/O thread's client connection. Its replies go to the client's socket. */
 export interface MainConnection {
   readonly id: number;
-  /** Whether the client has to wait before it sends more. */
+  /** Whether the caller must wait for `onRoom` before sending more input. */
   readonly isFull: boolean;
   /**
    * Keeps the connection open while this thread has a write in flight. If the client disconnects during that time, the

@@ -22,17 +22,17 @@ import { collectionParts, defaultRdbVersion, fieldsVersion, typeByte } from './p
  *   entry   [0xfe | database] | [0xfc | expiry in milliseconds:u64] | type:u8 | key | value
  */
 
-/** A chunk ends after this number of bytes, or of parts. */
+/** A chunk ends once it reaches either of these limits. */
 const chunkBytes = 65_536;
 const chunkParts = 4_096;
 
 export interface FileContent {
-  /** The code of each library of functions. */
+  /** The source code of each function library. */
   readonly libraries: readonly Uint8Array[];
   readonly entries: Iterable<FrozenEntry> & { readonly hasExpiringFields?: boolean };
   /** Log time. */
   readonly nowMs: number;
-  /** Whether streams are for Redis 8.8 and Valkey 9.1. Default: for Redis 7. */
+  /** Whether to encode streams for Redis 8.8 and Valkey 9.1. By default, they are encoded for Redis 7. */
   readonly hasShortBacklen?: boolean;
 }
 

@@ -13,9 +13,7 @@ import type { FunctionLibraries } from '../shared/function-libraries.js';
 import { Stream } from '../types/stream-data.js';
 import { dumpStream } from './streams.js';
 
-/*
- * Writes values for DUMP and for files. `protocol/src/rdb` describes the formats, and reads them.
- */
+/* Encodes values for DUMP and RDB files. See `protocol/src/rdb` for the format descriptions and the decoders. */
 
 /** The RDB version of Redis 7.0, which added functions and a new stream encoding. */
 export const defaultRdbVersion = 10;
@@ -59,7 +57,7 @@ export function dumpLibraries({ all }: FunctionLibraries): Uint8Array {
   return sealed(parts, defaultRdbVersion);
 }
 
-/** Limits for one step: its items, and their bytes on average. */
+/** Per-step limits on the number of items, and on their total size as estimated from the average item. */
 const stepItems = 1_000;
 const stepBytes = 262_144;
 

@@ -17,11 +17,11 @@ import type { Group, Pending, StreamEntry } from '../types/stream-items.js';
  * Writes a stream in the format of Redis 7.0, which `protocol/src/rdb/stream-reader.ts` describes.
  */
 
-/** Limits for the entries of a node, as in Redis: their number and their bytes. */
+/** The maximum entry count and size of a stream node, as in Redis. */
 const nodeEntries = 100;
 const nodeBytes = 4_096;
 const idBytes = 16;
-/** Pending entries between two checks of the time. */
+/** The number of pending entries to encode between time checks. */
 const stepPending = 1_000;
 /** The value stored when a group's entries-read counter is unknown. */
 const unknownEntriesRead = lastSequence;

@@ -37,7 +37,7 @@ function hasBlockOption(words: Words): boolean {
   return false;
 }
 
-/** The error for a command that cannot run over HTTP. */
+/** Returns an error message if the command cannot run over HTTP. */
 function refusalOf(words: Words): string | undefined {
   if (words.length === 0) return 'ERR the command is empty';
   const name = lowerCase(words[0]);
@@ -49,7 +49,7 @@ function refusalOf(words: Words): string | undefined {
   return hasBlockOption(words) ? refused(name, 'it blocks; omit BLOCK, or use a Redis client') : undefined;
 }
 
-/** A command in RESP, with one character for each byte. */
+/** Encodes a command in RESP, as a Latin-1 string. */
 export function encodeCommand(words: Words): string {
   return `*${words.length}\r\n${encodeWords(words)}`;
 }
@@ -59,16 +59,16 @@ function encodeWords(words: Words): string {
   return words.map((word) => `$${word.length}\r\n${word}\r\n`).join('');
 }
 
-/** Words that are encoded in one step. */
+/** The number of words to encode per step. */
 const stepWords = 16_384;
 
-/** The commands of one request. */
+/** The commands in one HTTP request. */
 export class RestBatch {
-  /** The commands that may run, in RESP. */
+  /** The accepted commands, encoded in RESP. */
   text = '';
-  /** The number of all commands. */
+  /** The total number of commands, including rejected commands. */
   count = 0;
-  /** The errors of the commands that may not run, by their positions. */
+  /** The error for each rejected command, keyed by its position in the request. */
   readonly refusals: Map<number, string> = new Map();
 
   /** Encodes a command or records its rejection. Yields so that other clients can be served. */

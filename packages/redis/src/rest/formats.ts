@@ -8,7 +8,7 @@ export interface Format extends ReplyVisitor {
   readonly encoding: 'utf8' | 'latin1';
   /** The part of the body that has not been sent. */
   text: string;
-  /** Set if the request has failed as a whole. Then `text` is not sent. */
+  /** Set if the whole request failed, in which case `text` is not sent. */
   readonly error?: string | undefined;
   readonly isDone: boolean;
 }
@@ -21,7 +21,7 @@ function decodeUtf8(line: string): string {
   return Buffer.from(line.slice(0, maxErrorBytes), 'latin1').toString();
 }
 
-/** One `{"result"}` or `{"error"}` for each command; in an array unless the request has a single command. */
+/** Formats each reply as `{"result"}` or `{"error"}`, wrapped in an array unless the request is a single command. */
 export class JsonFormat implements Format {
   readonly contentType = 'application/json; charset=utf-8';
   readonly encoding = 'utf8';
@@ -32,7 +32,7 @@ export class JsonFormat implements Format {
   readonly #isBatch: boolean;
   readonly #isBase64: boolean;
   readonly #decoder: StringDecoder;
-  /** The last character of each open element; empty if it needs none. */
+  /** The closing character for each open element, or an empty string if it needs none. */
   readonly #closers: string[] = [];
   #isFirst = true;
   #results = 0;
@@ -106,7 +106,7 @@ export class JsonFormat implements Format {
 /** Skips the replies to queued commands. The elements of the reply to EXEC are the results. */
 export class TransactionFormat extends JsonFormat {
   #queued: number;
-  /** The error of the first command that was not queued. It says more than EXECABORT. */
+  /** The error from the first command that failed to queue. It is more informative than EXECABORT. */
   #cause: string | undefined;
 
   constructor(batch: Pick<RestBatch, 'count' | 'refusals'>, isBase64: boolean) {
@@ -176,7 +176,7 @@ export class EventFormat implements Format {
   text = '';
   error: string | undefined;
   readonly acceptsStatusParts = true;
-  /** Whether `text` ends within an event. */
+  /** Whether `text` ends in the middle of an event. */
   isInEvent = false;
   /** The last byte of the current element, or 0. */
   #last = 0;

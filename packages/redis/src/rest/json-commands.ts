@@ -5,17 +5,17 @@ import type { Words } from './batch.js';
 /** Limits for one request. */
 const maxCommands = 100_000;
 const maxWords = hostLimits().request.jsonWords;
-/** Other clients are served after this many bytes. */
+/** The number of bytes to parse before yielding to other clients. */
 const stepBytes = 131_072;
 
 const space = /[ \n\r\t]+/y;
 const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false/y;
 
 /**
- * Reads one command, `["SET", "a", 1]`, or an array of them, and runs the steps of `onCommand` for each. Yields when
- * other clients should be served. Throws a `DcacheError`.
+ * Parses one command, such as `["SET", "a", 1]`, or an array of commands, and runs `onCommand` for each. Yields
+ * periodically so that other clients can be served. Throws a `DcacheError`.
  *
- * `JSON.parse` would round integers of 64 bits, and would block the node while it builds megabytes of nested arrays.
+ * `JSON.parse` would round 64-bit integers, and would block the node while building megabytes of nested arrays.
  */
 export function* readCommands(body: Buffer, isBatch: boolean, onCommand: (words: Words) => Steps<void>): Steps<void> {
   const json = new JsonTokenizer(body.toString('latin1'), isBatch);
@@ -44,21 +44,21 @@ function tooMany(maxCount: number, what: string): DcacheError {
   );
 }
 
-/** The bytes for which the short escapes stand, by the character after the backslash. */
+/** Maps the character after a backslash to the byte that the escape represents. */
 const shortEscapes = new Uint8Array(256);
 for (const [at, sign] of [...'"\\/bfnrt'].entries()) shortEscapes[sign.charCodeAt(0)] = '"\\/\b\f\n\r\t'.charCodeAt(at);
 const hexDigits = Int8Array.from({ length: 256 }, (_, code) =>
   '0123456789abcdef'.indexOf(String.fromCharCode(code).toLowerCase()),
 );
 
-/** The number in an escape such as `\u00e9`, or a negative number. */
+/** Decodes an escape such as `\u00e9`. Returns a negative number if there is no valid escape at this position. */
 function codeUnitAt(bytes: Uint8Array, at: number): number {
   let unit = bytes[at] === 0x5c && bytes[at + 1] === 0x75 ? 0 : -1;
   for (let i = 2; i < 6; i++) unit = (unit << 4) | hexDigits[bytes[at + i] ?? 0]!;
   return unit;
 }
 
-/** Writes a character in UTF-8, and returns its end. Half a surrogate pair becomes U+FFFD. */
+/** Writes a character as UTF-8, and returns the end offset. A lone surrogate becomes U+FFFD. */
 function putCharacter(bytes: Uint8Array, at: number, code: number): number {
   if (code >= 0xd800 && code < 0xe000) code = 0xfffd;
   const continuationBytes = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x1_0000 ? 2 : 3;
@@ -67,7 +67,7 @@ function putCharacter(bytes: Uint8Array, at: number, code: number): number {
   return at;
 }
 
-/** Replaces the escapes, and keeps all other bytes, even if they are not UTF-8. Undefined if an escape is invalid. */
+/** Decodes escapes and preserves all other bytes, even invalid UTF-8. Returns undefined if an escape is invalid. */
 function decodeEscapes(word: string): string | undefined {
   const bytes = Buffer.from(word, 'latin1');
   let end = 0;
@@ -105,7 +105,7 @@ class JsonTokenizer {
     return !this.#consume(']');
   }
 
-  /** Reads what follows an element. Returns whether there is another one. */
+  /** Consumes the `,` or `]` after an element. Returns whether another element follows. */
   nextElement(): boolean {
     if (this.#consume(',')) return true;
     if (this.#consume(']')) return false;

@@ -1,8 +1,8 @@
 /** Receives the elements of replies in order. `depth` is 0 for a whole reply. */
 export interface ReplyVisitor {
-  /** An element begins. `kind` is its first byte in RESP2, and `line` the rest of its first line, as Latin-1. */
+  /** Called when an element starts. `kind` is its RESP2 type byte, and `line` the rest of that line, as Latin-1. */
   open(kind: string, line: string, depth: number): void;
-  /** The next bytes of a bulk string. */
+  /** Called with each chunk of a bulk string. */
   part(bytes: Buffer): void;
   /** Whether a long status goes to `part`, like a bulk string. MONITOR lines can be very long. */
   readonly acceptsStatusParts?: boolean;
@@ -12,15 +12,13 @@ export interface ReplyVisitor {
 
 const longLineBytes = 1_024;
 
-/**
- * Reads RESP2 from chunks of any size. It keeps only an incomplete line, so a reply of any size needs little memory.
- */
+/** A streaming RESP2 parser. It buffers at most one incomplete line, so even huge replies need little memory. */
 export class ReplyScanner {
   readonly #visitor: ReplyVisitor;
-  /** For each open array, the number of elements that have not ended. */
+  /** The number of unfinished elements in each open array. */
   readonly #remainingElements: number[] = [];
   #line = '';
-  /** The rest of a bulk string, including its line break. */
+  /** The number of bytes remaining in the current bulk string, including its CRLF. */
   #bulkBytes = 0;
   #isInStatus = false;
 

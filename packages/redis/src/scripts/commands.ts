@@ -9,7 +9,7 @@ import { textOf, word } from '../syntax/arguments.js';
 import { setDebugMode } from './debug/mode.js';
 import { evaluate, parseKeyCount, permissionsFromFlags, type ScriptEntries, type Table } from './evaluate.js';
 
-/** EVAL and EVALSHA. They differ in how they identify the script. */
+/** Defines EVAL or EVALSHA, which differ only in how they identify the script. */
 function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: Table): Definition {
   const find = (args: Arguments, { server }: ScriptEntries): Script => {
     const script = name === 'eval' ? server.scripts.scriptOf(args[1]!) : server.scripts.get(textOf(args[1]!));
@@ -34,7 +34,7 @@ function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: Table)
     summary: name === 'eval' ? 'Runs a script.' : 'Runs a cached script by its SHA-1 digest.',
   };
   const run = (args: Arguments, entries: ScriptEntries, database: number): RespReply => {
-    // As in Redis, a digest of a wrong length is reported first.
+    // As in Redis, a digest of the wrong length is reported before an invalid key count.
     const end = name === 'evalsha' && args[1]!.length !== 40 ? 3 : 3 + parseKeyCount(args);
     const source = find(args, entries);
     const { flags } = source;
@@ -82,7 +82,7 @@ function runScriptCommand(args: Arguments, client: RespClient, table: Table): Re
     case 'EXISTS':
       return args.slice(2).map((digest) => {
         const found = scripts.get(textOf(digest));
-        // The client relies on the script from now on.
+        // Share the script, because the client will now assume that it exists.
         if (found) share(found, ownerOf(client), server);
         return Number(found !== undefined);
       });
@@ -115,7 +115,7 @@ export function scriptCommands(table: Table): readonly RespCommand[] {
         load: 'script',
       },
       summary: 'Stores scripts, which can then be run by their digest.',
-      // A client that may only read can also store and debug a script with EVAL_RO.
+      // Read-only clients may load and debug scripts too, since they can run them with EVAL_RO.
       permission: readOnlySubcommands('LOAD', 'EXISTS', 'DEBUG', 'HELP'),
       session: (args, client) => runScriptCommand(args, client, table),
       beforeExec,

@@ -36,7 +36,7 @@ type LibrarySource = Pick<Entries, 'find' | 'server'>;
 const librariesOf = ({ find, server }: LibrarySource): FunctionLibraries =>
   server.scripts.libraries(find(librariesKey)?.value);
 
-/** The libraries for the interpreter. Their digests are computed once. */
+/** Caches each library's source for the interpreter, so that its digest is computed only once. */
 const sources = new WeakMap<FunctionLibrary, Omit<LuaSource, 'name'>>();
 
 function sourceFor(library: FunctionLibrary): Omit<LuaSource, 'name'> {
@@ -81,7 +81,7 @@ function declaresNoWrites([, name]: Arguments, server: RespServer): boolean {
   return found?.[1].flags.includes('no-writes') ?? false;
 }
 
-/** Runs the code of a library to learn its functions. Throws a `RespError`. */
+/** Runs a library's code to discover the functions that it registers. Throws a `RespError`. */
 function load(code: Uint8Array, name: string, entries: ScriptEntries, table: Table): FunctionLibrary {
   const library = { name, code, functions: [] };
   let found: RespReply;
@@ -223,7 +223,7 @@ function read(args: Arguments, entries: LibrarySource): RespReply {
     case 'DUMP':
       return dumpLibraries(librariesOf(entries));
     default:
-      // No function runs while another command does.
+      // There is never anything to kill, because no other command can run while a function is running.
       throw new RespError('NOTBUSY No scripts in execution right now.');
   }
 }
@@ -258,7 +258,7 @@ export function functionCommands(table: Table): readonly RespCommand[] {
           case 'DELETE': {
             const libraries = librariesOf(entries).without(textOf(args[2]!));
             if (!libraries) throw new RespError('ERR Library not found');
-            // This frees memory, so a full cache must not refuse it.
+            // This frees memory, so a full cache must not reject it.
             entries.exceed?.();
             store(libraries, entries);
             return ok;

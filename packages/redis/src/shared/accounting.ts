@@ -7,7 +7,7 @@ import { UnknownSubcommandError } from '../syntax/subcommands.js';
 import type { GetFastPath } from './get-fast-path.js';
 import { UnknownCommandError } from './unknown-commands.js';
 
-/** Error codes of Redis that have an equivalent in dcache. All others mean an invalid request. */
+/** Maps Redis error prefixes to dcache error codes. Any other prefix counts as an invalid request. */
 const codes: Readonly<Record<string, ErrorCode>> = {
   NOAUTH: 'unauthenticated',
   NOPERM: 'forbidden',
@@ -24,7 +24,7 @@ const probedSubcommands: ReadonlySet<string> = new Set(['maint_notifications', '
 /** Maximum number of distinct error prefixes to count. */
 const maxErrors = 128;
 
-/** The calls of one command. */
+/** Call statistics for one command. */
 type Calls = Pick<Metrics['series'][number], 'verb' | 'count' | 'sumSeconds' | 'counts'>;
 
 /** Counts commands in the metrics that all protocols share. */
@@ -32,7 +32,7 @@ export class Accounting {
   readonly #metrics: Metrics;
   readonly #series = new Map<CommandSpec, Series>();
   #getSeries: Series | undefined;
-  /** Error replies by their first word, for INFO. */
+  /** Error reply counts by prefix, for INFO. */
   readonly errors: Map<string, number> = new Map();
   /** The call counts at the last CONFIG RESETSTAT. They are subtracted, because the metrics are never reset. */
   readonly #baseline = new Map<string, Calls>();
@@ -41,12 +41,12 @@ export class Accounting {
     this.#metrics = metrics;
   }
 
-  /** The upper bounds of `Calls.counts`, in seconds. */
+  /** The upper bounds of the histogram buckets in `Calls.counts`, in seconds. */
   get boundsSeconds(): readonly number[] {
     return this.#metrics.boundsSeconds;
   }
 
-  /** The calls of each command since the start or CONFIG RESETSTAT. */
+  /** Per-command call statistics since startup or the last CONFIG RESETSTAT. */
   get calls(): readonly Calls[] {
     return this.#metrics.series
       .filter(({ protocol }) => protocol === 'resp')
@@ -64,7 +64,7 @@ export class Accounting {
       .filter(({ count }) => count > 0);
   }
 
-  /** CONFIG RESETSTAT. */
+  /** Implements CONFIG RESETSTAT. */
   reset(): void {
     this.errors.clear();
     for (const { protocol, verb, count, sumSeconds, counts } of this.#metrics.series)

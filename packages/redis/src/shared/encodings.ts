@@ -3,9 +3,7 @@ import { type Found, parseInteger } from '@dcache/protocol/commands';
 
 const maxEmbeddedBytes = 44;
 
-/**
- * The settings of Redis 7.4 that decide how it stores a collection. Here, only `OBJECT ENCODING` depends on them.
- */
+/** The Redis 7.4 settings that select a collection's encoding. In dcache, they affect only `OBJECT ENCODING`. */
 export const defaultLimits = {
   'hash-max-listpack-entries': 128,
   'hash-max-listpack-value': 64,
@@ -17,7 +15,7 @@ export const defaultLimits = {
   'list-max-listpack-size': -2,
   'list-compress-depth': 0,
   /**
-   * Specific to dcache. With 8 or higher, dumped streams encode sizes as Redis 8.8 and Valkey 9.1 do
+   * Specific to dcache. If set to 8 or higher, dumped streams encode sizes as Redis 8.8 and Valkey 9.1 do
    * (docs/design/commands.md#copies-for-redis).
    */
   'dump-stream-version': 7,
@@ -38,7 +36,7 @@ export function encodingOf(found: Found, limits: EncodingLimits): string {
   return value.length <= maxEmbeddedBytes ? 'embstr' : 'raw';
 }
 
-/** Whether dumped streams are for Redis 8.8 and Valkey 9.1. */
+/** Whether dumped streams use the size encoding of Redis 8.8 and Valkey 9.1. */
 export function hasShortBacklen(limits: EncodingLimits): boolean {
   return limits['dump-stream-version'] >= 8;
 }
@@ -47,7 +45,7 @@ export function hasShortBacklen(limits: EncodingLimits): boolean {
 function isOneNode(list: Collection, limit: number): boolean {
   const maxBytes = limit >= 0 ? 8_192 : 2_048 * 2 ** Math.min(-limit, 5);
   if (list.size > (limit >= 0 ? Math.max(1, limit) : maxBytes / 2)) return false;
-  // A listpack has 7 bytes of its own, and a length before and after each item.
+  // A listpack has 7 bytes of fixed overhead, plus a length before and after each item.
   let bytes = 7;
   for (let at = 0; at < list.size && bytes <= maxBytes; at++) {
     const { length } = list.at(at)!.value;

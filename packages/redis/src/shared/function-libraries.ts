@@ -65,16 +65,16 @@ export function libraryName(code: Uint8Array): string {
   return name;
 }
 
-/** The code without its first line. The line break stays, so that errors have the right line numbers. */
+/** Returns the code without its shebang line. The line break is kept so that errors report the right line numbers. */
 export function sourceOf({ code }: Pick<FunctionLibrary, 'code'>): Uint8Array {
   return code.subarray(code.indexOf(0x0a));
 }
 
-/** All libraries of a cluster at one moment. */
+/** An immutable snapshot of the cluster's function libraries. */
 export class FunctionLibraries {
   readonly all: readonly FunctionLibrary[];
   readonly settings: ReadonlyMap<string, string>;
-  /** By the name in lower case, because Redis ignores the case in calls. */
+  /** Keyed by lowercase name, because function calls in Redis are case-insensitive. */
   readonly #functions = new Map<string, readonly [FunctionLibrary, LibraryFunction]>();
 
   /** Indexes the libraries' functions. Throws a `RespError` if two functions have the same name. */

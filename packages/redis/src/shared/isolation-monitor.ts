@@ -2,7 +2,7 @@ import { type Clock, timeoutScale } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
 import type { Availability } from '../node/backup.js';
 
-/** Interval of the check, in milliseconds. */
+/** How often to check whether the node can serve. */
 const pollIntervalMs = 1_000;
 /** Elections finish within this many checks. Count checks instead of time, because a long script delays them. */
 const maxFailedChecks = 3 * timeoutScale;
@@ -12,9 +12,7 @@ export function isolatedError(reason = 'it cannot reach a leader or its engine')
   return new RespError(`CLUSTERDOWN this node cannot serve requests because ${reason}; connect to another node`);
 }
 
-/**
- * Notices that this node has lost the rest of its cluster or is stuck, so that its clients should go to another node.
- */
+/** Detects when this node is cut off from its cluster or stuck, so that clients can be sent to another node. */
 export class IsolationMonitor {
   readonly #canServe: () => boolean;
   readonly whyStuck: () => string | undefined;

@@ -7,9 +7,9 @@ import { type Endpoint, sentinelEndpoints, type Topology } from './topology.js';
 
 /** The conventional master name. It is always listed, because some clients search the list of masters for theirs. */
 export const defaultMasterName = 'mymaster';
-/** The channel on which a Sentinel names the new master. */
+/** The channel on which a Sentinel announces a new master. */
 export const switchChannel = '+switch-master';
-/** Interval of the check for a new master. An idle node wakes this often anyway. */
+/** How often to check for a new master. An idle node wakes this often anyway. */
 const pollIntervalMs = 400;
 /** Maximum number of remembered names, and their maximum length. */
 const maxNames = 1_000;
@@ -61,7 +61,7 @@ export class MasterWatch {
     this.start();
   }
 
-  /** Reports each change of the master from now on. */
+  /** Starts reporting master changes. */
   start(): void {
     this.#master ??= sentinelEndpoints(this.#server(), this.role)[0];
     this.#stop ??= this.#clock.every(pollIntervalMs, () => this.#poll());
@@ -74,7 +74,7 @@ export class MasterWatch {
 
   #poll(): void {
     const server = this.#server();
-    // During an election, this node would name itself, and soon afterwards another node.
+    // Wait out an election. Otherwise this node would announce itself, only to announce the winner moments later.
     if (server.status().leader === undefined) return;
     const [next] = sentinelEndpoints(server, this.role);
     const last = this.#master!;

@@ -9,16 +9,16 @@ import { ByteReader, ByteWriter } from '@dcache/base';
 
 export interface Message {
   readonly kind: 'channel' | 'shard';
-  /** The revision after the last write of the publisher. */
+  /** The cache revision after the publisher's last write. */
   readonly revision: number;
   readonly channel: Uint8Array;
   readonly payload: Uint8Array;
 }
 
-/** A batch takes no further messages at this size, in bytes. */
+/** A batch accepts no more messages once it reaches this size. */
 export const maxBatchBytes = 262_144;
 
-/** An upper limit for the encoded size. */
+/** An upper bound on a message's encoded size. The 20 bytes cover the flag, the revision and both length prefixes. */
 export const sizeOfMessage = ({ channel, payload }: Message): number => channel.length + payload.length + 20;
 
 export const sizeOfMessages = (messages: readonly Message[]): number =>
@@ -35,7 +35,7 @@ export function encodeBatch(messages: readonly Message[]): Uint8Array {
   return writer.finish();
 }
 
-/** Divides messages into batches. There is at least one. */
+/** Splits messages into encoded batches. Always returns at least one batch. */
 export function encodeBatches(messages: readonly Message[]): readonly Uint8Array[] {
   const batches: Message[][] = [[]];
   let bytes = 0;

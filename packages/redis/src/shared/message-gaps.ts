@@ -3,7 +3,7 @@ import type { Metrics } from '../node/metrics.js';
 import { switchChannel } from './master-watch.js';
 import type { Subscriber, Subscriptions } from './subscriptions.js';
 
-/** What a node can miss: published messages, or the changes from which it makes keyspace notifications. */
+/** What a node can miss: published messages, or the changes that trigger keyspace notifications. */
 export type Missed = 'messages' | 'notifications';
 
 interface GapContext {
@@ -30,7 +30,7 @@ export function disconnectAfterGap({ clients, subscriptions, metrics, logger }: 
   );
 }
 
-/** Whether each node creates the messages of this channel or pattern itself. */
+/** Whether the messages for this channel or pattern are generated locally on each node. */
 function isLocal(name: string): boolean {
   return /^__key(space|event|\*)/.test(name) || name === '__redis__:invalidate' || name === switchChannel;
 }

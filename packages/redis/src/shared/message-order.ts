@@ -40,7 +40,7 @@ export class MessageOrder {
   #isDeliveryScheduled = false;
   #isHeld = false;
 
-  /** `cache` is undefined with an engine. */
+  /** `cache` is undefined if an engine holds the data. */
   constructor(
     cache: Pick<RespCache, 'revision' | 'listen'> | undefined,
     clock: Pick<Clock, 'monotonicMs' | 'after'>,
@@ -84,7 +84,7 @@ export class MessageOrder {
     this.#clock.after(1, this.#poll);
   }
 
-  /** Resolves when the messages that wait now are delivered or dropped. */
+  /** Resolves once all currently waiting messages have been delivered or dropped. */
   drained(): Promise<void> {
     this.#barriers++;
     return new Promise((resolve) => {
@@ -103,8 +103,9 @@ export class MessageOrder {
   }
 
   /**
-   * A snapshot contains the writes for which messages wait, but does not report them. So the messages wait until all
-   * listeners have invalidated their keys or disconnected their subscribers, which they may do in a microtask.
+   * Holds messages after a snapshot is installed. The snapshot contains the writes that they are waiting for, but does
+   * not report those writes individually. Listeners must therefore first invalidate their keys or disconnect their
+   * subscribers, which they may do in a microtask.
    */
   #holdForListeners(): void {
     this.#isHeld = true;

@@ -14,14 +14,14 @@ interface Monitored {
   readonly server: { readonly clock: Pick<Clock, 'wallMs'> };
 }
 
-/** Commands that monitors do not see, as in Redis. Subcommands with the flag `admin` are also hidden. */
+/** Commands that are hidden from monitors, as in Redis. Subcommands with the `admin` flag are also hidden. */
 const hidden: ReadonlySet<string> = new Set(['monitor', 'reset', 'sync', 'replconf']);
 
 const redacted = Buffer.from('(redacted)');
-/** The clients that have sent MONITOR. They see the commands of all clients of this node. */
+/** The clients that have sent MONITOR. They see the commands from every client on this node. */
 export class Monitors {
   readonly #clients = new Set<Monitored>();
-  /** Called when the first monitor begins or the last one ends. */
+  /** Called when the first monitor is added or the last monitor is removed. */
   onChange: () => void = () => {};
 
   get isOn(): boolean {
@@ -41,7 +41,7 @@ export class Monitors {
     if (this.#clients.delete(client) && !this.isOn) this.onChange();
   }
 
-  /** Reports a command of a client, with its arguments as the client sent them. */
+  /** Reports a client's command, with the arguments as they were sent. */
   report(
     { name }: { readonly name: string },
     args: Arguments,

@@ -4,11 +4,11 @@ import { type Change, hidesWrites } from '@dcache/state';
 import { PacedQueue } from './paced-queue.js';
 import type { Subscriptions } from './subscriptions.js';
 
-/** The classes of events that `A` includes, and all letters, in Redis's order. */
+/** The event classes that `A` stands for in `notify-keyspace-events`, then all valid letters, in Redis's order. */
 const classes = 'g$lshzxetd';
 const letters = `${classes}nKEm`;
 
-/** The class of each event that this cache has, other than `g`. */
+/** Maps each supported event to its class. Unlisted events belong to the generic class, `g`. */
 const classOf: ReadonlyMap<string, string> = new Map(
   Object.entries({
     $: ['set', 'incrby', 'incrbyfloat', 'append', 'setrange', 'setbit', 'pfadd'],
@@ -41,8 +41,8 @@ const maxWaitingBytes = hostLimits().queues.notificationBytes;
 const waitingOverheadBytes = 160;
 
 /**
- * Notifies the subscribers of this node of changes, on the channels `__keyspace@DATABASE__:KEY` and
- * `__keyevent@DATABASE__:EVENT`.
+ * Publishes keyspace notifications to this node's subscribers, on the `__keyspace@DATABASE__:KEY` and
+ * `__keyevent@DATABASE__:EVENT` channels.
  */
 export class Notifications {
   readonly #subscriptions: Pick<Subscriptions, 'deliver' | 'isEmpty'>;
@@ -96,7 +96,7 @@ export class Notifications {
     const database = databaseOf(change.key);
     for (const event of eventsOf(change)) {
       if (!this.#flags.has(classOf.get(event) ?? 'g')) continue;
-      // Copied, because the message is sent after the memory of the change was reused.
+      // Copy the key, because the change's buffer may be reused before the message is sent.
       const key = Buffer.from(keyWithoutDatabase(change.key));
       this.#deliveries.add({ key, texts: this.#textsOf(database, event) }, key.length + waitingOverheadBytes);
     }
@@ -118,7 +118,7 @@ export class Notifications {
   }
 }
 
-/** The letters that a value of the setting includes. Throws a `RespError` for an unknown event class. */
+/** Validates a `notify-keyspace-events` value and expands `A`. Throws a `RespError` for an unknown event class. */
 export function parseFlags(text: string): string {
   const flags = text.replaceAll('A', classes);
   if ([...flags].some((letter) => !letters.includes(letter)))
@@ -126,7 +126,7 @@ export function parseFlags(text: string): string {
   return flags;
 }
 
-/** The names of the events in Redis. A write with a time to live is two events. */
+/** Returns the Redis event names for a change. A write with a TTL produces two events. */
 function eventsOf({ kind, by, isTimed }: Change): readonly string[] {
   switch (kind) {
     case 'set': {

@@ -2,9 +2,9 @@ import { literalsOf, type MatchBudget } from '../syntax/glob.js';
 
 /** Maximum length of an anchor, in bytes. */
 const anchorBytes = 5;
-/** Up to this number of patterns, testing all is faster than the search. */
+/** For this many patterns or fewer, testing them all is faster than searching the index. */
 const fewPatterns = 16;
-/** The cost of the search for each byte of a text, in the steps of `MatchBudget`. */
+/** The search cost per byte of text, in `MatchBudget` steps. */
 const byteSteps = 16;
 const filterBits = 20;
 
@@ -25,9 +25,9 @@ function filterIndexOf(anchor: string): number {
  * anchor is chosen. Patterns and texts are Latin-1 strings.
  */
 export class PatternIndex {
-  /** The anchor of each pattern, in the order of `add`. It is empty if the pattern has no plain byte. */
+  /** Each pattern's anchor, in insertion order. The anchor is empty if the pattern has no literal bytes. */
   readonly #anchors = new Map<string, string>();
-  /** Most anchors have one pattern, which needs no set. */
+  /** The patterns for each anchor. Most anchors have only one, which is stored without a set. */
   readonly #patterns = new Map<string, string | Set<string>>();
   /** Pattern counts by anchor hash, used to skip most map lookups. Allocated on the first `add`. */
   #filter: Int32Array | undefined;

@@ -9,15 +9,15 @@ const ownSteps = 2_000;
 const ownStepsPerByte = 16;
 const messageSteps = 20_000_000;
 const turnSteps = 60_000_000;
-/** The cost of each pattern, in addition to its bytes. */
+/** The fixed cost of testing a pattern, on top of the per-byte cost. */
 const patternSteps = 64;
 const maxRecent = 32;
 
 /** Matches channels against patterns within a work budget (docs/design/messages.md#pattern-matching). */
 export class PatternMatcher extends PatternIndex {
-  /** The bytes of the last patterns that were used. One write can cause thousands of messages for them. */
+  /** Caches the bytes of recently used patterns, because one write can trigger thousands of messages for them. */
   readonly #recentBytes = new Map<string, Uint8Array>();
-  /** The part of `turnSteps` that is used. */
+  /** How much of the `turnSteps` budget has been spent. */
   #usedSteps = 0;
 
   /**

@@ -17,7 +17,7 @@ import type { Tracking } from './tracking.js';
 
 export interface PublisherContext {
   readonly relay: RespRelay;
-  /** Undefined with an engine, and in the test server. */
+  /** Undefined if an engine holds the data, and in the test server. */
   readonly stream: RespStream | undefined;
   readonly subscriptions: Subscriptions;
   readonly remoteSubscribers: RemoteSubscribers | undefined;
@@ -28,7 +28,7 @@ export interface PublisherContext {
   readonly onGap: () => void;
 }
 
-/** Consecutive messages of one client. A barrier has none. */
+/** Consecutive messages from one client. A publication without messages acts as a barrier. */
 interface Publication {
   readonly messages: readonly Message[];
   readonly bytes: number;
@@ -52,7 +52,7 @@ export class Publisher {
   /** The publications in the in-flight request. */
   #sent: readonly Publication[] = [];
   #isScheduled = false;
-  /** The numbers of the open holds, in ascending order. */
+  /** The sequence numbers of the unreleased holds (see `holdMessages`), in ascending order. */
   readonly #holds = new Set<number>();
   #lastHold = 0;
   /** Collects messages while a log entry's effects run. */
@@ -82,8 +82,8 @@ export class Publisher {
   }
 
   /**
-   * Resolves with the number of receivers of each message. Their bytes must not change until then. Rejects with a
-   * `DcacheError`.
+   * Publishes messages, and resolves with the receiver count for each. The caller must not modify the messages' buffers
+   * until then. Rejects with a `DcacheError`.
    */
   publish(messages: readonly Message[]): Promise<readonly number[]> {
     return this.#enqueue(messages, this.#lastHold);
@@ -130,7 +130,7 @@ export class Publisher {
   /** Publishes without going through the leader. Returns the number of receivers. */
   publishDirectly({ kind, revision, channel, payload }: Message): number {
     const { relay, remoteSubscribers, order } = this.#context;
-    // Copied, because small arguments share the memory of the received data.
+    // Copy the arguments, because small arguments are views of the receive buffer.
     const parts = [new Uint8Array(channel), new Uint8Array(payload)] as const;
     const topic = kind === 'shard' ? RelayTopic.publishShard : RelayTopic.publish;
     relay.send({ topic, parts: revision === 0 ? parts : [...parts, new ByteWriter(8).varint(revision).copy()] });
@@ -150,7 +150,7 @@ export class Publisher {
     return stream.isOpen ? undefined : this.publish([]).catch(() => {});
   }
 
-  /** Publishes a message of a script or transaction, whose client does not wait for it. */
+  /** Publishes a message from a script or transaction, without making its client wait. */
   publishAsEffect(message: Message): void {
     if (!this.usesStream) this.publishDirectly(message);
     else if (this.#committed) this.#committed.push(message);
@@ -174,8 +174,8 @@ export class Publisher {
   }
 
   /**
-   * Invalidations go first, or a client that reacts to the message would read its stale copy. Returns the number of
-   * receivers.
+   * Delivers a message and returns the number of receivers. Pending invalidations are sent first, because a client that
+   * reacts to the message would otherwise read a stale cached value.
    */
   #deliverNow(kind: Message['kind'], channel: Uint8Array, payload: Uint8Array): number {
     const { subscriptions, tracking } = this.#context;

@@ -7,7 +7,7 @@ import type { SubscriptionKind, Subscriptions } from './subscriptions.js';
 
 /** Both the request for a node's feed and its acknowledgment. A node that does not serve Redis sends an empty reply. */
 const feedQuery = Buffer.from('subscribers');
-/** Interval at which nodes without a feed are asked again, in milliseconds. */
+/** How often to repeat the request to nodes that are not sending their feed of subscriber counts. */
 const retryMs = 250;
 /** The retry interval after a timeout. It is longer, because the request itself may be keeping that node busy. */
 const retryAfterTimeoutMs = 2_000;
@@ -33,7 +33,7 @@ export class RemoteSubscribers {
   readonly #peers = new Map<number, Peer>();
   /** Invariant: contains exactly the patterns that have subscribers on some peer. */
   readonly #patterns = new PatternMatcher();
-  /** Every member sends its changes or is silent, so `update` need not list the members for each message. */
+  /** True if every member is either sending its changes or silent, so that `update` can skip checking the members. */
   #isSettled = false;
   #stop: (() => void) | undefined;
 
@@ -132,7 +132,7 @@ export class RemoteSubscribers {
     return peer.pendingQuery;
   }
 
-  /** Asks for the feed. */
+  /** Asks a peer to start sending its subscriber counts. */
   async #requestFeed(id: number, peer: Peer): Promise<void> {
     const reply = await this.#links.ask(id, [feedQuery]);
     if (!reply) throw new Error('the node did not respond');

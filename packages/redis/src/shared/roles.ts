@@ -26,17 +26,17 @@ const sentinelCommandNames: ReadonlySet<string> = new Set([
   'unsubscribe',
 ]);
 
-/** `redis_mode` of INFO, and `mode` of HELLO. */
+/** Returns the value for INFO's `redis_mode` field and HELLO's `mode` field. */
 export function modeOf(role: RespRole): string {
   return role === 'mixed' ? 'standalone' : role;
 }
 
-/** Whether a port of this role knows the command. */
+/** Whether the command exists on a port with this role. */
 export function hasCommand(role: RespRole, name: string): boolean {
   return role === 'sentinel' ? sentinelCommandNames.has(name) : name !== 'sentinel' || role === 'mixed';
 }
 
-/** Throws a `RespError` for a command that Redis knows in this role, but refuses. */
+/** Throws a `RespError` for a command that Redis recognizes but rejects in this role. */
 export function checkRole(role: RespRole, { name, group }: Pick<CommandSpec, 'name' | 'group'>, args: Arguments): void {
   if (role === 'standalone' && group === 'cluster')
     throw new RespError('ERR This instance has cluster support disabled');

@@ -6,10 +6,10 @@ export type Owner = string;
 /** The shared owner for all clients with write access, which can already flush each other's scripts. */
 export const writers: Owner = '';
 
-/** Memory for the scripts of `writers`, and for those of all other owners together, in bytes. */
+/** The memory budgets for scripts: one for `writers`, and one shared by all other owners. */
 const maxWriterBytes = hostLimits().tables.writerScriptBytes;
 const maxReaderBytes = hostLimits().tables.readerScriptBytes;
-/** The approximate memory of a script without its text. */
+/** The estimated memory overhead per script. */
 const overheadBytes = 512;
 
 interface Cached {
@@ -17,7 +17,7 @@ interface Cached {
   readonly text: Uint8Array;
 }
 
-/** The scripts of one owner, the oldest first. */
+/** One owner's scripts, oldest first. */
 interface Share<Script> {
   /** Scripts in eviction order. `isUsed` records a use since the script was last queued. */
   readonly scripts: Map<Script, { isUsed: boolean }>;
@@ -36,7 +36,7 @@ export class ScriptCache<Script extends Cached> {
   readonly #byDigest = new Map<string, Script>();
   /** The same scripts by text, because hashing a short script takes longer than running it. */
   readonly #byText = new TextMap<Script>();
-  /** For each length, the script that was found last. Comparing a text is cheaper than making it a key of a map. */
+  /** The most recently found script of each length. Comparing bytes is cheaper than building a map key from them. */
   readonly #lastByLength = new Map<number, Script>();
   readonly #shares = new Map<Owner, Share<Script>>();
 
@@ -44,7 +44,7 @@ export class ScriptCache<Script extends Cached> {
     return this.#byDigest.size;
   }
 
-  /** A script counts for each of its owners. */
+  /** The total memory charged. A script with several owners is counted once per owner. */
   get bytes(): number {
     let bytes = 0;
     for (const share of this.#shares.values()) bytes += share.bytes;
@@ -55,7 +55,7 @@ export class ScriptCache<Script extends Cached> {
     return this.#byDigest.get(sha);
   }
 
-  /** The script with this text. */
+  /** Looks up a script by its source text. */
   find(text: Uint8Array): Script | undefined {
     const last = this.#lastByLength.get(text.length);
     if (last && Buffer.compare(last.text, text) === 0) return last;

@@ -1,7 +1,7 @@
 import { settingName } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 
-/** The default of `--script-timeout`, in milliseconds. */
+/** The default for `--script-timeout`. */
 export const defaultScriptTimeoutMs = 1_000;
 /** Extra CPU time allowed for each distinct key that a script uses. */
 const extraMsPerKey = 0.03;
@@ -9,18 +9,18 @@ const extraMsPerKey = 0.03;
 const extraMsPerItem = 0.005;
 /** Delay before the first CPU time reading, which costs as much as a short script. */
 const shortScriptMs = 1;
-/** Interval of the later readings. */
+/** The interval between subsequent CPU time readings. */
 const readingIntervalMs = 5;
-/** Interval at which other nodes learn that this one is busy. */
+/** How often to tell other nodes that this node is busy. */
 const announcementIntervalMs = 100;
 
 export interface TimeLimitOptions {
   readonly monotonicMs: () => number;
-  /** The CPU time of this thread. Time in which others use the CPU does not count. Default `monotonicMs`. */
+  /** Returns this thread's CPU time, which excludes time spent waiting for the CPU. Defaults to `monotonicMs`. */
   readonly cpuMs?: () => number;
-  /** Default `defaultScriptTimeoutMs`. */
+  /** Defaults to `defaultScriptTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
-  /** Called regularly while a script blocks the node. */
+  /** Called periodically while a script is blocking the node. */
   readonly announceBusy?: () => void;
 }
 

@@ -20,11 +20,11 @@ export interface Script extends LuaSource {
 /** This node's script cache and its lazily created Lua interpreter. */
 export class Scripts {
   readonly cache: ScriptCache<Script> = new ScriptCache();
-  /** When the interpreter was ready, by `performance.now()`; 0 before. */
+  /** The `performance.now()` time at which the interpreter finished loading, or 0 if it has not been loaded. */
   loadedMs = 0;
   readonly #limit: TimeLimitOptions;
   #machine: LuaMachine<RespReply> | undefined;
-  /** The libraries that were decoded last, and their bytes. */
+  /** The most recently decoded libraries, cached with their encoded form. */
   #libraries: { readonly bytes: Uint8Array; readonly libraries: FunctionLibraries } | undefined;
 
   constructor(limit: TimeLimitOptions) {
@@ -41,7 +41,7 @@ export class Scripts {
     return this.cache.get(digest) ?? this.cache.get(digest.toLowerCase());
   }
 
-  /** The stored script with this text, or a new one that is not stored. Throws a `RespError` for unknown flags. */
+  /** Returns the cached script with this text, or a new, uncached script. Throws a `RespError` for unknown flags. */
   scriptOf(given: Uint8Array): Script {
     const known = this.cache.find(given);
     if (known) return known;
@@ -50,7 +50,7 @@ export class Scripts {
     return { sha, name: sha, text, ...parseShebang(text) };
   }
 
-  /** Decodes the libraries of functions. Undefined means that there are none. */
+  /** Decodes the stored function libraries. `bytes` is undefined if there are none. */
   libraries(bytes: Uint8Array | undefined): FunctionLibraries {
     if (!bytes) return FunctionLibraries.decode(undefined);
     if (!this.#libraries || Buffer.compare(this.#libraries.bytes, bytes) !== 0)
@@ -68,8 +68,8 @@ export class Scripts {
   }
 
   /**
-   * Runs a script or a function. Errors of the script are returned as replies. Throws a `DcacheError` if the script was
-   * interrupted; then none of its writes are applied. The last two arguments are passed to `startTimeLimit`.
+   * Runs a script or function. Script errors are returned as replies. Throws a `DcacheError` if the script is
+   * interrupted, in which case none of its writes are applied. The last two arguments are passed to `startTimeLimit`.
    */
   run(
     script: LuaSource,
@@ -133,6 +133,6 @@ export function parseShebang(text: Uint8Array): Pick<Script, 'source' | 'flags'>
       flags.push(known);
     }
   }
-  // The line break stays, so that errors have the right line numbers.
+  // Keep the line break so that errors report the right line numbers.
   return { source: text.subarray(end), flags };
 }

@@ -1,6 +1,6 @@
 import type { Clock } from '@dcache/base';
 
-/** Log time counts as equal to the wall clock if they differ by less, in milliseconds. */
+/** Log time is considered to agree with the wall clock if they differ by less than this. */
 const toleranceMs = 5;
 /** A larger backward jump means that the clock was set deliberately, which only the test server allows. */
 const setBackUs = 1_000_000;
@@ -12,7 +12,7 @@ const setBackUs = 1_000_000;
  */
 export class ServerTime {
   readonly #clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
-  /** The wall clock minus the monotonic one. */
+  /** Wall clock time minus monotonic time. */
   #offsetMs = performance.timeOrigin;
   #lastUs = 0;
 
@@ -27,7 +27,7 @@ export class ServerTime {
     return this.#lastUs;
   }
 
-  /** Corrects the offset whenever a reading of the wall clock contradicts it. */
+  /** Returns the wall clock time with sub-millisecond precision, correcting the offset if it has drifted. */
   #exactWallMs(): number {
     const clock = this.#clock;
     const beforeMs = clock.monotonicMs();

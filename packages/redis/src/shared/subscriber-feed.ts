@@ -17,7 +17,7 @@ import { type SubscriptionKind, type Subscriptions, subscriptionKinds } from './
 type Subscription = readonly [kind: SubscriptionKind, name: string];
 export type SubscriptionCount = readonly [...Subscription, count: number];
 
-/** Other clients are served after a message of this size, in bytes. */
+/** The target size of a feed message. Other clients are served between messages. */
 const messageBytes = 65_536;
 
 /** Decodes a feed message, skipping unknown subscription kinds. Throws a `BytesError`. */
@@ -37,7 +37,7 @@ export function decodeCounts(bytes: Uint8Array): {
   return { isFirst, counts };
 }
 
-/** Tells the other nodes how many subscribers each name has here: first a copy of all names, then the changes. */
+/** Sends this node's subscriber counts to the other nodes: first a full copy, then each change. */
 export class SubscriberFeed {
   readonly #subscriptions: Subscriptions;
   readonly #links: RelayLinks;
@@ -60,7 +60,7 @@ export class SubscriberFeed {
     };
   }
 
-  /** Sends the changes that have happened until now. */
+  /** Sends all changes made so far. */
   *sendInSteps(): Steps<void> {
     const until = this.#sent + this.#changed.length;
     for (this.send(); this.#sent < until; this.send()) yield;
@@ -71,7 +71,7 @@ export class SubscriberFeed {
     this.#feeds.delete(id);
   }
 
-  /** Begins a new copy for a node. */
+  /** Starts sending a new full copy to a node. */
   copyTo(id: number): void {
     const rest = this.#subscriptions.all();
     this.#feeds.set(id, rest);

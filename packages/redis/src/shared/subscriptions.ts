@@ -4,7 +4,7 @@ import { nameOf } from '@dcache/state';
 import { PatternMatcher } from './pattern-matcher.js';
 import type { RespRole } from './roles.js';
 
-/** Channels, patterns of channels, and the separate channels of SPUBLISH. */
+/** A subscription is to a channel, a channel pattern, or a shard channel (SPUBLISH). */
 export type SubscriptionKind = 'channel' | 'pattern' | 'shard';
 
 // Append only: the indexes are sent to other nodes.
@@ -13,15 +13,15 @@ export const subscriptionKinds: readonly SubscriptionKind[] = ['channel', 'patte
 /** A client that can subscribe. */
 export interface Subscriber {
   readonly role?: RespRole;
-  /** Only `Subscriptions` changes it. */
+  /** Only `Subscriptions` may modify these sets. */
   readonly subscriptions: Readonly<Record<SubscriptionKind, TextSet>>;
-  /** Sends a message that is not a reply; false if the client has gone. */
+  /** Sends an out-of-band message. Returns false if the client has disconnected. */
   readonly push: (message: RespReply) => boolean;
-  /** Closes the connection after its replies. */
+  /** Closes the connection once the pending replies have been sent. */
   readonly end: () => void;
 }
 
-/** Memory for the names to which clients of this node have subscribed, in bytes. */
+/** The memory limit for the channel names and patterns that this node's clients subscribe to. */
 const maxNameBytes = hostLimits().tables.subscriptionBytes;
 const nameOverheadBytes = 200;
 /** `subscribeInSteps` yields to other clients after processing this many bytes of names. */
@@ -35,7 +35,7 @@ export function checkChannel(name: Uint8Array): void {
     throw new RespError(`ERR the channel name must be at most ${maxChannelBytes} bytes, got ${name.length}`);
 }
 
-/** The subscriptions of this node's clients. Names have one character for each byte. */
+/** The subscriptions of this node's clients. A "name" is a channel or pattern, stored as a Latin-1 string. */
 export class Subscriptions {
   readonly #clients: Readonly<Record<SubscriptionKind, TextMap<Set<Subscriber>>>> = {
     channel: new TextMap(),
@@ -45,10 +45,10 @@ export class Subscriptions {
   readonly #patterns = new PatternMatcher();
   /** Subscriptions that are not in effect yet. Later subscribers to the same name wait for the same promise. */
   readonly #pending = new TextMap<Promise<void>>();
-  /** The clients for which `subscribeInSteps` runs. */
+  /** The clients for which `subscribeInSteps` is running. */
   readonly #subscribing = new Set<Subscriber>();
   readonly #limit = new FairLimit(maxNameBytes);
-  /** Called before the number of subscribers of a name changes. */
+  /** Called before a name's subscriber count changes. */
   onCount: ((kind: SubscriptionKind, name: string) => void) | undefined;
   /** Called when a name gets its first subscriber or loses its last one. Resolves when the change is in effect. */
   onInterest: ((kind: SubscriptionKind, name: string, isWanted: boolean) => Promise<void>) | undefined;
@@ -152,7 +152,7 @@ export class Subscriptions {
     this.onInterest?.(kind, name, false).catch(() => {});
   }
 
-  /** Delivers a message to the clients of this node, or to those on ports of one role. Returns their number. */
+  /** Delivers a message to local subscribers, only on ports with `role` if given. Returns the receiver count. */
   deliver(kind: 'channel' | 'shard', channel: Uint8Array, message: Uint8Array, role?: RespRole): number {
     const name = nameOf(channel);
     let count = this.deliverTo(kind, name, channel, message, role);
@@ -180,7 +180,7 @@ export class Subscriptions {
     return weighted.sort((a, b) => a.weight - b.weight).map(({ pattern }) => pattern);
   };
 
-  /** The client may have missed a message, so it must not stay connected. */
+  /** Disconnects a client that may have missed a message. */
   #dismiss(client: Subscriber): void {
     this.deleteAll(client);
     client.push(
@@ -221,7 +221,7 @@ export class Subscriptions {
     return count;
   }
 
-  /** All names, including those that are added during the iteration of their kind. */
+  /** Yields all subscribed names, including any that are added while their kind is being iterated. */
   *all(): Generator<readonly [SubscriptionKind, string], void> {
     for (const kind of subscriptionKinds) for (const name of this.#clients[kind].keys()) yield [kind, name];
   }

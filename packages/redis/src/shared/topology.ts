@@ -11,7 +11,7 @@ import type { RespRole } from './roles.js';
  * leader, or itself until there is one.
  */
 
-/** A node as clients reach it. */
+/** A node's identity and client-facing address. */
 export interface Endpoint {
   readonly name: string;
   readonly host: string;
@@ -25,7 +25,7 @@ export interface Topology {
   readonly status: () => Pick<NodeStatus, 'id' | 'rpcAddr' | 'leader' | 'servers'>;
   /** Whether gossip considers the named node alive. */
   readonly isAlive: (name: string) => boolean;
-  /** The port of this role on the node with this name. Undefined if it has none. */
+  /** Returns the named node's port for a role, or undefined if it has no such port. */
   readonly portOf: (name: string, role: Exclude<RespRole, 'mixed'>) => number | undefined;
 }
 

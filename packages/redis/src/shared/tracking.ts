@@ -13,7 +13,7 @@ import { nameOf } from '@dcache/state';
 import type { RespCache } from '../node/cache.js';
 import type { Subscriber } from './subscriptions.js';
 
-/** Memory for the keys that clients have read, in bytes. Above it, the oldest keys are invalidated. */
+/** The memory limit for tracked keys. When it is exceeded, the oldest keys are invalidated. */
 const maxTableBytes = hostLimits().tables.trackingBytes;
 const keyOverheadBytes = 250;
 /** Maximum number of a client's own writes whose changes have not arrived here yet. */
@@ -27,12 +27,9 @@ export interface TrackingOptions {
   readonly isNoLoop: boolean;
   /** Which reads are tracked: all, those after CACHING YES, or all but those after CACHING NO. */
   readonly reads: 'all' | 'optin' | 'optout';
-  /** The id of the client that receives the messages instead, or 0. */
+  /** The ID of the client that invalidations are redirected to, or 0 for none. */
   readonly redirect: number;
-  /**
-   * Prefixes of keys for `isBroadcast`, with one character for each byte. The empty one stands for all keys. They are
-   * sorted.
-   */
+  /** The key prefixes for BCAST mode, as sorted Latin-1 strings. An empty prefix matches all keys. */
   readonly prefixes: readonly string[];
 }
 
@@ -40,7 +37,7 @@ export interface TrackingOptions {
 interface Invalidation {
   readonly name: string | undefined;
   readonly revision: number;
-  /** For `isBroadcast`. */
+  /** The matching prefix, in BCAST mode. */
   readonly prefix?: string;
 }
 
@@ -48,8 +45,8 @@ export interface ClientTracking extends TrackingOptions {
   /** The argument of CLIENT CACHING for the next command. */
   caching: 'yes' | 'no' | undefined;
   /**
-   * For `isNoLoop`: the number of pending writes, the changes that have arrived meanwhile, and the revisions of the
-   * client's own writes.
+   * NOLOOP state: the number of writes in flight (`writing`), the invalidations that arrived in the meantime (`held`),
+   * and the revisions of the client's own writes (`own`).
    */
   writing: number;
   held: Invalidation[];
@@ -63,7 +60,7 @@ export interface TrackedClient extends Subscriber {
   readonly id: number;
   readonly access: string | undefined;
   readonly authorization: string | undefined;
-  /** Only `Tracking` sets it. */
+  /** Only `Tracking` may set this. */
   tracking: ClientTracking | undefined;
   readonly writer: { readonly version: RespVersion };
 }
@@ -76,7 +73,7 @@ export class Tracking {
   readonly #trackers = new Set<TrackedClient>();
   /** The clients whose `batches` are not empty. */
   readonly #withBatches = new Set<TrackedClient>();
-  /** The ids of the clients that have read a key, by its name. */
+  /** Maps each key to the IDs of the clients that have read it. */
   readonly #readers = new TextMap<Set<number>>();
   #bytes = 0;
   #items = 0;
@@ -87,7 +84,7 @@ export class Tracking {
     this.#cache = cache;
   }
 
-  /** Maximum number of tracked keys, as in Redis. With 0, only their memory is limited. */
+  /** Maximum number of tracked keys, as in Redis. If it is 0, only the memory limit applies. */
   get maxKeys(): number {
     return this.#maxKeys;
   }
@@ -105,7 +102,7 @@ export class Tracking {
     return this.#readers.size;
   }
 
-  /** The number of readers of all keys together. */
+  /** The total number of readers across all keys. */
   get items(): number {
     return this.#items;
   }
@@ -118,7 +115,7 @@ export class Tracking {
     const fresh = { caching: undefined, writing: 0, held: [], own: new QueueSet<number>(), batches: new Map() };
     client.tracking = { ...fresh, ...client.tracking, ...options };
     this.#trackers.add(client);
-    // Changes cost nothing if no client uses tracking.
+    // Start listening only when the first client enables tracking, so that changes cost nothing until then.
     if (this.#trackers.size > 1) return;
     this.#stopListening();
     this.#stopListening = this.#cache.listen((change) => this.#onChange(change));
@@ -184,7 +181,7 @@ export class Tracking {
     this.#trim();
   }
 
-  /** Invalidates the oldest keys above the limits. */
+  /** Invalidates the oldest keys until the table is within its limits. */
   #trim(): void {
     while (this.#bytes > maxTableBytes || (this.#maxKeys > 0 && this.#readers.size > this.#maxKeys)) {
       const oldest = this.#readers.oldestKey();
@@ -194,7 +191,7 @@ export class Tracking {
   }
 
   #onChange({ kind, key, revision: changeRevision }: Change): void {
-    // Expiry and eviction are not writes of a client.
+    // Expiry and eviction never count as a client's own write.
     const revision = kind === 'expired' || kind === 'evicted' ? 0 : changeRevision;
     if (kind === 'clear' || kind === 'replaced') {
       this.#clearReaders();
@@ -242,7 +239,7 @@ export class Tracking {
     }
   }
 
-  /** Sends the invalidations of `BCAST` that wait for the end of this turn. */
+  /** Sends the `BCAST` invalidations that have been batched during this turn. */
   sendBatches(): void {
     for (const client of this.#withBatches) {
       this.#withBatches.delete(client);

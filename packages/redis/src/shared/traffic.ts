@@ -11,15 +11,15 @@ interface Sample extends TrafficBytes {
   readonly commands: number;
 }
 
-/** Rates are averages over at least this time, in milliseconds. */
+/** Rates are averaged over at least this period. */
 const minWindowMs = 1_000;
 
-/** What the Redis clients of this node have sent and received, for INFO. */
+/** Network traffic statistics for this node's Redis clients, as reported by INFO. */
 export class Traffic {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   /** Totals for closed connections. */
   #closedTotals: TrafficBytes = { received: 0, sent: 0 };
-  /** An earlier reading, since which rates are calculated. */
+  /** The sample at the start of the averaging window. */
   #windowStart: Sample;
   #last: Sample;
 
@@ -34,7 +34,7 @@ export class Traffic {
     this.#closedTotals = { received: this.#closedTotals.received + received, sent: this.#closedTotals.sent + sent };
   }
 
-  /** The sums, and the rates per second since an earlier call. */
+  /** Returns the totals, and the per-second rates over the current window. */
   read(
     open: Iterable<TrafficBytes>,
     commands: number,

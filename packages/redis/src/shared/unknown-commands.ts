@@ -5,10 +5,10 @@ import type { Metrics } from '../node/metrics.js';
 /** Clients can send any name, so only this many are remembered and logged. */
 const maxNames = 128;
 
-/** The error for a command that does not exist here. `UnknownCommands` has counted it already. */
+/** The error for an unknown command. `UnknownCommands` has already counted it. */
 export class UnknownCommandError extends RespError {}
 
-/** Counts the commands that do not exist here, and logs each name once, because many libraries hide these errors. */
+/** Counts unknown commands and logs each name once, because many client libraries hide these errors. */
 export class UnknownCommands {
   readonly #metrics: Pick<Metrics, 'failed'>;
   readonly #logger: Pick<Logger, 'warn'>;
@@ -21,7 +21,7 @@ export class UnknownCommands {
 
   add(given: string): void {
     const name = given.slice(0, 32).toUpperCase();
-    // A replica of Redis always tries PSYNC first, and uses SYNC after the error.
+    // This error is expected: a Redis replica always tries PSYNC first, then falls back to SYNC.
     if (name === 'PSYNC') return;
     this.#metrics.failed('resp', 'unknown-command');
     if (this.#names.has(name) || this.#names.size === maxNames) return;

@@ -1,4 +1,4 @@
-/** The arguments of a command, with its name. */
+/** A command's name, followed by its arguments. */
 export type Arguments = readonly Uint8Array[];
 
 export type KeyRange = readonly [first: number, last: number, step: number];
@@ -22,7 +22,7 @@ export type Group =
   | 'pubsub'
   | 'scripting';
 
-/** The properties of a subcommand, such as GETNAME of CLIENT. */
+/** The properties of a subcommand, such as CLIENT GETNAME. */
 export interface Subcommand {
   readonly syntax: string;
   readonly arity: number;
@@ -30,35 +30,35 @@ export interface Subcommand {
 
 /** The static properties of a command. `define` derives some of them from the syntax. */
 export interface CommandSpec {
-  /** In lower case. */
+  /** The lowercase command name. */
   readonly name: string;
   /**
-   * Its arguments. Words in capitals are literal, `[…]` is optional, `a | b` is a choice, `(…)` is a group, and `...`
-   * repeats the argument before it. `key` and similar names are keys, and `numkeys` is the number of keys after it.
+   * The argument syntax. Uppercase words are literals, `[…]` is optional, `a | b` is a choice, `(…)` is a group, and
+   * `...` repeats the preceding argument. `key` and similar names are keys, and `numkeys` counts the keys that follow.
    */
   readonly syntax: string;
-  /** Number of arguments including the name. If negative, the minimum. */
+  /** The number of arguments, including the command name. A negative value, -N, means at least N. */
   readonly arity: number;
-  /** Positions of its keys: first, last (negative: from the end) and step. Undefined if it has none. */
+  /** The key positions, or undefined if there are no keys. A negative `last` counts from the end. */
   readonly keys?: KeyRange | undefined;
   /**
    * Returns the positions of all keys, for commands where these depend on the arguments. Undefined if there are none,
    * or if they are unknown.
    */
   readonly keysAt?: ((args: Arguments) => readonly number[] | undefined) | undefined;
-  /** For `COMMAND DOCS`. */
+  /** The description that `COMMAND DOCS` returns. */
   readonly summary: string;
   readonly group: Group;
   /** The flags that Redis 7.0 returns, in its order and separated by spaces. */
   readonly flags: string;
-  /** Whether scripts may call it without a subcommand. */
+  /** Whether scripts may call the command. Subcommands are governed by their own flags. */
   readonly isForScripts: boolean;
-  /** Whether it runs a script or a function. */
+  /** Whether the command runs a script or function. */
   readonly runsScript: boolean;
-  /** Whether it can wait for data. Then it runs alone on its connection. */
+  /** Whether the command can block waiting for data. If so, nothing else runs on its connection in the meantime. */
   readonly canWait: boolean;
-  /** Categories of access control, in addition to those that follow from the flags and the group. */
+  /** ACL categories in addition to those implied by the flags and the group. */
   readonly categories?: readonly string[];
-  /** By their names in lower case. */
+  /** The subcommands, keyed by lowercase name. */
   readonly subcommands?: ReadonlyMap<string, Subcommand> | undefined;
 }

@@ -2,7 +2,7 @@ import { RespMap, type RespReply, RespSimple } from '@dcache/protocol/commands';
 import { textOf } from './arguments.js';
 import type { CommandSpec, KeyRange } from './command-spec.js';
 
-/** An argument in the form of COMMAND DOCS. */
+/** An argument as COMMAND DOCS describes it. */
 export interface Argument {
   readonly name: string;
   readonly type: string;
@@ -15,7 +15,7 @@ const keyNames = /^(key\d?|source|destination|destkey|sourcekey|newkey)$/;
 const integerNames =
   /^(seconds|milliseconds|offset|start|end|index\d?|count|numkeys|numfields|timeout|db|destination-db|increment|decrement)$/;
 
-/** Reads a sequence up to its end, or to the bracket that closes it. Several alternatives become one argument. */
+/** Parses a sequence up to its closing bracket or the end of the input. Alternatives are merged into one argument. */
 function readSequence(words: string[]): readonly Argument[] {
   const alternatives: Argument[][] = [[]];
   for (let word = words.shift(); word !== undefined && word !== ']' && word !== ')'; word = words.shift()) {
@@ -66,12 +66,12 @@ function toReply({ name, type, token, flags, parts }: Argument): RespReply {
   return new RespMap(pairs);
 }
 
-/** Reads the syntax of a command. `CommandSpec.syntax` explains its form. */
+/** Parses a command's syntax. See `CommandSpec.syntax` for the notation. */
 export function parseSyntax(text: string): readonly Argument[] {
   return readSequence(text.match(/\.\.\.|[[\]()|]|[^\s[\]()|]+/g) ?? []);
 }
 
-/** The arguments of a command in the form of COMMAND DOCS. */
+/** Describes a command's arguments for COMMAND DOCS. */
 export function argumentsOf(syntax: string): RespReply {
   return parseSyntax(syntax).map(toReply);
 }
@@ -125,7 +125,7 @@ export function keysAtOf(parts: readonly Argument[]): CommandSpec['keysAt'] {
   const at = parts.findIndex(({ name }) => name === 'numkeys') + 1;
   if (at === 0) return undefined;
   const fixed = parts.slice(0, at - 1).flatMap((part, index) => (isKey(part) ? [index + 1] : []));
-  // Each key can have a value.
+  // Each key may be followed by a value.
   const step = parts[at]?.type === 'block' && isKey(parts[at]!) ? sizeOf(parts[at]!) : 1;
   return (args) => {
     const given = args[at];

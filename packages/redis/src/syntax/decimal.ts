@@ -13,7 +13,7 @@ const minExponent = -16_445;
 const maxPower = 20_000;
 const maxTextBytes = 5_119;
 
-/** `digits` * 2^`exponent`. A float has at most 64 bits in `digits`. */
+/** The number `digits` * 2^`exponent`. In an 80-bit float, `digits` has at most 64 bits. */
 interface Float {
   readonly digits: bigint;
   readonly exponent: number;
@@ -51,7 +51,7 @@ function notNumber(): RespError {
   return new RespError('ERR value is not a valid float');
 }
 
-/** Accepts the numbers that `strtold` of C accepts, except for NaN. */
+/** Parses any number that C's `strtold` accepts, except NaN. */
 function parse(text: string): Float | 'infinite' {
   if (/^[+-]?inf(?:inity)?$/i.test(text)) return 'infinite';
   if (text.length > maxTextBytes) throw notNumber();
@@ -77,7 +77,7 @@ function bitsOf(value: bigint): number {
   return value === 0n ? 0 : (value < 0n ? -value : value).toString(2).length;
 }
 
-/** The nearest float to a fraction. */
+/** Rounds a fraction to the nearest 80-bit float. */
 function nearestFloat(numerator: bigint, denominator: bigint): Float {
   const shift = Math.max(0, significandBits + 1 + bitsOf(denominator) - bitsOf(numerator));
   const scaled = numerator << BigInt(shift);

@@ -21,10 +21,10 @@ export function failureOf(thrown: unknown): RespError {
 /** The reply to a command that failed only because the cluster is unavailable. Scripts cannot produce it. */
 export class OutageError extends RespError {}
 
-/** The command may have run. */
+/** An outage error for a command that may or may not have been applied. */
 export class UnknownOutcomeError extends OutageError {}
 
-/** A script has called a command that it cannot use, so the command was not started. */
+/** The error for a call from a script that was rejected before the command started. */
 export class RefusedCallError extends RespError {}
 
 const outages: ReadonlySet<ErrorCode> = new Set([
@@ -47,14 +47,14 @@ export function toError(thrown: unknown): RespError {
   return isUnknownOutcome(error.code) ? new UnknownOutcomeError(message) : new OutageError(message);
 }
 
-/** With these errors, a write has failed because of the cluster, and not because of its arguments or the data. */
+/** Error codes that mean a write failed because of the cluster's state, rather than its arguments or the data. */
 const unavailable: ReadonlySet<ErrorCode> = new Set([...outages, 'busy', 'overloaded', 'disk-full']);
 
 export function isUnavailable(error: unknown): boolean {
   return error instanceof DcacheError && unavailable.has(error.code);
 }
 
-/** Whether the leader has refused a transaction because of its content, so that its writes may succeed one by one. */
+/** Whether the leader rejected a transaction because of its content. Its writes may still succeed individually. */
 export function isCausedByContent(error: unknown): boolean {
   return (
     error instanceof DcacheError &&

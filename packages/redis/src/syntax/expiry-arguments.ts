@@ -36,7 +36,7 @@ export function expiryFromAmount(command: string, word: string, amount: bigint, 
   const ms = amount * BigInt(unitMs);
   const atMs = isAbsolute ? ms : ms + BigInt(Math.floor(nowMs));
   if (!isInteger64(ms) || !isInteger64(atMs)) throw invalidTimeError(command);
-  // The entry never expires if the time exceeds the range of exact integers.
+  // Clamp times beyond the safe integer range. Such an entry effectively never expires.
   if (atMs > BigInt(Number.MAX_SAFE_INTEGER)) return { type: ExpiryType.at, ms: Number.MAX_SAFE_INTEGER };
   if (isAbsolute || ms <= 0n) return { type: ExpiryType.at, ms: Math.max(1, Number(atMs)) };
   return { type: ExpiryType.after, ms: Number(ms) };

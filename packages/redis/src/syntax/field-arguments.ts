@@ -1,6 +1,4 @@
-/**
- * The arguments of the commands that name fields of a hash after the word FIELDS. All functions throw a `RespError`.
- */
+/** Parsers for hash commands that take a FIELDS list. They all throw a `RespError` for invalid arguments. */
 
 import {
   ExpireOnly,
@@ -15,7 +13,7 @@ import { integer, textOf, word } from './arguments.js';
 import type { Arguments } from './command-spec.js';
 import { expireConditions, expiryFromAmount, invalidTimeError, isExpiryWord, never } from './expiry-arguments.js';
 
-/** The latest expiry time of a field in Redis, in the year 4199. */
+/** The latest field expiry time that Redis allows, which is in the year 4199. */
 const maxTimeMs = 2n ** 46n - 1n;
 
 const noFields = (): RespError =>
@@ -23,7 +21,7 @@ const noFields = (): RespError =>
 const notPositive = 'ERR Number of fields must be a positive integer';
 const mismatch = 'ERR The `numfields` parameter must match the number of arguments';
 
-/** How a command reports mistakes in its list of fields. */
+/** The layout of a command's field list, and the errors to report if it is malformed. */
 interface ListForm {
   /** The number of arguments for each field. */
   readonly width: number;
@@ -107,11 +105,11 @@ export function parseExpireOptions(args: Arguments): { readonly fields: Argument
 }
 
 export interface FieldOptions {
-  /** Names, or names and values. */
+  /** Field names, or alternating names and values. */
   readonly fields: Arguments;
   /** The requested expiry, or undefined if no expiry option was given. */
   readonly expiry: Expiry | undefined;
-  /** Bits of `PutRule`. */
+  /** A bit set of `PutRule`. */
   readonly rules: number;
 }
 

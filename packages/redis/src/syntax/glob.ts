@@ -8,9 +8,9 @@ const backslash = 0x5c;
 const caret = 0x5e;
 const dash = 0x2d;
 
-/** Limit for the length of a pattern, in bytes. */
+/** The maximum pattern length. */
 const maxPatternBytes = 1_024;
-/** The simple algorithm is used up to this product of both lengths. */
+/** Backtracking is used as long as the pattern length times the text length is within this limit. */
 const simpleSteps = 65_536;
 
 /** Throws a `RespError` for a pattern that is too long. */
@@ -21,11 +21,11 @@ export function checkPattern(pattern: Uint8Array): void {
 
 /** A request's remaining budget for pattern matching. One step takes a few nanoseconds. */
 export interface MatchBudget {
-  /** Negative if the limit was reached. Results of `matches` are then meaningless. */
+  /** The remaining steps. Negative once the budget is exhausted, after which `matches` results are meaningless. */
   left: number;
 }
 
-/** The steps for the pattern of one command. */
+/** The pattern matching budget for one command. */
 const commandSteps = 60_000_000;
 
 /** Returns a matcher whose calls share one work budget. When that runs out, it throws a `RespError` with `advice`. */
@@ -39,8 +39,8 @@ export function limitedMatcher(pattern: Uint8Array, advice: string): (bytes: Uin
 }
 
 /**
- * Whether bytes match a pattern with `*`, `?`, `[abc]`, `[^a-c]`, and `\` to escape them. For a long text, it uses an
- * automaton that needs one pass.
+ * Whether `bytes` matches a glob pattern. Supports `*`, `?`, `[abc]`, `[^a-c]` and backslash escapes. Long texts are
+ * matched in a single pass by an automaton.
  */
 export function matches(
   pattern: Uint8Array,
@@ -57,7 +57,7 @@ export function matches(
   return automaton.matches(bytes, work);
 }
 
-/** The start and end of each run of plain bytes in a pattern. A text that matches contains all of these runs. */
+/** Returns the bounds of each run of literal bytes in a pattern. Any matching text contains all of these runs. */
 export function literalsOf(pattern: Uint8Array): readonly (readonly [from: number, to: number])[] {
   const runs: [number, number][] = [];
   let from = 0;

@@ -42,7 +42,7 @@ function hasDatabase(key: Uint8Array): boolean {
 
 /** Adds the database prefix to each key. All commands expect arguments in this form. Throws as `keyIn` does. */
 export function withStoredKeys(command: CommandSpec, args: Arguments, database: number): Arguments {
-  // Hardly any argument has the prefix, and finding the keys costs more than looking at all arguments.
+  // Fast path: few arguments look like a database prefix, and checking them all is cheaper than locating the keys.
   if (database === 0 && !args.some(hasDatabase)) return args;
   return withKeys(command, args, (key) => keyIn(database, key));
 }

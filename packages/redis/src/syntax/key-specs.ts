@@ -9,13 +9,13 @@ interface Range {
   /** The last key's position: relative to the first key if non-negative, otherwise relative to the end. */
   readonly last: number;
   readonly step: number;
-  /** With 2, half of the arguments after the first key are keys. */
+  /** If this is 2, only the first half of the remaining arguments are keys, as in XREAD. */
   readonly limit: number;
 }
 
-/** The keys that a command uses in one way, as COMMAND describes them. */
+/** A group of keys that a command accesses in the same way, as COMMAND describes it. */
 interface KeySpec {
-  /** `RO`, `RW`, `OW` (overwrites) or `RM` (removes), and what happens with the value. */
+  /** `RO`, `RW`, `OW` (overwrites) or `RM` (removes), followed by flags for what happens to the value. */
   readonly flags: string;
   readonly first: FirstKey;
   /** `counted` means that a count precedes the keys. `pairs` is the same, with a value after each key. */
@@ -129,7 +129,7 @@ function firstAt(first: FirstKey, args: Arguments): number | undefined {
   return at === -1 ? undefined : at + 1;
 }
 
-/** The positions of the keys. Undefined if the arguments are wrong. */
+/** Returns the key positions, or undefined if the arguments are invalid. */
 function positionsOf({ first, find }: KeySpec, args: Arguments): readonly number[] | undefined {
   const start = firstAt(first, args);
   if (start === undefined) return [];
@@ -164,7 +164,7 @@ const variableFlags: Readonly<Record<string, (args: Arguments) => string>> = {
   },
 };
 
-/** The keys of a command with their flags, in the order of its specifications. Undefined if the arguments are wrong. */
+/** Returns a command's keys and their flags in specification order, or undefined if the arguments are invalid. */
 export function keyUses(
   name: string,
   { keysAt }: Pick<CommandSpec, 'keysAt'>,
@@ -222,7 +222,7 @@ function findKeysOf({ first, find }: KeySpec): RespReply {
   ]);
 }
 
-/** The key specifications of a command in the form of COMMAND. */
+/** Formats a command's key specifications for the COMMAND reply. */
 export function keySpecsOf(name: string): RespReply {
   const all = specs.get(name) ?? [];
   return new RespSet(

@@ -5,7 +5,7 @@ import type { Arguments } from './command-spec.js';
 /** The arguments of LMPOP, ZMPOP, BLMPOP and BZMPOP. */
 export interface PopArguments {
   readonly keys: Arguments;
-  /** Whether items are taken from the end. */
+  /** Whether to pop from the tail of a list, or from the highest scores of a sorted set. */
   readonly isReverse: boolean;
   readonly maxCount: number;
 }

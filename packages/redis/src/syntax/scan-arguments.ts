@@ -53,7 +53,7 @@ export function parseScanOptions(args: Arguments, from: number, extraOption?: 'T
   return { isMatch, count: Math.min(count, maxScanned), type, omitsValues };
 }
 
-/** HSCAN, SSCAN and ZSCAN. `toReplies` returns the elements of the reply for an item. */
+/** Implements HSCAN, SSCAN and ZSCAN. `toReplies` converts an item to reply elements. */
 export function scanItems(
   args: Arguments,
   find: (key: Uint8Array) => Collection | undefined,

@@ -1,11 +1,11 @@
-/** The options of the commands that set strings. */
+/** Option parsing for the commands that set strings. */
 import { equalBytes } from '@dcache/base';
 import { type Condition, type Expiry, ifAbsent, ifPresent, keepExpiry } from '@dcache/protocol/commands';
 import { syntaxError, word } from './arguments.js';
 import type { Arguments } from './command-spec.js';
 import { isExpiryWord, never, parseExpiry } from './expiry-arguments.js';
 
-/** The option IFEQ or IFNE. */
+/** An IFEQ or IFNE option. */
 export interface Comparison {
   readonly value: Uint8Array;
   readonly isEqual: boolean;

@@ -3,7 +3,7 @@ import { textOf, wrongArity } from './arguments.js';
 import type { Arguments, CommandSpec } from './command-spec.js';
 
 export class UnknownSubcommandError extends RespError {
-  /** In lower case. */
+  /** The lowercase subcommand name. */
   readonly subcommand: string;
 
   constructor(command: string, subcommand: string) {
@@ -16,7 +16,7 @@ export function hasArity(arity: number, { length }: Arguments): boolean {
   return arity > 0 ? length === arity : length >= -arity;
 }
 
-/** Checks the name of the subcommand and the number of its arguments. Throws a `RespError`. */
+/** Validates the subcommand's name and argument count. Throws a `RespError`. */
 export function checkSubcommand({ name, subcommands }: CommandSpec, args: Arguments): void {
   if (!subcommands || args.length < 2) return;
   const requested = textOf(args[1]!);

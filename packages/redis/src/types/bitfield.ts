@@ -23,7 +23,7 @@ interface Span {
   readonly to: number;
 }
 
-/** Changed fields with a larger gap are separate writes, so that the log does not get the bytes between them. */
+/** Changed fields further apart than this are written separately, to avoid logging the bytes between them. */
 const maxGapBytes = 1_024;
 
 function parseType(argument: Uint8Array): Pick<Operation, 'isSigned' | 'bits'> {
@@ -73,7 +73,7 @@ function spanOf({ offset, bits }: Operation): Span & { readonly trailingBits: bi
   return { from: Math.floor(offset / 8), to, trailingBits: BigInt(8 * to - offset - bits) };
 }
 
-/** A value with the changes of one command. Only the bytes that it uses are copied. */
+/** A value overlaid with one command's changes. Only the bytes that the command accesses are copied. */
 class PatchedValue {
   readonly #found: Found | undefined;
   readonly #changed = new Map<number, number>();
@@ -108,7 +108,7 @@ function read(value: PatchedValue, operation: Operation): bigint {
   return operation.isSigned ? BigInt.asIntN(operation.bits, number) : BigInt.asUintN(operation.bits, number);
 }
 
-/** The number to write. Undefined if it does not fit and the overflow mode is FAIL. */
+/** Applies the overflow mode to a number. Returns undefined if it does not fit and the mode is FAIL. */
 function applyOverflow(number: bigint, { isSigned, bits, overflow }: Operation): bigint | undefined {
   const width = BigInt(bits);
   const [min, max] = isSigned ? [-(1n << (width - 1n)), (1n << (width - 1n)) - 1n] : [0n, (1n << width) - 1n];
@@ -149,7 +149,7 @@ export function bitfield(args: Arguments, entries: Entries): RespReply {
   return replies;
 }
 
-/** Merges neighbouring spans, so that a usual command is one write with one event, as in Redis. */
+/** Merges nearby spans, so that a typical command produces one write and one event, as in Redis. */
 function mergeSpans(spans: readonly Span[]): readonly Span[] {
   const result: { from: number; to: number }[] = [];
   for (const { from, to } of spans.toSorted((a, b) => a.from - b.from)) {

@@ -21,7 +21,7 @@ import { moveCommand, movedElement, parseSide } from './lists.js';
 const { list, sortedSet } = CollectionType;
 /** Longer timeouts are errors, as in Redis. */
 const maxTimeoutMs = Number(2n ** 63n - 1n);
-/** A timer cannot wait longer. About 24 days, in milliseconds. */
+/** The longest delay that a timer supports: about 24 days. */
 const maxTimerMs = 2 ** 31 - 1;
 
 /** Parses a timeout in seconds and returns milliseconds. Throws a `RespError`. */
@@ -82,7 +82,7 @@ function undoPop(
   return collectionUpdate(key, type, isReverse ? 'rpush' : 'lpush', operation);
 }
 
-/** A command that waits until one of its keys has items. In a transaction, it returns `emptyReply` instead. */
+/** Defines a command that blocks until a key has items. In a transaction, it returns `emptyReply` instead. */
 function defineBlocking(
   spec: Pick<Definition, 'syntax' | 'flags' | 'summary' | 'group'>,
   emptyReply: RespReply,
@@ -95,7 +95,7 @@ function defineBlocking(
   };
 }
 
-/** Takes from the first key that has items. */
+/** Pops from the first key that has items. */
 function popWithoutBlocking(
   { type, keys, serve }: Omit<WaitPlan, 'timeoutMs'>,
   entries: Entries,
@@ -125,8 +125,8 @@ function definePop(
 }
 
 /**
- * LMPOP and ZMPOP, `numkeys key ... side [COUNT count]`, and BLMPOP and BZMPOP, which have a timeout before that and
- * wait.
+ * Defines LMPOP or ZMPOP (`numkeys key ... side [COUNT count]`). Their blocking variants, BLMPOP and BZMPOP, take a
+ * timeout before these arguments.
  */
 function defineMultiPop(
   name: string,
@@ -163,7 +163,7 @@ function defineMultiPop(
   ];
 }
 
-/** BLMOVE and BRPOPLPUSH. */
+/** Builds the wait plan for BLMOVE or BRPOPLPUSH. */
 function planMove(
   [, from, to]: Arguments,
   sides: Parameters<typeof moveCommand>[2],

@@ -1,4 +1,4 @@
-/** Commands of Redis 8 and Valkey that delete or set strings under a condition. */
+/** Redis 8 and Valkey commands that conditionally set or delete strings. */
 
 import {
   CommandType,

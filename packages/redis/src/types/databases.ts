@@ -25,7 +25,7 @@ function parseDatabase(argument: Uint8Array | undefined): number {
   return Number(index);
 }
 
-/** The database that SELECT chooses. Undefined if SELECT will fail. */
+/** Returns the database that a SELECT would switch to, or undefined if it would fail. */
 export function selectedBy(args: Arguments, server: Pick<RespServer, 'engine'>): number | undefined {
   return ifValid(() => parseSelect(args, server));
 }

@@ -7,7 +7,7 @@ import { type Coordinates, decodeGeohash, distanceOf, isValidLocation, rangesAro
 
 const units: Readonly<Record<string, number>> = { M: 1, KM: 1_000, FT: 0.3048, MI: 1_609.34 };
 
-/** The length of a unit in meters. Throws a `RespError`. */
+/** Parses a distance unit and returns its length in meters. Throws a `RespError`. */
 export function parseUnit(argument: Uint8Array | undefined): number {
   const meters = units[word(argument)];
   if (meters === undefined) throw new RespError('ERR unsupported unit provided. please use M, KM, FT, MI');
@@ -51,7 +51,7 @@ export function newSearch(): Search {
   };
 }
 
-/** Reads `radius unit` from the argument `at` on. Throws a `RespError`. */
+/** Parses `radius unit`, starting at index `at`. Throws a `RespError`. */
 export function readRadius(search: Search, args: Arguments, at: number): void {
   const radius = parseScore(args[at], 'ERR need numeric radius');
   if (radius < 0) throw new RespError('ERR radius cannot be negative');
@@ -68,16 +68,16 @@ export function coordinatesOfMember(collection: Collection | undefined, member: 
   return decodeGeohash(found?.score ?? 0);
 }
 
-/** Which options a command has. */
+/** Determines which options a command accepts. */
 interface OptionRules {
-  /** GEOSEARCH and GEOSEARCHSTORE. */
+  /** Set for GEOSEARCH and GEOSEARCHSTORE. */
   readonly isSearch?: boolean;
   readonly isStoring?: boolean;
-  /** GEORADIUS. */
+  /** Set for the GEORADIUS commands that accept STORE and STOREDIST. */
   readonly canStore?: boolean;
 }
 
-/** Reads the options of all searches. Throws a `RespError`. */
+/** Parses the options of any search command into `search`. Throws a `RespError`. */
 export function readOptions(
   search: Search,
   args: Arguments,
@@ -85,7 +85,7 @@ export function readOptions(
   collection: Collection | undefined,
   { isSearch = false, canStore = false, isStoring = false }: OptionRules,
 ): void {
-  /** An option may be repeated, but excludes its alternative. */
+  /** The options seen so far. An option may be repeated, but not combined with its alternative. */
   const seen = new Set<string>();
   for (let at = first; at < args.length; at++) {
     const option = word(args[at]);
@@ -134,14 +134,14 @@ export interface GeoMatch {
   readonly member: Uint8Array;
   readonly hash: number;
   readonly location: Coordinates;
-  /** In meters. */
+  /** The distance from the center, in meters. */
   readonly distance: number;
 }
 
 /** The number of items read per step. */
 const itemsPerStep = 1_000;
 
-/** The distance of a location from the center. Undefined if it is outside of the area. */
+/** Returns a location's distance from the center, or undefined if it is outside the search area. */
 function distanceIn({ center, radius, box }: Search, location: Coordinates): number | undefined {
   if (box) {
     const [width, height] = box;
@@ -152,7 +152,7 @@ function distanceIn({ center, radius, box }: Search, location: Coordinates): num
   return radius !== undefined && distance > radius ? undefined : distance;
 }
 
-/** The ranks of the members that can be in the area. */
+/** Returns the rank ranges of the members that may lie within the search area. */
 function candidateRanges(
   collection: Collection | undefined,
   { center, box, radius }: Search,

@@ -90,7 +90,7 @@ function parseRadiusSearch(
   const collection = collectionOf(entries, args[1]!, sortedSet);
   const search = newSearch();
   search.center = at === 4 ? parseCoordinates(args[2]!, args[3]!) : coordinatesOfMember(collection, args[2]!);
-  // As in Redis, the radius around a member of a missing key is not checked.
+  // As in Redis, GEORADIUSBYMEMBER does not validate the radius if the key is missing.
   if (collection || at === 4) readRadius(search, args, at);
   readOptions(search, args, at + 2, collection, { canStore });
   return [collection, search];
@@ -150,7 +150,7 @@ function defineSearch(name: string, syntax: string, summary: string, at: number)
   ];
 }
 
-/** Reads the locations of members. `toReply` gets undefined for those that are missing. */
+/** Defines a command that looks up members' locations. `toReply` receives undefined for a missing member. */
 function defineLookup(
   name: string,
   summary: string,

@@ -19,14 +19,14 @@ export function isValidLocation({ longitude, latitude }: Coordinates): boolean {
   return Math.abs(longitude) <= 180 && Math.abs(latitude) <= maxLatitude;
 }
 
-/** Alternates the bits of two numbers below 2^26, beginning with the highest one of `odd`. */
+/** Interleaves the bits of two 26-bit numbers, starting with the most significant bit of `odd`. */
 function interleave(odd: number, even: number): number {
   let result = 0;
   for (let bit = axisBits - 1; bit >= 0; bit--) result = result * 4 + ((odd >>> bit) & 1) * 2 + ((even >>> bit) & 1);
   return result;
 }
 
-/** The two numbers that `interleave` has joined. */
+/** The inverse of `interleave`. */
 function deinterleave(hash: number): readonly [odd: number, even: number] {
   let odd = 0;
   let even = 0;

@@ -33,7 +33,7 @@ const hashOf = collectionFinder(hash);
 const fieldList = 'FIELDS (numfields field ...)';
 const timeOptions = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds';
 
-/** The replies of Redis for a field that is missing, and for one without an expiry time. */
+/** Redis's reply codes for a missing field and for a field without a TTL. */
 const missing = -2;
 const noExpiry = -1;
 
@@ -84,7 +84,7 @@ function defineTtl(name: string, unitMs: number, isAbsolute: boolean, summary: s
 function valuesOf(reply: Reply | undefined, fields: Arguments): RespReply {
   const found = itemsIn(reply, hash);
   let next = 0;
-  // The items have the order of the fields.
+  // The items are in the same order as the fields.
   return fields.map((field) =>
     found[next] && equalBytes(found[next]!.member, field) ? found[next++]!.value : undefined,
   );
@@ -98,14 +98,14 @@ function getEach(args: Arguments, entries: Entries): RespReply {
   const values = fields.map((field) => found?.find(field)?.value);
   if (!expiry) return values;
   const reply = checkAccepted(entries.apply(expire(key, fields, expiry, conditionFor(expiry))));
-  // A field that is named twice can be deleted the first time.
+  // If a field is listed twice, its first occurrence may already have deleted it.
   return values.map((value, at) => (reply.value![at] === FieldOutcome.missing ? undefined : value));
 }
 
 const conditionFor = ({ type }: Expiry): ExpireOnly =>
   type === ExpiryType.never ? ExpireOnly.ifSome : ExpireOnly.always;
 
-/** The options of HGETEX, as far as they do not depend on the time. Undefined for invalid ones. */
+/** Parses HGETEX's options without regard to the current time. Returns undefined if they are invalid. */
 function validOptions(args: Arguments): FieldOptions | undefined {
   return ifValid(() => parseFieldOptions('hgetex', args, 0));
 }

@@ -24,7 +24,7 @@ const { hash } = CollectionType;
 const hashOf = collectionFinder(hash);
 const withValue: Listing['toElements'] = ({ member, value }) => [member, value];
 
-/** The fields and values among the arguments. */
+/** Converts the field and value arguments to items. */
 function pairsOf(args: Arguments): ReturnType<typeof item>[] {
   if (args.length % 2 !== 0) throw wrongArity(textOf(args[0]!).toLowerCase());
   return times(args.length / 2 - 1, (at) => item(args[2 * at + 2]!, args[2 * at + 3]!));
@@ -40,7 +40,7 @@ function defineSet(name: string, summary: string, toReply: (count: number) => Re
   };
 }
 
-/** Returns all fields, all values, or both. */
+/** Defines a command that returns all fields, all values, or both. */
 function defineListAll(name: string, summary: string, shape: RespShape, toElements: Listing['toElements']): Definition {
   return defineListing({ syntax: `${name} key`, summary }, ([, key], entries) =>
     createListing(hashOf(entries, key), shape, toElements),

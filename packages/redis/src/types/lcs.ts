@@ -5,8 +5,8 @@ import { Allowance } from '../node/allowance.js';
 import { count, syntaxError, word } from '../syntax/arguments.js';
 
 /**
- * Maximum number of cells in the table: enough for two values of 4 KiB. A cell needs two bytes and a few nanoseconds,
- * in which nothing else runs.
+ * Maximum size of the dynamic programming table: enough for two 4 KiB values. Each cell takes two bytes, and blocks the
+ * event loop for a few nanoseconds.
  */
 const maxCells = 16_777_216;
 

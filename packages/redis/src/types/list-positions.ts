@@ -5,17 +5,17 @@ import { syntaxError, word } from '../syntax/arguments.js';
 import { parseSignedCount } from '../syntax/pop-arguments.js';
 
 interface Search {
-  /** Maximum number of positions. */
+  /** The maximum number of positions to return. */
   readonly maxCount: number;
-  /** Searches from the end. */
+  /** Whether to search from the tail. */
   readonly isReverse?: boolean;
-  /** Matches to ignore. Default 0. */
+  /** The number of initial matches to skip. Defaults to 0. */
   readonly skipCount?: number;
   /** Maximum number of elements to compare. Default: all. */
   readonly maxComparisons?: number;
 }
 
-/** The positions of the elements that are equal to a value, in the order of the search. */
+/** Returns the positions at which `element` occurs, in search order. */
 function findPositions(
   list: Collection,
   element: Uint8Array,

@@ -31,7 +31,7 @@ const { set } = CollectionType;
 
 const setOf = collectionFinder(set);
 
-/** A command that returns a combination of sets, and the one that stores it. */
+/** Defines a set operation, such as SINTER, and its STORE variant. */
 function defineSetOperation(
   name: 'sinter' | 'sunion' | 'sdiff',
   how: Combining['how'],

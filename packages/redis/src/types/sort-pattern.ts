@@ -8,32 +8,35 @@ const hash = 0x23;
 const dash = 0x2d;
 const greater = 0x3e;
 
-/** Names and weights are not charged up to this length. The reply size already limits their number. */
+/** Key names and sort weights up to this length are free, because the reply size already limits how many there are. */
 const freeBytes = 64;
-/** Cost per additional byte, in copies. A `write` retains and encodes its names in one turn; a `number` is parsed. */
+/**
+ * The cost of each additional byte, relative to copying it. `write` is expensive because key names are retained and
+ * encoded in one event loop turn, and `number` because the text must be parsed.
+ */
 const costPerByte = { read: 8, write: 128, number: 128 };
 
-/** Charges the allowance for the work on a name or a weight. Throws at its limit. */
+/** Charges the request's allowance for processing a key name or weight. Throws if the allowance is exceeded. */
 export function charge({ length }: Uint8Array, use: keyof typeof costPerByte): void {
   if (length > freeBytes) Allowance.current?.copy(costPerByte[use] * (length - freeBytes));
 }
 
-/** Where a command looks up its patterns. */
+/** The context in which patterns are resolved. */
 export interface Source {
   readonly entries: Pick<Entries, 'find'>;
   readonly database: number;
   readonly use: 'read' | 'write';
 }
 
-/** A name of this length doubles the time of a lookup, in bytes. */
+/** The key name length at which a lookup takes twice as long. */
 const costlyBytes = 512;
 
-/** A pattern of BY or GET in SORT, such as `weight_*` or `object_*->name`. `#` is the element itself. */
+/** A BY or GET pattern for SORT, such as `weight_*` or `object_*->name`. `#` stands for the element itself. */
 export class SortPattern {
   readonly #text: Uint8Array;
-  /** -1 if there is no star. */
+  /** The index of the `*`, or -1 if there is none. */
   readonly #starAt: number;
-  /** The end of the key. If the text is longer, `->` and a field follow. */
+  /** The end offset of the key part. Anything after it is `->` and a hash field name. */
   readonly #keyEnd: number;
 
   constructor(text: Uint8Array) {
@@ -48,7 +51,7 @@ export class SortPattern {
     return this.#starAt !== -1;
   }
 
-  /** The work of `lookUp` for an element of this length. It is about 1 for a short name. */
+  /** Estimates the relative cost of `lookUp` for an element of this length. A short name costs about 1. */
   costOf(elementBytes: number): number {
     return this.hasStar ? 1 + (this.#text.length + elementBytes) / costlyBytes : 1;
   }

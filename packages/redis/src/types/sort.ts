@@ -21,7 +21,7 @@ type EntryLookup = Pick<Entries, 'find'>;
 
 interface SortOptions {
   readonly by: SortPattern | undefined;
-  /** Patterns of GET. `#` is the element itself. */
+  /** The GET patterns. `#` stands for the element itself. */
   readonly getPatterns: readonly SortPattern[];
   readonly offset: number;
   readonly maxCount: number;
@@ -35,7 +35,7 @@ function keyPositions(args: Arguments): readonly number[] {
   let positions = [1];
   for (let at = 2; at + 1 < args.length; at++) {
     const option = word(args[at]);
-    // The last STORE counts.
+    // If STORE is repeated, the last one wins.
     if (option === 'STORE') positions = [1, at + 1];
     if (option === 'STORE' || option === 'BY' || option === 'GET') at++;
     if (option === 'LIMIT') at += 2;
@@ -70,7 +70,7 @@ function parseOptions(args: Arguments, canStore: boolean): SortOptions {
   return { by, getPatterns, offset, maxCount, isDescending, isText, target };
 }
 
-/** A list, set or sorted set. Throws a `RespError` for another type. */
+/** Looks up a list, set or sorted set. Throws a `RespError` for any other type. */
 function findSortable({ find }: EntryLookup, key: Uint8Array): Collection | undefined {
   const found = find(key);
   const { collection } = found ?? {};
@@ -78,10 +78,10 @@ function findSortable({ find }: EntryLookup, key: Uint8Array): Collection | unde
   return collection;
 }
 
-/** The work of one step, in the unit of `SortPattern.costOf`. */
+/** The work budget per step, in `SortPattern.costOf` units. */
 const stepCost = 400;
 
-/** Without a star in the pattern of BY, all elements have the same weight, so they keep their order. */
+/** Derives the sort order. A BY pattern without `*` gives all elements the same weight, so they keep their order. */
 function sortingOf({ by, isText, isDescending, offset, maxCount }: SortOptions): Sorting {
   const order = by && !by.hasStar ? 'none' : isText ? 'text' : 'number';
   return { order, isDescending, offset, most: maxCount };
@@ -121,7 +121,7 @@ function* sort(
   for (const element of selected)
     for (const pattern of getPatterns) {
       const value = withTemporaryMemory(() => pattern.lookUp(element, source));
-      // Charge even for missing values and for `#`, which no copy has counted.
+      // Charge even for missing values and for `#`, which involve no copy and would otherwise be free.
       spend((value?.length ?? 0) + overheadBytes);
       if (target) Allowance.current?.copy(storedBytes);
       found.push(value);
@@ -167,7 +167,7 @@ function storeAsWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toRepl
   const options = ifValid(() => parseOptions(args, true));
   if (!options) return undefined;
   const { target, getPatterns, by, isDescending } = options;
-  // The log does not reverse a list or a set that keeps its order: see `logSortRules`.
+  // A logged sort cannot reverse a list or set that it leaves unsorted. See `logSortRules`.
   if (!target || getPatterns.length > 0 || (by && (by.hasStar || isDescending))) return undefined;
   const operation = { type: ItemsOperationType.sort, from: args[1]!, ...sortingOf(options) } as const;
   return {
@@ -183,7 +183,7 @@ const spec = {
   categories: ['@set', '@sortedset', '@dangerous'],
 };
 
-/** A large collection is sorted in steps. They see the elements at one moment, and the current values of other keys. */
+/** Sorts a large collection in steps, using a snapshot of its elements but the current values of other keys. */
 function combine(args: Arguments, entries: EntryLookup): Combination {
   const options = parseOptions(args, false);
   const database = databaseOf(args[1]!);

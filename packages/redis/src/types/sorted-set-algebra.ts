@@ -64,7 +64,7 @@ function inputOf(entries: Pick<Entries, 'find'>, key: Uint8Array): Collection | 
 /** An empty keyspace, for parsing arguments without reading data. */
 const emptyKeyspace: Pick<Entries, 'find'> = { find: () => undefined };
 
-/** Reads `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. ZDIFF has neither of the first two. */
+/** Parses `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. ZDIFF has no WEIGHTS or AGGREGATE. */
 function parseRequest(
   args: Arguments,
   at: number,
@@ -99,7 +99,7 @@ function sortByScore(items: readonly Item[]): readonly Item[] {
   );
 }
 
-/** A command that returns a combination of sorted sets, and the one that stores it. */
+/** Defines a sorted set operation, such as ZUNION, and its STORE variant. */
 function defineSetOperation(
   name: 'zunion' | 'zinter' | 'zdiff',
   how: Combining['how'],
@@ -132,7 +132,7 @@ function defineSetOperation(
         const operation = { type: ItemsOperationType.combine, keys, combining } as const;
         return collectionUpdate(args[1]!, CollectionType.sortedSet, `${name}store`, operation, { replaces: true });
       },
-      // As in Redis, a key of a wrong type is reported before wrong options.
+      // As in Redis, type errors take precedence over invalid options.
       fallbackFor: (args) => {
         if (ifValid(() => parseRequest(args, 2, emptyKeyspace, how))) return undefined;
         return (_, entries) => {

@@ -11,7 +11,7 @@ import { parseMemberRange, parseScoreRange, scoredShape } from '../syntax/scores
 
 const { sortedSet } = CollectionType;
 
-/** What a command of the ZRANGE family selects, and which options it has. */
+/** Describes what a command in the ZRANGE family selects, and which options it accepts. */
 interface RangeVariant {
   /** What the bounds refer to. Undefined for commands that accept BYSCORE and BYLEX. */
   readonly by?: 'rank' | 'score' | 'member';
@@ -34,7 +34,7 @@ export function parseRankRange(from: Uint8Array, to: Uint8Array): ItemRange {
 
 const toRange = { rank: parseRankRange, score: parseScoreRange, member: parseMemberRange };
 
-/** Reads the ends of a range from the argument `at` on, and the options after them. Throws a `RespError`. */
+/** Parses the range bounds starting at index `at`, and the options that follow. Throws a `RespError`. */
 function parseSelection(args: Arguments, at: number, variant: RangeVariant): Selection {
   let { by, isReverse = false } = variant;
   let offset = 0;
@@ -53,7 +53,7 @@ function parseSelection(args: Arguments, at: number, variant: RangeVariant): Sel
     else throw syntaxError();
   }
   by ??= 'rank';
-  // As in Redis, a range of ranks ignores a LIMIT with the count -1.
+  // As in Redis, a rank range ignores LIMIT if its count is -1.
   if (by === 'rank') offset = 0;
   if (maxCount !== -1 && by === 'rank')
     throw new RespError('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX');

@@ -1,4 +1,4 @@
-/** XCLAIM and XAUTOCLAIM, and the rules for all commands that give entries to a consumer. */
+/** XCLAIM and XAUTOCLAIM, and the logic shared by all commands that deliver entries to a consumer. */
 import { utf8 } from '@dcache/base';
 import { RespError, type RespReply } from '@dcache/protocol/commands';
 import { canBeFull } from '@dcache/store';
@@ -28,7 +28,7 @@ function isTooRecent(stream: Stream, { id, deliveredMs }: Pending, sinceMs: numb
   return deliveredMs > sinceMs && stream.hasEntry(id);
 }
 
-/** Gives a pending entry to a consumer. Returns the reply for it, or undefined if the entry was deleted. */
+/** Assigns a pending entry to a consumer. Returns its reply, or undefined if the entry was deleted. */
 function claimOne(
   stream: Stream,
   group: Group,
@@ -83,7 +83,7 @@ function claim(args: Arguments, entries: Entries): RespReply {
   };
   if (last !== undefined && last > group.lastId) stream.putGroup({ ...group, lastId: last });
   const replies: RespReply[] = [];
-  // The stream does not show changes before it is saved, and an id can occur twice.
+  // Track claims here, because an ID may be repeated and the stream does not reflect changes until it is saved.
   const claimed = new IdMap<Pending>();
   for (const id of ids) {
     const old = claimed.get(id) ?? stream.pendingEntry(group, id);
@@ -138,7 +138,10 @@ function isAlmostFull({ server }: Entries): boolean {
   return canBeFull(eviction) && (usage.keptBytes?.() ?? 0) + deliveryBytes > usage.stats().maxBytes;
 }
 
-/** Returns the maximum entries per command. Each is logged with the consumer's name, and should total metadata 2 MB. */
+/**
+ * Returns how many entries one command may deliver. Each is logged with the consumer's name and an estimated 140 bytes
+ * of overhead, and the total should stay within about 2 MB.
+ */
 export function maxDelivered(consumer: Uint8Array): number {
   return Math.min(10_000, Math.ceil(1_900_000 / (consumer.length + 140)));
 }
@@ -167,7 +170,7 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
   const found: RespReply[] = [];
   const deleted: RespReply[] = [];
   maxCount = Math.min(maxCount, maxDelivered(consumer!));
-  // As in Redis, at most ten entries are visited for each one that is wanted.
+  // As in Redis, scan at most ten times as many entries as were requested.
   let visited = 0;
   let next = 0n;
   for (const old of stream.searchPending(group, { from, to: lastId })) {

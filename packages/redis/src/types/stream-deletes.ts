@@ -9,7 +9,7 @@ import type { Group, Pending } from './stream-items.js';
 import { modeSyntax, modes } from './stream-references.js';
 import { removeEntries } from './streams.js';
 
-/** The reply for an id. */
+/** The reply codes, one of which is returned for each ID. */
 const Outcome = { missing: -1, deleted: 1, stillReferenced: 2 } as const;
 
 /** Parses `[KEEPREF | DELREF | ACKED] IDS numids id ...`. Throws a `RespError`. */
@@ -69,7 +69,7 @@ function remove(key: Uint8Array, name: Uint8Array | undefined, options: Argument
     if (exists) deleted.push(id);
     return exists || ackGroup ? Outcome.deleted : Outcome.missing;
   };
-  // The stream does not show changes before it is saved, and an id can occur twice.
+  // Track outcomes here, because an ID may be repeated and the stream does not reflect changes until it is saved.
   const outcomeById = new IdMap<number>();
   const outcomes = ids
     .map((arg) => parseId(arg))

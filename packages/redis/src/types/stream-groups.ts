@@ -12,7 +12,7 @@ const missingKeyError = (): RespError =>
     'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.',
   );
 
-/** The name of a key in an error message. */
+/** Formats a key for an error message. */
 function nameOfKey(key: Uint8Array): string {
   return textOf(keyWithoutDatabase(key));
 }
@@ -25,7 +25,7 @@ export function missingGroupError(key: Uint8Array, group: Uint8Array): RespError
   return new RespError(`NOGROUP No such consumer group '${textOf(group)}' for key name '${nameOfKey(key)}'`);
 }
 
-/** The stream and its group. Throws a `RespError` if one is missing. */
+/** Looks up a stream and a consumer group. Throws a `RespError` if either is missing. */
 export function requireGroup(
   entries: Pick<Entries, 'find'>,
   key: Uint8Array,
@@ -109,7 +109,7 @@ function changeGroups(args: Arguments, entries: Entries): RespReply {
   }
 }
 
-/** The stream and the group of a subcommand of XGROUP. Throws a `RespError`. */
+/** Looks up the stream and group that an XGROUP subcommand refers to. Throws a `RespError`. */
 function existingGroup([, , key, name]: Arguments, entries: Entries): readonly [Stream, Group] {
   const stream = Stream.find(entries, key!);
   if (!stream) throw missingKeyError();
@@ -118,7 +118,7 @@ function existingGroup([, , key, name]: Arguments, entries: Entries): readonly [
   return [stream, group];
 }
 
-/** Pending entries that `XGROUP DELCONSUMER` removes in one round. */
+/** The number of pending entries that `XGROUP DELCONSUMER` removes per round. */
 const roundEntries = 1_000;
 
 /** Removes up to `maxCount` of a consumer's pending entries, and the consumer itself once none remain. */
@@ -138,13 +138,13 @@ function deleteConsumer(
   return { count: pending.length, isOver };
 }
 
-/** The last id that a group has read: an id, or `-` or `+`. Throws a `RespError`. */
+/** Parses a group's last-delivered ID, which may also be `-` or `+`. Throws a `RespError`. */
 function parseGroupPosition(argument: Uint8Array): StreamId {
   const text = textOf(argument);
   return text === '-' ? 0n : text === '+' ? lastId : parseId(argument);
 }
 
-/** The first pending entries that pass a filter. */
+/** Returns the first `maxCount` pending entries that match a filter. */
 export function pendingOf(stream: Stream, group: Group, filter: PendingFilter, maxCount: number): readonly Pending[] {
   const found: Pending[] = [];
   if (maxCount > 0) for (const entry of stream.searchPending(group, filter)) if (found.push(entry) >= maxCount) break;

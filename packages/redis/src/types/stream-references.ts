@@ -2,11 +2,11 @@
 import type { Stream } from './stream-data.js';
 import { lastId, type StreamId } from './stream-ids.js';
 
-/** KEEPREF keeps the pending entries of the groups, and DELREF removes them. ACKED deletes only what no group needs. */
+/** KEEPREF keeps the groups' pending entries, DELREF removes them, and ACKED deletes only what no group needs. */
 export const modes: ReadonlySet<string> = new Set(['KEEPREF', 'DELREF', 'ACKED']);
 export const modeSyntax = '[KEEPREF | DELREF | ACKED]';
 
-/** Removes up to `count` of the oldest entries, and none after `to`. Returns their number. */
+/** Removes up to `count` of the oldest entries, stopping at ID `to`. Returns how many were removed. */
 export function removeOldest(stream: Stream, mode: string | undefined, count: number, to: StreamId): number {
   const groups = mode === 'ACKED' || mode === 'DELREF' ? stream.groups : [];
   if (mode === 'ACKED' && groups.length > 0) return removeAcknowledged(stream, count, to);
@@ -27,7 +27,7 @@ function removeAcknowledged(stream: Stream, count: number, to: StreamId): number
   const lowest = (ids: readonly StreamId[]): StreamId => ids.reduce((a, b) => (a < b ? a : b));
   const end = lowest([to, ...groups.map((group) => group.lastId)]);
   const firstPending = lowest(groups.map((group) => stream.pending(group, 0n, end, 1)[0]?.id ?? lastId + 1n));
-  // The entries before the first pending one are one range in the log.
+  // Everything before the first pending entry can be removed as a single range.
   let removed = Math.min(count, stream.countOf(0n, lowest([end, firstPending - 1n])));
   if (removed > 0) stream.removeFirst(removed);
   for (const id of stream.ids(firstPending, end)) {

@@ -87,7 +87,7 @@ export function okIfWritten(reply: Reply | undefined): RespReply {
   return !reply || checkAccepted(reply).type === ReplyType.ok ? ok : undefined;
 }
 
-/** Writes a value that was computed from the old one, with the same media type and time to live. */
+/** Writes a value computed from the old value, preserving the media type and TTL. */
 function rewrite(
   entries: Entries,
   key: Uint8Array,
@@ -135,7 +135,7 @@ function defineSetWithTtl(name: string, summary: string, unit: 'EX' | 'PX'): Def
   };
 }
 
-/** Returns the part of a value from `start` to `end`. Negative positions count from the end. */
+/** Defines a command that returns the substring from `start` to `end`. Negative positions count from the end. */
 function defineGetRange(name: string): Definition {
   return {
     syntax: `${name} key start end`,
@@ -147,7 +147,7 @@ function defineGetRange(name: string): Definition {
       const length = valueLength(found);
       if (from < 0 && to < 0 && from > to) return new Uint8Array();
       const start = Math.max(0, from < 0 ? length + from : from);
-      // As in Redis, a range that ends before the first byte contains the first byte.
+      // As in Redis, an end position before the first byte is clamped to the first byte.
       const end = Math.min(length - 1, Math.max(0, to < 0 ? length + to : to));
       return valuePart(found, start, Math.max(start, end + 1));
     },
@@ -164,7 +164,7 @@ export function setMany(args: Arguments, condition?: Condition, ttlMs = 0): Comm
   return { type: CommandType.setMany, sets, session: undefined };
 }
 
-/** Up to this number of keys, comparing all pairs is cheaper than a map. */
+/** For this many keys or fewer, pairwise comparison finds duplicates faster than a map. */
 const maxCompared = 16;
 
 /** Returns false only if all keys are distinct. Compares last bytes first, where similar keys usually differ. */

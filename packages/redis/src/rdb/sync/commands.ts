@@ -6,14 +6,14 @@ import { toError } from '../../syntax/errors.js';
 import { Copy, type CopyOptions } from './copy.js';
 import { CopyAbortedError } from './copy-output.js';
 
-/** Maximum number of copies that one node sends. Each can keep the old state of all entries in memory. */
+/** Maximum number of concurrent SYNC copies per node. Each can keep an old version of every entry in memory. */
 const maxCopies = 2;
 
 const requestedOptions = new WeakMap<RespClient, CopyOptions>();
 const activeCopies = new WeakMap<RespServer, Map<RespClient, Copy>>();
 const startedCounts = new WeakMap<RespServer, number>();
 
-/** The number of copies that a node has begun to send. */
+/** Returns the number of SYNC copies that this node has started. */
 export function startedCopyCount(server: RespServer): number {
   return startedCounts.get(server) ?? 0;
 }

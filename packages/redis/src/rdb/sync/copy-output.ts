@@ -11,7 +11,7 @@ const maxStalledMs = 60_000;
 /** Aborts a SYNC copy, such as when the client disconnects, stalls or loses its permission. */
 export class CopyAbortedError extends Error {}
 
-/** Sends a copy of the data as fast as its client reads, and lets other clients be served in between. */
+/** Sends a SYNC copy at the pace at which the client reads it, yielding to other clients between chunks. */
 export class CopyOutput {
   readonly #client: RespClient;
 

@@ -12,11 +12,11 @@ import { CopyOutput } from './copy-output.js';
 /** PING interval while idle, because a replica treats silence as a failure. */
 const pingMs = 1_000;
 
-/** What a client has asked for with REPLCONF. */
+/** The options that a client has requested with REPLCONF. */
 export interface CopyOptions {
-  /** No changes follow the file. */
+  /** Send only the RDB file, without subsequent changes. */
   isFileOnly?: boolean;
-  /** The file has no entries, or no functions. */
+  /** Whether to leave the entries or the functions, respectively, out of the file. */
   omitsEntries?: boolean;
   omitsFunctions?: boolean;
 }
@@ -54,8 +54,8 @@ export class Copy {
         nowMs: cache.nowMs(),
         hasShortBacklen: hasShortBacklen(encodingLimits),
       };
-      // The length of the file is not known, so a random mark follows it. `redis-cli --cluster backup` accepts this,
-      // although it does not announce it with `REPLCONF capa eof`.
+      // The file's length is not known in advance, so a random marker ends it. `redis-cli --cluster backup` accepts
+      // this, even though it does not advertise support with `REPLCONF capa eof`.
       const mark = randomBytes(20).toString('hex');
       await this.#output.send(utf8(`$EOF:${mark}\r\n`));
       for (const chunk of fileChunks(content)) await this.#output.send(chunk);

@@ -20,7 +20,7 @@ function unsupportedEngineError(): RespError {
   return new RespError('ERR SCRIPT DEBUG is not supported with --engine; connect to the engine directly');
 }
 
-/** The state of a client after SCRIPT DEBUG. Its next EVAL begins a session, which then gets all of its commands. */
+/** A client's state after SCRIPT DEBUG. Its next EVAL starts a debug session, which handles all later commands. */
 class DebugMode {
   readonly #isSync: boolean;
   readonly #table: Table | undefined;
@@ -66,9 +66,7 @@ function startCommandFor(command: RespCommand): SessionCommand {
   return { ...command, kind: 'session', isImmediate: true, run };
 }
 
-/**
- * Commands of the debugger count as calls of SCRIPT. Those that can end with a write wait during CLIENT PAUSE WRITE.
- */
+/** Debugger commands are counted as SCRIPT calls. Those that may result in a write are held by CLIENT PAUSE WRITE. */
 const [readingRequest, writingRequest] = define(
   'scripting',
   (['read', 'write'] as const).map((permission) => ({

@@ -4,18 +4,18 @@ import type { Arguments } from '../../command/command.js';
 import { RefusedCallError } from '../../syntax/errors.js';
 import { quote } from '../../syntax/quoted.js';
 
-/** Limit for the lines of one reply, in bytes. */
+/** The maximum total size of the lines in one reply. */
 export const maxOutputBytes = 1_048_576;
-/** The approximate memory of a line in addition to its text. */
+/** The estimated memory overhead per line. */
 const lineBytes = 32;
-/** The number of arguments that are shown of a command. */
+/** The maximum number of arguments shown per command. */
 const maxShownArguments = 10;
 
 /** The source of a script, its breakpoints, and the settings of the debugging session. */
 export class SourceView {
   readonly lines: readonly string[];
   readonly breakpoints: Set<number> = new Set();
-  /** Values are cut at this length. 0 means no limit. */
+  /** Values are truncated to this length. 0 means no limit. */
   maxLength = 256;
   /** Whether the user has seen the `maxlen` hint. */
   knowsMaxLength = false;
@@ -43,7 +43,7 @@ export class DebugOutput {
     return [...this.#lines, ...[...cut, ...last].map(toLine)];
   }
 
-  /** The number of bytes of a value that are needed to show it. */
+  /** The maximum number of bytes of a value that can be shown. */
   get valueBytes(): number {
     return Math.min(this.#view.maxLength || maxOutputBytes, maxOutputBytes);
   }
@@ -58,7 +58,7 @@ export class DebugOutput {
     this.#bytes += text.length + lineBytes;
   }
 
-  /** Adds a line that `maxlen` limits. */
+  /** Adds a line, truncated to the `maxlen` setting. */
   addValue(text: string): void {
     const { maxLength } = this.#view;
     const isCut = maxLength > 0 && text.length > maxLength;
@@ -68,7 +68,7 @@ export class DebugOutput {
     this.add("<hint> This value was truncated. Use 'maxlen 0' to show complete values.");
   }
 
-  /** Adds the lines of the source up to `distance` before and after a line. `current` is the one that runs next. */
+  /** Adds the source lines within `distance` of line `around`. `current` is the next line to run. */
   addSource(around: number, distance: number, current: number): void {
     const last = Math.min(around + distance, this.#view.lines.length);
     for (let line = Math.max(1, around - distance); line <= last && !this.#isFull; line++)
@@ -81,7 +81,7 @@ export class DebugOutput {
     return `${marks}${String(line).padEnd(3)} ${lines[line - 1] ?? '<out of range source code line>'}`;
   }
 
-  /** Adds a command of the script with its reply. */
+  /** Adds a command that the script called, and its reply. */
   addCall(args: Arguments, reply: RespReply, version: RespVersion): void {
     if (this.#isFull) return;
     const more = args.length > maxShownArguments ? ` ... (${args.length - maxShownArguments} more)` : '';

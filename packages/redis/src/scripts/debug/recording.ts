@@ -4,9 +4,9 @@ import { type Check, DcacheError, readCommand } from '@dcache/protocol/commands'
 import { nameOf } from '@dcache/state';
 import type { Arguments, Entries } from '../../command/command.js';
 
-/** Limit for the memory of one session, in bytes. */
+/** The memory limit for one debug session. */
 const maxBytes = hostLimits().request.debugSessionBytes;
-/** The approximate memory of a call, a key or an argument in addition to its bytes. */
+/** The estimated memory overhead per call, key or argument. */
 export const overheadBytes = 256;
 
 /** A command that the script has run. */
@@ -20,20 +20,17 @@ export interface RecordedCall {
   readonly writes: readonly Uint8Array[];
 }
 
-/**
- * Everything that is needed to run a script again up to the place where it has stopped. It refers to no memory of the
- * store.
- */
+/** Everything needed to replay a script up to the point where it paused. Holds no references to the store's memory. */
 export class Recording {
   readonly seed: number = randomInt(2 ** 31 - 1);
   readonly calls: RecordedCall[] = [];
-  /** The requests that can have an effect on the script, by the position at which they ran. */
+  /** The debugger requests that can affect the script, keyed by the `position` at which they ran. */
   readonly requests: Map<number, Arguments[]> = new Map();
   /** The number of line events so far. The script is paused just before executing the last of these lines. */
   position = 0;
-  /** The number of this line in the source. */
+  /** The source line number at which the script is paused. */
   line = 0;
-  /** Another client has changed a key since the script has used it. */
+  /** Whether another client has changed a key since the script used it. */
   isOutdated = false;
   bytes = 0;
   /** The state of each key when the script first used it. */
@@ -43,7 +40,7 @@ export class Recording {
     return this.isOutdated ? [] : [...this.#checks.values()];
   }
 
-  /** Throws a `DcacheError` if there is no room for this number of additional bytes. */
+  /** Throws a `DcacheError` if another `bytes` would exceed the memory limit. */
   checkCapacity(bytes: number): void {
     if (this.bytes + bytes > maxBytes)
       throw new DcacheError(

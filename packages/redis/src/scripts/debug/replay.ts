@@ -12,7 +12,7 @@ import { inspector } from './inspector.js';
 import { DebugOutput, type SourceView } from './output.js';
 import { applyWrites, overheadBytes, type RecordedCall, type Recording } from './recording.js';
 
-/** A script that is debugged. */
+/** The script being debugged. */
 export interface DebugTarget {
   readonly script: ScriptCall;
   readonly database: number;
@@ -36,19 +36,19 @@ export class Replay implements LuaHost, LuaDebugger {
   readonly source: Uint8Array = inspector;
   readonly seed: number;
   readonly output: DebugOutput;
-  /** The calls of the live part, and their memory. */
+  /** The calls made while running live. `bytes` is their memory usage. */
   readonly calls: RecordedCall[] = [];
   bytes = 0;
   /** Effects of the live part that need not wait for the script to finish: log lines and MONITOR output. */
   readonly reports: (() => void)[] = [];
   /** Effects of the whole run that count as writes, such as PUBLISH. */
   readonly messages: (() => void)[] = [];
-  /** As in `Recording`. */
+  /** See `Recording.position` and `Recording.line`. */
   position = 0;
   line = 0;
-  /** Why the script has stopped at a new place. */
+  /** Why the script paused, if it reached a new position. */
   reason: string | undefined;
-  /** Set if the script has ended. */
+  /** Set once the script has finished. */
   end: { readonly reply: RespReply } | undefined;
   readonly #target: DebugTarget;
   readonly #goal: Goal;
@@ -137,7 +137,7 @@ export class Replay implements LuaHost, LuaDebugger {
     }
   }
 
-  /** Handles a function without a result. Returns false if it is unknown. */
+  /** Handles a host function that returns nothing. Returns false if the function is unknown. */
   #handleWithoutResult(name: string, text: string): boolean {
     const output = this.#isLive ? this.output : undefined;
     if (name === 'setresp') this.#isResp3 = text === '3';
@@ -152,7 +152,7 @@ export class Replay implements LuaHost, LuaDebugger {
 
   /** Returns the inspector's next request, or undefined to resume the script. */
   #nextRequest(): Arguments | undefined {
-    // The request of this run is done.
+    // This run's request has completed, so stop here.
     if (this.#isLive) throw stopped;
     const { position, requests } = this.#target.recording;
     const recorded = requests.get(this.position)?.[this.#usedRequests++];
@@ -161,7 +161,7 @@ export class Replay implements LuaHost, LuaDebugger {
     return typeof this.#goal === 'string' ? undefined : this.#goal;
   }
 
-  /** Runs a command, and adds its effects and its changes to the lists. */
+  /** Runs a command, appending its side effects to `effects` and its encoded writes to `writes`. */
   #run(args: Arguments, effects: (() => void)[], writes: Uint8Array[]): RespReply {
     const { table, script } = this.#target;
     const entries: Entries = {

@@ -19,14 +19,14 @@ import { applyWrites, Recording } from './recording.js';
 import { type DebugTarget, type Goal, Replay } from './replay.js';
 import { interpret } from './requests.js';
 
-/** The approximate memory of a line of the source, with a breakpoint. */
+/** The estimated memory cost of one source line, including a breakpoint. */
 const lineBytes = 64;
 /** Reports a conflict. The debugger detects conflicts itself, because each run changes only its own overlay. */
 const conflictMessage = 'another client has changed a key that the script has used';
 
 /**
- * The debugging of one script, from EVAL to the end of the connection. Between two commands, it holds only a
- * `Recording`: no interpreter, no lock and no view of the store. See docs/design/scripts.md#the-debugger.
+ * A debug session for one script, lasting from EVAL until the connection closes. Between commands, it holds only a
+ * `Recording`: no interpreter, lock or view of the store. See docs/design/scripts.md#the-debugger.
  */
 export class DebugSession {
   readonly #client: RespClient;
@@ -35,7 +35,7 @@ export class DebugSession {
   readonly #memory: Share;
   #target: DebugTarget | undefined;
 
-  /** With `isSync`, the writes are applied when the script ends. */
+  /** If `isSync` is set, the script's writes are applied when it finishes. */
   constructor(client: RespClient, isSync: boolean, table: Table) {
     this.#client = client;
     this.#isSync = isSync;
@@ -71,7 +71,7 @@ export class DebugSession {
     });
   }
 
-  /** Runs a command of the debugger. */
+  /** Runs a debugger command. */
   execute(args: Arguments): Promise<RespReply> {
     return this.#respond(async () => {
       const { script, recording, view } = this.#target!;
@@ -96,7 +96,7 @@ export class DebugSession {
     return reply;
   }
 
-  /** As in Redis, the reply of the script follows the last lines, and the connection ends. */
+  /** Ends the session. As in Redis, the script's reply follows the final output, and the connection then closes. */
   #end(output: DebugOutput, reply: RespReply): RespReply {
     this.#client.end();
     this.close();
@@ -114,13 +114,13 @@ export class DebugSession {
     return output.toReply(`* Stopped at ${line}, stop reason = ${replay.reason}`, output.sourceLine(line, line));
   }
 
-  /** A request that exceeds a limit has no effect, and the session continues. */
+  /** Runs an inspector request. If it exceeds a limit, it has no effect and the session continues. */
   async #inspect(request: Arguments): Promise<RespReply> {
     const { replay, error } = await this.#run(request);
     return error ? replay.output.toReply(`<error> ${error.message}`) : replay.output.toReply();
   }
 
-  /** Runs the script again, and records what is new unless the run has failed. */
+  /** Replays the script, and adds any progress to the recording unless the run fails. */
   async #run(goal: Goal): Promise<{ readonly replay: Replay; readonly error?: RespError }> {
     const target = this.#target!;
     const { recording } = target;
