@@ -1,4 +1,4 @@
-/** Parts of a node without sockets, for the simulation in this repository. They can change in any version. */
+/** Exports the socket-free node components for this repository's simulator. They can change in any version. */
 
 // Preload this and the tracing library. Nodes import them on demand, and virtual time would advance during the load.
 import '@dcache/redis/thread';

@@ -24,10 +24,12 @@ function rethrowWithQuorumAdvice(error: unknown): never {
 const catchUpMs = 60_000;
 const catchUpPollMs = 20;
 
-/** How long a transfer waits for the name of the new leader, in milliseconds. An election takes less. */
+/**
+ * How long a leadership transfer waits to learn the new leader's name, in milliseconds. An election takes less time.
+ */
 const leaderWaitMs = 5_000;
 
-/** The administrative calls of a node. */
+/** Implements a node's administrative operations. */
 export class Admin implements AdminHandler {
   readonly diagnostics: Diagnostics;
   readonly #group: Group;
@@ -37,7 +39,7 @@ export class Admin implements AdminHandler {
   #isSaving = false;
   #isRestoring = false;
 
-  /** `stop` stops the node after it has left. */
+  /** `stop` is called to shut the node down after it has left the cluster. */
   constructor(
     group: Group,
     gossip: Pick<Gossip, 'forceLeave'>,
@@ -52,7 +54,7 @@ export class Admin implements AdminHandler {
     this.#stop = stop;
   }
 
-  /** Waits while requests are held. Rejects with a `DcacheError` while the node starts or stops. */
+  /** Waits while requests are held. Rejects with a `DcacheError` while the node is starting or stopping. */
   async #admitRequest(): Promise<Group> {
     await this.#group.requests.admit();
     return this.#group;
@@ -106,7 +108,8 @@ export class Admin implements AdminHandler {
   }
 
   /**
-   * Starts saving a snapshot. Only one may be open, because it retains all entries that are replaced in the meantime.
+   * Starts saving a snapshot. Only one may be open at a time, because an open snapshot keeps overwritten entries in
+   * memory.
    */
   async saveSnapshot(level: ReadLevel): Promise<SavedSnapshot> {
     const { log, router } = await this.#admitRequest();
@@ -163,7 +166,8 @@ export class Admin implements AdminHandler {
             'precondition-failed',
             `the cluster holds ${entries} ${entries === 1 ? 'entry' : 'entries'}; restore into an empty cluster, or replace the existing data`,
           );
-        // Small keys take far more memory than space in the file. The margin admits the snapshot of a full store.
+        // Small keys take far more space in memory than in the file. The 10% margin allows for a snapshot of a full
+        // store.
         const { liveBytes } = saved.stats();
         if (entries > 0 && stateMachine.eviction === 'none' && liveBytes > 1.1 * maxBytes)
           throw new DcacheError(

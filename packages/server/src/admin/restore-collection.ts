@@ -27,9 +27,9 @@ const temporaryKeyTtlMs = 3_600_000;
 export interface SavedCollection {
   readonly key: Uint8Array;
   readonly collection: Collection;
-  /** 0 for no limit. */
+  /** The expiry time, or 0 if the collection never expires. */
   readonly expiresAtMs: number;
-  /** Part of the name of a temporary key. Must be unique in the cluster. */
+  /** Used in the temporary key's name. Must be unique across the cluster. */
   readonly name: string;
 }
 
@@ -75,7 +75,7 @@ export async function restoreCollection(
     const temporaryChecks = [{ key: temporary, condition }];
     const reply = await write({ type: CommandType.transaction, checks: temporaryChecks, writes, atomic: atomically });
     if (!wasWritten(reply)) return abort(reply);
-    // A field that expires changes the revision, too.
+    // An expiring field would also change the revision, so in that case check only that the key exists.
     condition =
       collection.expiring > 0 ? ifPresent : { type: ConditionType.revision, revision: reply.results!.at(-1)!.revision };
     isFirst = false;

@@ -4,8 +4,8 @@ import { damageMessage, snapshotFileMagic as magic } from '@dcache/state';
 import { type DamageListener, Store, StoreError } from '@dcache/store';
 
 /**
- * Reads a file in chunks of any size into a separate store, so that no part of a damaged file is used. Throws a
- * `DcacheError`: `bad-argument` for an invalid file, `too-large` above `maxBytes`.
+ * Loads a snapshot file, in chunks of any size, into a separate store, so that no part of a damaged file is used.
+ * Throws a `DcacheError`: `bad-argument` if the file is invalid, or `too-large` if it exceeds `maxBytes`.
  */
 export class SnapshotFileReader {
   readonly #store = new Store();
@@ -50,7 +50,7 @@ export class SnapshotFileReader {
     if (header.length > magic.length) this.#feed(header.subarray(magic.length));
   }
 
-  /** Returns the store when the file is complete and valid. */
+  /** Checks that the file is complete and valid, and returns the loaded store. */
   finish(): Store {
     if (this.#header !== undefined)
       throw new DcacheError(

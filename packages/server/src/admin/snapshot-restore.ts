@@ -31,10 +31,11 @@ export interface RestoreTarget {
   /** Sends one command to the leader. */
   readonly write: (command: Command) => Promise<Reply>;
   readonly clock: Clock;
-  /** Log time. */
+  /** Returns the log time, the clock by which the cluster expires entries. */
   readonly nowMs: () => number;
   /**
-   * True for an engine, whose clock may differ. It gets the remaining time of each entry, instead of its expiry time.
+   * True for an external engine, whose clock may differ. It is sent each entry's remaining TTL instead of its expiry
+   * time.
    */
   readonly hasOwnClock?: boolean;
   /** Longer values are skipped, because no server accepts them. */
@@ -57,11 +58,11 @@ const sessionTtlMs = 300_000;
 
 /**
  * Writes the entries of a snapshot into the cluster through the log. They are written in bounded batches, so that
- * clients are served meanwhile. Only missing keys are written, so concurrent writes of clients win. All batches use
- * one session, so that each is applied once, even if the leader changes.
+ * clients are served meanwhile. Only missing keys are written, so concurrent client writes take precedence. All batches
+ * use one session, so that each is applied once, even if the leader changes.
  *
- * Entries keep their expiry time, and expired ones are skipped. They get new revisions, because a revision is the
- * number of a write.
+ * Entries keep their expiry time, and expired ones are skipped. They get new revisions, because a revision is a write's
+ * sequence number.
  */
 export class SnapshotRestore {
   readonly #target: RestoreTarget;
@@ -72,7 +73,7 @@ export class SnapshotRestore {
   }
 
   /**
-   * Restores `saved`. With `replace`, deletes every entry first. Rejects with a `DcacheError`, in which case the
+   * Restores `saved`. If `replace` is set, deletes every entry first. Rejects with a `DcacheError`, in which case the
    * entries already written remain.
    */
   async run(saved: Store, replace: boolean): Promise<RestoreResult> {
@@ -130,7 +131,8 @@ export class SnapshotRestore {
       if (expiresAtMs === 0) entries.push({ key, value, flags, ttlMs: 0 });
       else if (hasOwnClock) entries.push({ key, value, flags, ttlMs: Math.max(1, expiresAtMs - nowMs()) });
       else {
-        // A TTL in `load` would begin when the leader takes the command, which can be a minute later.
+        // Use an absolute expiry time. A TTL in `load` would start when the leader accepts the command, possibly a
+        // minute later.
         const update = { type: UpdateType.replace, value, flags, expiry: { type: ExpiryType.at, ms: expiresAtMs } };
         writes.push({ type: CommandType.update, key, update, condition: ifAbsent });
       }
@@ -149,7 +151,7 @@ export class SnapshotRestore {
       if (outcome !== 'disturbed') return outcome === 'restored';
       const store = await settled();
       if (store.has(saved.key)) return false;
-      // In a cache that evicts, the last attempt may have failed for lack of memory.
+      // If entries were evicted, the last attempt may have failed for lack of memory.
       if (attempt === maxAttempts && store.stats().evictions > evictions) return false;
       evictions = store.stats().evictions;
     }
@@ -175,12 +177,12 @@ export class SnapshotRestore {
       try {
         libraries = libraries.with([library], false);
       } catch (error) {
-        // As with keys, an existing library or function of the same name stays.
+        // As with keys, an existing library or function of the same name is kept.
         if (!(error instanceof RespError)) throw error;
         skipped++;
       }
     }
-    // The entry also has the settings of CONFIG SET, on which the clients of this cluster rely.
+    // The entry also stores the CONFIG SET settings, which this cluster's clients rely on.
     const added = [...savedLibraries.settings].filter(([name]) => name !== recordName);
     const merged = new FunctionLibraries(libraries.all, [...added, ...currentLibraries.settings]);
     const command = { type: CommandType.set, key: librariesKey, value: merged.encode(), ttlMs: 0, flags: 0 };
@@ -196,7 +198,9 @@ export class SnapshotRestore {
     return skipped;
   }
 
-  /** How many of the saved entries are missing, if entries were evicted since the counter was at `evictions`. */
+  /**
+   * Counts the saved entries that are missing from the store, if its eviction counter has advanced past `evictions`.
+   */
   async #countMissing(saved: Store, evictions: number): Promise<number> {
     const { nowMs, settled } = this.#target;
     const store = await settled();
@@ -230,7 +234,8 @@ export class SnapshotRestore {
   }
 
   /**
-   * Sends a command with retries. This is safe: sessions may be opened or closed twice, and they deduplicate the rest.
+   * Sends a command with retries. This is safe: opening or closing a session twice is harmless, and the session
+   * deduplicates all other commands.
    */
   async #send(command: Command): Promise<Reply> {
     const { write, clock } = this.#target;

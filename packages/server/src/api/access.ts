@@ -8,7 +8,7 @@ export type Authorize = (authorization: string | undefined, access: Access) => v
 /** Closes an open call or connection when its token is revoked. See `Tokens.hold`. */
 export type HoldToken = Tokens['hold'];
 
-/** The error of a call whose token was revoked. */
+/** Creates the error for a call whose token was revoked. */
 export function revokedError(): DcacheError {
   return new DcacheError('unauthenticated', 'the token for this call was revoked');
 }
@@ -19,7 +19,7 @@ const publicCalls = /^\/(grpc\.health\.|dcache\.v1\.Admin\/Identify$)/;
 const readOnlyCalls =
   /^\/(pb\.Cache\/(Get|GetServers)|dcache\.v1\.Cache\/(Get|GetMany|GetNear|Scan|Watch|Near)|dcache\.v1\.Admin\/(Status|SnapshotSave)|grpc\.reflection\.\S+)$/;
 
-/** Whether a gRPC call does not write. */
+/** Whether a gRPC call is read-only. */
 export function isReadOnlyCall(path: string): boolean {
   return publicCalls.test(path) || readOnlyCalls.test(path);
 }

@@ -12,15 +12,15 @@ export interface ApiOptions {
   readonly pages: KeyScan;
   readonly watches: WatchSource;
   readonly limits: Limits;
-  /** Log time, in milliseconds. */
+  /** Returns the log time, the clock by which the cluster expires entries, in milliseconds. */
   readonly nowMs: () => number;
   readonly logger: Logger;
-  /** Default: every client may do everything. */
+  /** Checks a request's token. By default, every client has full access. */
   readonly authorize?: Authorize | undefined;
-  /** Default: a call, watch or connection continues after its token was revoked. */
+  /** Closes a call, watch or connection when its token is revoked. By default, it stays open. */
   readonly hold?: HoldToken | undefined;
-  /** Counts the requests. Default: none. */
+  /** Records request metrics. By default, none are recorded. */
   readonly metrics?: RequestMetrics;
-  /** Memory and time that all clients of the node share. Default: limits for this API alone. */
+  /** The memory and time budgets shared by all of the node's clients. By default, this API has its own. */
   readonly resources?: ClientResources;
 }

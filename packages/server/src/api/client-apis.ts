@@ -115,7 +115,7 @@ export class ClientApis {
     this.resp?.closeIdle();
   }
 
-  /** Ends the requests that are still open. */
+  /** Terminates the requests that are still open. */
   close(): void {
     this.#isLeaving = true;
     this.#shared.watches.leave();

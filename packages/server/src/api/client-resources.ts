@@ -17,7 +17,7 @@ export function threadBytes({ clientMemory, ioThreads }: MemorySettings): number
   return Math.floor(clientMemory / 4 / ioThreads);
 }
 
-/** `maxBytes` of the main thread. */
+/** Returns `maxBytes` for the main thread. */
 export function mainBytes(settings: MemorySettings): number {
   const threads = settings.ioThreads;
   return settings.clientMemory / 2 - (threads > 0 ? threads * threadBytes(settings) : 0);
@@ -40,7 +40,7 @@ function closeWith(socket: Socket, share: Share): void {
  * loop.
  */
 export class ClientResources {
-  /** Memory for requests that are not complete. */
+  /** Memory for partially received requests. */
   readonly requests: SharedBudget;
   /** Memory for responses that clients have not read yet. */
   readonly answers: SharedBudget;
@@ -58,7 +58,8 @@ export class ClientResources {
   }
 
   /**
-   * Returns a connection's share of the response budget. A client that reads nothing while others wait is disconnected.
+   * Returns a connection's share of the response budget. A client that reads nothing while others are waiting for
+   * memory is disconnected.
    */
   responseShareOf(socket: Socket): Share {
     const existing = this.#responseShares.get(socket);

@@ -27,7 +27,7 @@ export class ClientTls {
   /** Created for the first TLS client. */
   #server: Server | undefined;
 
-  /** `serve` gets each admitted connection, decrypted and paused. */
+  /** `serve` receives each admitted connection, decrypted and paused. */
   constructor(secret: string, logger: Logger, serve: (socket: Socket) => void) {
     this.#secret = secret;
     this.#logger = logger;

@@ -13,7 +13,7 @@ const maxOpenMs = 3_000;
 
 /**
  * Tells a Redis client that the protocol is disabled, and closes the connection soon. Several commands get the error,
- * because clients ignore the errors of their first ones, such as `CLIENT SETINFO`.
+ * because clients ignore errors from their handshake commands, such as `CLIENT SETINFO`.
  */
 export function refuseResp(socket: Socket): void {
   const error = '-ERR this node does not serve Redis clients; start it with --resp\r\n';

@@ -7,20 +7,20 @@ export interface ScannedCache {
   /** See `ReplicaReader.readStore`. */
   readStore<Result>(options: ReadOptions, read: () => Result): Promise<Result>;
   readonly store: Pick<Store, 'scanFrom' | 'scanOrder'>;
-  /** Log time. */
+  /** Returns the log time, the clock by which the cluster expires entries. */
   nowMs(): number;
 }
 
 export interface KeyPage {
   readonly keys: readonly FoundKey[];
-  /** Empty after the last page. */
+  /** The cursor for the next page. Empty if this is the last page. */
   readonly cursor: string;
 }
 
-/** Approximate limit for the entries that one page checks. */
+/** Approximate limit on the number of entries examined per page. */
 const maxScanned = 10_000;
 
-/** A page ends when its keys have this many bytes. */
+/** A page ends when its keys add up to this many bytes. */
 const maxKeyBytes = 262_144;
 
 /** The interface through which protocol servers list keys. */

@@ -8,7 +8,10 @@ export function isFromThisMachine({ localAddress = '' }: Socket): boolean {
   return ['127.0.0.1', '::ffff:127.0.0.1', '::1'].includes(localAddress);
 }
 
-/** Tells a client that it needs TLS, in HTTP or RESP as its first bytes show, and closes the connection. */
+/**
+ * Tells a client that TLS is required, and closes the connection. Replies in HTTP or RESP, depending on its first
+ * bytes.
+ */
 export function refusePlain(socket: Socket): void {
   const rule = `this node requires TLS for remote clients (${settingName('tls-only')}); connect to its client port with`;
   const isHttp = http1((socket.read() as Buffer | null) ?? new Uint8Array()) === 'yes';

@@ -17,7 +17,7 @@ export class ResponseReservation {
   readonly #share: Share;
   readonly #slices: TimeSlices;
   #bytes = 0;
-  /** The read has begun its work in this turn, so a lack of time does not postpone it. */
+  /** Whether the read has started working in this turn. If so, it is not postponed when the time slice runs out. */
   #isRunning = false;
 
   constructor(share: Share, slices: TimeSlices) {
@@ -62,8 +62,8 @@ export class ResponseReservation {
   }
 
   /**
-   * Must be called first in a read that can take milliseconds. If no time is left in this turn, the read is repeated
-   * later.
+   * Call this at the start of a read that can take milliseconds. If this turn's time slice is used up, it throws so
+   * that the read is retried later.
    */
   begin(): void {
     if (!this.#isRunning && !this.#slices.checkTimeLeft()) throw new PostponedError(0);

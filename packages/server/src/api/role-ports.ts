@@ -32,7 +32,7 @@ export class RolePorts {
     }
   }
 
-  /** Accepts no more connections, and sends the clients of Sentinel to other nodes. */
+  /** Stops accepting connections, and redirects Sentinel clients to other nodes. */
   close(): void {
     for (const mux of this.muxes) mux.close();
     this.#sentinel?.close();

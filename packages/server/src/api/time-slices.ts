@@ -1,15 +1,18 @@
 /** Time that large requests may take in one event loop turn, in milliseconds. */
 const sliceMs = 10;
 
-/** Work with more bytes counts as long. */
+/** Work on more than this many bytes waits in the queue for long requests. */
 const shortBytes = 2_097_152;
 
 /**
- * Divides the time of the event loop between large requests and everything else. In each turn, large requests run for
- * about 10 ms. After that, small requests and the Raft messages are handled.
+ * Divides event loop time between large requests and everything else. In each turn, large requests run for about 10 ms.
+ * After that, small requests and Raft messages are handled.
  */
 export class TimeSlices {
-  /** Waiting requests, short and long ones. They alternate, so that short ones do not wait for all long ones. */
+  /**
+   * The queues of short and long requests. They take turns, so that a short request never waits for the whole long
+   * queue.
+   */
   readonly #waiting: readonly [short: (() => void)[], long: (() => void)[]] = [[], []];
   #wasLong = true;
   #isScheduled = false;
@@ -28,8 +31,8 @@ export class TimeSlices {
   }
 
   /**
-   * Resolves in a later event loop turn. Each turn continues one of the waiting requests. `bytes` is the size of
-   * the work, if known.
+   * Resolves in a later event loop turn. Each turn resumes one of the waiting requests. `bytes` is the size of the
+   * work, if known.
    */
   next(bytes = 0): Promise<void> {
     return new Promise((resolve) => {

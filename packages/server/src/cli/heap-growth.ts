@@ -1,18 +1,18 @@
 const mib = 1_048_576;
 
-/** By how much the heap may grow between two full collections, in percent. */
+/** How much the heap may grow between two full collections, in percent. */
 export const defaultGrowthPercent = 100;
 const maxGrowthPercent = 300;
-/** The most garbage that a higher growth may add. */
+/** The maximum amount of extra garbage that a higher growth percentage may allow. */
 const extraBytes = 40 * mib;
-/** With a lower memory limit, the planning rule in docs/sizing.md has no room for `extraBytes`. */
+/** Below this memory limit, the sizing rule in docs/sizing.md leaves no room for `extraBytes`. */
 const minLimitBytes = 64 * mib;
 const plannedOverheadBytes = 160 * mib;
-/** Buffers are freed late, so the peak of a node on disk can rise by almost twice `extraBytes`. */
+/** Buffers are freed late, so a durable node's peak memory can rise by almost twice `extraBytes`. */
 const requiredSpareBytes = 3 * extraBytes;
 
 export interface MemorySituation {
-  /** The used heap after a full collection. */
+  /** Heap usage after a full collection. */
   readonly heapBytes: number;
   /** The cache's memory limit. */
   readonly limitBytes: number;

@@ -48,7 +48,7 @@ export async function main(args: readonly string[], context: ServerContext = {})
     const isTextFormat = logFormat === 'auto' ? process.stderr.isTTY === true : logFormat === 'text';
     const Node = await nodeFor(options);
     if (action === 'config') {
-      // The constructor opens no ports or connections, but rejects the same settings as a start.
+      // The constructor opens no ports or connections, but rejects the same settings as a real startup would.
       new Node(options, { namesFlags: true });
       for (const warning of warnings) process.stderr.write(`dcache: ${warning}\n`);
       return 0;
@@ -75,9 +75,9 @@ export async function main(args: readonly string[], context: ServerContext = {})
     tuneGarbageCollector(() => server.status().maxBytes);
     if (isTextFormat && logger.isLevelEnabled('info')) output.write(formatBanner(server, options));
   } catch (error) {
-    // Commander has printed its message. It also throws for the help, with exit code 0.
+    // Commander has already printed its message. It also throws after printing help, with exit code 0.
     if (typeof (error as { exitCode?: unknown }).exitCode === 'number') return (error as { exitCode: number }).exitCode;
-    // A signal arrived during the start. This is not an error, and the signal handler ends the process.
+    // A signal arrived during startup. This is not an error, and the signal handler exits the process.
     if ((error as { code?: unknown }).code === 'stopping') return undefined;
     process.stderr.write(`dcache: ${withoutSecrets((error as Error).message)}\n`);
     return 1;

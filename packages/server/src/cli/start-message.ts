@@ -18,8 +18,8 @@ dcache --help lists all commands and flags. dcache-client reads and writes keys.
 const formatNode = ({ host, port }: Address): string => formatAddress(host, port);
 
 /**
- * Formats the startup banner for a terminal: version, addresses, and commands to reach the node. `cluster`
- * is the cluster to which the node already belonged. A node without one may still be waiting.
+ * Formats the startup banner for a terminal: version, addresses, and commands to reach the node. `cluster` is the
+ * cluster to which the node already belonged. If there is none, the node may still be waiting to join.
  */
 export function startMessage(
   options: ServerOptions,
@@ -71,7 +71,7 @@ export function startMessage(
     : join.length > 0
       ? 'joining its cluster and listening at'
       : 'waiting for a cluster at';
-  // Without a protocol, only other nodes use the RPC port.
+  // If no client protocol is enabled on the RPC port, only peers use it, so show a Redis port instead.
   const redisPort = http || grpc || options.resp ? undefined : redisPorts.map(({ role }) => ports[role]).find(Boolean);
   const address = redisPort ? rpcAddr.replace(/\d+$/, String(redisPort)) : rpcAddr;
   return `\ndcache ${version}, node ${id}, ${activity} ${address}\n${text}\n`;

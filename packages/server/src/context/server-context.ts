@@ -46,7 +46,7 @@ export interface ServerContext {
    * the cluster sets them.
    */
   readonly followsOptions?: boolean;
-  /** Used only with the `backup` option. */
+  /** Hooks into the node's backup. Used only if the `backup` option is set. */
   readonly backup?: BackupHooks;
   /**
    * A port to the thread that reads the store for `EmbeddedRedis.accelerate`. Requires `resp`. Not supported with

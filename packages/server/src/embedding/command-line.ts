@@ -1,4 +1,4 @@
-/** What `dcache run` uses to read its flags and environment variables. */
+/** The entry point through which `dcache run` parses its flags and environment variables. */
 
 export { deriveRoot, loopbackNames } from '../security/derived-certificate.js';
 export { addFlags, flagValues, newProgram, normalizeArguments, parseArguments } from '../settings/command-line.js';

@@ -10,7 +10,7 @@ import type { EngineCache } from './engine-cache.js';
 import type { EngineLink } from './engine-link.js';
 import { EngineRestore } from './engine-restore.js';
 
-/** The parts of the node that the calls use. */
+/** The node components that the administrative calls need. */
 export interface EngineNode extends NodeContext {
   readonly cache: EngineCache;
   readonly link: EngineLink;

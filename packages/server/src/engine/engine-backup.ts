@@ -90,7 +90,7 @@ export class EngineBackup {
     ]);
     const [payload, leftMs] = reply as unknown as readonly [Uint8Array | EngineError | null, number];
     const stored = keyIn(database, key);
-    // It was deleted meanwhile, or the scan has returned it twice.
+    // The key has been deleted since the scan, or the scan returned it twice.
     if (payload === null || this.#store.has(stored)) return;
     let dumped: Dumped | undefined;
     try {

@@ -5,7 +5,9 @@ import type { EngineLink, EnginePrimary } from './engine-link.js';
 import { internalKeyPrefix, revisionFrom } from './names.js';
 import { metadataScript } from './scripts.js';
 
-/** Maximum number of SCAN calls per page. If few keys have the prefix, a page can be empty although others follow. */
+/**
+ * Maximum number of SCAN calls per page. If few keys have the prefix, a page can be empty even if more pages follow.
+ */
 const maxRounds = 20;
 const internalPrefix = Buffer.from(internalKeyPrefix);
 
@@ -105,7 +107,7 @@ function fingerprintOf(key: Uint8Array): string {
   return createHash('sha256').update(key).digest().subarray(0, 8).toString('base64url');
 }
 
-/** The Redis pattern for names with this prefix. */
+/** Returns a Redis glob pattern that matches keys with this prefix. */
 function patternOf(prefix: Uint8Array): Uint8Array {
   return Buffer.from(
     `${Buffer.from(prefix)

@@ -16,14 +16,14 @@ interface PendingQuery {
   readonly finishIfComplete: () => void;
 }
 
-/** Lets nodes with the same engine ask each other for their subscriptions, through channels of the engine. */
+/** Lets nodes that share an engine query each other's subscriptions over the engine's pub/sub channels. */
 export class EngineRelay implements RespRelay {
   readonly #link: EngineLink;
   readonly #clock: Clock;
   readonly #name = randomBytes(8).toString('hex');
   readonly #pending = new Map<string, PendingQuery>();
   #lastId = 0;
-  /** Never called: the engine itself passes all other messages on. */
+  /** Never called, because the engine itself delivers all other messages. */
   onMessage: RespRelay['onMessage'] = () => {};
   onQuery: RespRelay['onQuery'] = () => [];
 
@@ -45,7 +45,7 @@ export class EngineRelay implements RespRelay {
     const id = Buffer.from(String(++this.#lastId));
     const replies: (readonly Uint8Array[])[] = [];
     const message = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [Buffer.from(this.#name), id, ...parts] }]);
-    // In a cluster, PUBLISH counts only the subscribers of one server. The query then ends at its timeout.
+    // In a cluster, PUBLISH counts only one server's subscribers, so the query has to wait for its timeout.
     let expectedReplies = Number.POSITIVE_INFINITY;
     return new Promise((resolve, reject) => {
       const done = (): void => {
@@ -59,7 +59,7 @@ export class EngineRelay implements RespRelay {
       const cancel = this.#clock.after(replyTimeoutMs, done);
       this.#pending.set(textOf(id), { replies, finishIfComplete });
       this.#link.read(undefined, ['PUBLISH', queryChannel, message]).then((count) => {
-        // One of the subscribers is this node, which does not answer itself.
+        // One of the subscribers is this node, which does not reply to itself.
         if (!this.#link.isCluster) expectedReplies = Number(count) - 1;
         finishIfComplete();
       }, reject);
@@ -72,7 +72,7 @@ export class EngineRelay implements RespRelay {
     if (!from || !id || textOf(from) === this.#name) return;
     const reply: RelayMessage = { topic: RelayTopic.answer, parts: [id, ...this.onQuery(parts)] };
     this.#link.read(undefined, ['PUBLISH', replyChannelOf(textOf(from)), encodeRelayMessages([reply])]).catch(() => {
-      // The other node continues without this answer.
+      // The querying node proceeds without this reply.
     });
   }
 

@@ -28,7 +28,7 @@ export interface RestoreContext {
   readonly link: EngineLink;
   readonly clock: Clock;
   readonly maxValueBytes: number;
-  /** Writes a value of database 0 with its media type. */
+  /** Writes a value and its media type to database 0. */
   readonly write: (command: Command) => Promise<Reply>;
 }
 
@@ -48,8 +48,8 @@ export class EngineRestore {
   }
 
   /**
-   * Restores the snapshot. With `replace`, empties all databases first. Rejects with a `DcacheError`, in which case the
-   * keys already written remain.
+   * Restores the snapshot. If `replace` is set, empties all databases first. Rejects with a `DcacheError`, in which
+   * case the keys already written remain.
    */
   async run(replace: boolean): Promise<RestoreResult & { readonly replaced: number }> {
     const { link, clock, maxValueBytes, write } = this.#context;
@@ -117,7 +117,7 @@ export class EngineRestore {
       });
   }
 
-  /** Restores everything but the values of database 0, and removes it from the snapshot. */
+  /** Restores all entries except the string values in database 0, and removes them from the snapshot. */
   async #restoreDumps(): Promise<void> {
     const entries = this.#saved.freeze();
     let batch: (readonly [FrozenEntry, Uint8Array])[] = [];

@@ -11,8 +11,8 @@ const noEntries: DatabaseCount = { entries: 0, expiringEntries: 0, timedHashes: 
 const refreshIntervalMs = 2_000;
 
 /**
- * Reads the statistics of the engine every few seconds, for the metrics and the page. Logs one line when the engine
- * cannot be reached, and one when it can be reached again.
+ * Polls the engine's statistics every few seconds for the metrics and the web UI. Logs once when the engine becomes
+ * unreachable, and once when it recovers.
  */
 export class EngineStats {
   readonly #link: EngineLink;
@@ -41,7 +41,7 @@ export class EngineStats {
     this.#clock = clock;
   }
 
-  /** Resolves when the first figures are known. */
+  /** Starts polling, and resolves after the first poll. */
   start(): Promise<void> {
     this.#stopRefreshing = this.#clock.every(refreshIntervalMs, () => void this.#refresh());
     return this.#refresh();

@@ -2,18 +2,18 @@ import { DcacheError } from '@dcache/protocol/commands';
 import { MissingReplicasError } from './wire/client.js';
 import { EngineError, EngineLostError } from './wire/reply.js';
 
-/** What an error of the engine means for a request. */
+/** Describes how an engine error affects a request. */
 export interface Fault {
-  /** The engine has certainly not run the request, and a retry can succeed. */
+  /** True if the request definitely did not run, and a retry may succeed. */
   readonly isTransient: boolean;
-  /** For the client, if the request is not retried. */
+  /** The error to return to the client if the request is not retried. */
   readonly error: DcacheError;
 }
 
 /** Transient errors from an engine that is starting, failing over, moving keys or missing its replicas. */
 const transientPattern = /^(LOADING|CLUSTERDOWN|MASTERDOWN|READONLY|TRYAGAIN|NOREPLICAS|MOVED|ASK)\b/;
 
-/** Translates an error reply of the engine, or a failure of its connection. */
+/** Classifies an error reply from the engine, or a connection failure. */
 export function faultOf(thrown: unknown, isRead: boolean): Fault {
   if (thrown instanceof DcacheError) return { isTransient: false, error: thrown };
   const cause = thrown instanceof Error ? thrown : new Error(String(thrown));
@@ -51,9 +51,9 @@ export function faultOf(thrown: unknown, isRead: boolean): Fault {
   }
 }
 
-/** The error of the command that failed in a script, without the place in the script. */
+/** Extracts the failed command's error from a script error, dropping the script location. */
 function errorOfScript(message: string): string {
-  // Before version 7, the error of the command comes last.
+  // Before Redis 7, the command's error comes last.
   const [, inner] = /^ERR Error running script .*?: -?([A-Z]{2,} .*)$/s.exec(message) ?? [];
   return (inner ?? message).replace(/ script: (?:[0-9a-f]{40}\b|on @).*$/s, '');
 }

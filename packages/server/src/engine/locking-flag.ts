@@ -3,7 +3,7 @@ import type { RespReply } from '@dcache/protocol/commands';
 import type { Arguments } from '@dcache/redis';
 
 const flag = 'allow-key-locking';
-/** Maximum number of cached digests. After an eviction, the client gets NOSCRIPT and sends it again. */
+/** Maximum number of cached digests. After an eviction, the client gets NOSCRIPT and resends the script. */
 const maxScripts = 1_000;
 
 const textOf = (bytes: Uint8Array | undefined, maxBytes?: number): string =>

@@ -5,7 +5,7 @@ import { checkSize, keysIn, word } from '@dcache/redis';
 
 const tooLong = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 
-/** KEYS: a key. ARGV: the bytes to append, and the limit for the value. */
+/** Appends ARGV[1] to the value at KEYS[1], unless the result would exceed the size limit in ARGV[2]. */
 const appendScript = `
 local length = redis.pcall('STRLEN', KEYS[1])
 -- The key has the wrong type. Returning the error instead of raising it preserves its message.
@@ -15,12 +15,12 @@ return redis.call('APPEND', KEYS[1], ARGV[1])
 `;
 
 /**
- * Applies the limits of this node to a command for the engine, which allows larger values. Returns the command to run.
- * Throws a `RespError`.
+ * Enforces this node's size limits, because the engine allows larger values. Returns the command to run, or throws a
+ * `RespError` if a limit is exceeded.
  */
 export function enforceLimits(command: RespCommand, args: Arguments, limits: Limits): Arguments {
   const { kind, name, group } = command;
-  // The engine has limits for scripts.
+  // Scripts are subject only to the engine's own limits.
   if (kind === 'read' || kind === 'session' || group === 'scripting') return args;
   const { maxValueBytes } = limits;
   for (const key of keysIn(command, args) ?? []) checkSize(key, undefined, limits);

@@ -8,18 +8,18 @@ const collectingPolls: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
 const compactingPoll = 10;
 
 /**
- * Returns the memory of an idle node to the system. V8 collects garbage only while a program allocates. So this class
- * starts a collection when the store has become much smaller and its size is stable.
+ * Returns an idle node's unused memory to the operating system. V8 collects garbage only while a program is allocating,
+ * so this class triggers a collection once the store has shrunk substantially and its size has settled.
  */
 export class MemoryReturn {
   readonly #collect: (compacts?: boolean) => void;
-  /** The maximum size of the store since the last collection. */
+  /** The store's peak size since the last collection. */
   #maxBytes = 0;
   #lastBytes = 0;
-  /** The maximum size of the log since the last collection. */
+  /** The log's peak size since the last collection. */
   #maxLogBytes = 0;
   #lastLogBytes = 0;
-  /** The number of polls since the store has become smaller. */
+  /** The number of polls since the store shrank. */
   #polls = Number.POSITIVE_INFINITY;
   #droppedBytes = 0;
 
@@ -33,7 +33,8 @@ export class MemoryReturn {
    */
   poll(allocatedBytes: number, logBytes = 0): boolean {
     const isSteady = allocatedBytes === this.#lastBytes;
-    // A busy log also shrinks when its entries get smaller. Ignore that, to avoid pausing a node that serves writes.
+    // A busy log also shrinks when its entries get smaller. Ignore that, to avoid pausing a node that is serving
+    // writes.
     const logDecrease = logBytes === this.#lastLogBytes ? this.#maxLogBytes - logBytes : 0;
     this.#lastBytes = allocatedBytes;
     this.#lastLogBytes = logBytes;

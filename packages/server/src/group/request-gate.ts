@@ -33,7 +33,7 @@ export interface RequestTarget extends Omit<CommandHandler, 'write'> {
 
 /** The settings of a node that apply to each write. */
 export interface WriteSettings {
-  /** The TTL of writes that have none, or 0. */
+  /** The TTL for writes that do not specify one, or 0 for no expiry. */
   readonly defaultTtlMs: number;
   readonly maxValueBytes: number;
 }
@@ -54,7 +54,7 @@ export class RequestGate implements CommandHandler {
   #pendingReads = 0;
   #closeReason: string | undefined;
   #suspendReason: string | undefined;
-  /** Set while new requests wait. */
+  /** Set while new requests are being held. */
   #held: Promise<void> | undefined;
   #release: () => void = () => {};
   #state: 'starting' | 'open' | 'closed' = 'starting';
@@ -101,7 +101,7 @@ export class RequestGate implements CommandHandler {
     this.#suspendReason = reason;
   }
 
-  /** Accepts requests from now on. */
+  /** Starts accepting requests. */
   open(): void {
     if (this.#state === 'starting') this.#state = 'open';
   }
@@ -154,7 +154,7 @@ export class RequestGate implements CommandHandler {
     this.#target.submit(withTtl, receiver, options);
   }
 
-  /** Adds the default TTL of this node to a write. */
+  /** Applies this node's default TTL to a write. */
   withDefaults(command: Command): Command {
     return withDefaultTtl(command, this.#defaultTtlMs);
   }

@@ -21,7 +21,7 @@ import { Router } from './router.js';
 import type { StateParts } from './state-parts.js';
 import { TaskRunner } from './task-runner.js';
 
-/** Limit for the writes that wait for the next event loop turn, in bytes. Above it, writes fail with `busy`. */
+/** Maximum total size of the writes waiting for the next event loop turn, in bytes. Further writes fail with `busy`. */
 const maxWaitingBytes = hostLimits().queues.waitingWriteBytes;
 
 export interface RequestParts {
@@ -41,7 +41,7 @@ interface RequestHooks {
   readonly nameOf: (id: number) => string | undefined;
   readonly whyStuck: () => string | undefined;
   readonly leaseTable: LeaseTable;
-  /** Whether requests keep waiting for a leader. Undefined if their timeout decides. */
+  /** Returns whether requests should keep waiting for a leader, or undefined to use their timeout. */
   readonly keepsWaiting: () => boolean | undefined;
 }
 

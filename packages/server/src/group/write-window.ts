@@ -6,7 +6,7 @@ export class WriteWindow<Write extends { readonly bytes: number }> {
   readonly #maxBytes: number;
   readonly #start: (write: Write) => void;
   #waiting: (Write | undefined)[] = [];
-  /** The position of the first write that still waits. */
+  /** The index of the first write that is still waiting. */
   #next = 0;
   #startedBytes = 0;
   #isStarting = false;
@@ -42,7 +42,7 @@ export class WriteWindow<Write extends { readonly bytes: number }> {
     this.#next = 0;
   }
 
-  /** A write above the limit starts alone. */
+  /** Whether a write can start now. A write larger than the window starts when nothing else is in flight. */
   #fits({ bytes }: Write): boolean {
     return this.#startedBytes === 0 || this.#startedBytes + bytes <= this.#maxBytes;
   }

@@ -5,7 +5,7 @@ import type { SharedMisses, SharingStart } from '@dcache/store';
 
 /** Indexes of the shared numbers that the node writes. Times are in milliseconds. */
 export const Shared = {
-  /** The monotonic clock of the node is at most this far ahead of the application's. */
+  /** The node's monotonic clock is at most this far ahead of the application's. */
   clockAhead: 0,
   /** How far log time is ahead of the node's monotonic clock, and of the wall clock. */
   logAhead: 1,
@@ -18,7 +18,7 @@ export const Shared = {
 export interface ApplicationReport {
   /** Counts of the commands served in the application's thread, keyed by name. */
   readonly calls: ReadonlyMap<string, number>;
-  /** The number of such commands that it has sent to the node instead. */
+  /** The number of eligible commands that the application sent to the node instead. */
   readonly sent: number;
   readonly hits: number;
   readonly misses: number;
@@ -29,8 +29,8 @@ export interface ApplicationReport {
 }
 
 /**
- * `open` begins the exchange. `active` follows the first read after a report. `atMs` is the monotonic time of the
- * application.
+ * A message from the application to the node. `open` starts the exchange, `renew` requests a lease, and `active`
+ * signals the first read since the last report. `atMs` is the application's monotonic time.
  */
 export type ToNode =
   | { readonly kind: 'open' | 'renew' | 'active'; readonly atMs: number }

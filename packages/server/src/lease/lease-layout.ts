@@ -4,16 +4,16 @@ import { SharedNumbers } from './shared-numbers.js';
 
 /** Indexes of the shared times. */
 export const Time = {
-  /** The end of the lease, by the monotonic and by the wall clock. */
+  /** When the lease expires, on the monotonic clock and on the wall clock. */
   until: 0,
   untilWall: 1,
-  /** From this time on, a read asks for the next lease. */
+  /** The time after which a read requests a lease renewal. */
   renew: 2,
-  /** The highest stamp of a counted entry, in log time. */
+  /** The latest timestamp of any log entry added to the counters, in log time. */
   stamp: 3,
 } as const;
 
-/** Keys are counted in groups, by their hash. */
+/** The number of groups that keys are hashed into. Each group has a counter of the unapplied entries that change it. */
 const groups = 16_384;
 
 /** Indexes of the counters of unapplied entries. They follow the counters for the key groups. */

@@ -7,10 +7,10 @@ import { Count, countsIn, groupOf, newLeaseMemory, Time, timesIn } from './lease
 const maxDecodedBytes = 262_144;
 
 /**
- * The read lease of this node, and the keys that the unapplied entries of its log can change
+ * Holds this node's read lease, and tracks the keys that unapplied log entries may change
  * (docs/design/reads.md#leases-of-followers). Raft writes it, and each thread reads it with a `LeaseView`.
  *
- * An eviction does not count as a change. So a node can still find a key that another node has just evicted, with the
+ * An eviction does not count as a change, so a node can still find a key that another node has just evicted, with the
  * value of its last write. Otherwise, any write to a full cache would stop all reads under the lease.
  */
 export class LeaseTable implements LeaseReader {
@@ -90,7 +90,7 @@ export class LeaseTable implements LeaseReader {
         for (const key of keys) indexes.push(groupOf(key));
       }
     } catch {
-      // The state machine reports the fault, if the entry is committed.
+      // If the malformed entry is committed, the state machine will report the error.
       return [Count.blocking];
     }
     return indexes;

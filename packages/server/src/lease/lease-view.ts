@@ -14,8 +14,8 @@ const renewIntervalMs = 10;
 export const logTimeMarginMs = 100;
 
 /**
- * Lets a thread read the store without a message, while the node changes the `LeaseTable` and the store
- * (docs/design/reads.md#leases-of-followers).
+ * Lets a thread read the store without messaging the node, even while the node is updating the `LeaseTable` and the
+ * store (docs/design/reads.md#leases-of-followers).
  */
 export class LeaseView {
   readonly #times: SharedNumbers;
@@ -75,8 +75,8 @@ export class LeaseView {
       this.#renewRequestedMs = nowMs;
       this.#renew();
     }
-    // The node counts the entries that it has missed before it renews an ended lease. So the counts are read after the
-    // times.
+    // Read the counters after the times, because the node counts any entries it missed before it renews an expired
+    // lease.
     return isValid && Atomics.load(this.#counts, Count.blocking) === 0;
   }
 

@@ -9,7 +9,7 @@ const bits = new BigInt64Array(number.buffer);
 export class SharedNumbers {
   readonly #cells: BigInt64Array;
 
-  /** Takes the first `count` numbers of the memory, by default all. */
+  /** Uses the first `count` numbers in `memory`, or all of them by default. */
   constructor(memory: SharedArrayBuffer, count?: number) {
     this.#cells = new BigInt64Array(memory, 0, count);
   }

@@ -75,7 +75,7 @@ export class NodeDiagnostics implements Diagnostics {
     return nodeMetrics(this.#nodeContext.metrics, this.#statsOf(this.#node.report()));
   }
 
-  /** The data of the web UI. */
+  /** Returns the data shown in the web UI. */
   overview(): Overview {
     const report = this.#node.report();
     const monotonicMs = this.#nodeContext.clock.monotonicMs();

@@ -5,21 +5,20 @@ import { listenAddresses } from '@dcache/serf';
 import { type OwnPort, ownPorts, type PortSettings, type ResolvedOptions } from '../settings/options.js';
 
 /**
- * The error for a start that failed with `address-in-use`. It names all ports of the node that other processes use, so
- * that the user has to change the flags only once. Returns other errors unchanged. Call this when the node has closed
- * its own ports.
+ * Rewrites an `address-in-use` startup error to list every configured port that is taken, so that the user can fix all
+ * the flags in one go. Returns other errors unchanged. Call this after the node has closed its own ports.
  */
 export async function describeTakenPorts(
   error: unknown,
   settings: PortSettings & Pick<ResolvedOptions, 'engine'>,
 ): Promise<unknown> {
   if ((error as { code?: unknown } | undefined)?.code !== 'address-in-use') return error;
-  // A node with an engine has no gossip.
+  // A node in engine mode does not bind a gossip port.
   const ports = ownPorts(settings).filter(({ flag }) => flag !== 'addr' || settings.engine === undefined);
   const taken: string[] = [];
   for (const port of ports)
     if (await isTaken(port)) taken.push(`${formatAddress(port.host, port.port)} (${settingName(port.flag)})`);
-  // The other process may have ended meanwhile.
+  // The other process may have exited in the meantime.
   if (taken.length === 0) return error;
   const verb = taken.length === 1 ? 'is' : 'are';
   const alternative = taken.length === 1 ? 'another port' : 'other ports';

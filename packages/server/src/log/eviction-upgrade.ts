@@ -11,8 +11,8 @@ import type { CacheStateMachine } from '@dcache/state';
 import type { EvictionPolicy } from '@dcache/store';
 
 /**
- * Delay of the upgrade after restoring a backup. During this time, the deployment may be rolled back to an older
- * instance, which is not a member but must be able to read the backup.
+ * How long to delay the upgrade after restoring a backup. During this time, the deployment may be rolled back to an
+ * older instance, which is not a member but must be able to read the backup.
  */
 const rollbackMs = 600_000;
 
@@ -30,7 +30,7 @@ const levels: Readonly<Record<EvictionPolicy, readonly number[]>> = {
 interface UpgradeContext {
   readonly stateMachine: CacheStateMachine;
   readonly isLeader: () => boolean;
-  /** Rejects while a member cannot read the command. */
+  /** Appends a command to the log. Rejects if any member is too old to read it. */
   readonly append: (command: Command) => Promise<unknown>;
   readonly isFromBackup: boolean;
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -52,7 +52,7 @@ export function createEvictionUpgrade({
   const done = (): void => {
     isUpgrading = false;
   };
-  // One level at a time, so that a member of an earlier version prevents only the steps that it cannot read.
+  // Raise one level at a time, so that a member running an older version blocks only the steps that it cannot read.
   const raise = async (steps: readonly number[]): Promise<void> => {
     for (const level of steps) await append({ type: CommandType.raise, level });
   };

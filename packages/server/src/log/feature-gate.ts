@@ -9,7 +9,9 @@ export interface MemberFeatures {
   /** The highest level among the commands that the log has applied. */
   readonly appliedLevel: () => number;
   readonly confState: () => ConfState;
-  /** The feature level of a member at its last connection; undefined if it has not connected. */
+  /**
+   * Returns the feature level that a member reported when it last connected, or undefined if it has never connected.
+   */
   readonly levelOf: (id: number) => number | undefined;
   readonly isSelf: (id: number) => boolean;
   readonly nameOf: (id: number) => string | undefined;
@@ -53,7 +55,10 @@ export class FeatureGate {
     );
   }
 
-  /** The level of a command, if neither the log nor the oldest possible member has reached it. */
+  /**
+   * Returns the feature level that a command requires, or undefined if the log or the oldest supported version has
+   * already reached it.
+   */
   #newLevelOf(command: Command): number | undefined {
     const known = Math.max(this.#oldestLevel, this.#members.appliedLevel());
     if (known >= latestLevel) return undefined;

@@ -27,7 +27,7 @@ export class IdFile {
   /** The most recently written IDs. Undefined if the write failed. */
   #written: string | undefined = '';
 
-  /** `file` is for simulations. */
+  /** Simulations pass `file` to replace the file on disk. */
   constructor(name: string, log: () => Owner, file?: TextFile) {
     this.#name = name;
     this.#log = log;

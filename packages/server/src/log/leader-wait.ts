@@ -2,8 +2,8 @@ import { type Clock, callAt } from '@dcache/base';
 import type { ReplicatedLog } from './replicated-log.js';
 
 /**
- * Waits for the next leader change. Thousands of requests can wait during an election, so all of them share one
- * listener. It exists only while a request waits.
+ * Waits for the next leader change. Thousands of requests may be waiting during an election, so all of them share one
+ * listener. The listener is registered only while a request is waiting.
  */
 export class LeaderWait {
   readonly #log: Pick<ReplicatedLog, 'onLeaderChange'>;
@@ -16,7 +16,7 @@ export class LeaderWait {
     this.#clock = clock;
   }
 
-  /** Resolves to true at the next change, and to false at the monotonic time `untilMs` without one. */
+  /** Resolves to true when the leader changes, or to false if the monotonic time `untilMs` is reached first. */
   next(untilMs: number): Promise<boolean> {
     return new Promise((resolve) => {
       const done = (hasChanged: boolean): void => {

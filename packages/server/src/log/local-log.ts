@@ -29,7 +29,7 @@ import { availableBytesOf, segmentBytesFor, Volume } from './volume.js';
 
 export interface LocalLogOptions {
   readonly inMemory: boolean;
-  /** Directory of the log. Only used for a log on disk. */
+  /** The log directory. Ignored for an in-memory log. */
   readonly dataDir: string;
   /** Use `no` only if the directory is never reopened after a machine crash. Default `always`. */
   readonly fsync?: FsyncPolicy | 'no';
@@ -37,7 +37,7 @@ export interface LocalLogOptions {
   readonly name: string;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Default: the file system of the machine. */
+  /** Defaults to the real file system. */
   readonly fileSystem?: FileSystem;
 }
 
@@ -50,9 +50,9 @@ const nameFormat = 1;
 export class LocalLog implements RespDisk {
   readonly storage: LogStorage;
   readonly raftId: number;
-  /** The directory. Empty for an in-memory log. */
+  /** The data directory. Empty for an in-memory log. */
   readonly dataDir: string;
-  /** Undefined for an in-memory log. */
+  /** The disk volume that holds the log. Undefined for an in-memory log. */
   volume: Volume | undefined;
   readonly #disk: DiskStorage | undefined;
   readonly #hasSyncs: boolean;

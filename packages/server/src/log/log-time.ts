@@ -25,12 +25,12 @@ const maxTransitMs = 5_000;
 export class LogTime {
   readonly #clock: TimeSource;
   readonly #agreedMs: () => number | undefined;
-  /** Log time at `#atMonotonicMs`. 0 before the first stamp of the cluster. */
+  /** The log time at `#atMonotonicMs`, or 0 before the cluster's first timestamp. */
   #lastMs = 0;
   #atMonotonicMs = 0;
   /** The latest timestamp that this node has applied or issued. Invariant: at most `#lastMs`. */
   #stampMs = 0;
-  /** Whether this process knows the current log time, and not only that of the last entry. */
+  /** Whether this process knows the current log time, rather than just the last entry's timestamp. */
   #isKnown = false;
 
   /** `agreedMs` returns the wall time that a majority of the voters has reached. Undefined if too few are known. */
@@ -39,19 +39,19 @@ export class LogTime {
     this.#agreedMs = agreedMs;
   }
 
-  /** Log time for a peer that has just started. 0 if this process does not know it. */
+  /** Returns the log time to send to a peer that has just started, or 0 if this process does not know it. */
   knownMs(): number {
     return this.#isKnown ? this.nowMs() : 0;
   }
 
-  /** Log time from a peer. Ignored if this process already knows it. */
+  /** Adopts the log time reported by a peer, unless this process already knows it. */
   observePeer(logMs: number): void {
     if (this.#isKnown || logMs === 0) return;
     this.#set(this.#adjustForTransit(logMs));
     this.#isKnown = true;
   }
 
-  /** Called for each applied entry with its stamp. */
+  /** Records the timestamp of an applied entry. */
   observe(stampMs: number): void {
     this.#stampMs = Math.max(this.#stampMs, stampMs);
     if (stampMs <= this.#lastMs) return;
@@ -62,7 +62,7 @@ export class LogTime {
 
   /** Corrects the estimate, given that the leader's log time was `logMs` at some point in the last `roundTripMs`. */
   correct(logMs: number, roundTripMs: number): void {
-    // The leader has rounded its time down.
+    // Allow an extra millisecond, because the leader rounded its time down.
     this.#set(Math.min(Math.max(logMs, this.#estimate(this.#clock.monotonicMs())), logMs + 1 + roundTripMs));
     this.#isKnown = true;
   }

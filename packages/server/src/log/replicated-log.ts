@@ -19,7 +19,7 @@ export interface ReplicatedLog {
   leader(): number;
   /**
    * Appends an entry on the leader. Resolves with its replies when it is applied on this node. Rejects with a
-   * `NotAppendedError` if the entry is certainly not in the log, otherwise with a `DcacheError`.
+   * `NotAppendedError` if the entry is definitely not in the log, and with a `DcacheError` for any other failure.
    */
   append(data: Uint8Array): Promise<readonly Reply[]>;
   /**
@@ -41,23 +41,24 @@ export interface ReplicatedLog {
    * `mayBeFull` is set and there is no alternative. Use that option during shutdown.
    */
   transferLeadership(to?: number, options?: { readonly mayBeFull?: boolean }): Promise<void>;
-  /** Calls `listener` at each change of the known leader. Returns a function that stops this. */
+  /** Calls `listener` whenever the known leader changes. Returns a function that removes the listener. */
   onLeaderChange(listener: () => void): () => void;
 }
 
 /**
- * Implements the log with in-process Raft. It is created before its `RaftNode`, and rejects requests until that runs.
+ * Implements the log with in-process Raft. It is created before its `RaftNode`, and rejects requests until the node is
+ * running.
  */
 export class RaftReplicatedLog implements ReplicatedLog {
   readonly #nameOf: (id: number) => string | undefined;
   readonly #onStall: () => void;
   #node: RaftNode<readonly Reply[]> | undefined;
-  /** 0 if the leader is unknown. */
+  /** The leader's Raft ID, or 0 if it is unknown. */
   #leader = 0;
   #leaderTerm = 0;
   #isSettled = false;
   #settling: Promise<void> | undefined;
-  /** The last read barrier of the node, and the promise that is returned for it. */
+  /** The Raft node's most recent read barrier, and the promise that its callers share. */
   #barrier: Promise<number> | undefined;
   #sharedBarrier: Promise<void> = Promise.resolve();
 
@@ -81,7 +82,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     });
   }
 
-  /** The Raft node. Throws a `DcacheError` before `attach`. */
+  /** The Raft node. Throws a `DcacheError` if `attach` has not been called yet. */
   get node(): RaftNode<readonly Reply[]> {
     if (this.#node) return this.#node;
     throw startingError();
@@ -144,7 +145,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     else setImmediate(run);
   }
 
-  /** Whether this node leads, and `settled` has nothing to wait for. */
+  /** Whether this node is the leader and `settled` has nothing to wait for. */
   get isSettled(): boolean {
     return this.#isSettled;
   }
@@ -152,7 +153,9 @@ export class RaftReplicatedLog implements ReplicatedLog {
   settled(): Promise<void> | undefined {
     if (this.#isSettled || this.#leader !== this.id) return undefined;
     if (this.#settling) return this.#settling;
-    // The log of a new leader ends with an entry of its own term. (Raft §8)
+    // A new leader's log ends with an entry from its own term (Raft
+    // 8).
+    // 8)
     const settling = this.node.applyBarrier().then(
       () => {
         if (this.#settling !== settling) return;
@@ -171,7 +174,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
   readBarrier(): Promise<void> {
     if (!this.#node) return Promise.reject(startingError());
     const barrier = this.#node.readBarrier('linearizable');
-    // All reads of a turn share one promise.
+    // All reads in one event loop turn share a promise.
     if (barrier !== this.#barrier) {
       this.#barrier = barrier;
       this.#sharedBarrier = barrier.then(noop, rethrowTranslated);
@@ -184,7 +187,10 @@ export class RaftReplicatedLog implements ReplicatedLog {
     this.#node?.renewLease();
   }
 
-  /** How long no other node can become leader, in milliseconds. 0 if this node may not be the leader. */
+  /**
+   * Returns the number of milliseconds during which no other node can become leader, or 0 if this node cannot be sure
+   * that it is the leader.
+   */
   lendLease(): number {
     return this.#node?.lendLease() ?? 0;
   }
@@ -212,7 +218,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     try {
       return await this.node.changeMembership(change).catch(rethrowTranslated);
     } catch (error) {
-      // Unlike a write, a membership change is not repeated on the next leader, because its members may differ.
+      // Unlike a write, a membership change is not retried on the next leader, because its members may differ.
       if (!(error instanceof NotAppendedError)) throw error;
       throw new DcacheError('no-leader', `${error.message}; nothing was done`, { cause: error });
     }
@@ -256,7 +262,7 @@ export function stallMessage(isInMemory: boolean): string {
   return `the cluster cannot accept writes, because a majority of the voters is not storing entries in time; check ${resources}`;
 }
 
-/** Maps the error codes of Raft to those of the server. */
+/** Maps Raft error codes to server error codes. */
 const codes: Partial<Record<RaftErrorCode, ErrorCode>> = {
   busy: 'busy',
   'not-caught-up': 'busy',
@@ -270,7 +276,7 @@ const codes: Partial<Record<RaftErrorCode, ErrorCode>> = {
 };
 
 /**
- * With these codes, the leader certainly did not append the entry. During a leadership transfer, the next leader will
+ * These codes guarantee that the leader did not append the entry. During a leadership transfer, the next leader will
  * soon accept it.
  */
 const notAppendedCodes: ReadonlySet<RaftErrorCode> = new Set(['not-leader', 'no-leader', 'handing-over', 'lost']);

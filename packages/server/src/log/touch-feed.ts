@@ -4,7 +4,7 @@ import type { Store } from '@dcache/store';
 
 /** Interval at which reads are written to the log, in milliseconds. */
 export const touchIntervalMs = 100;
-/** Maximum number of keys in one batch while nothing is evicted. */
+/** Maximum number of keys in one batch while nothing is being evicted. */
 export const touchBatchKeys = 256;
 /**
  * Extra keys allowed per eviction since the last batch, because a read must reach the log before its key is evicted.
@@ -16,12 +16,13 @@ export const touchBatchBytes = 65_536;
  * Misses alone cause at most one batch in this many intervals, because a log entry costs as much as hundreds of misses.
  */
 const missIntervals = 10;
-/** Missed bytes above this fraction of the memory limit are sent without delay, or the small queue would overshoot. */
+/**
+ * Missed bytes above this fraction of the memory limit are sent without delay, or S3-FIFO's small queue would
+ * overshoot.
+ */
 const urgentMissShare = 0.02;
 
-/**
- * The methods of the store that the feed needs. They are looked up each time, because a snapshot can replace the store.
- */
+/** The store methods that the feed needs. They are looked up each time, because a snapshot can replace the store. */
 export interface TouchSource {
   readonly store: Pick<Store, 'takeTouched' | 'takeMissedBytes' | 'stats'>;
   /** The feature level of the log. */
@@ -34,12 +35,13 @@ export interface TouchSource {
  *
  * Every node does this for its own reads; a follower sends its batches to the leader, like any write. If only the
  * leader did it, keys that clients read on followers would be evicted as unread. The store samples only keys whose
- * touch would change something. So repeated reads cause no touches while nothing is written, and the policies
- * `fifo` and `none` never have any. One batch is written at a time. If the log is slow, newer reads replace older ones
- * in the sample, and nothing is queued. A lost batch only reduces the hit ratio slightly, so it is not repeated.
+ * touch would change something. Repeated reads therefore cause no touches while nothing is being written, and the
+ * `fifo` and `none` policies never cause any. One batch is written at a time. If the log is slow, newer reads replace
+ * older ones in the sample, and nothing is queued. A lost batch only reduces the hit ratio slightly, so it is not
+ * retried.
  *
- * A batch also has one number for the misses of this node, which sets the size of the small queue. Only the leader
- * includes the misses of writes, because every node applies them.
+ * A batch also reports this node's missed bytes, which determine the size of S3-FIFO's small queue. Only the leader
+ * includes misses caused by writes, because every node applies them.
  */
 export class TouchFeed {
   readonly #source: TouchSource;

@@ -4,11 +4,12 @@ import { type CacheStateMachine, mayGrow } from '@dcache/state';
 
 /** A script that begins with a removal may exceed the limit by this much, so that workers can finish and trim jobs. */
 const slackBytes = 1_048_576;
-/** With less space than this, ordinary writes fail. */
+/** Ordinary writes fail if less than this much space remains. */
 const minFreeBytes = 1_024;
 
 /**
- * Rejects writes that add data, early enough that the next snapshot fits and deletes always work. Runs on the leader.
+ * Rejects writes that add data when disk space is running out. It does so early enough that the next snapshot fits and
+ * deletes always work. Runs on the leader.
  */
 export class VolumeGate {
   /** The largest state for which a majority of the voters has disk space. */
@@ -20,14 +21,14 @@ export class VolumeGate {
   /** The growth admitted since the last applied write, for example within the current batch. */
   #admittedBytes = 0;
   #revision = 0;
-  /** The growth of the last rejected write, until there is space for it. */
+  /** The size of the last rejected write's growth. Reset once there is space for it. */
   #rejectedBytes = 0;
 
   constructor(state: Pick<CacheStateMachine, 'store' | 'sizeBytes' | 'revision'>) {
     this.#state = state;
   }
 
-  /** Whether ordinary writes are rejected. One huge value that does not fit is not enough. */
+  /** Whether ordinary writes are being rejected. Rejecting one huge value does not by itself count as full. */
   get isFull(): boolean {
     return this.maxBytes - this.#state.sizeBytes < Math.max(minFreeBytes, Math.min(this.#rejectedBytes, slackBytes));
   }
@@ -64,7 +65,7 @@ export class VolumeGate {
     );
   }
 
-  /** Whether these commands may use the last space of a full disk. */
+  /** Whether these commands may use the last remaining space on a full disk. */
   freesSpace(commands: readonly Command[]): boolean {
     return (
       commands.some(({ type }) => type !== CommandType.touch) &&

@@ -68,7 +68,7 @@ export function availableBytesOf(directory: string): ReadAvailable {
 
 /**
  * Returns the size of a block. Linux counts blocks in units of `frsize`, which most versions of Node.js do not report.
- * `bsize` is the same on local file systems, but 256 times as much on virtiofs.
+ * `bsize` is the same on local file systems, but 256 times larger on virtiofs.
  */
 export async function blockBytesOf(
   directory: string,

@@ -1,22 +1,21 @@
 import type { TimeSource } from './waking-clock.js';
 
-/** Maximum number of stored clocks. It is larger than a cluster, because it includes replaced nodes. */
+/** Maximum number of stored clocks. It exceeds any cluster's size, because replaced nodes are included. */
 const maxPeers = 256;
 
 /**
  * The wall clocks of the other nodes, as received when each connection opened. A single wrong clock must neither expire
- * the whole cache nor prevent expiry. So a time counts as reached only when the clocks of a majority of the voters have
+ * the whole cache nor prevent expiry, so a time counts as reached only when the clocks of a majority of the voters have
  * reached it.
  *
- * Each process uses the wall clock from its start plus monotonic time, so setting a clock while it runs has no effect
- * here.
+ * Each process uses its wall clock at startup plus the elapsed monotonic time, so setting a clock while it is running
+ * has no effect here.
  */
 export class VoterClocks {
   readonly #clock: TimeSource;
   readonly #ownAheadMs: number;
   /**
-   * For each Raft ID, the difference between that node's wall clock and the monotonic clock of this node. The most
-   * recently received one is last.
+   * Maps each Raft ID to the offset of that node's wall clock from this node's monotonic clock, oldest reading first.
    */
   readonly #aheadMs = new Map<number, number>();
 

@@ -4,7 +4,7 @@ import type { Command, Reply, SessionStamp, WriteReceiver } from '@dcache/protoc
 export interface WaitingWrite extends WriteReceiver {
   readonly command: Command;
   readonly bytes: number;
-  /** The stamp with which the command enters the log, instead of the command's own. */
+  /** A session stamp that overrides the command's own stamp in the log. */
   readonly session?: SessionStamp | undefined;
 }
 

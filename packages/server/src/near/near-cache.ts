@@ -8,7 +8,7 @@ export interface NearConnection {
   end(error: DcacheError): void;
 }
 
-/** Safety factor for different clock speeds: the leader waits a tenth longer than the lease lasts. */
+/** A safety factor for clock drift: the leader waits 10% longer than the lease duration. */
 const clockDriftFactor = 1.1;
 
 /** The leader's state for one client with a near cache. */
@@ -20,7 +20,7 @@ export class NearCache {
   readonly #grantLease: () => number;
   readonly #clock: Clock;
   #lastSequence = 0;
-  /** Callbacks for messages that the client has not confirmed yet, in the order of their numbers. */
+  /** Callbacks for messages that the client has not confirmed yet, in sequence order. */
   readonly #waiting: { readonly number: number; readonly done: () => void }[] = [];
   #leaseUntilMs = Number.NEGATIVE_INFINITY;
   #isOpen = true;
@@ -51,7 +51,7 @@ export class NearCache {
   }
 
   /**
-   * Tells the client to drop these keys, or all. `done` is called when the client confirms this, which may never
+   * Tells the client to drop these keys, or all keys. `done` is called when the client confirms this, which may never
    * happen.
    */
   forget(keys: readonly Uint8Array[] | 'all', done: () => void): void {
@@ -61,7 +61,7 @@ export class NearCache {
     this.#connection.send(keys === 'all' ? { number, isAll: true } : { number, keys });
   }
 
-  /** Sends no more messages. The client may use its cached values until its lease expires. */
+  /** Stops sending messages. The client may use its cached values until its lease expires. */
   close(error?: DcacheError): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;

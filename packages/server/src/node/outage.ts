@@ -43,7 +43,7 @@ export class Outage implements RespOutage {
     return this.#clock.monotonicMs() - this.#changedMs < limitMs;
   }
 
-  /** Call this each second, and when the leader, a connection or the availability changes. */
+  /** Call this every second, and whenever the leader, a connection or the node's availability changes. */
   update(): void {
     const leader = this.#group.log.leader();
     const isDown = !this.#isAvailable() || !this.#group.reachesLeader;

@@ -22,9 +22,9 @@ export interface Platform extends LocalPlatform {
   readonly freeUnused: typeof freeUnused;
   /** Keeps the process running until the returned function is called. */
   keepAlive(): () => void;
-  /** Default: a TCP port. */
+  /** Creates the client port. Defaults to a real TCP port. */
   readonly makePort?: ApiServerOptions['makePort'];
-  /** Default: the object store at the URL of the backup. */
+  /** Where the backup is stored. Defaults to the object store at the backup URL. */
   readonly storage?: ObjectStorage | undefined;
   /** Overrides the replica's size limits and scheduling. */
   readonly tuning?: Pick<GroupOptions<Group>, 'raft' | 'uptimeMs' | 'deferWork' | 'watchSegmentBytes'>;

@@ -31,7 +31,7 @@ import { tearDown } from './shutdown.js';
 /** The services that a `Supervisor` provides to its node. */
 export interface NodeOwner {
   readonly platform: Platform;
-  /** Undefined for the first node of a server. */
+  /** Describes the restart if this node is replacing another. Undefined for a server's first node. */
   readonly restart: Restart | undefined;
   readonly onRestart: (restart: Restart) => void;
   readonly waitingClients: WaitingClients;
@@ -49,7 +49,7 @@ export class ServerNode {
   readonly apiServer: ApiServer;
   readonly watches: WatchService;
   readonly lifecycle: Lifecycle;
-  /** The node was asked to leave, so it leaves the cluster even if its log is on disk. */
+  /** Whether the node was asked to leave. If so, it leaves the cluster even if its log is on disk. */
   leavesPermanently = false;
   readonly #nodeContext: NodeContext;
   readonly #owner: NodeOwner;

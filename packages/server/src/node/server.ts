@@ -24,7 +24,9 @@ import type { RedisPorts } from '../settings/redis-ports.js';
 import { systemPlatform } from './platform.js';
 import { Supervisor } from './supervisor.js';
 
-/** One node of a dcache cluster. `ServerNode` has its components, and `Supervisor` starts, replaces and stops them. */
+/**
+ * One node of a dcache cluster. `ServerNode` holds its components, and `Supervisor` starts, replaces and stops them.
+ */
 export class Server implements CommandHandler {
   readonly #nodeContext: NodeContext;
   readonly #context: ServerContext;

@@ -63,7 +63,7 @@ export interface StartedComponents {
   readonly group: Group;
   readonly apiServer: ApiServer;
   readonly security: Security;
-  /** Undefined if it is disabled or has not started. */
+  /** The Serf RPC endpoint. Undefined if it is disabled or has not started. */
   readonly serfRpc: AgentRpc | undefined;
   readonly logger: Logger;
 }

@@ -23,7 +23,7 @@ const hurryMs = 600_000;
 
 /**
  * Starts and stops the `ServerNode` of a process. When a standby is promoted or joins its successor, it replaces that
- * node by an empty one on the same ports (docs/design/failover.md). `Server` documents the public methods.
+ * node with an empty one on the same ports (docs/design/failover.md). `Server` documents the public methods.
  */
 export class Supervisor {
   readonly #nodeContext: NodeContext;
@@ -36,7 +36,7 @@ export class Supervisor {
   /** Resolves when the current node has started or failed to start. Undefined afterwards. */
   #starting: Promise<unknown> | undefined;
   #hurriedUntilMs = Number.NEGATIVE_INFINITY;
-  /** Cancels the timer of `expectKill`. Set while the node declines to be a voter. */
+  /** Cancels the `expectKill` timer. Set while the node is declining to be a voter. */
   #cancelKillTimer: (() => void) | undefined;
   #isStopping = false;
   #stopped: Promise<void> | undefined;

@@ -7,8 +7,8 @@ export interface FatalLogger {
 }
 
 /**
- * Reports once why the node must stop. Writes a line at level `fatal` to the log, or text to a terminal. If logging is
- * disabled, also writes text, so that the reason is always visible.
+ * Reports why the node must stop, as a single `fatal` log line. On a terminal, or if logging is disabled, writes plain
+ * text instead, so that the reason is always visible.
  */
 export function logFatal(
   error: unknown,
@@ -22,7 +22,7 @@ export function logFatal(
   else logger.fatal({ err: { type: name, stack: stackFramesOf(stack) } }, message);
 }
 
-/** The stack without the message at its start. */
+/** Strips the leading message from a stack trace. */
 function stackFramesOf(stack = ''): string {
   return stack.slice(Math.max(0, stack.search(/^ +at /m)));
 }

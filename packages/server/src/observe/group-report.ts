@@ -12,7 +12,7 @@ import { isReady, type ServerStatus } from './status.js';
  * a limit is needed because it may be able to reach a voter that this node cannot.
  */
 const deadVoterMs = 15_000;
-/** A follower that needs longer for a read has not caught up, in milliseconds. */
+/** A follower has not caught up if a linearizable read takes longer than this many milliseconds. */
 const maxReadMs = 2_000 * timeoutScale;
 
 /**
@@ -33,7 +33,7 @@ export function createReadinessCheck(group: Group, isServing: () => boolean, clo
 }
 
 /**
- * Returns a function that starts a linearizable read, and tells whether one has succeeded in time. A follower learns
+ * Returns a function that starts a linearizable read, and reports whether one has succeeded in time. A follower learns
  * the commit index only as far as its own log reaches, so its status cannot show how far it lags.
  */
 function createReadProbe({ log }: Group, clock: Clock): () => boolean {
@@ -65,7 +65,7 @@ function faultToleranceOf(group: Group, status: RaftStatus): ServerStatus['fault
   };
 }
 
-/** What a member of a cluster knows about itself. */
+/** Builds a cluster member's report on its own state. */
 export function reportOf(group: Group, { log, rpcAddr, serf }: LocalNode): NodeReport {
   const { stateMachine } = group;
   const status = group.status();

@@ -10,12 +10,11 @@ const enabledIndex = counters;
 const halfLifeMs = 60_000;
 
 /**
- * Estimates how often the clients of this node use each key, for OBJECT FREQ. It is a count-min sketch with
- * conservative update: a key has four of the counters, and its count is the smallest one. So other keys can raise a
- * count, but not lower it. (Cormode, Muthukrishnan: An improved data stream summary, 2005.)
+ * Estimates how often this node's clients use each key, for OBJECT FREQ. It is a count-min sketch with conservative
+ * update: each key maps to four counters, and its count is their minimum. Other keys can therefore raise a count, but
+ * not lower it. (Cormode, Muthukrishnan: An improved data stream summary, 2005.)
  *
- * All threads share the counters without locks. Two of them that count the same key at the same moment may count it
- * once.
+ * All threads share the counters without locks. If two threads count the same key at once, one increment may be lost.
  */
 export class KeyFrequencies {
   #words: Uint32Array<SharedArrayBuffer> | undefined;

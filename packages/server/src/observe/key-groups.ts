@@ -5,12 +5,12 @@ import type { Store } from '@dcache/store';
 
 /** The size of the sample. Other requests get a turn after each page. */
 const maxSampledKeys = 50_000;
-/** If the sample misses much of the memory, this many keys are searched for the large ones. */
+/** If the sample leaves much of the memory unaccounted for, up to this many keys are scanned to find large entries. */
 const maxSearchedKeys = 2_000_000;
 const pageKeys = 500;
 const maxGroups = 30;
 const maxPrefixBytes = 128;
-/** A longer prefix gets its own group from this share of the bytes or the keys. */
+/** A longer prefix gets its own group if it accounts for at least this fraction of the bytes or keys. */
 const minShare = 0.02;
 const prefixPattern = /^([^:/|]*[:/|]+)([^:/|]+[:/|]+)?([^:/|]+[:/|]+)?/;
 
@@ -18,7 +18,7 @@ export type GroupedStore = Pick<Store, 'scanFrom' | 'sizeOf' | 'stats'>;
 
 export interface KeyGroup {
   readonly database: number;
-  /** One character for each byte. Empty for the keys without a common prefix. */
+  /** The prefix, encoded as Latin-1. Empty for the group of keys that have no common prefix. */
   readonly prefix: string;
   keys: number;
   bytes: number;
@@ -26,7 +26,7 @@ export interface KeyGroup {
 
 /** Memory usage by key prefix. Each key counts only toward its longest listed prefix. */
 export interface KeyGroups {
-  /** The largest groups first. For a sample, the numbers are estimates for all keys. */
+  /** The groups, largest first. If `isSample` is true, the numbers are extrapolated to all keys. */
   readonly groups: readonly KeyGroup[];
   readonly isSample: boolean;
   readonly sampledKeys: number;
@@ -85,7 +85,10 @@ export async function groupKeys(getStore: () => GroupedStore, maxKeys: number = 
   return { groups, isSample, sampledKeys, keys, bytes: liveBytes, unexplainedBytes };
 }
 
-/** Counts a key in its database, and in each of its prefixes. A name without a separator ends at its first digit. */
+/**
+ * Counts a key in its database, and in each of its prefixes. If it has no separator, its prefix ends at the first
+ * digit.
+ */
 function tallyKey(tallies: Map<string, Tally>, key: Uint8Array, bytes: number, isLarge: boolean): void {
   const database = databaseOf(key);
   const name = fromLatin1(keyWithoutDatabase(key).subarray(0, maxPrefixBytes));

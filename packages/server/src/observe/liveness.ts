@@ -6,7 +6,7 @@
 const { readFileSync } = process.getBuiltinModule('node:fs');
 const { connect } = process.getBuiltinModule('node:net');
 
-/** A node that needs longer counts as stuck, in milliseconds. */
+/** A node that takes longer than this many milliseconds to respond is considered stuck. */
 const timeoutMs = 2_500;
 
 /**
@@ -54,7 +54,7 @@ export async function isOwnerLive(args: readonly string[], environment: NodeJS.P
   }
 }
 
-/** The value of a flag or its environment variable, if it has the usual form. */
+/** Returns the value of a flag or its environment variable. Only the standard spelling is recognized. */
 function plainSetting(name: string, args: readonly string[], environment: NodeJS.ProcessEnv): string | undefined {
   const words = args.flatMap((word) => (word.startsWith('--') ? word.split(/=(.*)/s, 2) : word));
   const at = words.lastIndexOf(`--${name}`, words.indexOf('--'));

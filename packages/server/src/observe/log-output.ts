@@ -4,11 +4,11 @@ import type { LogTarget } from './log-target.js';
 export interface LogOutputOptions {
   readonly target: LogTarget;
   readonly clock: Clock;
-  /** Blocks this thread for the given milliseconds. Default `Atomics.wait`. */
+  /** Blocks this thread for the given number of milliseconds. Default `Atomics.wait`. */
   readonly sleep?: (ms: number) => void;
-  /** Limit for waiting lines, in bytes. Default 1 MiB. */
+  /** Maximum total size of the queued lines, in bytes. Default 1 MiB. */
   readonly maxBytes?: number;
-  /** Formats a line of JSON. By default the line stays as it is. */
+  /** Formats a line of JSON. By default the line is written unchanged. */
   readonly format?: ((line: string) => string) | undefined;
 }
 
@@ -17,7 +17,7 @@ const writeBytes = 65_536;
 /** Delay before a full target is tried again, in milliseconds. It doubles up to `lastRetryMs`. */
 const firstRetryMs = 1;
 const lastRetryMs = 50;
-/** Timeout for the last lines before the process ends, in milliseconds. */
+/** Timeout for flushing the remaining lines before the process exits, in milliseconds. */
 const flushTimeoutMs = 1_000;
 /** How long another thread may take to finish a write that it has begun, in milliseconds. */
 const threadWriteMs = 100;
@@ -25,10 +25,9 @@ const threadWriteMs = 100;
 const fatalLevel = 60;
 
 /**
- * A buffered `pino` destination. A slow reader neither blocks the node nor
- * fills its memory: when `maxBytes` are waiting, new lines are dropped and counted. A line reports their number as soon
- * as there is room. The oldest lines are kept, because they show how a problem began. Lines are written together, once
- * in each event loop turn.
+ * A buffered `pino` destination. A slow reader neither blocks the node nor fills its memory: when `maxBytes` are
+ * waiting, new lines are dropped and counted. The count is logged as soon as there is room. The oldest lines are kept,
+ * because they show how a problem began. Lines are written in batches, once per event loop turn.
  */
 export class LogOutput {
   /** The level of the next line, which pino sets. */
@@ -53,7 +52,7 @@ export class LogOutput {
     Object.defineProperty(this, Symbol.for('pino.metadata'), { value: true });
   }
 
-  /** The number of dropped lines since the start. */
+  /** The number of lines dropped since startup. */
   get dropped(): number {
     return this.#dropped;
   }
@@ -66,7 +65,7 @@ export class LogOutput {
       this.#unreported++;
       return;
     }
-    // Reports dropped lines first, so that the line stays in its place.
+    // Report any dropped lines first, so that the notice appears where the gap is.
     this.#reportDropped();
     this.#add(bytes);
     if (this.#isBusy) return;
@@ -98,7 +97,7 @@ export class LogOutput {
 
   #writeNext(): void {
     this.#isBusy = false;
-    // One write in each turn, so that other tasks can run.
+    // Write only once per event loop turn, so that other tasks can run.
     if (this.#waiting.length === 0) return;
     this.#isBusy = true;
     const next = this.#nextChunk();

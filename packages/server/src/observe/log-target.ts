@@ -2,21 +2,21 @@ import { constants, fstatSync, openSync, write, writeSync } from 'node:fs';
 
 /** A destination for log output. */
 export interface LogTarget {
-  /** Writes some of the bytes and returns their number. 0 if there is no space now. */
+  /** Writes as many bytes as possible and returns the count, which is 0 if the target is full. */
   writeSync(bytes: Uint8Array): number;
-  /** Like `writeSync`, but in another thread. For targets that can block. */
+  /** Like `writeSync`, but runs in another thread. Provided by targets whose writes can block. */
   readonly writeInThread?: (bytes: Uint8Array, done: (written: number) => void) => void;
 }
 
 /**
- * Standard error as a target that never blocks this thread. A full pipe or socket reports this immediately. A write to
- * a file can block, so it runs in another thread.
+ * Wraps standard error in a target that never blocks this thread. A full pipe or socket reports this immediately. A
+ * write to a file can block, so it runs in another thread.
  */
 export function standardError(): LogTarget {
   // Use `bigint`. Otherwise, if stderr is a pipe, Node.js 20 stops resolving package symlinks and loads modules twice.
   const stats = fstatSync(2, { bigint: true });
   if (stats.isFIFO() || stats.isSocket()) {
-    // Node sets it to non-blocking mode when this property is first read.
+    // Node.js switches stderr to non-blocking mode when this property is first read.
     void process.stderr;
     return { writeSync: (bytes) => writeNow(2, bytes) };
   }

@@ -9,8 +9,8 @@ const levels: Readonly<Record<number, string>> = {
 };
 
 /**
- * Formats a log line for people: time of day, level unless it is `info`, message, and the other fields. `json` is a
- * line from pino. A line that is not JSON is returned unchanged.
+ * Formats a log line as human-readable text: time of day, level unless it is `info`, message, and the other fields.
+ * `json` is a line from pino. A line that is not JSON is returned unchanged.
  */
 export function toText(json: string): string {
   let line: Record<string, unknown>;
@@ -26,7 +26,7 @@ export function toText(json: string): string {
   return `${fields === '' ? summary : `${summary}  (${fields})`}\n${formatStack(err)}`;
 }
 
-/** `key=value` for each field that has a value. */
+/** Formats each defined field as `key=value`. */
 export function fieldsAsText(fields: object): string {
   const given = Object.entries(fields).filter(([, value]) => value !== undefined);
   return given.map(([key, value]) => `${key}=${printable(value)}`).join(' ');

@@ -23,7 +23,7 @@ export interface NodeStats {
   readonly nameOf: (id: number) => string | undefined;
   /** Undefined on a node without gossip. */
   readonly serf: SerfStats | undefined;
-  /** Undefined without `--backup`. */
+  /** Undefined unless `--backup` is set. */
   readonly backup?: BackupStats | undefined;
   readonly store: StoreStats;
   /** The bytes that the eviction policy never frees. Default 0. */
@@ -56,7 +56,7 @@ export async function nodeMetrics(
 }
 
 /**
- * All metrics of a node, except for those of client requests. `docs/observability.md` describes which ones to watch.
+ * Returns all of a node's metrics except the request metrics. `docs/observability.md` describes which ones to watch.
  */
 function nodeFamilies(node: NodeStats): Family[] {
   return [

@@ -4,7 +4,7 @@ import { KeyFrequencies } from './key-frequencies.js';
 import { printableKey, type SlowLog } from './slow-log.js';
 import type { TraceHeaders, Tracing } from './tracing.js';
 
-/** Upper bounds of the buckets in seconds. A local read takes 20 µs, and a durable write some milliseconds. */
+/** Upper bounds of the buckets in seconds. A local read takes 20 µs, and a durable write a few milliseconds. */
 export const requestBoundsSeconds: readonly number[] = [
   0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
@@ -36,7 +36,7 @@ export class RequestSeries {
   }
 }
 
-/** What an instance has counted. Can be sent to another thread. */
+/** The counts from one `RequestMetrics` instance, in a form that can be sent to another thread. */
 export interface RequestCounts {
   readonly series: readonly Pick<RequestSeries, 'protocol' | 'verb' | 'counts' | 'count' | 'sumSeconds'>[];
   readonly errors: readonly (readonly [name: string, count: number])[];
@@ -54,14 +54,13 @@ export interface RequestDetails {
    * here.
    */
   readonly turnMs?: number;
-  /** Its headers or metadata, for the client's trace. */
+  /** The request's headers or metadata, which carry the client's trace context. */
   readonly headers?: TraceHeaders | undefined;
 }
 
 /**
- * Statistics of client requests: durations by protocol and verb, errors by code, hits and misses. Stored as plain
- * numbers, because the metrics are only read every few seconds and must not slow down requests. `metrics.ts` formats
- * them.
+ * Client request statistics: durations by protocol and verb, errors by code, hits and misses. Stored as plain numbers,
+ * because the metrics are only read every few seconds and must not slow down requests. `metrics.ts` formats them.
  */
 export class RequestMetrics {
   readonly boundsSeconds: readonly number[] = requestBoundsSeconds;
@@ -86,7 +85,7 @@ export class RequestMetrics {
    * How often acknowledged writes may have been lost, and the latest time. Survives the replacement of a standby node.
    */
   writeLosses: { readonly count: number; readonly lastAtMs: number } = { count: 0, lastAtMs: 0 };
-  /** The reads of accelerated clients, by the thread that has answered them. */
+  /** Counts the reads from accelerated clients, by the thread that served them. */
   readonly accelerated: Record<'application' | 'node', number> = { application: 0, node: 0 };
 
   /** `debug` is a logger that writes debug lines. Without it, requests have no IDs. */
@@ -106,7 +105,7 @@ export class RequestMetrics {
     this.#debug = parts.debug;
   }
 
-  /** The number of the next request in the debug log. Undefined if requests are not logged. */
+  /** Returns the next request ID for the debug log, or undefined if requests are not being logged. */
   nextId(): number | undefined {
     return this.#debug && ++this.#lastId;
   }
@@ -128,7 +127,7 @@ export class RequestMetrics {
     return readingVerbs.test(verb) ? 'read' : 'write';
   }
 
-  /** Number of errors by protocol and code since the start. */
+  /** Number of errors by protocol and code since startup. */
   *errors(): Iterable<{ readonly protocol: string; readonly code: string; readonly count: number }> {
     for (const [name, count] of this.#errors) {
       const [protocol, code] = name.split(' ') as [string, string];
@@ -198,7 +197,7 @@ export class RequestMetrics {
     if (this.#logger && isAboutValueLimit(message)) this.noteLargeValue(protocol, message);
   }
 
-  /** Logs the first refusal of a large value, because caches often ignore the errors of their writes. */
+  /** Logs the first rejection of an oversized value, because caching libraries often ignore write errors. */
   noteLargeValue(protocol: string, message: string): void {
     this.#logger?.warn(
       { protocol, error: message.slice(0, 200) },

@@ -4,7 +4,7 @@ import { type RequestMetrics, requestBoundsSeconds } from './metrics-requests.js
 export interface Sample {
   readonly value: number;
   readonly labels?: Readonly<Record<string, string | number>>;
-  /** Set if it differs from the name of the family, as for the parts of a histogram. */
+  /** The sample's name, if it differs from the family's name, as it does for a histogram's series. */
   readonly metricName?: string;
 }
 
@@ -97,8 +97,8 @@ export function requestFamilies(requests: RequestMetrics): Family[] {
 let processRegistry: Registry | undefined;
 
 /**
- * The text format of Prometheus, version 0.0.4. If several servers share a process, each includes the metrics of the
- * process. Loads the library on the first call.
+ * Renders metrics in the Prometheus text format, version 0.0.4. If several servers share a process, each includes the
+ * process metrics. Loads `prom-client` on the first call.
  */
 export async function metricsText(families: readonly Family[]): Promise<string> {
   const { default: library } = await import('prom-client');

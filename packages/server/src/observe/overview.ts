@@ -13,20 +13,23 @@ export interface OverviewMember {
   readonly isLeader: boolean;
   readonly isSelf: boolean;
   readonly voteStatus: string;
-  /** Its status in gossip; undefined if gossip does not know it. */
+  /** The member's gossip status, or undefined if it is not in the gossip pool. */
   readonly gossip: string | undefined;
   /** How many entries the member's log is behind. Known only on the leader. */
   readonly lagEntries: number | undefined;
   /** Whether the member's disk is too full to extend the log. A follower knows only its own state. */
   readonly isDiskFull: boolean | undefined;
-  /** From the leader's assessment. Undefined for a healthy member. */
+  /** The problem that the leader has detected. Undefined for a healthy member. */
   readonly problem: MemberProblem | undefined;
 }
 
-/** The data of the web UI. Counters start with the process; the page computes rates from two responses. */
+/**
+ * The data shown in the web UI. Counters are totals since the process started; the UI computes rates from two
+ * responses.
+ */
 export interface Overview {
   readonly version: string;
-  /** A monotonic clock, for rates. */
+  /** The monotonic time of this response, used to compute rates. */
   readonly monotonicMs: number;
   readonly uptimeSeconds: number;
   readonly status: Omit<ServerStatus, 'servers'>;

@@ -29,7 +29,7 @@ export const firstMs = 30_000;
 export const againMs = 300_000;
 /** How often readiness is checked. */
 const pollIntervalMs = 1_000;
-/** The number of members that a line names. Others are only counted. */
+/** Maximum number of members to list by name in a log line. The rest are only counted. */
 const maxNamed = 10;
 
 /**
@@ -86,7 +86,7 @@ export class ReadinessReporter {
     if (reason !== undefined) logger.warn({ id: settings.id }, `not ready after ${seconds} s: ${reason}`);
   }
 
-  /** What this node waits for; undefined if it only has to catch up with a leader. */
+  /** Describes what this node is waiting for. Returns undefined if it only has to catch up with a leader. */
   #whyNotReady(): string | undefined {
     const { localNode, group } = this.#options;
     const cluster = localNode.log?.cluster;
@@ -129,7 +129,7 @@ export class ReadinessReporter {
     );
   }
 
-  /** Members that announce that the cluster has lost its majority permanently. */
+  /** Returns the live members that are reporting a permanent loss of the cluster's majority. */
   #survivors(cluster: string): string[] {
     const isSurvivor = (member: Member): boolean =>
       member.status === 'alive' && announcementOf(member).cluster === cluster && announcementOf(member).hasLostQuorum;
@@ -144,7 +144,7 @@ export class ReadinessReporter {
     return localNode.serf.members().filter(({ name }) => name !== settings.id);
   }
 
-  /** Describes the gossip pool without this node. */
+  /** Describes the gossip pool apart from this node. */
   #describePool(): string {
     const { joiner } = this.#options.localNode;
     const others = this.#others();

@@ -11,7 +11,7 @@ export interface RequestTotals {
   readonly seconds: number;
 }
 
-/** Counters at one time of the monotonic clock. */
+/** A snapshot of the counters, and the monotonic time at which it was taken. */
 export interface RequestSample extends RequestTotals {
   readonly monotonicMs: number;
 }

@@ -13,16 +13,16 @@ export interface SlowRequest {
   readonly error: string | undefined;
 }
 
-/** Number of the slowest requests that are stored, and for how long. */
+/** How many of the slowest requests are kept, and for how long. */
 const maxSlow = 20;
 const retentionMs = 10 * 60_000;
-/** Maximum number of log lines about slow requests per second. The next line contains the number of omitted ones. */
+/** Maximum number of log lines about slow requests per second. The next line reports how many were suppressed. */
 const linesPerSecond = 10;
 
 /**
- * Records slow requests. Those above the threshold (`--slow-request`) are logged, at most ten different ones per
- * second. The slowest ones of the last ten minutes are shown on the web UI. A fast request costs only a
- * comparison with `floorMs`.
+ * Records slow requests. Those above the threshold (`--slow-request`) are logged, at most ten distinct requests per
+ * second. The slowest requests of the last ten minutes are shown in the web UI. A fast request costs only a comparison
+ * with `floorMs`.
  */
 export class SlowLog {
   readonly maxLength: number = maxSlow;
@@ -39,14 +39,14 @@ export class SlowLog {
   #delaysExpectedUntilMs = Number.NEGATIVE_INFINITY;
   #suppressed = 0;
 
-  /** With `thresholdMs` 0, nothing is logged. */
+  /** A `thresholdMs` of 0 disables logging. */
   constructor(thresholdMs: number, clock: Clock, logger: Logger) {
     this.#thresholdMs = thresholdMs;
     this.#clock = clock;
     this.#logger = logger;
   }
 
-  /** Requests that take at least this long are logged. 0 for none. */
+  /** Requests that take at least this long are logged. 0 disables logging. */
   get thresholdMs(): number {
     return this.#thresholdMs;
   }
@@ -67,7 +67,7 @@ export class SlowLog {
     this.add({ protocol, verb, key: printableKey(key), ms, atMs: this.#clock.wallMs(), error });
   }
 
-  /** Adds a request that another thread has noted. */
+  /** Adds a request that another thread has recorded. */
   add(slow: SlowRequest): void {
     if (this.thresholdMs > 0 && slow.ms >= this.thresholdMs) this.#log(slow);
     this.#remember(slow);

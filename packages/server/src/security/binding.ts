@@ -5,16 +5,16 @@ import type { ResolvedOptions } from '../settings/options.js';
 interface Binding {
   readonly flag: string;
   readonly host: string;
-  /** Whether clients need a secret there. */
+  /** Whether the port requires clients to authenticate. */
   readonly isProtected: boolean;
-  /** What protects it, and the flags for that. */
+  /** For error messages: the protection that the port needs, and the flags that enable it. */
   readonly protection: string;
   readonly flags: string;
 }
 
 /**
- * Decides which addresses this node may bind. Each port that other machines can reach needs a secret of its own, or
- * `--insecure`. Throws a `TypeError` that names the flag. Call this with every port that the node opens.
+ * Checks that this node's listen addresses are protected. Each port that other machines can reach needs a secret of its
+ * own, or `--insecure`. Throws a `TypeError` that names the flag. Call this with every port that the node opens.
  */
 export function checkBindings(options: ResolvedOptions): void {
   const { serfAddress, serfRpc, serfRpcAuth, serverTlsCertFile, authTokenFile, insecure } = options;

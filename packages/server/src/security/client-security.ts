@@ -3,7 +3,7 @@ import type { ResolvedOptions } from '../settings/options.js';
 import { Tls, type TlsFiles } from './tls.js';
 import { Tokens } from './tokens.js';
 
-/** TLS and tokens: what a thread needs to accept clients. */
+/** The TLS configuration and tokens that a thread needs to accept clients. */
 export class ClientSecurity {
   readonly tls: Tls | undefined;
   readonly tokens: Tokens | undefined;
@@ -22,7 +22,7 @@ export class ClientSecurity {
     this.tokens = source === undefined ? undefined : new Tokens(source, metricsToken || undefined);
   }
 
-  /** Reads the files again. Throws as the constructor does, and then keeps the old contents. */
+  /** Reloads the files. If a file is unusable, throws a `TypeError` and keeps its previous contents. */
   reload(nowMs: number): void {
     this.tls?.reload(nowMs);
     this.tokens?.reload();

@@ -1,6 +1,6 @@
 /* Writes the few ASN.1 types that an X.509 certificate needs, in DER (ITU-T X.690). Nothing here parses input. */
 
-/** One element: `tag | length | content`. The content must be shorter than 64 KiB. */
+/** Encodes one element as `tag | length | content`. The content must be shorter than 64 KiB. */
 export function element(tag: number, ...parts: readonly Uint8Array[]): Buffer {
   const content = Buffer.concat(parts);
   const { length } = content;
@@ -11,7 +11,7 @@ export function element(tag: number, ...parts: readonly Uint8Array[]): Buffer {
 
 export const booleanTrue: Buffer = element(0x01, Buffer.of(0xff));
 
-/** A big-endian number without leading zeros. Its first byte must be below 128, or it would be negative. */
+/** Encodes a big-endian number without leading zeros. Its first byte must be below 128, or it would be negative. */
 export const integer = (...bytes: readonly number[]): Buffer => element(0x02, Buffer.from(bytes));
 
 export const bitString = (bytes: Uint8Array, unusedBits = 0): Buffer => element(0x03, Buffer.of(unusedBits), bytes);

@@ -19,7 +19,7 @@ export interface DerivedCertificate {
   readonly cert: string;
 }
 
-/** Every certificate for clients has these names, too. */
+/** Names that every client-facing certificate includes. */
 export const loopbackNames: readonly string[] = ['localhost', '127.0.0.1', '::1'];
 
 interface Identity {
@@ -45,11 +45,12 @@ const oid = {
   ecdsaWithSha256: '1.2.840.10045.4.3.2',
 } as const;
 
-/** The order of the group of P-256. (NIST SP 800-186, 3.2.1.3) */
+/** The order of the P-256 group (NIST SP 800-186, 3.2.1.3). */
 const curveOrder = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
 
 /**
- * Derives the root certificate in PEM. With `permittedNames`, it is valid only for those host names and IP addresses.
+ * Derives the root certificate in PEM. If `permittedNames` is given, it is valid only for those host names and IP
+ * addresses.
  */
 export function deriveRoot(
   secret: Uint8Array | string,
@@ -82,7 +83,7 @@ function nameConstraints(names: readonly string[]): Buffer {
   return der.sequence(...subtrees(0, names), ...subtrees(1, excluded));
 }
 
-/** A certificate for these host names and IP addresses, signed by the root of the same secret. */
+/** Derives a certificate for these host names and IP addresses, signed by the root derived from the same secret. */
 export function deriveCertificate(
   secret: Uint8Array | string,
   purpose: CertificatePurpose,
@@ -101,7 +102,7 @@ export function deriveCertificate(
 }
 
 function deriveIdentity(secret: Uint8Array | string, label: string): Identity {
-  // The 64 extra bits make the bias of the remainder negligible. (FIPS 186-5, A.2.1)
+  // The 64 extra bits make the modulo bias negligible. (FIPS 186-5, A.2.1)
   const bits = BigInt(`0x${Buffer.from(hkdfSync('sha256', secret, 'dcache tls 1', label, 40)).toString('hex')}`);
   const scalar = Buffer.from(((bits % (curveOrder - 1n)) + 1n).toString(16).padStart(64, '0'), 'hex');
   const curve = createECDH('prime256v1');

@@ -15,7 +15,7 @@ export type InputSource = 'client' | 'peer frame' | 'peer message' | 'gossip eve
 export class InputGuard {
   readonly #logger: Logger;
   readonly #repeats: RepeatFilter;
-  /** All sockets share this function. With one for each, V8 could not inline it, and each event would cost more. */
+  /** All sockets share this function. V8 could not inline a per-socket closure, so every event would cost more. */
   readonly #emit: Socket['emit'];
 
   constructor(logger: Logger, clock: Clock) {

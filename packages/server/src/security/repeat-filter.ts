@@ -3,8 +3,7 @@ import type { Clock } from '@dcache/base';
 /** Time during which a repeated line is not logged again, in milliseconds. */
 export const repeatAfterMs = 60_000;
 /**
- * Maximum number of different lines in that time. Further ones are dropped, because an attacker could create any number
- * of them.
+ * Maximum number of distinct lines per period. Any others are dropped, because an attacker could generate any number.
  */
 const maxLines = 64;
 

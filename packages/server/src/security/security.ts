@@ -12,8 +12,8 @@ import type { Tokens } from './tokens.js';
 const watchMs = 2_000;
 
 /**
- * Which clients and nodes may connect to this node: TLS, tokens and the Serf keys. Their files are read again when they
- * change, and on `reload`.
+ * Controls which clients and peers may connect, using TLS, tokens and the Serf keys. The certificate and token files
+ * are reloaded when they change, and when `reload` is called.
  */
 export class Security {
   readonly tls: Tls | undefined;
@@ -21,7 +21,7 @@ export class Security {
   /** Shared with Serf, which changes it when keys are rotated. */
   readonly keyring: Keyring | undefined;
   /**
-   * Whether nodes prove with their tokens that they belong to one cluster: there is neither a Serf key nor a peer CA.
+   * Whether peers authenticate with their tokens, which is the fallback if there is neither a Serf key nor a peer CA.
    */
   readonly provesPeersByToken: boolean;
   /** Called after each attempt to read the files again. */
@@ -48,7 +48,7 @@ export class Security {
         `--auth-token-file ${options.authTokenFile} has no write token, so this node cannot authenticate to its ` +
           'peers; add one, or start all nodes with --encrypt',
       );
-    // Without tokens, any node with a client certificate, or none, is made a member and receives everything.
+    // In this configuration, any node that can connect as a client can also become a member and receive all data.
     if (this.tls && !this.tokens && options.peerTlsCaFile === undefined && !this.keyring)
       logger.warn(
         {},
@@ -57,7 +57,7 @@ export class Security {
       );
   }
 
-  /** Checks the files for changes from now on. */
+  /** Starts polling the files for changes. */
   start(): void {
     this.#lastContents = this.#readFiles();
     this.#stopWatching = this.#clock.every(watchMs, () => {
@@ -83,7 +83,9 @@ export class Security {
     this.onReload();
   }
 
-  /** The current contents of the files. If a file is missing because it is being replaced, nothing has changed. */
+  /**
+   * Returns the files' current contents. A missing file does not count as a change, because it may be mid-replacement.
+   */
   #readFiles(): string {
     const files = [...(this.tls?.files ?? []), ...(this.tokens?.files ?? [])];
     try {

@@ -14,7 +14,7 @@ import {
 import { type Address, formatAddress } from '@dcache/base';
 import { readTextFile } from '@dcache/base/text-file';
 
-/** The six files, named like their flags. */
+/** The paths of the TLS files, named after their flags. */
 export interface TlsFiles {
   /** Certificate and key for incoming connections. */
   readonly serverCert: string;
@@ -28,11 +28,11 @@ export interface TlsFiles {
   readonly peerCa?: string | undefined;
 }
 
-/** The certificate of the other side of a connection. Can be sent to another thread. */
+/** The remote end's certificate, in a form that can be sent to another thread. */
 export interface PeerCertificate {
   /** Whether a known CA has signed it. */
   readonly isAuthorized: boolean;
-  /** Fingerprints of the certificate and of those that lead to its CA. */
+  /** The fingerprints of every certificate in the chain, up to the CA. */
   readonly fingerprints: readonly string[];
   readonly names: ReadonlySet<string>;
 }
@@ -48,8 +48,8 @@ interface TlsContexts {
 }
 
 /**
- * TLS for clients and peers on the common port. The files can be replaced while the node runs. Open connections keep
- * their old certificates.
+ * TLS for clients and peers on the shared port. The files can be replaced while the node is running. Open connections
+ * keep their old certificates.
  */
 export class Tls {
   readonly #files: TlsFiles;
@@ -58,8 +58,9 @@ export class Tls {
   readonly #servers: Server[] = [];
 
   /**
-   * `name` is the name of this node in the cluster. Throws a `TypeError` that names the flag and the file, if it is
-   * missing, invalid or expired, if the key does not match, or if the certificate does not contain the name for peers.
+   * `name` is this node's name in the cluster. Throws a `TypeError` that identifies the flag and file if a file is
+   * missing, invalid or expired, if a key does not match its certificate, or if a certificate that peers verify does
+   * not contain `name`.
    */
   constructor(files: TlsFiles, name: string, nowMs: number) {
     this.#files = files;
@@ -67,7 +68,7 @@ export class Tls {
     this.#contexts = load(files, name, nowMs);
   }
 
-  /** Reads the files again. Throws like the constructor, and then keeps the old content. */
+  /** Reloads the files. If any is unusable, throws a `TypeError` and keeps the previous certificates. */
   reload(nowMs: number): void {
     this.#contexts = load(this.#files, this.#name, nowMs);
     for (const server of this.#servers) server.setSecureContext(this.#contexts.server);
@@ -82,7 +83,8 @@ export class Tls {
    * Creates the TLS server. Pass sockets to `accept` after pushing back any bytes that were already read. `onSecure`
    * receives each connection, paused, after its handshake. A failed handshake closes the connection.
    *
-   * With `http`, ALPN prefers HTTP/1.1, because many tools offer both versions whereas gRPC clients offer only HTTP/2.
+   * If `http` is set, ALPN prefers HTTP/1.1, because many tools offer both versions whereas gRPC clients offer only
+   * HTTP/2.
    */
   serve(
     http: boolean,
@@ -108,8 +110,9 @@ export class Tls {
   }
 
   /**
-   * Dials a peer. With a peer CA, the certificate must be from this CA and contain the peer's name in the cluster,
-   * because another program may use the address. Without one, the certificate must be valid for the address.
+   * Dials a peer. If a peer CA is configured, the certificate must be from that CA and contain the peer's name in the
+   * cluster, because another program may be using the address. Otherwise, the certificate must be valid for the
+   * address.
    */
   dial(address: Address, name: string | undefined): TLSSocket {
     const provesName = this.#contexts.peerRoots.size > 0;
@@ -127,12 +130,14 @@ export class Tls {
     });
   }
 
-  /** Whether a dialed peer has proved its name, and not only its address. */
+  /** Whether dialing a peer verifies its name, rather than just its address. */
   get provesNames(): boolean {
     return this.#contexts.peerRoots.size > 0;
   }
 
-  /** Why the other side is not the peer that it claims to be. Undefined if it is. */
+  /**
+   * Verifies that the remote end is the named peer. Returns the reason if verification fails, or undefined otherwise.
+   */
   peerFault(socket: Socket, name: string): string | undefined {
     const { peerRoots } = this.#contexts;
     if (peerRoots.size === 0) return undefined;
@@ -183,11 +188,11 @@ function load(files: TlsFiles, name: string, nowMs: number): TlsContexts {
   };
 }
 
-/** Throws if a certificate does not contain the name of this node. Peers would always refuse this node. */
+/** Throws if a certificate does not contain this node's name, because peers would always reject it. */
 function checkOwnName(flag: string, file: string | undefined, { cert }: SecureContextOptions, name: string): void {
   if (file === undefined)
     throw new TypeError(`--peer-tls-ca-file needs --${flag} and its key, because peers require a certificate`);
-  // The first certificate is that of the node. The others form the chain to the CA.
+  // The first certificate is the node's own. The others form the chain to the CA.
   const names = namesOf(certificatesOf(String(cert))[0]!.toLegacyObject());
   if (names.has(name)) return;
   const actualNames = names.size === 0 ? 'no names' : `the names ${[...names].join(', ')}`;
@@ -196,7 +201,7 @@ function checkOwnName(flag: string, file: string | undefined, { cert }: SecureCo
   );
 }
 
-/** The options of a TLS context. Creates one, so that an invalid key is detected here. */
+/** Builds the options for a TLS context. Also creates a trial context, so that an invalid key is detected early. */
 function contextOptions(
   side: 'server' | 'peer',
   certFile: string | undefined,
@@ -225,7 +230,7 @@ function contextOptions(
   }
 }
 
-/** The text of a file with certificates. Throws if one of them is not valid now. */
+/** Reads a certificate file. Throws if any certificate in it has expired or is not yet valid. */
 function readCertificates(flag: string, file: string | undefined, nowMs: number): string | undefined {
   if (file === undefined) return undefined;
   const text = read(flag, file);
@@ -256,7 +261,7 @@ function certificatesOf(pem: string): X509Certificate[] {
   return blocks.map((block) => new X509Certificate(block));
 }
 
-/** The fingerprints of the verified certificate chain of the other side. */
+/** Returns the fingerprints of the remote end's verified certificate chain. */
 function chainOf(certificate: DetailedPeerCertificate): readonly string[] {
   const seen = new Set<string>();
   for (let at = certificate; at && !seen.has(at.fingerprint256); at = at.issuerCertificate) seen.add(at.fingerprint256);

@@ -1,7 +1,7 @@
 import { tokenMistake } from '@dcache/base';
 import { readTextFile, wordLines } from '@dcache/base/text-file';
 
-/** What a request does, and so what its token must allow. */
+/** The access level that a request requires, or that a token grants. */
 export type Access = 'metrics' | 'read' | 'write';
 
 /** A line of `--auth-token-file`. */
@@ -10,20 +10,20 @@ export interface TokenLine {
   readonly access: Access;
 }
 
-/** A token of this length cannot be guessed. */
+/** The minimum token length, which makes guessing impractical. */
 const minTokenLength = 16;
 
-/** What HTTP, gRPC and Redis clients can all send: visible ASCII. */
+/** Tokens are limited to visible ASCII, which HTTP, gRPC and Redis clients can all send. */
 const visibleAscii = /^[!-~]+$/;
 
 /** Matches likely typos of `read TOKEN`, such as `read:TOKEN` or `readonly=TOKEN`. */
 const readOnlyPrefix = /^read(?![-_]?write)(?:er|[-_]?only)?[^a-z0-9]/i;
 
 /**
- * Reads the tokens of a file. A line is `TOKEN`, which may read and write, or `read TOKEN`. Empty lines and lines that
- * begin with `#` are ignored. The file may have a byte-order mark, any line ends, and spaces around a token. Throws a
- * `TypeError` that names the file and the line, but never contains a token. It also rejects lines that are
- * probably mistakes, such as `read:TOKEN`, because they would be tokens that may write.
+ * Reads a token file. Each line is either `TOKEN` for full access, or `read TOKEN` for read-only access. Empty lines
+ * and lines that begin with `#` are ignored. The file may have a byte-order mark, any line endings, and spaces around a
+ * token. Throws a `TypeError` that names the file and the line, but never contains a token. It also rejects lines that
+ * are probably mistakes, such as `read:TOKEN`, because they would silently become full-access tokens.
  */
 export function readTokenFile(file: string): readonly TokenLine[] {
   const flag = `--auth-token-file ${file}`;

@@ -21,7 +21,7 @@ interface Content {
   readonly peerKeys: readonly Uint8Array[];
 }
 
-/** The tokens that clients must send. The time of a check does not depend on their number. */
+/** The tokens that clients must send. A check takes the same time regardless of how many tokens there are. */
 export class Tokens {
   readonly #source: string | readonly string[];
   readonly #metricsToken: string | undefined;
@@ -53,9 +53,9 @@ export class Tokens {
   }
 
   /**
-   * Keys with which nodes prove that they have a token in common. They are derived from the tokens that may write,
-   * because a node may write too. Two files with up to seven differences still have a key in common. Empty if no token
-   * may write.
+   * The keys with which peers prove that they share a token. They are derived from the full-access tokens, because a
+   * peer can write too. Token files with up to seven differences still share a key. Empty if there is no full-access
+   * token.
    */
   get peerKeys(): readonly Uint8Array[] {
     return this.#content.peerKeys;

@@ -1,7 +1,7 @@
 import type { Clock, Logger } from '@dcache/base';
 import type { ResolvedOptions } from './options.js';
 
-/** What most components of a node need. */
+/** The dependencies that most of a node's components share. */
 export interface BaseContext {
   readonly settings: ResolvedOptions;
   readonly clock: Clock;

@@ -16,7 +16,7 @@ import { parseBoolean, type Written } from './values.js';
 
 /** The parsed command line. */
 export interface CommandLine {
-  /** Run a node, print its `config`, or print the `completion` script of a shell. */
+  /** Whether to run a node, print its configuration, or print a shell completion script. */
   readonly action: 'run' | 'config' | 'completion';
   /** The completion script. Empty for other actions. */
   readonly completion: string;
@@ -121,7 +121,7 @@ function strayValueAdvice(args: readonly string[], word: string): string | undef
   return `--${setting.name} takes no value; use --rpc-port to set the port for all protocols`;
 }
 
-/** A parser that prints each error as one line without secrets, and throws instead of ending the process. */
+/** Creates a parser that prints each error as one line without secrets, and throws instead of exiting the process. */
 export function newProgram(name: string, afterHelp: string): Command {
   const program: Command = new Command(name)
     .helpOption('-h, --help', 'show this help')
@@ -163,7 +163,7 @@ export function addFlags(program: Command, flags: readonly Setting[], headingOf:
   }
 }
 
-/** The flags that the parsed command line has, by their names. */
+/** Returns the values of the flags given on the command line, keyed by flag name. */
 export function flagValues(program: Command, flags: readonly Setting[]): Map<string, Written> {
   const values = new Map<string, Written>();
   for (const { name } of flags) {

@@ -14,9 +14,9 @@ const firstMark = 7_000_000_000_000;
 type Parser = (text: string, path: string) => unknown | Promise<unknown>;
 
 /**
- * The parsers by file extension. A library is loaded only when a file of its format is read. HCL uses the parser of
- * HashiCorp, compiled to WebAssembly. CommonJS libraries are used through `default`, because the bundle of the
- * installed package has no other exports.
+ * The parsers by file extension. A library is loaded only when a file of its format is read. HCL uses HashiCorp's
+ * parser, compiled to WebAssembly. CommonJS libraries are used through `default`, because that is their only export in
+ * the published bundle.
  */
 const parsers: Readonly<Record<string, Parser>> = {
   '.json': async (text) => {
@@ -61,11 +61,11 @@ export interface FileValues extends SourceValues {
   readonly warnings: readonly string[];
   /** All variables of a dotenv file, including those of other programs. */
   readonly variables: Readonly<Record<string, string>>;
-  /** As in `Dotenv`. */
+  /** The variables whose values are in single quotes. */
   readonly quoted: ReadonlySet<string> | undefined;
 }
 
-/** The extension that names the format. `.env.production` is a dotenv file. */
+/** Returns the extension that determines a file's format. A name such as `.env.production` counts as `.env`. */
 function formatOf(path: string): string {
   const extension = extname(path).toLowerCase();
   return !Object.hasOwn(parsers, extension) && /\.env($|\.)/.test(basename(path)) ? '.env' : extension;
@@ -111,7 +111,7 @@ async function parseValues(text: string, format: string, path: string): Promise<
     if (text.trim() === '') throw new TypeError(`--conf ${path} is empty; add settings, or start without it`);
     throw new TypeError(`--conf ${path} is invalid: ${describeParseError(error as ParseError)}`);
   }
-  // YAML without anything but comments.
+  // A YAML file that contains only comments parses as null.
   if (parsed === null && format !== '.json') parsed = {};
   if (!isSection(parsed))
     throw new TypeError(`--conf ${path} contains no settings; it must have key-value pairs at its top level`);
@@ -136,7 +136,7 @@ async function parseValues(text: string, format: string, path: string): Promise<
   const values = new Map<string, Written>();
   for (const [key, value] of Object.entries(section ?? parsed)) {
     const { name, kind, choices } = settingOf(key) ?? throwUnknownKey(key, path);
-    // A list whose items are commented out.
+    // A list parses as null if all of its items are commented out.
     if (value === null && kind === 'list') continue;
     if (values.has(name)) throw new TypeError(`--conf ${path}: ${name} is set twice, with different spellings`);
     values.set(name, toWritten(value, key, path));
@@ -149,9 +149,9 @@ async function parseValues(text: string, format: string, path: string): Promise<
   return { ...file, values, warnings: section ? unused('move it into the dcache section') : composeWarnings };
 }
 
-/** The section `dcache`, if the file has one. */
+/** Returns the file's `dcache` section, if it has one. */
 function sectionOf(parsed: Record<string, unknown>): Record<string, unknown> | undefined {
-  // HCL has a list of blocks, and YAML has null for an empty section.
+  // HCL parses a section as a list of blocks, and YAML parses an empty section as null.
   const sections = Object.hasOwn(parsed, 'dcache') ? [parsed['dcache'] ?? {}].flat() : [];
   return sections.length === 1 && isSection(sections[0]) ? sections[0] : undefined;
 }
@@ -304,7 +304,8 @@ function withoutComments(text: string): string {
 }
 
 /**
- * Extracts the position from an error of the HCL parser: `file:line,column-line,column: ` or without the second line.
+ * Rethrows an HCL parser error with its position. The message gives it as `file:line,column-line,column: `, where the
+ * second line number is optional.
  */
 function rethrowHclError(error: Error): never {
   const match = /:(\d+),(\d+)-[\d,]+: /.exec(error.message);
@@ -313,14 +314,14 @@ function rethrowHclError(error: Error): never {
   throw Object.assign(new SyntaxError(message), { line: Number(match[1]), column: Number(match[2]) });
 }
 
-/** The position in the errors of the parsers: `line` and `column` for TOML, `linePos` for YAML. */
+/** A parser error. TOML reports its position in `line` and `column`, and YAML in `linePos`. */
 interface ParseError extends Error {
   readonly line?: number;
   readonly column?: number;
   readonly linePos?: readonly { readonly line: number; readonly col: number }[];
 }
 
-/** The message of a parser with the position, if it is known. */
+/** Formats a parser error, including its position if known. */
 function describeParseError({ message, line, column, linePos }: ParseError): string {
   if (/call stack size/i.test(message))
     return 'its values are nested too deeply; a setting must be a string, a number or a list of strings';

@@ -16,14 +16,14 @@ export interface Configuration {
   readonly action: CommandLine['action'];
   readonly completion: string;
   readonly effective: readonly Effective[];
-  /** Settings that have no effect. */
+  /** Warnings to show the user, for example about settings that have no effect. */
   readonly warnings: readonly string[];
 }
 
 /**
  * Reads all settings from the command line, the environment (`DCACHE_…`, with the file in `DCACHE_CONF`) and the file,
- * in this order of priority. Throws a `TypeError` that describes the mistake and its place, or a `CommanderError` after
- * printing.
+ * in this order of priority. Throws a `TypeError` that describes an invalid setting and its source, or a
+ * `CommanderError` after printing the help or a usage error.
  */
 export async function loadConfiguration(
   args: readonly string[],
@@ -68,8 +68,8 @@ function emptyKeyWarning(effective: readonly Effective[]): string | undefined {
 }
 
 /**
- * One line for each setting: `name = value  # source`. Secrets are not shown. For an empty value, the comment explains
- * the default.
+ * Formats one line per setting: `name = value  # source`. Secrets are not shown. For an empty value, the comment
+ * explains the default.
  */
 export function formatConfiguration(effective: readonly Effective[]): string {
   const lines = effective.map(({ setting, written, source, place }) => {

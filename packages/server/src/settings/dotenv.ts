@@ -2,7 +2,7 @@
 import dotenv from 'dotenv';
 
 export interface DotenvLine {
-  /** Empty if the line continues a quoted value. */
+  /** The line's text. Empty if the line continues a quoted value. */
   readonly text: string;
   /** The variable that the line assigns. */
   readonly name: string | undefined;
@@ -35,15 +35,15 @@ const mention = /(?<![\w${])(?:DCACHE_\w+|[Dd]cache_\w+(?=\s*[=:]|\s+\S))/;
 const mentionInValue = /(?<![\w${])DCACHE_\w+(?=\s*[=:])/;
 
 interface Statement {
-  /** The number of its first line. */
+  /** The line number on which the statement starts. */
   readonly line: number;
-  /** Several if a quoted value spans lines. */
+  /** The statement's lines. There is more than one if a quoted value spans lines. */
   readonly texts: readonly [string, ...string[]];
-  /** Undefined unless it is an assignment. */
+  /** The variable being assigned. Undefined if the statement is not an assignment. */
   readonly name: string | undefined;
   /** The raw value, including its quotes and comment. */
   readonly value: string;
-  /** A line such as `Cache:`, for which the library would take the next assignment as the value. */
+  /** Whether this is a line such as `Cache:`. The dotenv library would mistake the next assignment for its value. */
   readonly isHeading: boolean;
 }
 
@@ -104,7 +104,7 @@ function isHeadingOf(line: string, next: string): boolean {
   return !isValue && /^\s*(?:export\s+)?[\w.-]+:$/.test(line) && assignment.test(next);
 }
 
-/** A warning for each line that mentions a setting without assigning it. */
+/** Returns a warning for each line that mentions a setting without assigning it. */
 function ignoredSettingWarnings(
   { line, texts, name, isHeading }: Statement,
   variables: Dotenv['variables'],

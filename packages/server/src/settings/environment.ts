@@ -3,12 +3,12 @@ import { settings } from './settings.js';
 import type { Setting } from './table.js';
 import type { Written } from './values.js';
 
-/** The variable for a setting: `DCACHE_RPC_PORT` for `rpc-port`. */
+/** Returns a setting's environment variable, such as `DCACHE_RPC_PORT` for `rpc-port`. */
 export function variableName(name: string): string {
   return `DCACHE_${name.toUpperCase().replaceAll('-', '_')}`;
 }
 
-/** Variables of this project that are not settings. */
+/** The `DCACHE_` variables that are known but are not server settings. */
 const otherNames = new Set([
   'DCACHE_CONF',
   'DCACHE_CI',
@@ -33,12 +33,12 @@ function isServiceLink(variable: string, value: string): boolean {
   return /^DCACHE_(\w+_)?PORT(_\d+_(TCP|UDP))?$/.test(variable) && /^(tcp|udp):\/\//.test(value);
 }
 
-/** Removes underscores and case. Two names that differ only in these mean the same setting. */
+/** Normalizes a name, so that spellings that differ only in underscores or case compare equal. */
 const normalize = (name: string): string => name.replaceAll('_', '').toUpperCase();
 
 /**
- * Reads the settings in the environment. An unknown variable is a warning, because images and charts set their own.
- * Throws a `TypeError` for a variable that differs from a setting only in underscores or case.
+ * Reads the settings in the environment. An unknown variable causes only a warning, because container images and Helm
+ * charts set their own. Throws a `TypeError` for a variable that differs from a setting only in underscores or case.
  */
 export function readEnvironment(
   environment: NodeJS.ProcessEnv,

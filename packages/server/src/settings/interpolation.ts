@@ -19,11 +19,11 @@ export interface Variables {
 
 export interface Interpolated {
   readonly text: string;
-  /** The variables that lack a value. A required one has the operator `?`. */
+  /** The variables that have no value. A variable is required if its placeholder uses the `?` operator. */
   readonly missing: readonly { readonly name: string; readonly isRequired: boolean }[];
 }
 
-/** Expands the placeholders in a template. With `needsBraces`, `$$` and `$NAME` are ordinary text. */
+/** Expands the placeholders in a template. If `needsBraces` is set, `$$` and `$NAME` are ordinary text. */
 export function interpolate(template: string, variables: Variables, needsBraces: boolean): Interpolated {
   const environment = new Map(Object.entries(variables.environment));
   const file = new Map(Object.entries(variables.file ?? {}));

@@ -1,7 +1,7 @@
 /** Matches unusual spaces and zero-width characters, which often come from web pages and word processors. */
 const invisible = /(?! )[\p{Z}\p{Cf}]/u;
 
-/** Names the first invisible character outside of comments, and its place. Undefined if there is none. */
+/** Describes the first invisible character outside comments, and its position. Returns undefined if there is none. */
 export function invisibleCharacterIn(text: string): string | undefined {
   for (const [at, line] of text.split('\n').entries()) {
     const found = invisible.exec(line.split(/(?:^|[ \t])(?:[#;]|\/\/)/, 1)[0]!);

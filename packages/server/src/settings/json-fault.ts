@@ -1,16 +1,16 @@
 import { type JSONVisitor, printParseErrorCode, visit } from 'jsonc-parser';
 
-/** The first mistake in a JSON text, and its position. */
+/** The first error in a JSON text, and its position. */
 export interface JsonFault {
-  /** In UTF-16 code units. */
+  /** The offset into the text, in UTF-16 code units. */
   readonly offset: number;
   readonly what: string;
 }
 
-/** The parser is recursive, and no configuration needs more levels. */
+/** Maximum nesting depth. The parser is recursive, and no real configuration is nested this deeply. */
 const maxDepth = 100;
 
-/** The messages quote nothing, because the text can be a secret. */
+/** The messages never quote the input, because it may contain a secret. */
 const messages: Readonly<Record<string, string>> = {
   InvalidSymbol: 'invalid JSON; put keys and strings in double quotes',
   UnexpectedEndOfNumber: 'invalid JSON number',
@@ -29,8 +29,8 @@ const messages: Readonly<Record<string, string>> = {
 };
 
 /**
- * Finds the first mistake in a JSON text (RFC 8259). `JSON.parse` does not always report the position, and silently
- * uses the last of several equal keys. Undefined for a valid text.
+ * Finds the first error in a JSON text (RFC 8259). `JSON.parse` does not always report the position, and silently uses
+ * the last of any duplicate keys. Returns undefined if the text is valid.
  */
 export function findJsonFault(text: string): JsonFault | undefined {
   let fault: JsonFault | undefined;

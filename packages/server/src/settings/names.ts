@@ -1,6 +1,6 @@
 import { settingAdvice, settingName } from '@dcache/base';
 
-/** The server's flags that have another name for embedded nodes. Both programs accept both names. */
+/** Maps server flags to their names on embedded nodes, where the two differ. Both programs accept both names. */
 export const embeddedNames: ReadonlyMap<string, string> = new Map([
   ['serf-addr', 'listen'],
   ['addr', 'listen'],
@@ -10,13 +10,13 @@ export const embeddedNames: ReadonlyMap<string, string> = new Map([
   ['rpc-port', 'stream-port'],
 ]);
 
-/** All names of the setting that has this name. */
+/** Returns every name by which a setting is known. */
 export function synonymsOf(name: string): string[] {
   const embedded = embeddedNames.get(name) ?? name;
   return [embedded, ...[...embeddedNames.keys()].filter((flag) => embeddedNames.get(flag) === embedded)];
 }
 
-/** The setting with which a node bootstraps a cluster alone. */
+/** Returns the setting to suggest for bootstrapping a single-node cluster. */
 export function bootstrapName(): string {
   return settingAdvice('bootstrap', (name) => name, `${settingName('bootstrap-expect')} 1`);
 }

@@ -7,7 +7,7 @@ const reservedFiles = 128;
 /** File descriptors per I/O thread, for its event loop, its message channel and a socket for each listen address. */
 const threadFiles = 8;
 
-/** The number of files that this process may open. Undefined if the system does not provide it. */
+/** Returns this process's open file limit, or undefined if the system does not report it. */
 export function openFileLimit(): number | undefined {
   try {
     const [, soft] = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8')) ?? [];
@@ -17,7 +17,7 @@ export function openFileLimit(): number | undefined {
   }
 }
 
-/** The maximum number of connections of the port. It leaves files for the node itself and its I/O threads. */
+/** Returns the port's connection limit, leaving enough file descriptors for the node itself and its I/O threads. */
 export function connectionLimit(
   openFiles: number | undefined,
   ioThreads = 0,
@@ -28,7 +28,7 @@ export function connectionLimit(
   return Math.max(2, Math.min(maxConnections, files - Math.min(reservedFiles, Math.ceil(files / 2))));
 }
 
-/** The warning at the start if the limit is lower than `maxConnections`. */
+/** Returns a startup warning if the open file limit allows fewer than `maxConnections` connections. */
 export function openFilesWarning(
   openFiles: number | undefined,
   ioThreads = 0,

@@ -7,7 +7,7 @@ import { parseSetting, validateValue } from './values.js';
 
 export type { ServerOptions } from './server-options.js';
 
-/** Options that stay undefined without a value. */
+/** The options that have no default, and so remain undefined unless they are set. */
 type Optional = Extract<
   keyof ServerOptions,
   | `${string}File`
@@ -22,7 +22,7 @@ type Optional = Extract<
 type FilledOptions = Required<Omit<ServerOptions, 'advertise' | 'serfRpc' | Optional>> & Pick<ServerOptions, Optional>;
 
 export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
-  /** As in `ServerContext`. */
+  /** These credentials are documented in `ServerContext`. */
   readonly token?: string | undefined;
   readonly otherTokens?: readonly string[];
   readonly otherKeys?: readonly string[];
@@ -135,7 +135,7 @@ function checkEntryName(text: string): string {
 function requireAddress(option: string, text: string): Address {
   const parsed = parseAddress(text);
   if (parsed) return parsed;
-  // It would be unclear which colon precedes the port.
+  // An IPv6 address needs brackets, or it would be unclear which colon precedes the port.
   const isBareV6 = /^[\da-f.%]*:[\da-f.%]*:[\da-f:.%]*$/i.test(text);
   const expected = isBareV6
     ? 'host:port with the IPv6 address in brackets, such as [::1]:9000'
@@ -228,7 +228,7 @@ function checkNodeName(text: string): string {
   return text;
 }
 
-/** Checks the name of a zone. It is short, because gossip carries it with the other tags of a node. */
+/** Validates a zone name. It must be short, because it is gossiped along with the node's other tags. */
 function checkZone(text: string): string {
   if (Buffer.byteLength(text) > 64 || !/^[^\p{C}\s]*$/u.test(text))
     throw new TypeError(
@@ -245,7 +245,7 @@ function checkEventFlags(text: string): string {
   return text;
 }
 
-/** Several threads can only bind the same port with `reusePort`, which Node.js has since 22.12 and 23.1. */
+/** Checks that I/O threads can share a port. This requires `reusePort`, which was added in Node.js 22.12 and 23.1. */
 function checkIoThreads(count: number): void {
   if (count > 0 && ['darwin', 'win32'].includes(process.platform))
     throw new TypeError(

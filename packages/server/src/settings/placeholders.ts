@@ -17,7 +17,10 @@ const placeholderInSecret = /^\$\{|\$\{(\w+(\}|:?[-?+])|[A-Z_]{3})/;
 
 /** Evidence that an existing deployment may depend on how earlier versions interpreted a value. */
 interface Deployment {
-  /** `earlier`: version 0.7.0 or before has created its data directory. `unknown`: it has a backup or other members. */
+  /**
+   * `earlier` if version 0.7.0 or older created the data directory, or `unknown` if the deployment has a backup or
+   * other members, whose age cannot be determined.
+   */
   readonly age: 'new' | 'earlier' | 'unknown';
   readonly nodeName?: unknown;
   /** Whether only the peers have the data, so that a rolling update to a different secret would lose it. */
@@ -27,7 +30,7 @@ interface Deployment {
 /** The expansion of one value. */
 interface Expansion {
   readonly value: Effective;
-  /** The environment variable of its setting. */
+  /** The name of the setting's environment variable. */
   readonly variable: string;
   readonly variables: Variables;
   readonly deployment: Deployment;
@@ -158,7 +161,7 @@ function expandSecret(written: string, expansion: Expansion): string {
 
 const unsetVariableMessage = `refers to a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`;
 
-/** A value as this version reads it, and as 0.7.0 did. */
+/** Expands a value twice: by the current rules, and by the rules of version 0.7.0. */
 function expandBothWays(written: string, { value, variable, variables, createError }: Expansion, needsBraces: boolean) {
   if (value.source !== 'file') return { text: written, former: written, missing: [] };
   // A value that consists only of `$NAME` is not a random secret, so treat it as a required variable.

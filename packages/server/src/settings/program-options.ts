@@ -45,7 +45,7 @@ function mayShareHost({ addr = defaultAddr, join, inMemory = true, serverTlsCert
   return isLoopback(address.host) || address.port !== parseAddress(defaultAddr)!.port;
 }
 
-/** An ID that no other running node has, and that stays the same after a restart at this address. */
+/** Returns an ID that no other running node has, and that stays the same after a restart at this address. */
 export function idAt(addr: string): string {
   const suffix = parseAddress(addr)?.port === 0 ? `${process.pid}-${Math.random().toString(36).slice(2, 8)}` : addr;
   return `${hostname().slice(0, 64)}-${suffix.slice(-63)}`;
@@ -69,7 +69,7 @@ export function inOptionNames(message: string): string {
   });
 }
 
-/** Changes the message of an error as `inOptionNames` does. */
+/** Applies `inOptionNames` to an error's message. */
 export function withOptionNames(error: unknown): unknown {
   if (!(error instanceof Error) || !error.message.includes('--')) return error;
   const message = inOptionNames(error.message);

@@ -28,7 +28,7 @@ export interface ServerOptions {
    */
   readonly bootstrapExpect?: number;
   /**
-   * With `bootstrap`: if this file exists, delete it and bootstrap immediately, without looking for an existing
+   * If `bootstrap` is set and this file exists, delete it and bootstrap immediately, without looking for an existing
    * cluster.
    */
   readonly firstStartFile?: string;

@@ -2,7 +2,7 @@ import type { SettingNames } from '@dcache/base';
 import { synonymsOf } from './names.js';
 import { type groups, type Row, type Setting, table } from './table.js';
 
-/** All settings of `dcache`, in the order of the help. The environment and the files use them, too. */
+/** All `dcache` settings, in the order shown by `--help`. They also define the environment variables and file keys. */
 export const settings: readonly Setting[] = Object.entries(table).flatMap(([group, rows]) =>
   rows.map((row) => ({
     kind: 'text',
@@ -21,7 +21,7 @@ export function defaultOf({ byDefault, byDefaultOnDisk = byDefault }: Setting, i
   return inMemory ? byDefault : byDefaultOnDisk;
 }
 
-/** The option for a setting: `rpcPort` for `rpc-port`. Options for durations end in their unit. */
+/** Returns a setting's option name, such as `rpcPort` for `rpc-port`. Duration options get the suffix `Ms`. */
 export function optionName(setting: Setting): string {
   const camel = camelCase(setting.alias ?? setting.name);
   return setting.kind === 'duration' ? `${camel}Ms` : camel;
@@ -44,7 +44,7 @@ export function flagNames(args: readonly string[]): SettingNames {
   return (id) => `--${synonymsOf(id).find((name) => given.includes(name)) ?? settingNamed(id)?.name ?? id}`;
 }
 
-/** `rpcPort` for `rpc-port`. */
+/** Converts a name such as `rpc-port` to `rpcPort`. */
 export function camelCase(name: string): string {
   return name.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase());
 }

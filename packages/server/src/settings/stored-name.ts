@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The file of a data directory that names its node. */
+/** The file in a data directory that records which node owns it. */
 export const nameFile = 'dcache.json';
 
 export interface NameFile {
@@ -21,7 +21,7 @@ export function readNameFile(dataDir: string): NameFile {
   try {
     return parseNameFile(readFileSync(join(dataDir, nameFile), 'utf8'));
   } catch {
-    // Opening the log reports a directory that cannot be read.
+    // Ignore the error. An unreadable directory is reported when the log is opened.
     return {};
   }
 }

@@ -7,10 +7,7 @@ import type { ResolvedOptions } from './options.js';
  */
 const minCores = 4;
 
-/**
- * The number of I/O threads that a node starts on a machine with this number of cores. Warns if that is fewer than were
- * asked for.
- */
+/** Returns how many I/O threads to start, given the machine's core count. Warns if that is fewer than requested. */
 export function threadCount(
   { ioThreads: threads, ioThreadsMode }: Pick<ResolvedOptions, 'ioThreads' | 'ioThreadsMode'>,
   cores: number,

@@ -2,7 +2,7 @@ import { parseSize, settingName } from '@dcache/base';
 import { parseDuration } from '@dcache/protocol/commands';
 import type { Setting } from './table.js';
 
-/** A value as it was written. A list may have been written several times. */
+/** A setting's unparsed value. It can be an array, because a list setting may be given more than once. */
 export type Written = string | readonly string[];
 
 /** Parses a setting's value. Ignores surrounding spaces, which come from files, quoting and lists. */
@@ -42,7 +42,7 @@ function parseChoice(text: string, name: string, choices: readonly string[]): st
   throw new TypeError(`${settingName(name)} must be one of ${choices.join(', ')}, got ${JSON.stringify(text)}`);
 }
 
-/** Parses a boolean as Go's flag package does, and also accepts yes and no. Undefined for any other text. */
+/** Parses a boolean as Go's flag package does, and also accepts yes and no. Returns undefined for any other text. */
 export function booleanOf(text: string): boolean | undefined {
   if (/^(true|t|1|yes)$/i.test(text)) return true;
   return /^(false|f|0|no)$/i.test(text) ? false : undefined;
@@ -55,7 +55,7 @@ export function parseBoolean(text: string, name: string): boolean {
   return value;
 }
 
-/** `parseSize` for the flag `name`. Throws a `TypeError`. */
+/** Parses a size such as `64mb` to bytes. If it is invalid, throws a `TypeError` that mentions the flag `name`. */
 export function parseBytes(text: string, name: string): number {
   const bytes = parseSize(text);
   if (bytes === undefined)

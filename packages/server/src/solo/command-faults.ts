@@ -1,7 +1,7 @@
 import { type Clock, pause } from '@dcache/base';
 import { RespError, type RespReply } from '@dcache/protocol/commands';
 
-/** What happens to a command instead of its normal execution, or before it. */
+/** An injected fault, which either replaces or delays a command's normal execution. */
 export type CommandFault =
   | { readonly kind: 'error'; readonly message: string }
   | { readonly kind: 'delay'; readonly ms: number }
@@ -9,12 +9,12 @@ export type CommandFault =
 
 interface PlannedFault {
   readonly fault: CommandFault;
-  /** In lower case. Undefined for all commands. */
+  /** The lowercase name of the command to affect. If undefined, any command matches. */
   readonly command: string | undefined;
   remaining: number;
 }
 
-/** The texts of errors that Redis sends with these codes. */
+/** Redis's full error message for each error code. */
 const redisErrors: Readonly<Record<string, string>> = {
   LOADING: 'LOADING Redis is loading the dataset in memory',
   READONLY: "READONLY You can't write against a read only replica.",
@@ -28,7 +28,7 @@ const redisErrors: Readonly<Record<string, string>> = {
 export class CommandFaults {
   readonly #clock: Clock;
   #planned: PlannedFault[] = [];
-  /** Functions that end the wait of a delayed command. */
+  /** Functions that each release a delayed command. */
   readonly #delays = new Set<() => void>();
 
   constructor(clock: Clock) {
@@ -44,7 +44,7 @@ export class CommandFaults {
     this.#planned.push({ fault: planned, command: command?.toLowerCase(), remaining: count });
   }
 
-  /** Forgets the planned faults, and lets delayed commands run. */
+  /** Discards the planned faults, and lets delayed commands run. */
   clear(): void {
     this.#planned = [];
     for (const end of this.#delays) end();

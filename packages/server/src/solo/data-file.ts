@@ -10,8 +10,8 @@ import type { SoloCache } from './solo-cache.js';
 const saveMs = 1_000;
 
 /**
- * Keeps the data of a server in a file of the format that `dcache-client snapshot-restore` reads. Only its owner can
- * read it.
+ * Persists a server's data to a file, in the format that `dcache-client snapshot-restore` reads. Only the file's owner
+ * can read it.
  */
 export class DataFile {
   readonly #path: string;
@@ -62,7 +62,7 @@ export class DataFile {
         try {
           const part = `${this.#path}.part`;
           const bytes = concatBytes([...writeSnapshotFile(stored.chunks())]);
-          // A file that is left from an interrupted save would keep its mode.
+          // Remove any file left over from an interrupted save, because overwriting it would keep its permissions.
           await rm(part, { force: true });
           await writeFile(part, bytes, { flag: 'wx', mode: 0o600 });
           await rename(part, this.#path);

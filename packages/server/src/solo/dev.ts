@@ -49,7 +49,7 @@ export async function dev(args: readonly string[]): Promise<number | undefined> 
     );
     return undefined;
   } catch (error) {
-    // Commander has printed its message. It also throws for the help, with exit code 0.
+    // Commander has already printed its message. It also throws after printing help, with exit code 0.
     if (typeof (error as { exitCode?: unknown }).exitCode === 'number') return (error as { exitCode: number }).exitCode;
     process.stderr.write(`dcache dev: ${(error as Error).message}\n`);
     return 1;

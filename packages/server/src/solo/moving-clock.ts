@@ -3,7 +3,7 @@ import { type Clock, systemClock } from '@dcache/base';
 interface Timer {
   dueMs: number;
   readonly run: () => void;
-  /** Undefined for a timer that runs once. */
+  /** The repeat interval. Undefined for a one-shot timer. */
   readonly everyMs: number | undefined;
 }
 
@@ -39,7 +39,7 @@ export class MovingClock implements Clock {
     return this.#add({ dueMs: this.monotonicMs() + everyMs, run, everyMs });
   }
 
-  /** Moves the clock ahead, from timer to timer. */
+  /** Advances the clock, stopping at each timer that falls due to run it. */
   advance(ms: number): void {
     const endMs = this.monotonicMs() + ms;
     for (let next = this.#next(); next && next.dueMs <= endMs; next = this.#next()) {
@@ -50,12 +50,12 @@ export class MovingClock implements Clock {
     this.#schedule();
   }
 
-  /** Sets the wall clock back to that of the machine. The monotonic one never goes back. */
+  /** Resets the wall clock to the system time. The monotonic clock never goes back. */
   rewind(): void {
     this.#rewoundMs = this.#aheadMs;
   }
 
-  /** Ends all timers. */
+  /** Cancels all timers. */
   stop(): void {
     this.#timers.clear();
     this.#cancelNext?.();

@@ -4,8 +4,8 @@ export interface RedisOptions {
   /** Address to listen on. If other machines can reach it, you must set a password. Default 127.0.0.1. */
   readonly host?: string;
   /**
-   * Password that clients must send; any user name is accepted. With `http` or `grpc`, it must consist of visible ASCII
-   * characters without spaces. Default none.
+   * Password that clients must send; any user name is accepted. If `http` or `grpc` is enabled, it must consist of
+   * visible ASCII characters without spaces. Default none.
    */
   readonly password?: string;
   /**

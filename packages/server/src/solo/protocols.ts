@@ -20,7 +20,7 @@ export interface SoloApisOptions {
   readonly cache: SoloCache;
   readonly status: () => ServerStatus;
   readonly authorize: Authorize | undefined;
-  /** The clock that tests move. */
+  /** The clock that tests can advance. */
   readonly clock: Clock;
   readonly resp: Pick<NonNullable<ProtocolContext['resp']>, 'faults' | 'relay' | 'isAlive' | 'firstClientId'>;
 }
@@ -54,7 +54,7 @@ export function openSoloApis({ enabled, cache, status, authorize, clock, resp }:
     '/-/status': status,
   };
   const http: ProtocolContext['http'] = {
-    // Without a password, the pages in a browser on this machine must not reach the data.
+    // If there is no password, check the Host header, so that web pages in a local browser cannot reach the data.
     checkHost: authorize ? undefined : createHostCheck([]),
     internal: (path) => (Object.hasOwn(pages, path) ? { status: 200, body: pages[path]!() } : undefined),
   };

@@ -247,7 +247,8 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
   const isAlive = (name: string): boolean => nodes[Number(name.slice(4)) - 1]?.isRunning ?? false;
   try {
     for (let at = 0; at < count; at++) {
-      // The node comes first, because Redis asks for its status while the other protocols are still loading.
+      // Create the node first, because the Redis server asks for its status while the other protocols are still
+      // loading.
       let accept: Accept;
       nodes.push(new SoloNode(host, port === 0 ? 0 : port + at, password, keepsAlive, (socket) => accept(socket)));
       const api = await openSoloApis({

@@ -1,6 +1,6 @@
 /** A client may write in its next event loop turn, and the server may take two more to run the command. */
 const quietTurns = 5;
-/** Limit for clients that never pause. */
+/** Maximum number of turns to wait, in case a client never goes quiet. */
 const maxTurns = 500;
 
 /**

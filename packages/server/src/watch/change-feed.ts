@@ -6,9 +6,9 @@ import { ChangeRing } from './change-ring.js';
 import { Watches } from './watches.js';
 
 export interface ChangeFeedOptions {
-  /** Bytes of the latest changes that are kept for watches. */
+  /** How many bytes of recent changes to retain for watches. */
   readonly maxBytes: number;
-  /** Bytes that are dropped at once when the feed is full. Default 128 KiB. */
+  /** How many bytes to discard at a time when the feed is full. Default 128 KiB. */
   readonly segmentBytes?: number | undefined;
   /** Index of the last entry that the state machine has applied. */
   readonly appliedIndex: () => number;
@@ -16,9 +16,7 @@ export interface ChangeFeedOptions {
   readonly guard?: InputGuard | undefined;
 }
 
-/**
- * All changes of the cache on this node. The feed keeps the latest ones for watches, and passes each to its listeners.
- */
+/** Receives every change to this node's cache, passes it to the listeners, and retains recent changes for watches. */
 export class ChangeFeed {
   readonly watches: Watches;
   readonly #ring: ChangeRing;
@@ -33,17 +31,18 @@ export class ChangeFeed {
     this.watches = new Watches(this.#ring, appliedIndex);
   }
 
-  /** The state machine calls this for each change while it applies an entry. */
+  /** The state machine calls this for each change while it is applying an entry. */
   readonly record = (change: Change): void => {
-    // Watches are for database 0.
+    // Watches cover only database 0.
     const isWatched = (change.database ?? databaseOf(change.key)) === 0;
-    // An old log can have a key for which the ring has no room. Watches then learn that changes are missing.
+    // An old log may contain a key that is too long for the ring. In that case, watches are told that they missed
+    // changes.
     const isMissing = change.kind === 'replaced' || change.key.length > maxLimits.maxKeyBytes;
     if (isWatched && isMissing) this.#ring.restart(change.index);
     else if (isWatched) this.#ring.append(change);
     this.#notify(change);
     if (this.#isDispatchScheduled || this.watches.size === 0) return;
-    // Wakes the watches once for all changes of this event loop turn.
+    // Wake the watches only once for all changes in this event loop turn.
     this.#isDispatchScheduled = true;
     setImmediate(() => {
       this.#isDispatchScheduled = false;
@@ -53,7 +52,7 @@ export class ChangeFeed {
   };
 
   /**
-   * Tells the listeners that any key may have changed without a report, because this node no longer receives the log.
+   * Tells the listeners that any key may have changed unnoticed, because this node is no longer receiving the log.
    * Watches end instead (`WatchService`).
    */
   readonly interrupt = (): void => {
@@ -82,7 +81,7 @@ export class ChangeFeed {
     this.#librariesListeners.push(listener);
   }
 
-  /** Calls `listener` at each change, until the returned function is called. The listener must not call the cache. */
+  /** Calls `listener` on every change, until the returned function is called. The listener must not call the cache. */
   listen(listener: ChangeListener): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);

@@ -6,7 +6,7 @@ export interface Position {
   readonly count: number;
 }
 
-/** The `count` that means after all changes of an entry. */
+/** A special `count` for the position after an entry's last change. */
 export const wholeEntry = 0xffffffff;
 
 /** Whether `a` is before `b`. */
@@ -19,7 +19,7 @@ export function formatPosition(cluster: string, { index, count }: Position): str
   return count === wholeEntry ? `${cluster}-${index}` : `${cluster}-${index}-${count}`;
 }
 
-/** Parses a result of `formatPosition` from this cluster. Throws `bad-argument`. */
+/** Parses the output of `formatPosition`. Throws `bad-argument` if it is malformed or comes from another cluster. */
 export function parsePosition(text: string, cluster: string): Position {
   const [, positionCluster, index, count] = /^([0-9a-f]{16})-(\d{1,16})(?:-(\d{1,10}))?$/.exec(text) ?? [];
   if (positionCluster === undefined)

@@ -10,27 +10,27 @@ import type { ChangeKind } from '@dcache/state';
 import { formatPosition, type Position, parsePosition } from './position.js';
 import type { ChangeBatch, Watch, Watches } from './watches.js';
 
-/** This node's replica of the cache, as watches need it. */
+/** The parts of this node's replica that watches need. */
 export interface WatchedReplica {
   readonly watches: Watches;
   /** The cluster's ID; undefined while this node has none. */
   readonly cluster: () => string | undefined;
   /**
-   * Resolves when this node has its data; at the level linearizable, when it also has everything that was committed
+   * Resolves when this node has its data. If `level` is `linearizable`, also waits for everything that was committed
    * before the call. Rejects with a `DcacheError`.
    */
   readonly caughtUp: (level: 'local' | 'linearizable') => Promise<void>;
   /** Index of the last applied entry, including Raft's internal entries. */
   readonly appliedIndex: () => number;
   readonly hasLeader: () => boolean;
-  /** Called once when this node has lost its leader for longer than an election takes. */
+  /** Called once when this node has been without a leader for longer than an election takes. */
   readonly onCutOff: () => void;
   readonly clock: Clock;
 }
 
 /** How often a watch reports its position if nothing changes, in milliseconds. */
 export const progressMs = 2_000;
-/** Limit for the keys and prefixes of all watches, with the overhead of each watch. */
+/** Memory limit for the keys and prefixes of all watches, including a fixed overhead per watch. */
 const maxFilterBytes = hostLimits().tables.watchFilterBytes;
 const watchOverheadBytes = 1_024;
 
@@ -44,16 +44,16 @@ const kinds: Readonly<Record<ChangeKind, WatchedKind>> = {
   replaced: 'clear',
 };
 
-/** The part that the protocols use. */
+/** The subset of `WatchService` that the protocol servers use. */
 export type WatchSource = Pick<WatchService, 'open' | 'leave'>;
 
-/** The watches of clients, for every protocol. */
+/** Manages client watches for all protocols. */
 export class WatchService {
   readonly #replica: WatchedReplica;
   readonly #open = new Set<OpenWatch>();
   readonly #stopTicks: () => void;
   readonly #limit = new FairLimit(maxFilterBytes);
-  /** Ticks since this node had a leader. */
+  /** The number of ticks since this node last had a leader. */
   #leaderlessTicks = 0;
   #isLeaving = false;
 
@@ -67,7 +67,7 @@ export class WatchService {
   }
 
   /**
-   * Opens a watch at a position, by default the current one. Rejects with `bad-argument` for a position of another
+   * Opens a watch at a position, by default the current one. Rejects with `bad-argument` for a position from another
    * cluster, or one that this cluster has not reached. The caller must close the watch. `client` identifies the
    * client's connection, if it can have several watches.
    */
@@ -127,7 +127,7 @@ export class WatchService {
   }
 }
 
-/** The watch of one client. */
+/** A watch that a client has opened. */
 export class OpenWatch {
   readonly #cluster: string;
   readonly #watch: Watch;

@@ -24,14 +24,19 @@ import { toServiceError, unary } from './unary.js';
 /** The administrative operations. Errors are `DcacheError`s. */
 export interface AdminHandler {
   readonly diagnostics: Pick<Diagnostics, 'status' | 'identity' | 'isReady' | 'backupState'>;
-  /** Transfers leadership to the named voter, or to the best one. Resolves with the name of the new leader. */
+  /**
+   * Transfers leadership to the named voter, or to the best candidate if no name is given. Resolves with the name of
+   * the new leader.
+   */
   transferLeadership(to: string | undefined): Promise<string>;
   /**
    * If `id` is this node's name, the node leaves the cluster and stops. Otherwise, the leader removes that dead member.
    * If this resolves to a function, call it after sending the response.
    */
   leave(id: string | undefined): Promise<(() => void) | undefined>;
-  /** Starts saving a snapshot. At the `local` level, this needs no quorum and saves whatever this node has applied. */
+  /**
+   * Starts saving a snapshot. With `local` consistency, this needs no quorum and saves whatever this node has applied.
+   */
   saveSnapshot(level: ReadLevel): Promise<SavedSnapshot>;
   restoreSnapshot(): PendingRestore;
 }
@@ -40,7 +45,7 @@ export interface AdminHandler {
 export interface SavedSnapshot {
   readonly moment: SavedMoment;
   readonly chunks: Iterable<Uint8Array>;
-  /** Must be called in every case. Frees the snapshot. */
+  /** Frees the snapshot. Must always be called, even after an error. */
   close(): void;
 }
 
@@ -50,7 +55,7 @@ export interface PendingRestore {
   write(chunk: Uint8Array): void;
   /** Writes the snapshot to the cluster. */
   finish(replace: boolean): Promise<RestoreResult>;
-  /** Must be called in every case. Frees the received data. */
+  /** Frees the received data. Must always be called, even after an error. */
   close(): void;
 }
 
@@ -63,7 +68,7 @@ type Request<Method> = Method extends { requestSerialize: (message: infer Messag
  */
 const stallMs = 300_000;
 
-/** Service `dcache.v1.Admin`. */
+/** Implements the `dcache.v1.Admin` service. */
 export function adminCalls(admin: AdminHandler, clock: Clock, logger: Logger, hold?: HoldToken): Implementation {
   const saveCall = (call: StreamCall): void => {
     save(call, admin, clock).then(

@@ -5,10 +5,10 @@ import { checkTokens, isReadOnlyCall } from '../access.js';
 import type { ApiOptions } from '../api-options.js';
 import { withErrorTrailers } from './failure.js';
 
-/** Maximum number of concurrent calls on one connection. The client delays further ones. */
+/** Maximum number of concurrent calls on one connection. The client queues any additional calls. */
 export const maxCalls = 1_000;
 
-/** Creates the server for the calls of clients, in the main thread or in an I/O thread. */
+/** Creates the gRPC server for client calls, in the main thread or an I/O thread. */
 export function createGrpcServer(
   { limits, resources, authorize, metrics }: Pick<ApiOptions, 'limits' | 'resources' | 'authorize' | 'metrics'>,
   options: Pick<GrpcServerOptions, 'logger' | 'clock' | 'otherwise'>,

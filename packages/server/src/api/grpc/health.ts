@@ -4,7 +4,7 @@ import { grpcFileDescriptors } from '@dcache/protocol';
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation, service as healthService } from 'grpc-health-check';
 
-/** The type of the server that the libraries expect. */
+/** The server type that the health and reflection libraries expect. */
 type Server = Parameters<HealthImplementation['addToServer']>[0];
 
 /** Interval at which readiness is checked, in milliseconds. */
@@ -13,8 +13,8 @@ const pollIntervalMs = 200;
 const maxRequestBytes = 65_536;
 
 /**
- * Service `grpc.health.v1.Health`. All services, and the server as `""`, have the status SERVING while the node is
- * ready.
+ * Implements `grpc.health.v1.Health`. While the node is ready, it reports SERVING for every service and for `""`, which
+ * stands for the whole server.
  */
 export class GrpcHealth {
   readonly #health: HealthImplementation;
@@ -23,7 +23,7 @@ export class GrpcHealth {
   readonly #clock: Clock;
   /** Stops polling. Polling starts with the first `Watch` call, because other calls check readiness themselves. */
   #stopPolling: (() => void) | undefined;
-  /** The open calls of `Watch`. */
+  /** The open `Watch` calls. */
   readonly #watches = new Set<StreamCall>();
   #publishedReady = false;
 
@@ -79,7 +79,9 @@ export class GrpcHealth {
   }
 }
 
-/** Service `grpc.reflection.v1.ServerReflection`, and `v1alpha` for older tools: the schema of this server. */
+/**
+ * Publishes this server's schema through `grpc.reflection.v1.ServerReflection`, and through `v1alpha` for older tools.
+ */
 export function addReflection(server: GrpcServer): void {
   const definitionOf = (fileDescriptorProtos: readonly Uint8Array[]) => ({
     // The library only reads the file descriptors. This type needs no other fields.

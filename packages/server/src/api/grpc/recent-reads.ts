@@ -10,7 +10,7 @@ interface StoredBatch {
   readonly bytes: number;
 }
 
-/** The approximate memory of an entry in addition to its value. */
+/** The approximate memory overhead per entry, excluding its value. */
 const entryBytes = 256;
 const maxBatchesPerSession = 256;
 

@@ -16,9 +16,9 @@ import { WriteCall } from './write-call.js';
 /** The context of a call. */
 export interface CallContext {
   readonly metadata: CallMetadata;
-  /** The time at which the client stops waiting, by `Clock.monotonicMs`. Infinite without a deadline. */
+  /** The time at which the client stops waiting, on the `Clock.monotonicMs` scale. Infinite if there is no deadline. */
   readonly deadlineMs: number;
-  /** As in `ReadOptions`. Every read that returns values must pass it on. */
+  /** Reserves memory for the response (see `ReadOptions`). Every read that returns values must pass it on. */
   readonly admit: (bytes: number) => void;
 }
 
@@ -37,11 +37,11 @@ interface Unary {
   readonly logger: Logger;
   readonly metrics: RequestMetrics | undefined;
   readonly series: RequestSeries | undefined;
-  /** Converts the reply of a write. Undefined if the handler returns the response. */
+  /** Converts a write's reply to a gRPC response. Undefined if the handler returns the response itself. */
   readonly toResponse: ((reply: Reply) => unknown) | undefined;
 }
 
-/** A running call. When it has ended, it describes the call for the slow log and traces. */
+/** A call in progress. Once it has finished, this object describes it for the slow log and traces. */
 class RunningCall implements RequestDetails, WriteReceiver {
   readonly id: number | undefined;
   error: DcacheError | undefined = undefined;
@@ -63,7 +63,7 @@ class RunningCall implements RequestDetails, WriteReceiver {
     return this.#call.metadata;
   }
 
-  /** The key of the request. Undefined if it has none or several. */
+  /** The request's key. Undefined unless it has exactly one. */
   get key(): Uint8Array | undefined {
     const { key } = this.#call.request as { readonly key?: unknown };
     if (typeof key === 'string') return utf8(key);

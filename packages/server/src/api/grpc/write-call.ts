@@ -2,7 +2,7 @@ import type { Command, CommandHandler, Reply, RequestOptions } from '@dcache/pro
 import type { WriteReceiver } from '@dcache/protocol/commands';
 import { report } from '../../log/write-receiver.js';
 
-/** Starts a write. Calls one method of `receiver`, once. */
+/** Starts a write, and reports the outcome to `receiver` exactly once. */
 type Submit = (command: Command, receiver: WriteReceiver, options: RequestOptions) => void;
 
 /**

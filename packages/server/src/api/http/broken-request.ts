@@ -3,7 +3,7 @@ import { endWith } from '@dcache/base';
 import { allowedMethods } from '@dcache/protocol/commands';
 import { refusal } from './responses.js';
 
-/** An error of the parser of `node:http`. */
+/** An error from the `node:http` parser. */
 export interface ParseError extends Error {
   readonly code?: string;
   /** The bytes that the parser was reading, and how many of them it had parsed. */
@@ -11,7 +11,11 @@ export interface ParseError extends Error {
   readonly bytesParsed?: number;
 }
 
-/** `method SP target SP version` of RFC 9112 §3, with any method. */
+/**
+ * Matches a request line with any method: `method SP target SP version` (RFC 9112
+ * 3).
+ * 3, with any method.
+ */
 const requestLine = /(?:^|\n)[!#$%&'*+\-.^_`|~0-9A-Za-z]+ [!-~]+ HTTP\/1\.\d\r?$/;
 
 const longTargetResponse = (maxTargetBytes: number): string =>

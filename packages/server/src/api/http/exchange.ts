@@ -38,22 +38,22 @@ export function whenClosed(socket: Socket, listener: () => void, includesHalfClo
 /** One request and its response, independent of the parser. */
 export interface HttpExchange {
   readonly method: string;
-  /** The target as in the request line. */
+  /** The target, exactly as it appears in the request line. */
   readonly target: string;
   readonly headers: HttpHeaders;
   readonly client: HttpClient;
   /**
-   * Calls `listener` when the client disconnects or, with `includesHalfClose`, half-closes the connection. Returns a
-   * function that removes the listener; call it once the response is sent.
+   * Calls `listener` when the client disconnects or, if `includesHalfClose` is set, half-closes the connection. Returns
+   * a function that removes the listener; call it once the response is sent.
    */
   onClose(listener: () => void, includesHalfClose: boolean): () => void;
-  /** The whole request has arrived. */
+  /** Whether the whole request has arrived. */
   readonly isComplete: boolean;
   /** Reserves memory for a large response until the client has received it. */
   readonly reservation: ResponseReservation;
-  /** The body. Throws or rejects with a `DcacheError` if it is longer than `maxBytes`. */
+  /** Reads the request body. Throws or rejects with a `DcacheError` if it is longer than `maxBytes`. */
   readBody(maxBytes: number): Uint8Array | Promise<Uint8Array>;
-  /** Ignores the body. */
+  /** Discards the request body. */
   dropBody(): void;
   /** Sends the response. Call this at most once. The headers must include `content-length`. */
   respond(status: number, headers: ResponseHeaders, body?: ResponseBody): void;
@@ -69,10 +69,10 @@ export interface HttpExchange {
 /** A body up to this size is joined with its headers, which is cheaper than a second buffer in the system call. */
 export const maxInlineBodyBytes = 4_096;
 
-/** A larger body is sent in parts of this size, so that the progress of a slow client is visible. In bytes. */
+/** A larger body is sent in parts of this many bytes, so that a slow client's progress is visible. */
 const partBytes = 262_144;
 
-/** The parts of a body, if it is large. */
+/** Splits a large body into parts. Returns undefined if the body is sent in one piece. */
 export function partsOf(body: ResponseBody | undefined): Iterator<Uint8Array, void> | undefined {
   if (body === undefined || typeof body === 'string') return undefined;
   if (!(body instanceof Uint8Array)) return body.parts;

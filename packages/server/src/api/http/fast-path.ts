@@ -15,9 +15,9 @@ import { keepAliveEndingOf } from './responses.js';
 const incompleteTimeoutMs = 1_000;
 
 /**
- * Serves the most common requests of HTTP/1.1: those with a short head and a body of known length. Any other request
- * moves its connection to `node:http` permanently, so that the two parsers never read the same bytes differently. A
- * request costs about three fifths of what it costs in `node:http`, and a pipelined read a tenth
+ * Serves the most common HTTP/1.1 requests: those with a short head and a body of known length. Any other request moves
+ * its connection to `node:http` permanently, so that the two parsers never read the same bytes differently. A request
+ * costs about 60% of what it costs in `node:http`, and a pipelined read about 10%
  * (docs/design/protocols.md#http-and-grpc).
  */
 export class HttpFastPath implements FastPathHost {
@@ -37,7 +37,7 @@ export class HttpFastPath implements FastPathHost {
     this.idleChecks = Math.max(1, Math.ceil(options.idleMs / idleCheckMs));
   }
 
-  /** Connections in the fast path. */
+  /** The number of connections on the fast path. */
   get size(): number {
     return this.#connections.size;
   }
@@ -56,14 +56,14 @@ export class HttpFastPath implements FastPathHost {
     this.isLeaving = true;
   }
 
-  /** Closes the connections without a pending request. */
+  /** Closes connections that have no pending request. */
   closeIdle(): void {
     for (const connection of this.#connections) connection.closeIfIdle();
   }
 
   /**
-   * Closes the connections without requests for `idleMs`. Runs every `idleCheckMs`. A timer for each connection would
-   * take up to a tenth of the time of a small read.
+   * Closes connections that have been idle for `idleMs`. Runs every `idleCheckMs`. Per-connection timers would account
+   * for up to 10% of the cost of a small read.
    */
   checkIdle(): void {
     for (const connection of this.#connections) connection.countIdleCheck();

@@ -10,8 +10,8 @@ import { noSuchKeyResponse, valueResponse } from './responses.js';
 import type { HttpServiceOptions } from './service.js';
 
 /**
- * Returns a function that finds values without a copy, or a promise for it if the store may not be read yet. Undefined
- * if the read must take the general path.
+ * Returns a function that finds values without copying them, or a promise for it if the store may not be read yet.
+ * Returns undefined if the read must take the general path.
  */
 export type ValueViews = (level: ReadLevel | undefined) => FindView | Promise<FindView> | undefined;
 
@@ -43,7 +43,7 @@ interface WaitingRead {
   readonly startMs: number;
 }
 
-/** The reads of one event loop turn with the same query. They wait together. */
+/** Reads with the same query string that arrived in one event loop turn. They share a read barrier. */
 interface Batch {
   readonly views: Promise<FindView>;
   readonly query: string;
@@ -59,7 +59,7 @@ const levels: Readonly<Record<string, ReadLevel | undefined>> = {
 /** The offset of the key in a request. */
 const keyStart = 'GET /'.length;
 
-/** Buffers for short keys, by length. */
+/** Reusable buffers for short keys, indexed by length. */
 const shortKeys = Array.from({ length: 65 }, (_, length) => new Uint8Array(length));
 
 /** Returns a key that is valid until the next call. Copying a short key is cheaper than creating a view. */

@@ -12,11 +12,18 @@ export interface HeadFault {
 const maxHeaderLines = 1_000;
 
 /**
- * Headers that may occur once. If they occur again, `node:http` silently keeps the first value (see `message.headers`).
+ * Headers that may appear only once. If one is repeated, `node:http` silently keeps the first value (see
+ * `message.headers`).
  */
 const singletons: ReadonlySet<string> = new Set(['authorization', 'content-type']);
 
-/** `uri-host [ ":" port ]` of RFC 9112 §3.2 and RFC 3986 §3.2.2; it may be empty. */
+/**
+ * Matches `uri-host [ ":" port ]` (RFC 9112
+ * 3.2, RFC 3986
+ * 3.2.2), which may be empty.
+ * 3.2 and RFC 3986
+ * 3.2.2; it may be empty.
+ */
 const hostPattern = /^(?:\[[0-9A-Fa-fv:.]+\]|(?:[\w\-.~!$&'()*+,;=]|%[0-9A-Fa-f]{2})*)(?::\d*)?$/;
 
 export function isHost(text: string): boolean {

@@ -3,8 +3,8 @@ import { ByteWriter } from '@dcache/base';
 import { type Command, type IdempotencyStamp, idempotencyBytes, writeCommand } from '@dcache/protocol/commands';
 
 /**
- * Adds the `Idempotency-Key` of its request to a command, if there is one. The fingerprint covers everything that the
- * request asks for: key, value, type, time to live, conditions, and whether it writes or deletes.
+ * Attaches the request's `Idempotency-Key`, if any, to a command. The fingerprint covers everything that the request
+ * asks for: key, value, type, time to live, conditions, and whether it writes or deletes.
  */
 export function withIdempotency(command: Command, key: string | undefined): Command {
   if (key === undefined) return command;

@@ -6,7 +6,7 @@ import type { ServerStatus } from '../../observe/status.js';
 import { pageFile, pagePaths } from '../../page/files.js';
 import type { ResponseBody } from './exchange.js';
 
-/** The response of one of the server's own pages. */
+/** A response from one of the internal endpoints under `/-/`. */
 export interface InternalResponse {
   readonly status: number;
   /** Sent as JSON, if there is no `content`. */
@@ -16,12 +16,12 @@ export interface InternalResponse {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** The data for the server's own pages. */
+/** Supplies the data for the internal endpoints. */
 export interface Diagnostics {
   /** Must be cheap, because probes read it often. */
   readonly isReady: boolean;
   status(): ServerStatus;
-  /** Must be cheap, because it needs no token. */
+  /** Must be cheap, because clients can request it without a token. */
   identity(): Pick<ServerStatus, 'id' | 'cluster'>;
   servers(): readonly ServerInfo[];
   overview(): Overview;
@@ -29,7 +29,7 @@ export interface Diagnostics {
   backupState?(): Promise<ServerStatus['backup']>;
   /** Undefined if the node does not hold the data itself. */
   keyGroups?(): Promise<KeyGroups | undefined>;
-  /** The text in the Prometheus format, and its media type. */
+  /** Returns the metrics in the Prometheus text format, along with the media type. */
   metrics(): Promise<{ readonly text: string; readonly type: string }>;
 }
 
@@ -38,7 +38,7 @@ export function isOpenPath(path: string): boolean {
   return probes.has(path) || pagePaths.has(path);
 }
 
-/** Probes of load balancers, which use GET, HEAD or OPTIONS. */
+/** The paths that load balancers probe, using GET, HEAD or OPTIONS. */
 const probes: ReadonlySet<string> = new Set(['/-/live', '/-/ready']);
 
 /** The path prefix and the allowed methods for Redis commands over HTTP. */

@@ -28,7 +28,8 @@ export function createHostCheck(advertised: readonly string[]): (host: string | 
 }
 
 /**
- * Returns the check of `Host` for a server with these options. Undefined if web pages cannot read this cache anyway.
+ * Returns the `Host` header check for a server with these options, or undefined if web pages cannot read this cache
+ * anyway.
  */
 export function hostCheckFor(
   { serfAddress, insecure, advertise }: ResolvedOptions,
@@ -68,7 +69,7 @@ export const sameOriginHeaders: Readonly<Record<string, string>> = {
   'x-content-type-options': 'nosniff',
 };
 
-/** Whether a browser has sent the request. All browsers begin their User-Agent like this. */
+/** Whether the request comes from a browser. Every browser's User-Agent starts with `Mozilla/`. */
 export function isBrowser(headers: HttpHeaders): boolean {
   const agent = headers['user-agent'];
   return typeof agent === 'string' && agent.startsWith('Mozilla/');

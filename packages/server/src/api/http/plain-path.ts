@@ -9,7 +9,7 @@ import { HttpSetFastPath } from './set-fast-path.js';
 export interface PlainPathOptions
   extends HttpServiceOptions,
     Pick<HttpFastPathOptions, 'resources' | 'idleMs' | 'handOver' | 'takes'> {
-  /** Undefined if all reads use the service. */
+  /** Gives reads direct access to the store. If undefined, all reads go through the `HttpService`. */
   readonly views?: ValueViews | undefined;
 }
 

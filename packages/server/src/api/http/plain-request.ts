@@ -3,22 +3,24 @@ import { isHost } from './head.js';
 
 /** The header lines of a request. Requests share them if they differ at most in the value of Content-Length. */
 export interface HeaderLines {
-  /** Names in lower case. */
+  /** The parsed headers, with lowercase names. */
   readonly headers: HttpHeaders;
-  /** The lines up to the value of Content-Length, and after it. Without this header, `before` has all lines. */
+  /** The text before and after the Content-Length value. If that header is absent, `before` contains all the lines. */
   readonly before: string;
   readonly after: string;
   readonly lengthText: string | undefined;
-  /** What follows the target of a request without Content-Length: the version, these lines and an empty one. */
+  /**
+   * For a request without Content-Length, the text after the target: the HTTP version, these lines and a blank line.
+   */
   readonly rest: string | undefined;
 }
 
-/** A request whose head is complete and simple. */
+/** A request whose head (request line and headers) is complete and simple enough for the fast path. */
 export class PlainRequest {
   readonly method: string;
   readonly target: string;
   readonly lines: HeaderLines;
-  /** Where the request begins in the bytes that were read. */
+  /** The request's offset in the input buffer. */
   readonly start: number;
   readonly bodyStart: number;
   readonly bodyBytes: number;
@@ -41,12 +43,12 @@ export class PlainRequest {
     this.bodyBytes = lengthText === undefined ? 0 : Number(lengthText);
   }
 
-  /** Where the next request begins. */
+  /** The offset of the next request. */
   get end(): number {
     return this.bodyStart + this.bodyBytes;
   }
 
-  /** Names in lower case. Requests share the object, so no handler may change it. */
+  /** The headers, with lowercase names. Requests share this object, so handlers must not modify it. */
   get headers(): HttpHeaders {
     const { headers, lengthText } = this.lines;
     if (this.#lengthText === lengthText) return headers;
@@ -96,7 +98,8 @@ const lengthDigits = /^\d{1,15}$/;
 const token = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 
 /**
- * Visible ASCII, with spaces within a value (RFC 9110 §5.5). Requests with other bytes are left to the complete parser.
+ * Visible ASCII, plus spaces inside a value (RFC 9110
+ * 5.5). Requests with other bytes are left to the full parser.
  */
 const visible = /^[!-~]+$/;
 const valuePattern = /^(?:[!-~](?:[ -~]*[!-~])?)?$/;
@@ -143,7 +146,7 @@ export class PlainRequests {
     const method = head.slice(0, methodEnd);
     const kind = Object.hasOwn(methods, method) ? methods[method] : undefined;
     const target = head.slice(methodEnd + 1, targetEnd);
-    // `visible` contains no space, so the target has none.
+    // `visible` does not match spaces, so this also rejects a target that contains one.
     if (kind === undefined || !target.startsWith('/') || !visible.test(target)) return 'other';
     const at = lineEnd + 2;
     let lines = known;

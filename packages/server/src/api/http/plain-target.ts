@@ -1,7 +1,7 @@
 import type { HttpHeaders } from '@dcache/protocol/commands';
 import type { HeaderLines } from './plain-request.js';
 
-/** A key without escaped bytes. */
+/** Matches a key that has no percent-encoded bytes. */
 const plainKey = /^[!-$&->@-~]+$/;
 
 /** The parts of a target that consists of a key and optionally a query. */
@@ -44,7 +44,7 @@ export class PlainLines {
   }
 }
 
-/** Whether `check` does not throw. The general path reports the error. */
+/** Returns false if `check` throws. The request then takes the general path, which reports the error. */
 export function passes(check: () => void): boolean {
   try {
     check();

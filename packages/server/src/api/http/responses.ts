@@ -21,7 +21,11 @@ export function keepAliveEndingOf(idleMs: number): string {
 /** The final header lines of a response after which the connection closes. */
 export const closeEnding = 'connection: close\r\n\r\n';
 
-/** RFC 9110 §5.5. A line break could end the value and begin another header. */
+/**
+ * Matches a valid header value (RFC 9110
+ * 5.5). A line break would allow header injection.
+ * 5.5. A line break could end the value and begin another header.
+ */
 const fieldPattern = /^[\t\x20-\x7e\x80-\xff]*$/;
 
 /** Formats a response's status line and headers. `ending` is `closeEnding` or the result of `keepAliveEndingOf`. */
@@ -40,7 +44,7 @@ function headLines(status: number, headers: ResponseHeaders): string {
   return head;
 }
 
-/** The headers of an error. Its body is one line of text. */
+/** Returns the headers for an error response, whose body is one line of text. */
 export function errorHeaders(code: ErrorCode, body: string): Record<string, string | number> {
   return {
     'content-type': 'text/plain; charset=utf-8',

@@ -20,10 +20,13 @@ export interface HttpSetOptions
   readonly service: HttpService;
 }
 
-/** The connection that writes. Exactly one of the two methods is called, after `tryWrite` has returned. */
+/**
+ * The connection that is waiting for a write's result. Exactly one of the two methods is called, after `tryWrite` has
+ * returned.
+ */
 export interface SetClient {
   onWritten(revision: number): void;
-  /** Call `refuse` to send the error. */
+  /** Called if the write fails. Call `refuse` to send the error response. */
   onFailed(refuse: (exchange: HttpExchange) => void): void;
 }
 
@@ -100,8 +103,8 @@ export class HttpSetFastPath {
   }
 
   /**
-   * Parses a query that contains only a TTL, and returns undefined for any other. Caches the last, as most queries
-   * repeat.
+   * Parses a query that contains only a TTL, and returns undefined for any other query. Caches the last result, because
+   * most queries repeat.
    */
   #ttlOf(query: string): number | undefined {
     if (this.#lastQuery.text !== query) {

@@ -4,7 +4,7 @@ import { encodeKey, type HttpKeysRequest, toDcacheError, type WatchedNews } from
 import type { WatchSource } from '../../watch/watch-service.js';
 import type { HttpExchange, ResponseHeaders } from './exchange.js';
 
-/** See the HTML standard, section "Server-sent events". */
+/** The response headers for server-sent events, which the HTML standard defines. */
 const headers: ResponseHeaders = {
   'content-type': 'text/event-stream; charset=utf-8',
   'cache-control': 'no-store',
@@ -42,7 +42,7 @@ export async function serveWatch(
       await once(stream, 'drain').catch(closeWatch);
     });
   } catch (thrown) {
-    // The browser reconnects by itself, with the last position.
+    // The browser reconnects automatically, and resumes from the last position.
     stream.write(`: ${toDcacheError(thrown).message}\n\n`);
   } finally {
     watch.close();
@@ -56,6 +56,6 @@ function toEvents({ changes, position, isCompacted }: WatchedNews): string {
     return `id: ${eventId}\ndata: ${JSON.stringify(data)}\n\n`;
   });
   if (isCompacted) events.push(`event: compacted\ndata: {"kind":"compacted"}\n`);
-  // Without data, browsers raise no event, but they remember the ID. It also keeps the connection alive.
+  // A message without data raises no event, but the browser remembers its ID. It also keeps the connection alive.
   return `${events.join('')}id: ${position}\n\n`;
 }

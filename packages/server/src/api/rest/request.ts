@@ -4,7 +4,9 @@ import { restMethods, restPath } from '../http/internal.js';
 
 /** The parsed request line and headers of a request under `/-/redis`. */
 export interface RestRequest {
-  /** `json` has one command in its body, `path` has it in the path, and `events` subscribes. */
+  /**
+   * A `json` request has one command in its body, a `path` request has it in the URL, and `events` is a subscription.
+   */
   readonly kind: 'json' | 'path' | 'pipeline' | 'multi-exec' | 'events';
   readonly database: string | undefined;
   /** The command and arguments from the path. The body is appended as the next argument, followed by `options`. */

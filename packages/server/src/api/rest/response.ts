@@ -10,7 +10,7 @@ import type { HttpExchange, ResponseHeaders } from '../http/exchange.js';
  * for more could deadlock.
  */
 const maxBufferedLength = 262_144;
-/** Interval of the comments that keep a subscription open in proxies, in milliseconds. */
+/** Interval between the keep-alive comments that stop proxies from closing a subscription, in milliseconds. */
 const keepAliveMs = 15_000;
 
 const statusByErrorCode: Readonly<Record<string, number>> = { NOAUTH: 401, WRONGPASS: 401, NOPERM: 403, LOADING: 503 };

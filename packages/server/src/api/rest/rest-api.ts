@@ -27,7 +27,10 @@ export interface RestApiOptions {
   readonly accept: (socket: Socket) => void;
   readonly limits: Limits;
   readonly resources: ClientResources;
-  /** Default: tokens are ignored, because the clients of this protocol always send one. */
+  /**
+   * Checks a request's token. If undefined, tokens are ignored rather than rejected, because REST clients always send
+   * one.
+   */
   readonly authorize?: Authorize | undefined;
 }
 
@@ -94,7 +97,8 @@ export class RestApi {
     // A half-close means that a subscriber has left. Other clients may half-close and still read their response.
     const stopWatching = exchange.onClose(() => socket.destroy(), request.kind === 'events');
     try {
-      // If one of these fails, the commands must not run: they would use another database, or no transaction.
+      // If a setup command fails, the client's commands must not run: they would use the wrong database, or run outside
+      // the transaction.
       for (const words of this.#setupCommands(request)) {
         const reply = new JsonFormat({ count: 1, refusals: new Map() }, false, false);
         await sendCommands(socket, encodeCommand(words), reply);
@@ -128,7 +132,7 @@ function valueIn(body: Buffer, method: string, words: Words): Words {
 }
 
 /**
- * Sends commands, and gives their replies to `format`. Resolves when that is done, or when the connection has ended.
+ * Sends commands and passes their replies to `format`. Resolves after the last reply, or when the connection closes.
  */
 function sendCommands(
   socket: InnerSocket,

@@ -1,6 +1,6 @@
 import type { Lane } from './lane.js';
 
-/** Limit for the idle connections of a pool. */
+/** Maximum number of idle connections per pool. */
 const maxIdle = 16;
 
 /** A pool of connections for work that needs exclusive use of a connection. */

@@ -2,7 +2,7 @@ import type { Address } from '@dcache/base';
 import { type ConnectionOptions, EngineConnection, type LaneKind } from './connection.js';
 import type { EngineArguments, EngineReply } from './reply.js';
 
-/** A connection that is opened when it is needed, and again after a failure. */
+/** A connection that is opened on demand, and reopened after a failure. */
 export class Lane {
   readonly #address: Address;
   readonly #options: ConnectionOptions;

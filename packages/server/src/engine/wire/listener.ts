@@ -18,7 +18,7 @@ interface Subscription {
 
 interface Subscriber {
   readonly connection: EngineConnection;
-  /** The subscriptions that were sent, and when they are confirmed. */
+  /** The subscriptions sent on this connection, each with a promise that resolves when it is confirmed. */
   readonly requested: Map<string, Promise<void>>;
 }
 
@@ -55,7 +55,7 @@ export class EngineListener {
     client.onChange = () => this.repair();
   }
 
-  /** Resolves once the engine sends the messages. */
+  /** Subscribes, and resolves once the engine has confirmed the subscription. */
   async subscribe(command: SubscribeCommand, name: string, onMessage: OnMessage): Promise<void> {
     const id = `${command} ${name}`;
     this.#subscriptions.set(id, { command, name, onMessage });
@@ -70,7 +70,7 @@ export class EngineListener {
           throw error;
         }
       }
-      // The slot of the channel has another server now.
+      // The channel's slot has moved to another server.
       await this.#client.search();
       await pause(this.#clock, retryMs, this.#client.connection.signal);
     }
@@ -84,7 +84,7 @@ export class EngineListener {
     await Promise.all(subscribers.map(({ connection }) => connection.send([request])));
   }
 
-  /** Subscribes again where a connection or a slot was lost, until all subscriptions are confirmed. */
+  /** Resubscribes after a lost connection or a slot migration, retrying until all subscriptions are confirmed. */
   repair(): void {
     this.#repairing ??= this.#repair().finally(() => {
       this.#repairing = undefined;
@@ -100,7 +100,7 @@ export class EngineListener {
     }
   }
 
-  /** Subscribes on the servers that have the messages. */
+  /** Sends a subscription to the servers that deliver its messages. */
   async #ensureSubscribed(id: string): Promise<void> {
     const { command, name } = this.#subscriptions.get(id)!;
     const bytes = Buffer.from(name, 'latin1');

@@ -4,28 +4,28 @@ import { Lane } from './lane.js';
 import { LanePool } from './lane-pool.js';
 import { ReplicatedLane } from './replicated-lane.js';
 
-/** The connections to a server for one kind of use. Each is opened when it is needed. */
+/** A server's connections for one `LaneKind`. Each is opened on demand. */
 interface Lanes {
-  /** For everything that does not wait for replicas. */
+  /** Carries requests that need no confirmation from replicas. */
   readonly data: Lane;
-  /** For writes that wait for replicas. */
+  /** Carries writes that replicas must confirm. */
   readonly writes: ReplicatedLane;
-  /** For blocking commands. */
+  /** Exclusive connections for blocking commands. */
   readonly waits: LanePool;
-  /** For transactions with watched keys. */
+  /** Exclusive connections for transactions with watched keys. */
   readonly watched: LanePool;
 }
 
-/** One server of the engine, with its connections. */
+/** An engine server and the connections to it. */
 export class EngineNode {
   readonly address: Address;
   /** `host:port`. */
   readonly name: string;
-  /** For database 0, and everything that does not wait for replicas. */
+  /** The default connection, for requests to database 0 that need no confirmation from replicas. */
   readonly data: Lane;
   readonly #lanes = new Map<string, Lanes>();
   readonly #makeLanes: (kind: LaneKind) => Lanes;
-  /** Identifies this run of the server: its cursors are not valid in another one. Empty if it is unknown. */
+  /** Identifies the server process, because scan cursors do not survive a restart. Empty if unknown. */
   runId = '';
   /** Whether the server is still loading its data from disk. */
   isLoading = false;

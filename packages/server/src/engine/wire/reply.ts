@@ -8,7 +8,7 @@ export {
 /** The connection to the engine failed. */
 export class EngineLostError extends Error {
   override readonly name: string = 'EngineLostError';
-  /** If false, the engine certainly has not received the request. */
+  /** Whether the request was sent. If false, the engine definitely did not receive it. */
   readonly wasSent: boolean;
 
   constructor(message: string, wasSent: boolean) {

@@ -4,22 +4,22 @@ import { slotCount } from '@dcache/redis';
 import type { EngineNode } from './node.js';
 import { EngineError, type EngineReply } from './reply.js';
 
-/** Which servers of the engine take writes, and for which keys. */
+/** Describes which engine servers accept writes, and for which keys. */
 export interface Topology {
   readonly isCluster: boolean;
-  /** In the order of their first slots, so that all dcache nodes have the same order. */
+  /** Sorted by first slot, so that all dcache nodes agree on the order. */
   readonly primaries: readonly Primary[];
   /** The primary of each slot. Empty if the engine is not a cluster. */
   readonly owners: readonly (EngineNode | undefined)[];
   /** Other servers that can become a primary. */
   readonly replicas: readonly Address[];
-  /** If servers have different views, the highest rank is the right one. */
+  /** If servers disagree about the topology, the view with the highest rank wins. */
   readonly rank: number;
 }
 
 export interface Primary {
   readonly node: EngineNode;
-  /** 0 if the engine is not a cluster. */
+  /** The first hash slot that the server owns, or 0 if the engine is not a cluster. */
   readonly firstSlot: number;
 }
 
@@ -53,7 +53,7 @@ export function fieldsOf(reply: EngineReply): ReadonlyMap<string, EngineReply> {
   return new Map(list.flatMap((name, at) => (at % 2 === 0 ? [[textOf(name), list[at + 1]!] as const] : [])));
 }
 
-/** A field of a map, such as the reply of HELLO. */
+/** Returns a text field from a map reply, such as HELLO's. */
 export function textFieldOf(hello: EngineReply, name: string): string {
   return textOf(fieldsOf(hello).get(name));
 }
@@ -99,7 +99,7 @@ async function query(node: EngineNode, ...args: readonly string[]): Promise<Engi
   return reply!;
 }
 
-/** An address that `from` has reported. If the host is empty or unknown there, it is the host of `from`. */
+/** Resolves an address reported by `from`. An empty or unknown host means that server's own host. */
 export function resolveReportedAddress(host: string, port: number, from: EngineNode): Address {
   return { host: host === '' || host === '?' ? from.address.host : host, port };
 }

@@ -5,11 +5,14 @@ import { type EngineArguments, EngineError, type EngineReply } from './reply.js'
 
 /** Controls a command that is blocked in the engine. */
 export interface EngineWait {
-  /** The engine may not have the command yet, so a later one on another connection could be served first. */
+  /**
+   * True until the engine has received the command. Until then, a later command on another connection could overtake
+   * it.
+   */
   isStarting: boolean;
   /** Ends the wait as CLIENT UNBLOCK does. */
   unblock(error?: Error): void;
-  /** Ends the wait without a reply, because the client has gone. */
+  /** Ends the wait without a reply, because the client has disconnected. */
   leave(): void;
 }
 
@@ -35,7 +38,7 @@ export async function runBlocking(
         unblock: (error) => {
           unblocking ??= sending
             .then(({ id }) => control.send([['CLIENT', 'UNBLOCK', id, error ? 'ERROR' : 'TIMEOUT']]))
-            // If it fails, the command continues to wait.
+            // If CLIENT UNBLOCK fails, the command simply keeps waiting.
             .catch(() => {})
             .finally(() => (unblocking = undefined));
         },

@@ -27,7 +27,7 @@ export async function transactIfUnchanged(
   lane: Lane,
   watches: readonly EngineWatch[],
   commands: readonly EngineArguments[],
-  /** The database of the connection. */
+  /** The connection's selected database. */
   database: number,
   limit: { readonly clock: Clock; readonly untilMs: number; readonly isAsking: boolean },
 ): Promise<readonly EngineReply[]> {
@@ -50,14 +50,15 @@ export async function transactIfUnchanged(
   return lane.send([...asking, ...commands]);
 }
 
-/** Whether a digest of `watchScript` belongs to this revision. */
+/** Whether a digest returned by `watchScript` matches this revision. */
 function isRevision(digest: string, revision: number): boolean {
   return revision === 0 ? digest === '' : digest.startsWith(digestOf(revision));
 }
 
 /**
- * The commands of each item, with SELECT wherever the database changes. Clients share the connection, so it ends in
- * `initialDatabase`. `replyIndexes` has the position of the last command of each item.
+ * Concatenates the items' commands, inserting SELECT wherever the database changes. The sequence switches back to
+ * `initialDatabase` at the end, because clients share the connection. `replyIndexes` holds the index of each item's
+ * last command.
  */
 export function inDatabases<Item extends { readonly database: number }>(
   initialDatabase: number,
