@@ -36,8 +36,11 @@ const starts = {
 
 for (const [name, start] of Object.entries(starts))
   test(`a failed start of ${name} has a code, and a remedy after its cause`, async () => {
+    await assert.rejects(start({ maxBytes: 'much' }), {
+      code: 'bad-argument',
+      message: /^maxBytes must be a size, such as .*64mb.*, got "much"$/,
+    });
     for (const [code, options] of [
-      ['bad-argument', { maxBytes: 'much' }],
       ['io', { dataDir: join(directoryWith('file', ''), 'file', 'data') }],
       ['corrupt', { dataDir: directoryWith('dcache.json', '{') }],
       ['unsupported', { dataDir: directoryWith('dcache.json', '{"format":99}') }],
