@@ -5,11 +5,11 @@ import type { UploadSchedule } from './upload-schedule.js';
 type Context = Pick<BackupContext, 'node' | 'uploader' | 'tasks'>;
 
 /**
- * `BGSAVE`: uploads all acknowledged writes and a snapshot. Its result is kept apart from the errors of the periodic
- * tasks.
+ * Implements `BGSAVE`, which uploads all acknowledged writes and a snapshot. Its result is tracked separately from the
+ * errors of the periodic tasks.
  */
 export class BackgroundSave {
-  /** Whether the last snapshot of this node has failed. */
+  /** Whether this node's most recent snapshot upload failed. */
   hasFailed = false;
   readonly #context: Context;
   readonly #schedule: UploadSchedule;

@@ -44,12 +44,12 @@ async function uploadRest(context: BackupContext, { handover, maintenance }: Com
   const { isSealed } = handover;
   // Do not release the backup if other voters may keep the cluster running.
   const isReleased = log.isLeader && (isSealed || log.status().confState.voters.length === 1);
-  // Upload the writes first, in case the process is killed. Release last, because a successor then starts
-  // immediately.
+  // Upload the writes first, in case the process is killed. Release the backup last, because a successor takes over as
+  // soon as it is released.
   if (!isSealed) await Promise.all([uploader.upload(), bestEffort(clock, maintenance.audit())]);
   if (isSealed || log.isLeader) await uploader.upload({ isReleased });
   if (uploader.isComplete) logger.info({}, 'uploaded the remaining writes to the backup');
   else if (!group.hasLeader) await uploader.upload({ isFailover: true });
-  // Without this snapshot, a short run with a new key would leave a state that needs the old key.
+  // Wait for the snapshot after a key change. Otherwise, restoring the backup would still require the old key.
   if (uploader.head?.keyChange) await bestEffort(clock, uploader.checkpoint);
 }

@@ -6,7 +6,7 @@ export interface Timing {
    * Upload interval. At most half of `--backup-max-age`, so that a healthy object store never causes rejected writes.
    */
   readonly uploadMs: number;
-  /** Polling interval for handover requests, which delays each deployment. */
+  /** Polling interval for handover requests. A deployment may be delayed by up to this long. */
   readonly pollMs: number;
   /** Polling interval for everything else while idle. It is longer because each read costs money. */
   readonly idlePollMs: number;
@@ -16,11 +16,11 @@ export interface Timing {
   readonly leaseMs: number;
   /** Interval between checks that this process and its followers are running. */
   readonly tickMs: number;
-  /** Requests wait this long for the object store to renew a lease that has expired. */
+  /** How long requests wait for an expired lease to be renewed through the object store. */
   readonly confirmMs: number;
-  /** A member that has lost its leader has given up on an election and sent its first probe within this time. */
+  /** The maximum time that a member takes, after losing its leader, to give up on an election and send a probe. */
   readonly probeDueMs: number;
-  /** A request to the object store is sent again after this time. */
+  /** How long an object store request may go unanswered before it is sent again. */
   readonly stalledMs: number;
   /** A leader that cannot reach the object store tries to step down after this time, well before its lease expires. */
   readonly stepDownMs: number;

@@ -10,27 +10,27 @@ type Context = Pick<
   'group' | 'machine' | 'node' | 'chain' | 'uploader' | 'tasks' | 'hooks' | 'timing' | 'clock'
 >;
 
-/** With this many waiting bytes, the leader uploads before the interval is over. */
+/** Once this many bytes are buffered, the leader uploads without waiting for the interval to end. */
 const earlyBytes = maxBufferBytes / 8;
 /** A follower buffers entries for three upload intervals plus this time, in case it becomes leader. */
 const keptMs = 10_000;
 /** Upload interval during shutdown, when the host may kill the process at any moment. */
 const stoppingMs = 50;
 
-/** Decides when the leader uploads, and knows the backup lag. */
+/** Schedules the leader's uploads and measures the backup lag. */
 export class UploadSchedule {
   readonly #onForeign: () => boolean;
   #hurriedUntilMs = Number.NEGATIVE_INFINITY;
   readonly #context: Context;
   readonly #handover: Handover;
-  /** The monotonic time of the oldest entry that may not be in the backup, or at which this node began to lead. */
+  /** The monotonic time when the oldest entry awaiting upload was applied, or when this node became leader. */
   #waitingSinceMs: number | undefined;
   /** Whether the last upload contained no client writes. */
   #isQuiet = true;
   #revision = 0;
   readonly #snapshotRetry = new SnapshotRetry();
 
-  /** `onForeign` is called for a record of another writer, and returns whether that has replaced this cluster. */
+  /** `onForeign` is called when another writer's record is found. It returns whether this cluster was replaced. */
   constructor(context: Context, handover: Handover, onForeign: () => boolean) {
     this.#onForeign = onForeign;
     this.#context = context;
@@ -97,7 +97,7 @@ export class UploadSchedule {
   async #upload(): Promise<void> {
     const { group, machine, node, chain, uploader, tasks, timing, clock } = this.#context;
     if (node.leaderTerm() === undefined) {
-      // Without a leader, nobody uploads, and a failover will need the entries.
+      // Keep the entries while there is no leader to upload them, because a failover will need them.
       if (group.hasLeader) machine.buffer.dropBefore(node.nowMs() - 3 * timing.uploadMs - keptMs);
       return;
     }

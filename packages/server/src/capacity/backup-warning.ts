@@ -20,7 +20,7 @@ export class BackupWarning {
     this.#logger = logger;
   }
 
-  /** Warns when the space first limits the node, and each time that other files have taken half of it. */
+  /** Warns when disk space first becomes scarce, and again whenever the usable space has halved. */
   check(usableBytes: number, isScarce: boolean): void {
     this.#peakBytes = Math.max(this.#peakBytes, usableBytes);
     if (usableBytes >= this.#peakBytes / 2 && (!isScarce || this.#wasScarce)) return;
@@ -41,7 +41,7 @@ function sharesVolume({ backup = '', dataDir }: Options): boolean {
   try {
     return /^file:/i.test(backup) && statSync(new URL(backup)).dev === statSync(dataDir).dev;
   } catch {
-    // The uploads report a backup that cannot be reached.
+    // An unreachable backup is reported by the uploader.
     return false;
   }
 }

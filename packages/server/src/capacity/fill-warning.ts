@@ -1,7 +1,7 @@
 import type { Clock, Logger } from '@dcache/base';
 
 const warningShare = 0.8;
-/** Below this share, the shortage is over. */
+/** A shortage ends when usage falls below this fraction of the limit. */
 const recoveryShare = 0.7;
 /** Minimum time before a warning repeats after a shortage has ended. During a shortage, `reminderMs` applies. */
 const pauseMs = 600_000;
@@ -24,7 +24,7 @@ export class FillWarning {
   readonly #nextMs = { near: Number.NEGATIVE_INFINITY, refused: Number.NEGATIVE_INFINITY };
   #refusals: number;
 
-  /** `refusals` is the initial number of rejected writes, which cause no warning. */
+  /** `refusals` is the number of writes rejected so far. Only later rejections trigger a warning. */
   constructor(options: FillWarningOptions, refusals: number) {
     this.#options = options;
     this.#refusals = refusals;

@@ -21,8 +21,8 @@ export class LimitWarnings {
   }
 
   /**
-   * Warns once per limit that this node has no memory for. The limit may come from a larger machine, or from a
-   * backup.
+   * Warns, once per limit, if this host has too little memory for the limit. The limit may have come from a larger
+   * machine or from a backup.
    */
   checkHost(maxBytes: number, host: Host = currentHost()): void {
     if (maxBytes === this.#checkedBytes) return;

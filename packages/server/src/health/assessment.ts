@@ -5,15 +5,15 @@ import type { Assessment, BackupHealth, MemberProblem } from './health-report.js
 export interface MemberFacts {
   readonly id: number;
   readonly name: string;
-  /** Whether it is alive in gossip. */
+  /** Whether gossip reports the member as alive. */
   readonly isAlive: boolean;
   readonly isConnected: boolean;
   readonly hasRoom: boolean;
   /** Whether its log has stopped growing although the leader has more entries. */
   readonly isLogStalled: boolean;
-  /** See `NodeHealth`. */
+  /** Whether the member has a leader but cannot serve reads. See `NodeHealth`. */
   readonly isStuck: boolean;
-  /** Whether it has a recent report of another voter. */
+  /** Whether the member has recently received a report from the given voter. */
   readonly hears: (id: number) => boolean;
   /** Whether its log is in memory. Reliable only for a member with a backup. */
   readonly isInMemory: boolean;
@@ -28,7 +28,7 @@ export interface ClusterFacts
   readonly hasDisks: boolean;
   /** Whether the leader has connections to a majority of the voters. */
   readonly hasQuorum: boolean;
-  /** Why the backup makes the leader reject writes. */
+  /** The reason, if the leader is rejecting writes because of the backup. */
   readonly rejection: string | undefined;
 }
 

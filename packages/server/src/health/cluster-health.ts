@@ -11,7 +11,7 @@ import { LagWatch } from './lag-watch.js';
 import { NodeHealth } from './node-health.js';
 import { StallWatch } from './stall-watch.js';
 
-/** Interval of the reports, in milliseconds. A changed report is sent immediately. */
+/** The interval between reports, in milliseconds. A report that has changed is sent immediately. */
 const intervalMs = 1_000;
 /** After this many intervals, a report is outdated, and a log without progress is stalled. */
 const maxMissedIntervals = 3 * timeoutScale;
@@ -32,7 +32,7 @@ export interface ClusterHealthOptions {
   readonly links: Pick<Peers, 'sendFrame' | 'ensureConnected' | 'featureOf'>;
   readonly gossip: () => readonly PoolMember[];
   readonly nameOf: (id: number) => string | undefined;
-  /** Returns undefined without a backup. `rejection` explains why the backup makes the leader reject writes. */
+  /** Returns undefined if there is no backup. `rejection` is set while the backup is blocking writes. */
   readonly backup: () => { readonly health: BackupHealth; readonly rejection: string | undefined } | undefined;
   readonly volume: () => Pick<VolumeGate, 'isFull' | 'maxBytes'>;
   readonly hasDisks: boolean;
@@ -55,13 +55,13 @@ export class ClusterHealth {
   readonly node: NodeHealth;
   readonly #options: ClusterHealthOptions;
   readonly #received = new Map<number, Received>();
-  /** The last report for each receiver in this interval. */
+  /** The last report sent to each member during this interval. */
   readonly #sent = new Map<number, Uint8Array>();
   readonly #stalls = new StallWatch(maxMissedIntervals);
   readonly #commits = new LagWatch(maxMissedIntervals);
-  /** The members to or from which a large message has made progress in this interval. */
+  /** The members with a large message transfer, in either direction, that has advanced during this interval. */
   readonly #transferring = new Set<number>();
-  /** As of the last interval, so that the report does not change with each write. */
+  /** The applied index, sampled once per interval so that the report does not change with every write. */
   #appliedIndex = 0;
   #stopTimer: (() => void) | undefined;
 
@@ -96,7 +96,8 @@ export class ClusterHealth {
   }
 
   /**
-   * Call this while a large message to or from a member makes progress. Reports and entries wait behind that message.
+   * Records progress on a large message to or from a member. Reports and log entries are queued behind that message, so
+   * their absence is not a fault.
    */
   onTransfer(id: number): void {
     this.#transferring.add(id);

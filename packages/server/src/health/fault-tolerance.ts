@@ -3,28 +3,30 @@ import type { ConfState } from '@dcache/raft';
 export interface VoterFacts {
   readonly leader: number;
   readonly confState: Pick<ConfState, 'voters' | 'votersOutgoing'>;
-  /** Whether a voter runs, and stores new entries. */
+  /** Whether the voter is running and storing new entries. */
   readonly canCommit: (id: number) => boolean;
-  /** Whether two voters receive each other's reports. */
+  /** Whether two voters are receiving each other's health reports. */
   readonly areLinked: (a: number, b: number) => boolean;
-  /** Whether the backup would vote for this voter if it lost its only partner. */
+  /** Whether the backup, as the tiebreaker between two voters, would side with this voter if the other failed. */
   readonly backupVotesFor: (id: number) => boolean;
   /**
-   * Whether the voter would fail over through the backup if it were cut off. After its failure, the others keep their
-   * writer's lease only if one of them reaches the object store.
+   * Whether the voter would start a new cluster from the backup if it were cut off. If such a voter fails, the others
+   * can keep the writer lease, which they need to accept writes, only if one of them can reach the object store.
    */
   readonly mayFailOver: (id: number) => boolean;
   readonly reachesStore: (id: number) => boolean;
 }
 
-/** How many more voters can fail at the same time, in any combination, while the cluster keeps taking writes. */
+/** Returns how many more voters can fail at once, in any combination, without stopping the cluster's writes. */
 export function toleratedFailures(facts: VoterFacts): number {
   const toleratedBy = (voters: readonly number[]): number => {
     const counted = fullyLinked(voters.filter(facts.canCommit), facts);
+    // Two voters tolerate one failure only if the backup would vote for either survivor.
     if (voters.length === 2) return counted.filter(facts.backupVotesFor).length - 1;
     const spare = counted.length - Math.floor(voters.length / 2) - 1;
     return counted.some(facts.mayFailOver) ? Math.min(spare, counted.filter(facts.reachesStore).length - 1) : spare;
   };
+  // During a membership change, both the old and the new voters need a majority.
   const { voters, votersOutgoing } = facts.confState;
   return Math.max(
     0,
@@ -33,8 +35,8 @@ export function toleratedFailures(facts: VoterFacts): number {
 }
 
 /**
- * Drops the voter with the most broken links until all that remain hear each other and the leader. A voter that reaches
- * a majority is not enough, because it cannot be elected if its log is behind.
+ * Returns voters that can all reach each other, by repeatedly dropping the follower with the most broken links. It is
+ * not enough for one voter to reach a majority, because that voter cannot be elected if its log is behind.
  */
 function fullyLinked(voters: readonly number[], facts: VoterFacts): readonly number[] {
   const broken = voters.map((id) =>

@@ -32,14 +32,14 @@ export type MemberProblem =
   | 'backup problem'
   | 'broken link';
 
-/** The leader's judgement of the cluster, which all members show. */
+/** The leader's assessment of the cluster's health. All members report this same result. */
 export interface Assessment {
   readonly toleratedFailures: number;
   /** Whether the leader cannot commit its entries, although it has a majority with free disk space. */
   readonly isCommitStalled: boolean;
   /** Why the cluster cannot accept writes although it has a leader. */
   readonly outage: string | undefined;
-  /** Whether full disks cause the outage. */
+  /** Whether the outage is caused by full disks. */
   readonly isOutOfSpace: boolean;
   readonly warnings: readonly string[];
   /** The most serious problem of each affected member, by Raft ID. */
@@ -50,9 +50,9 @@ export interface HealthReport {
   /** The members from which the sender has a recent report. */
   readonly heard: readonly number[];
   readonly backup: BackupHealth;
-  /** See `NodeHealth`. */
+  /** Whether the sender has a leader but cannot serve reads. See `NodeHealth`. */
   readonly isStuck: boolean;
-  /** Only from a leader, like `appliedIndex`. */
+  /** Only the leader sends `assessment` and `appliedIndex`. */
   readonly assessment: Assessment | undefined;
   readonly appliedIndex: number | undefined;
 }

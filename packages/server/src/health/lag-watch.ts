@@ -1,6 +1,6 @@
 /**
- * Detects a log index that follows a growing target too slowly, or not at all. It counts observations instead of time,
- * so that a pause of this process causes no lag.
+ * Detects a log index that is failing to keep up with a growing target. It counts observations instead of elapsed time,
+ * so that a pause of this process is not mistaken for lag.
  */
 export class LagWatch {
   readonly #limit: number;
@@ -18,7 +18,7 @@ export class LagWatch {
     return this.#isLagging;
   }
 
-  /** Call this at a fixed interval. */
+  /** Records the current index and its target. Call this at a fixed interval. */
   observe(index: number, target: number): void {
     const due = this.#targets.at(this.#isLagging ? -1 : -this.#limit) ?? 0;
     this.#isLagging = index < Math.min(due, target);

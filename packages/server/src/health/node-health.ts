@@ -16,10 +16,10 @@ export class NodeHealth {
   readonly #threshold: number;
   readonly #appliedLag: LagWatch;
   readonly #termLag: LagWatch;
-  /** The number of consecutive observations in which the leader did not hear this node. */
+  /** The number of consecutive observations in which the leader had not heard from this node. */
   #unheard = 0;
 
-  /** A fault counts after `threshold` observations. */
+  /** A fault is reported once it has persisted for `threshold` observations. */
   constructor(status: () => Progress, threshold: number) {
     this.#status = status;
     this.#threshold = threshold;
@@ -37,15 +37,15 @@ export class NodeHealth {
     this.#appliedLag.advance(appliedIndex);
     this.#termLag.advance(appliedTerm);
     if (this.#appliedLag.isLagging) return isDiskFull ? 'its disk is full' : 'it is too far behind the leader';
-    // Reads wait for the first entry of a leader. (Raft §8)
+    // Reads are blocked until the new leader's first entry has been applied. (Raft §8)
     return this.#termLag.isLagging ? 'it has not applied an entry from the new leader yet' : undefined;
   }
 
-  /** Call this at a fixed interval, with the last report of the leader. */
+  /** Samples the node's progress. Call this at a fixed interval with the leader's latest report. */
   observe(report: Pick<HealthReport, 'heard' | 'appliedIndex'> | undefined): void {
     const { id, leader, term, commitIndex, appliedIndex, appliedTerm } = this.#status();
     this.#unheard = report && !report.heard.includes(id) ? this.#unheard + 1 : 0;
-    // A leader of version 0.10.0 does not report its index.
+    // A leader running version 0.10.0 does not report its applied index.
     this.#appliedLag.observe(appliedIndex, leader === id ? 0 : (report?.appliedIndex ?? commitIndex));
     this.#termLag.observe(appliedTerm, leader === undefined ? 0 : term);
   }

@@ -10,7 +10,7 @@ export class StallWatch {
     this.#limit = limit;
   }
 
-  /** Call this at a fixed interval with all indexes by their keys. Each of them should reach `target`. */
+  /** Records the current indexes, each of which is expected to reach `target`. Call this at a fixed interval. */
   observe(indexes: Iterable<readonly [key: number, index: number]>, target: number): void {
     const before = this.#lagging;
     this.#lagging = new Map();

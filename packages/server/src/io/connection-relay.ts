@@ -99,7 +99,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
   }
 }
 
-/** Lets the main thread serve a connection from here on. */
+/** Relays a connection to the main thread, which serves it from now on. */
 export function relay(link: MainLink, socket: Socket, protocol: RelayedProtocol, onProven?: () => void): void {
   const connection = new ConnectionRelay(link, socket, protocol, {
     onRoom: () => socket.resume(),

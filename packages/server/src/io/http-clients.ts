@@ -8,7 +8,7 @@ import type { ThreadContext } from './thread-context.js';
 export interface HttpClientsOptions extends ThreadContext {
   readonly idleMs: number;
   readonly checkHost: ((host: string | undefined) => void) | undefined;
-  /** Lets the main thread serve the connection from now on. */
+  /** Hands the connection over to the main thread permanently. */
   readonly handOver: (socket: Socket) => void;
 }
 

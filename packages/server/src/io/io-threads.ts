@@ -29,8 +29,8 @@ export interface IoThreadsOptions
 }
 
 /**
- * The I/O threads of a node, with their counters. Each binds the port itself, and the system divides the connections
- * between them.
+ * Manages a node's I/O threads and their counters. Each thread binds the port itself, and the kernel distributes
+ * incoming connections among them.
  */
 export class IoThreads implements ClientPort {
   readonly #options: IoThreadsOptions;
@@ -38,13 +38,13 @@ export class IoThreads implements ClientPort {
   readonly #state: SharedState;
   /** The running threads, keyed by slot. */
   readonly #threads: Map<number, ThreadHandle> = new Map();
-  /** Serves the connections of other nodes that have arrived on the gossip port. */
+  /** Serves peer connections that arrive on the gossip port. */
   readonly #peers: Mux;
-  /** The last report of each thread that runs. */
+  /** The latest report from each running thread. */
   readonly #reports = new Map<number, ThreadReport>();
-  /** The sum of the counts of threads that have ended. */
+  /** The accumulated counters of threads that have exited. */
   #pastCounts: MuxStats = sumOfPorts([]);
-  /** Empty while the port is closed. */
+  /** The addresses that the threads are listening on. Empty while the port is closed. */
   readonly #addresses: [host: string, port: number][] = [];
   readonly #gate: ReadGate;
   #stopPublishing: (() => void) | undefined;
@@ -145,7 +145,7 @@ export class IoThreads implements ClientPort {
     for (const thread of this.#threads.values()) thread.send([signal]);
   }
 
-  /** Ends a thread and all of its connections. */
+  /** Terminates a thread and closes all of its connections. */
   #stopThread(slot: number): void {
     void this.#threads.get(slot)?.end();
     this.#threads.delete(slot);
@@ -201,7 +201,7 @@ export class IoThreads implements ClientPort {
 
   #onReport(slot: number, report: ThreadReport): void {
     const { metrics, resp, group } = this.#options;
-    // A report can arrive after its thread was ended.
+    // A report can arrive after its thread has been terminated.
     if (this.#threads.has(slot)) this.#reports.set(slot, report);
     metrics.add(report.requests);
     for (const slow of report.slow) metrics.slow.add(slow);

@@ -24,11 +24,11 @@ import { decodeOutcomes, writeNumbered } from './write-codec.js';
 
 /** The I/O thread's end of a connection or call that the main thread serves. */
 export interface RelayTarget extends RelayEnd {
-  /** A call has ended. */
+  /** Called when a gRPC call has ended. `status` is undefined if it succeeded. */
   finished?(status: CallStatus | undefined): void;
-  /** A peer has proved its identity. */
+  /** Called when the peer has authenticated. */
   proven?(): void;
-  /** The main thread has answered `receivedBytes`, and nothing is pending. */
+  /** Called when the main thread has replied to all commands in the first `receivedBytes` and is idle. */
   plain?(receivedBytes: number, state: PlainState): void;
 }
 
@@ -53,7 +53,7 @@ export class MainLink {
   readonly #targets = new Map<number, RelayTarget>();
   /** Pending writes, reads and barriers, keyed by request number. */
   readonly #waiting = new Map<number, Waiting>();
-  /** The writes of this turn. */
+  /** The encoded writes of the current event loop turn. */
   #writer: ByteWriter | undefined;
   /** The barrier shared by this turn's reads, its request number, and the number of those reads. */
   #barrier: Promise<void> | undefined;
@@ -75,7 +75,7 @@ export class MainLink {
     this.#outbox.add(message);
   }
 
-  /** Gives the main thread a connection or a call. Returns its number. */
+  /** Starts relaying a connection or call to the main thread, and returns its ID. */
   open(start: RelayedClient | CallStart, target: RelayTarget): number {
     const id = ++this.#lastNumber;
     this.#targets.set(id, target);
@@ -105,7 +105,7 @@ export class MainLink {
     return this.#awaitResponse(number);
   }
 
-  /** Resolves when the store has all that was written before this turn. All reads of a turn wait together. */
+  /** Resolves once the store reflects all writes completed before this turn. A turn's reads share one barrier. */
   barrier(): Promise<void> {
     this.#barrierReads++;
     if (this.#barrier) return this.#barrier;
@@ -116,7 +116,7 @@ export class MainLink {
     return this.#barrier;
   }
 
-  /** Reads keys on the main thread. Rejects with a `ValuesTooLargeError` if the values have more than `maxBytes`. */
+  /** Reads keys on the main thread. Rejects with a `ValuesTooLargeError` if the values exceed `maxBytes` in total. */
   read(
     keys: readonly Uint8Array[],
     level: ReadLevel | undefined,

@@ -9,24 +9,23 @@ import type { PeerCertificate } from '../security/tls.js';
 import type { ResolvedOptions } from '../settings/options.js';
 
 /*
- * The messages between the main thread and an I/O thread. Each side batches its messages per event loop turn. Both
- * sides identify a relayed connection by its number.
+ * The messages between the main thread and an I/O thread. Each side batches its messages per event loop turn.
+ *
+ * A connection or gRPC call is relayed if an I/O thread owns its socket but the main thread serves it. Both sides
+ * identify it by `id`. A `requestId` matches a read or barrier request with its response.
  */
 
-/**
- * The protocol by which the main thread serves the connection. `long` is for a first line that is too long for a
- * request.
- */
+/** The protocol of a relayed connection. `long` means that its first line exceeds the limit for a request line. */
 export type RelayedProtocol = 'peer' | 'grpc' | 'http' | 'resp' | 'long';
 
 /** One end of a connection, or of a call, that an I/O thread has accepted and the main thread serves. */
 export interface RelayEnd {
   receive(bytes: Uint8Array): void;
-  /** The other side, or the client, has accepted bytes. */
+  /** Called when the other side has consumed this many bytes, which frees space in the flow control window. */
   accepted(bytes: number): void;
-  /** Nothing more will be received. */
+  /** Called when the other side has finished sending. */
   receiveEnd(): void;
-  /** The other side has closed, or its thread has exited. */
+  /** Called when the other side has closed the connection, or its thread has exited. */
   receiveClose(): void;
 }
 
@@ -50,7 +49,7 @@ export interface RelayedClient {
   readonly protocol: RelayedProtocol;
   readonly address: string | undefined;
   readonly port: number | undefined;
-  /** Undefined without TLS, or if peers do not authenticate with certificates. */
+  /** Undefined if TLS is disabled, or if peers do not authenticate with certificates. */
   readonly certificate: PeerCertificate | undefined;
 }
 
@@ -60,9 +59,9 @@ export interface CallStart {
   /** Alternating names and values. */
   readonly headers: readonly string[];
   readonly peer: string;
-  /** The number of the client's connection in its thread. */
+  /** Identifies the client's connection within its I/O thread. */
   readonly connection: number;
-  /** `Infinity` without a deadline. */
+  /** `Infinity` if the call has no deadline. */
   readonly timeoutMs: number;
 }
 
@@ -73,7 +72,7 @@ export interface CallStatus {
   readonly trailers: Readonly<Record<string, string | Uint8Array>>;
 }
 
-/** What an I/O thread has counted since its last report. */
+/** The statistics that an I/O thread has collected since its last report. */
 export interface ThreadReport {
   readonly requests: RequestCounts;
   readonly slow: readonly SlowRequest[];
@@ -83,9 +82,9 @@ export interface ThreadReport {
   /** The result of `SharedReader.takeReads`. */
   readonly reads: Uint32Array | undefined;
 
-  /** Since the start of the thread. */
+  /** The listener's counters. Unlike the fields above, these are totals since the thread started. */
   readonly port: MuxStats;
-  /** Redis connections, and the HTTP and gRPC connections that the thread serves itself. */
+  /** The number of open Redis connections, plus the HTTP and gRPC connections that the thread serves itself. */
   readonly connections: number;
 }
 
@@ -100,13 +99,13 @@ export type ToMain =
   | ToRelayEnd
   | readonly [type: 'open', id: number, client: RelayedClient]
   | readonly [type: 'call', id: number, call: CallStart]
-  /** A write of the I/O thread has failed, and the rest of its pipeline follows. */
+  /** A write submitted by the I/O thread has failed. The rest of the client's pipeline is relayed next. */
   | readonly [type: 'failed', id: number]
-  /** See `write-codec.ts`. */
+  /** Submits a batch of writes, encoded by `write-codec.ts`. */
   | readonly [type: 'writes', bytes: Uint8Array]
-  /** See `RaftNode.renewLease`. */
+  /** Requests a renewal of the read lease. See `RaftNode.renewLease`. */
   | readonly [type: 'renew']
-  /** `reads` is the number of reads that wait for the barrier. */
+  /** Requests a read barrier. `reads` is the number of reads waiting for it. */
   | readonly [type: 'barrier', number: number, reads: number]
   | readonly [
       type: 'read',
@@ -114,32 +113,35 @@ export type ToMain =
       keys: readonly Uint8Array[],
       level: ReadLevel | undefined,
       timeoutMs: number,
-      /** Larger values are not sent: the thread has to reserve memory for them first. */
+      /** Values that exceed this total size are not sent, because the I/O thread must reserve memory first. */
       maxBytes: number,
     ]
   /** `wasRequested` is false for a periodic report. */
   | readonly [type: 'report', report: ThreadReport, wasRequested: boolean]
   | readonly [type: 'log', level: 'debug' | 'info' | 'warn' | 'error', fields: object, message: string]
-  /** The answer to `listen`. */
+  /** The response to `listen`. `fault` is the error message if binding failed. */
   | readonly [type: 'listening', fault: string | undefined];
 
 export type ToThread =
   | ToRelayEnd
-  /** A call has ended. Undefined for the status OK. */
+  /** A gRPC call has ended. `status` is undefined if it succeeded. */
   | readonly [type: 'finished', id: number, status: CallStatus | undefined]
-  /** A peer has proved its identity. */
+  /** The peer on this connection has authenticated. */
   | readonly [type: 'proven', id: number]
-  /** The main thread has replied to everything in the client's first `receivedBytes`. */
+  /**
+   * The main thread has replied to all commands in the first `receivedBytes` of a RESP connection, and the connection
+   * has no special state. The I/O thread may resume serving it.
+   */
   | readonly [type: 'plain', id: number, receivedBytes: number, state: PlainState]
-  /** See `write-codec.ts`. */
+  /** The results of `writes`, encoded by `write-codec.ts`. */
   | readonly [type: 'outcomes', bytes: Uint8Array]
-  /** The response to `barrier`. */
+  /** The response to `barrier`. If `hasPassed` is false, the reads must run on the main thread. */
   | readonly [type: 'passed', number: number, hasPassed: boolean]
   /** A `read` has succeeded. */
   | readonly [type: 'found', number: number, found: readonly (Found | undefined)[]]
   /** A `read` has failed. */
   | readonly [type: 'unread', number: number, code: ErrorCode, message: string]
-  /** The values have more than `maxBytes`. */
+  /** A `read` was not completed because its values total `bytes`, which exceeds `maxBytes`. */
   | readonly [type: 'large', number: number, bytes: number]
   | readonly [type: 'listen', host: string, port: number]
   | readonly [type: ControlSignal];
@@ -150,22 +152,21 @@ export type ControlSignal = 'reload' | 'report' | 'stop listening' | 'leave' | '
 /** The messages that concern the whole thread. */
 export type Control = 'listen' | ControlSignal;
 
-/** What an I/O thread is started with. */
+/** The startup data of an I/O thread. */
 export interface ThreadStart {
   readonly settings: ResolvedOptions;
   /** The slot of the thread's counters in `state`. */
   readonly slot: number;
   readonly state: SharedArrayBuffer;
-  /**
-   * The memory of the `LeaseTable`, and the time of `sharedMs` at which the monotonic clock of the main thread was 0.
-   */
+  /** The shared memory behind the `LeaseTable`. */
   readonly lease: SharedArrayBuffer;
+  /** The value of `sharedMs()` at which the main thread's monotonic clock read 0. */
   readonly originMs: number;
-  /** The memory of `KeyFrequencies`. */
+  /** The shared memory behind `KeyFrequencies`. */
   readonly frequencies: SharedArrayBuffer;
   readonly store: SharingStart;
   readonly storePort: MessagePort;
   readonly maxConnections: number;
-  /** The main thread logs or traces each request, and so serves all connections. */
+  /** Whether to relay all connections, which is necessary if the main thread logs or traces every request. */
   readonly relaysAll: boolean;
 }

@@ -16,7 +16,7 @@ export class Outbox<Message> {
     this.schedule();
   }
 
-  /** Calls `beforeFlush` at the end of this turn. */
+  /** Schedules a flush for the end of this event loop turn, even if no message has been queued yet. */
   schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;

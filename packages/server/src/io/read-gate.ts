@@ -2,7 +2,7 @@ import type { Clock } from '@dcache/base';
 import { BatchSizeEstimate } from '@dcache/base';
 import type { Requests } from '../group/requests.js';
 
-/** Longest time for which reads wait for others, in milliseconds. */
+/** The maximum time that a read waits for its batch to fill, in milliseconds. */
 const maxWaitMs = 1;
 
 /**

@@ -3,7 +3,7 @@ import { type GrpcServer, type RelayedCall, Status, type StatusError } from '@dc
 import type { CallStart, CallStatus, RelayEnd, ToThread } from './messages.js';
 import { compact } from './outbox.js';
 
-/** Bytes of responses that the I/O thread may hold before the handler has to wait. */
+/** Flow control window: how many response bytes the I/O thread may buffer before the handler must wait. */
 const windowBytes = 65_536;
 
 /** The main thread's end of a gRPC call that an I/O thread has received and does not run itself. */

@@ -4,7 +4,10 @@ import type { PeerCertificate } from '../security/tls.js';
 import type { RelayEnd, RelayedClient, ToThread } from './messages.js';
 import { compact } from './outbox.js';
 
-/** How many response bytes the I/O thread may hold before writes block. Less than a client's free unread allowance. */
+/**
+ * How many response bytes the I/O thread may buffer before writes block. This is less than the amount that any client
+ * is allowed to leave unread.
+ */
 const windowBytes = 16_384;
 /** Client input is acknowledged in batches of this size, which must be smaller than the I/O thread's window. */
 const ackBytes = 32_768;
@@ -73,7 +76,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     written?.();
   }
 
-  /** As `Socket.setTimeout`: emits `timeout` if nothing happens for this time. 0 disables it. */
+  /** Like `Socket.setTimeout`: emits `timeout` after this period of inactivity. 0 disables the timeout. */
   setTimeout(timeoutMs: number, onTimeout?: () => void): this {
     this.#timeoutMs = timeoutMs;
     if (onTimeout) {
@@ -85,7 +88,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     return this;
   }
 
-  /** As `Socket.destroySoon`. */
+  /** Like `Socket.destroySoon`: closes the connection once all data has been written. */
   destroySoon(): void {
     if (this.writable) this.end();
     if (this.writableFinished) this.destroy();

@@ -1,7 +1,7 @@
 import type { SharedCount } from '@dcache/mux';
 import { SharedNumbers } from '../lease/shared-numbers.js';
 
-/** Milliseconds on a clock that all threads of the process have in common. */
+/** Returns the time in milliseconds on a monotonic clock shared by all threads of the process. */
 export function sharedMs(): number {
   const [seconds, nanoseconds] = process.hrtime();
   return seconds * 1_000 + nanoseconds / 1_000_000;
@@ -21,7 +21,7 @@ const slowFloorIndex = 3;
 export const Count = { open: 0, clients: 1 } as const;
 export type Count = (typeof Count)[keyof typeof Count];
 
-/** Numbers that the main thread and the I/O threads share, so that reading them costs no message. */
+/** State that the main thread and the I/O threads keep in shared memory, so that they can read it without messaging. */
 export class SharedState {
   readonly buffer: SharedArrayBuffer;
   readonly #words: Int32Array;
@@ -46,7 +46,7 @@ export class SharedState {
     Atomics.store(this.#words, Flag.hasData, Number(hasData));
   }
 
-  /** Whether CLIENT PAUSE holds commands. Then the main thread runs all of them. */
+  /** Whether `CLIENT PAUSE` is holding commands. While it is, all commands must go through the main thread. */
   get holdsCommands(): boolean {
     return Atomics.load(this.#words, Flag.holdsCommands) === 1;
   }
@@ -64,7 +64,7 @@ export class SharedState {
     this.#numbers.store(logOffsetIndex, nowMs - sharedMs());
   }
 
-  /** `SlowLog.floorMs` of the main thread. */
+  /** The main thread's `SlowLog.floorMs`. */
   get slowFloorMs(): number {
     return this.#numbers.load(slowFloorIndex);
   }
@@ -73,12 +73,12 @@ export class SharedState {
     this.#numbers.store(slowFloorIndex, floorMs);
   }
 
-  /** The connections of all threads. */
+  /** Returns the connection count across all threads. */
   total(count: Count): number {
     return this.countOf(0, count).total;
   }
 
-  /** The connections of one thread. */
+  /** Returns the connection count of the thread in `slot`. */
   at(slot: number, count: Count): number {
     return Atomics.load(this.#words, (headBytes + slot * cellBytes) / 4 + count);
   }
@@ -96,7 +96,7 @@ export class SharedState {
     };
   }
 
-  /** What a port needs to count its connections at `slot`. */
+  /** Returns the connection counters for the listener that owns `slot`. */
   countsOf(slot: number): { readonly all: SharedCount; readonly clients: SharedCount } {
     return { all: this.countOf(slot, Count.open), clients: this.countOf(slot, Count.clients) };
   }

@@ -26,7 +26,7 @@ export interface ThreadCacheOptions {
   readonly state: SharedState;
   readonly lease: LeaseView;
   readonly readConsistency: ReadLevel;
-  /** Called for each key that is read here. */
+  /** Called for each key that this thread reads directly. */
   readonly observeRead: (isHit: boolean) => void;
   readonly clock: Clock;
 }
@@ -86,7 +86,7 @@ export class ThreadCache implements CommandHandler {
     return this.#options.reader;
   }
 
-  /** Reads keys in one state of the store. Returns undefined if the main thread has to do it. */
+  /** Reads keys from one consistent state of the store. Returns undefined if the main thread must do the read. */
   readStore<Result>(view: FindView, read: (find: Find) => Result): { readonly result: Result } | undefined {
     const { reader, observeRead } = this.#options;
     const hits: boolean[] = [];
@@ -135,12 +135,12 @@ export class ThreadCache implements CommandHandler {
     return deadlineMs === Number.POSITIVE_INFINITY ? deadlineMs : deadlineMs - this.#options.clock.monotonicMs();
   }
 
-  /** Resolves when the store can be read here. Undefined if the main thread has to read. */
+  /** Waits until this thread may read the store. Resolves to undefined if the main thread must do the read. */
   async #awaitView(level: ReadLevel | undefined): Promise<FindView | undefined> {
     try {
       return await this.views(level);
     } catch {
-      // The main thread reports why, or waits for a leader.
+      // Fall back to the main thread, which either reports the error or waits for a leader.
       return undefined;
     }
   }

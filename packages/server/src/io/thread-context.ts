@@ -5,7 +5,7 @@ import type { MainLink } from './main-link.js';
 import type { SharedState } from './shared-state.js';
 import type { ThreadCache } from './thread-cache.js';
 
-/** What the protocols share in an I/O thread. */
+/** The components shared by the protocol servers of an I/O thread. */
 export interface ThreadContext extends Pick<NodeContext, 'limits' | 'metrics' | 'clock' | 'logger'> {
   readonly link: MainLink;
   readonly cache: ThreadCache;

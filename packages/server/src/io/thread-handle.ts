@@ -30,12 +30,12 @@ export interface ThreadHandleOptions {
   readonly requests: Pick<Requests, 'submit' | 'readMany'>;
   readonly gate: ReadGate;
   readonly renewLease: () => void;
-  /** Serves a connection in this thread. */
+  /** Serves a relayed connection on the main thread. */
   readonly accept: (client: RelayedClient, socket: RelayedSocket, onProven: () => void) => void;
   /** Undefined if gRPC is disabled. */
   readonly runCall: GrpcServer['run'] | undefined;
   readonly onReport: (report: ThreadReport) => void;
-  /** Called once if the thread has ended and `end` was not called. */
+  /** Called once if the thread exits without `end` having been called. */
   readonly onFailure: (error: Error) => void;
   readonly guard: InputGuard;
   readonly clock: Clock;
@@ -48,17 +48,17 @@ export class ThreadHandle {
   readonly #worker: Worker;
   readonly #storePort: MessagePort;
   readonly #outbox: Outbox<ToThread>;
-  /** Connections and calls that this thread serves. */
+  /** The relayed connections and calls that the main thread is serving, by ID. */
   readonly #targets = new Map<number, RelayEnd>();
-  /** For the calls of each client, an object that identifies it. */
+  /** One object per gRPC connection, which identifies the connection to its calls and counts them. */
   readonly #connections = new Map<number, { calls: number }>();
-  /** RESP connections with changes in this turn. They may be idle now. */
+  /** RESP connections that were active during this event loop turn and may now be idle. */
   readonly #changed = new Set<RelayedSocket>();
   #outcomes: [number: number, outcome: Outcome][] = [];
   #listenCallbacks: ((fault: string | undefined) => void)[] = [];
   #reportCallbacks: (() => void)[] = [];
   #hasEnded = false;
-  /** The highest revision of the writes that the thread has sent itself. */
+  /** The highest revision among the writes that the I/O thread has submitted directly. */
   #revision = 0;
 
   constructor(options: ThreadHandleOptions) {
@@ -132,7 +132,7 @@ export class ThreadHandle {
     );
   }
 
-  /** Resolves when all that the thread has counted so far has been reported. */
+  /** Requests a report of the thread's counters, and resolves once it has arrived. */
   report(): Promise<void> {
     this.send(['report']);
     return new Promise((resolve) => this.#reportCallbacks.push(resolve));
@@ -142,7 +142,7 @@ export class ThreadHandle {
     if (!this.#hasEnded) this.#outbox.add(message);
   }
 
-  /** Ends the thread and all of its connections. */
+  /** Terminates the thread and closes all of its connections. */
   async end(): Promise<void> {
     if (this.#hasEnded) return;
     this.#release();

@@ -34,12 +34,12 @@ import { ThreadCache } from './thread-cache.js';
 import type { ThreadContext } from './thread-context.js';
 import { ThreadSlowLog } from './thread-slow-log.js';
 
-/** Interval of reports, in milliseconds. */
+/** The interval between statistics reports to the main thread, in milliseconds. */
 const reportMs = 250;
 /** Interval at which incomplete commands are forwarded to the main thread. */
 const forwardIncompleteMs = 1_000;
 
-/** One I/O thread: it serves connections of clients, or relays them to the main thread. */
+/** The server inside an I/O thread. It either serves a client connection itself or relays it to the main thread. */
 export class ThreadServer {
   readonly #link: MainLink;
   readonly #reader: SharedReader;
@@ -137,7 +137,7 @@ export class ThreadServer {
         try {
           security.reload(Date.now());
         } catch {
-          // All threads keep the old contents, and the main thread reports why.
+          // Keep the old certificates and tokens. The main thread hits the same error and reports it.
         }
       },
       report: () => this.#report(true),

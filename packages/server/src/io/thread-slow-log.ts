@@ -24,7 +24,7 @@ export class ThreadSlowLog extends SlowLog {
       this.#pending.push({ protocol, verb, ms, key: printableKey(key), atMs: this.#clock.wallMs(), error });
   }
 
-  /** Returns the requests since the last call. */
+  /** Removes and returns the slow requests collected since the last call. */
   take(): readonly SlowRequest[] {
     const requests = this.#pending;
     this.#pending = [];

@@ -14,7 +14,7 @@ import { type Outcome, readOutcome, writeOutcome } from '../peers/forward-codec.
 /** A write that an I/O thread has received. */
 export interface NumberedWrite {
   readonly number: number;
-  /** `Infinity` if the client has not said how long it waits. */
+  /** `Infinity` if the client has not specified a timeout. */
   readonly timeoutMs: number;
   readonly command: Command;
 }

@@ -21,7 +21,7 @@ export interface Announcement {
   readonly voterLimit: number | undefined;
   /** This node's options for the stored settings, in the order of `settingNames`. An unset option is empty. */
   readonly options: readonly string[] | undefined;
-  /** The default memory limit that fits a small host. */
+  /** The node's default memory limit, if a small host or volume has reduced it. */
   readonly defaultMib: number | undefined;
   /** How much data fits on the node's volume, if that volume is small. */
   readonly diskMib: number | undefined;
@@ -38,7 +38,7 @@ export interface Announcement {
   readonly usesDiscovery: boolean;
   /** Whether the node has a backup, which can break a tie between two voters. */
   readonly hasWitness: boolean;
-  /** The `BackupKeys.labels` of a node that has a key. */
+  /** The labels of the node's backup encryption keys, if it has any. See `BackupKeys.labels`. */
   readonly backupKeys: readonly string[] | undefined;
   readonly zone: string | undefined;
   readonly acceptsPeersOnGossipPort: boolean;
@@ -46,7 +46,7 @@ export interface Announcement {
   readonly cluster: string | undefined;
   /** The value of `--bootstrap-expect`, until the node has a cluster (see `bootstrap-vote.ts`). */
   readonly expect: number | undefined;
-  /** The ID of this node's request to be the node that bootstraps. */
+  /** The ID of this node's candidacy in the bootstrap vote. */
   readonly claim: string | undefined;
   /** The ID of another node's claim that this node votes for. */
   readonly votedFor: string | undefined;
@@ -65,9 +65,9 @@ export interface Announcement {
   readonly isLeader: boolean | undefined;
   /** Set while `--stop-wait` delays the shutdown. */
   readonly isStopping: boolean;
-  /** The value of `--max-bytes` on a node with `--apply-max-bytes`. */
+  /** The value of `--max-bytes`, if the node was started with `--apply-max-bytes`. */
   readonly forcedMaxBytes: number | undefined;
-  /** Whether the node accepts only nodes with a token of the cluster. */
+  /** Whether the node requires peers to authenticate with one of the cluster's tokens. */
   readonly requiresProofs: boolean;
 }
 
@@ -186,8 +186,8 @@ export function encodeTags(announcement: Partial<Announcement>): Record<string, 
 const optionalFields = ['backupKeys', 'options', 'defaultMib', 'forcedMaxBytes', 'zone'] as const;
 
 /**
- * Encodes the tags within Serf's size limit. A failure adds essential tags, so less important tags are dropped to make
- * room. `omitted` lists the dropped tags that deserve a warning.
+ * Encodes the tags within Serf's size limit. Essential tags are added during an outage, so less important tags may have
+ * to be dropped to make room. `omitted` lists the dropped tags that deserve a warning.
  */
 export function encodeTagsWithinLimit(announcement: Partial<Announcement>): {
   fitted: Record<string, string>;

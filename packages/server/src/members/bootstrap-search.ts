@@ -71,7 +71,7 @@ export async function shouldBootstrap(node: BootstrapCandidate): Promise<boolean
     if (node.isStopping() || (await node.hasCluster())) return false;
     const other = preferredBootstrapper(node);
     if (other === undefined) {
-      // In the same event loop turn as the check, so that every node that joins later sees the announcement.
+      // Announce in the same event loop turn as the check, so that every node that joins later sees the announcement.
       node.announce('bootstrapping');
       return true;
     }

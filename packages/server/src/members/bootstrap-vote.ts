@@ -77,7 +77,7 @@ export class BootstrapVote {
     const expect = Math.max(this.#expect, ...participants.map((member) => announcementOf(member).expect ?? 0));
     if (participants.length + 1 < expect)
       return `discovered ${participants.length + 1} of the ${expect} nodes required by ${settingName('bootstrap-expect')}`;
-    // Of two groups that cannot reach each other, only one can have the majority.
+    // Require a majority, so that two groups that cannot reach each other do not both bootstrap.
     if (2 * discovered <= listed)
       return `${settingName('join')} resolves to ${listed} nodes, but only ${discovered} were discovered, which is not a majority`;
     return undefined;

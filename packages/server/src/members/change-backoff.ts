@@ -1,7 +1,7 @@
 import type { RaftStatus } from '@dcache/raft';
 import { intervalMs } from './member-health.js';
 
-/** The state of the log. When it changes, the reason for a failed change may be gone. */
+/** The log's progress. Once the log advances, whatever blocked a membership change may have cleared. */
 type LogPosition = Pick<RaftStatus, 'term' | 'appliedIndex'>;
 
 /** Backoff bounds, in intervals of the membership loop. The maximum is five seconds. */
@@ -9,8 +9,8 @@ const firstPause = 1;
 const longestPause = 5_000 / intervalMs;
 
 /**
- * Decides when a membership change is tried again, after an earlier change has blocked it or its result is unknown. The
- * pause doubles while the log does not change. It ends when an entry is applied or a new term begins.
+ * Decides when to retry a membership change that was blocked by an earlier change or whose result is unknown. The pause
+ * doubles as long as the log makes no progress, and ends when an entry is applied or a new term begins.
  */
 export class ChangeBackoff {
   /** The length of the current pause, and how much of it is left, in intervals. */

@@ -2,32 +2,32 @@ import { announcementOf, type PoolMember } from './announcement.js';
 import { findOlderCluster } from './seniority.js';
 
 /*
- * The rule for which cluster serves. With a backup, its chain of records decides. Without one, age does.
+ * Decides which cluster serves clients. If there is a backup, its records decide. Otherwise, the older cluster wins.
  * docs/design/failover.md explains the design.
  *
- *   writer        the cluster of the last record. Only the conditional creation of the next record changes it
+ *   writer        the cluster that wrote the last record. It changes only by a conditional write of the next record
  *   release       a record by which the writer states that it has uploaded everything and accepts no more writes
- *   request       a new process asks the writer for a release
+ *   request       a new process's request that the writer release the backup
  *   standby       a node outside the writer's cluster. It serves no client, and announces no cluster
- *   probe         a node asks the writer for heartbeats, through the object store
+ *   probe         a request for heartbeats, which a node sends to the writer through the object store
  *   unresponsive  the writer has answered a probe with neither a heartbeat nor a record for the failover timeout
  */
 
 export interface ClusterView {
   /** This node's cluster ID. Undefined until it has bootstrapped or joined a cluster. */
   readonly cluster: string | undefined;
-  /** The live members of the gossip pool, without this node. */
+  /** The live members of the gossip pool, excluding this node. */
   readonly others: readonly PoolMember[];
   readonly isStandalone: boolean;
   /** Whether the node stops when it discovers an older cluster, because it has no operator to resolve the conflict. */
   readonly yields: boolean;
-  /** Undefined without a backup. */
+  /** Undefined if no backup is configured. */
   readonly backup: BackupView | undefined;
 }
 
 /** The backup's state as input to `decideAction`. `backup/policy/failover-policy.ts` derives it from observations. */
 export interface BackupView {
-  /** `reading` lasts until the object store has responded or failed once. `claiming` restores the backup. */
+  /** The node is `reading` until its first object store request ends, and `claiming` while it restores the backup. */
   readonly state: 'reading' | 'claiming' | 'active' | 'standby';
   /** The backup's last record. Undefined if the backup is empty or has not been read yet. */
   readonly last: LastRecord | undefined;
@@ -39,11 +39,11 @@ export interface BackupView {
   readonly isUnresponsive: boolean;
   /** Whether this process uses discovery and has not served clients yet. */
   readonly isDiscovering: boolean;
-  /** Whether such a process has given up joining a writer whose network is not known to work. */
+  /** Whether a new process has given up joining the writer, and no network between instances is known to exist. */
   readonly isUnreachable: boolean;
-  /** Whether the cluster of this node has ever been the writer. */
+  /** Whether this node's cluster has ever been the writer. */
   readonly hasWritten: boolean;
-  /** Whether the last record has the ID of this cluster, but a diverged timeline: a disk was copied or truncated. */
+  /** Whether the last record is from a diverged timeline of this cluster, because a log was copied or truncated. */
   readonly hasDiverged: boolean;
   /** Whether this cluster's leader may use another backup location, in which case its silence here proves nothing. */
   readonly isSeparate?: boolean;
@@ -61,23 +61,23 @@ export interface LastRecord {
 }
 
 export type ClusterAction =
-  /** Becomes an empty member of that cluster. */
+  /** Join `cluster` as a new member without data. */
   | { readonly kind: 'join'; readonly cluster: string }
-  /** Stops, because that cluster is older. */
+  /** Stop, because `cluster` is older and takes precedence. */
   | { readonly kind: 'superseded'; readonly cluster: string }
-  /** Keeps starting, taking part in the bootstrap vote, electing a leader or serving. */
+  /** Carry on with the current activity: starting, voting on a bootstrap, electing a leader or serving. */
   | { readonly kind: 'continue' }
-  /** The backup belongs to an unrelated cluster. The node does not start, or reports an error if it runs. */
+  /** Refuse to start, or report an error if already running, because the backup belongs to an unrelated cluster. */
   | { readonly kind: 'refuse' }
-  /** Rejects further writes, uploads the remaining ones and releases the backup. */
+  /** Reject further writes, upload the remaining writes, and release the backup. */
   | { readonly kind: 'hand-over' }
-  /** Asks the writer for a release, and bootstraps a new cluster from the backup. */
+  /** Ask the writer for a release, and bootstrap a new cluster from the backup. */
   | { readonly kind: 'request-handover' }
   | { readonly kind: 'enter-standby' }
   | { readonly kind: 'probe' }
-  /** Abandons its cluster and enters standby. It uploads the tail of its log before it is promoted. */
+  /** Abandon the cluster and enter standby. The tail of the log is uploaded before the node is promoted. */
   | { readonly kind: 'fail-over' }
-  /** Bootstraps a new cluster from the backup, unless another record is added first. */
+  /** Bootstrap a new cluster from the backup, unless another node adds a record first. */
   | { readonly kind: 'promote' };
 
 export function decideAction(view: ClusterView): ClusterAction {
@@ -86,7 +86,7 @@ export function decideAction(view: ClusterView): ClusterAction {
   if (backup?.state === 'reading' || backup?.state === 'claiming') return { kind: 'continue' };
   if (backup?.state === 'standby') return standbyAction(view, backup);
   if (cluster === undefined) return newNodeAction(view, backup?.last);
-  // Age must not count here: the older cluster hands the backup over to the younger one, so both would stop serving.
+  // Ignore age if there is a backup. The older cluster hands over to the younger, so both would stop serving.
   if (backup) return memberAction(cluster, backup);
   const olderCluster = view.yields ? findOlderCluster(cluster, view.others) : undefined;
   return olderCluster === undefined ? { kind: 'continue' } : { kind: 'superseded', cluster: olderCluster };
@@ -105,9 +105,10 @@ function newNodeAction({ others }: ClusterView, last: LastRecord | undefined): C
   return clusters.size === 1 ? { kind: 'join', cluster: [...clusters][0]! } : { kind: 'continue' };
 }
 
+/** Decides whether a standby takes over the backup, joins the writer, or keeps probing it. */
 function standbyAction({ others, isStandalone }: ClusterView, backup: BackupView): ClusterAction {
   const { last } = backup;
-  // Of several instances that find an empty backup, the conditional write lets one bootstrap.
+  // If several instances find an empty backup, the conditional write ensures that only one bootstraps.
   if (backup.isDiscovering && !last) return { kind: 'promote' };
   if (backup.hasNewerFormat) return { kind: 'probe' };
   if (backup.isUnresponsive || isVacant(backup)) return { kind: 'promote' };
@@ -121,6 +122,7 @@ function standbyAction({ others, isStandalone }: ClusterView, backup: BackupView
   return { kind: 'probe' };
 }
 
+/** Decides whether a cluster member keeps running, gives way to another writer, or fails over. */
 function memberAction(cluster: string, backup: BackupView): ClusterAction {
   const { last } = backup;
   if (last && last.cluster !== cluster) return { kind: backup.hasWritten ? 'enter-standby' : 'refuse' };

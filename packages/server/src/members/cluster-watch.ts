@@ -17,9 +17,9 @@ export interface ClusterWatchOptions {
   readonly isStandalone: boolean;
   /** Whether this node has acknowledged a client write, and so has data to lose. */
   readonly hasClientWrites: () => boolean;
-  /** Whether this node stops when its cluster meets an older one: see `seniority.ts`. */
+  /** Whether this node stops if it discovers an older cluster. See `seniority.ts`. */
   readonly yields?: boolean;
-  /** Returns undefined without a backup. */
+  /** Returns the state of the backup, or undefined if none is configured. */
   readonly backup?: (() => BackupView | undefined) | undefined;
   readonly adopt: (cluster: string) => Promise<void>;
   readonly onFatal: (error: Error) => void;
@@ -31,7 +31,7 @@ export interface ClusterWatchOptions {
 const foreignPoolTimeoutMs = 3_000;
 /** A member that gossip wrongly reports as failed refutes the report within this time. */
 const refutationMs = 3_000;
-/** A leader that was paused finds its successor in the backup within this time, in milliseconds. */
+/** How long a leader that was paused may need to learn from the backup that it has been replaced. */
 const successorMs = 10_000;
 /** Interval at which a persistent problem in the gossip pool is logged again. */
 export const logAgainMs = 300_000;
@@ -62,7 +62,7 @@ export class ClusterWatch {
    */
   #choice: { readonly cluster: string | undefined; readonly sinceMs: number } | undefined;
   #aloneSinceMs: number | undefined;
-  /** The other cluster that a leader with a backup sees, and since when. */
+  /** A rival cluster in the pool, and when it was first seen. Tracked only on a leader that has a backup. */
   #rival: { readonly cluster: string; readonly sinceMs: number } | undefined;
   #hasFailed = false;
   #hasBootstrapped = false;
@@ -150,8 +150,8 @@ export class ClusterWatch {
   /** Checks the pool. Returns whether another node belongs to a cluster. */
   async seesCluster(): Promise<boolean> {
     await this.poll();
-    // With a backup, a node whose adopted cluster has vanished must fail over. Bootstrapping would fork that cluster's
-    // history.
+    // If there is a backup, a node whose adopted cluster has vanished must fail over. Bootstrapping would fork that
+    // cluster's history.
     return this.#activeClusters().size > 0 || (this.#isAdopting && this.#options.backup?.() !== undefined);
   }
 
@@ -176,13 +176,13 @@ export class ClusterWatch {
     this.#cancelPoll = this.#options.clock.after(Math.ceil(ms), () => void this.poll());
   }
 
-  /** The clusters in the pool that may serve. */
+  /** Returns the member count of each cluster in the pool that may still be serving clients. */
   #activeClusters(): Map<string, number> {
     const last = this.#options.backup?.()?.last;
     return clustersOf(this.#others().filter((member) => !isRetired(member, last)));
   }
 
-  /** The live members of the pool, without this node. */
+  /** Returns the live members of the pool, excluding this node. */
   #others(): Member[] {
     return this.#options.serf.members().filter(({ name, status }) => name !== this.#options.name && status === 'alive');
   }
@@ -200,7 +200,8 @@ export class ClusterWatch {
     if (!foreign || (own === undefined && pool.size < 2)) return;
     const { log, clock, joins, isStandalone, hasClientWrites, yields } = this.#options;
     const backup = this.#options.backup?.();
-    // With a backup, the other cluster may be about to enter standby. If this node stopped too, neither would serve.
+    // If there is a backup, the other cluster may be about to enter standby. Stopping this node too would leave neither
+    // cluster serving.
     if (backup) return this.#reportRival(foreign[0], backup);
     if (yields && own !== undefined && isOlder(own, foreign[0]) && this.#hasLeader(own)) {
       this.#logYounger(foreign[0]);
@@ -302,7 +303,7 @@ export class ClusterWatch {
     );
   }
 
-  /** Logs on both sides that a node without a cluster has joined a standalone node. */
+  /** Logs an attempt to join a standalone node. Both the joining node and the standalone node log it. */
   #logStandalone(own: string | undefined, others: readonly Member[]): void {
     const { isStandalone, logger } = this.#options;
     for (const member of others) {

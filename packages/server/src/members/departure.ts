@@ -16,7 +16,7 @@ const maxLeaveMs = 9_000;
 const retryMs = 250;
 
 /**
- * A leader that leaves waits this long for the requests of other leaving voters, in milliseconds. It removes them
+ * How long a departing leader waits for leave requests from other voters, in milliseconds. It removes those voters
  * first, so that none of them becomes its successor.
  */
 const othersFirstMs = 300;
@@ -60,7 +60,7 @@ export class Departure {
     this.#onResponse?.(new ByteReader(payload).u8() === 1);
   }
 
-  /** Never rejects. Takes at most `maxLeaveMs`. */
+  /** Tries to leave the cluster, for at most `maxLeaveMs`. Never rejects. */
   async leave(): Promise<DepartureResult> {
     const startMs = this.#clock.monotonicMs();
     let deadlineMs = startMs + leaveTimeoutMs;
@@ -116,8 +116,8 @@ export class Departure {
   }
 
   /**
-   * If no other voter has free disk space, transfers to a full one, so that at least reads continue. Resolves after the
-   * transfer, shortly after its failure, or when the time is over.
+   * Transfers leadership. If no other voter has free disk space, a voter with a full disk is chosen, so that at least
+   * reads continue. Resolves when the transfer succeeds, shortly after it fails, or after `withinMs`.
    */
   async #transfer(withinMs: number): Promise<void> {
     const transfer = this.#log

@@ -43,7 +43,7 @@ export class Discovery {
     return [this.ownAddress, ...others.sort()].slice(0, maxAddresses);
   }
 
-  /** Keeps contacting these addresses, in place of the earlier ones. */
+  /** Keeps trying to contact these addresses, replacing those from any earlier call. */
   contact(addresses: readonly string[]): void {
     const key = addresses.join();
     if (key === this.#search?.key) return;

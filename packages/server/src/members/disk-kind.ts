@@ -3,8 +3,9 @@ import type { DiskKind } from '@dcache/backup';
 import type { ResolvedOptions } from '../settings/options.js';
 
 /**
- * Where a node keeps its log. Undefined if the log does not outlast the node. A one-off container often has the option
- * for a data directory, but not the volume, so that the directory is on its root file system.
+ * Returns the kind of storage that holds the log, or undefined if the log does not survive the node. A one-off
+ * container is often configured with a data directory but has no volume mounted there, so the directory ends up on its
+ * root file system.
  */
 export function diskKindOf(
   { inMemory, isForOneBoot }: Pick<ResolvedOptions, 'inMemory' | 'isForOneBoot'>,

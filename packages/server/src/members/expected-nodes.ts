@@ -13,7 +13,7 @@ export interface ExpectingNode {
   readonly counts: (member: PoolMember) => boolean;
   /** Whether this node has adopted a cluster or is stopping. */
   readonly isSettled: () => boolean;
-  /** Announces the tags of the vote. */
+  /** Publishes this node's current vote through gossip. */
   readonly announce: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -21,12 +21,10 @@ export interface ExpectingNode {
 
 /** Interval between steps of the vote. */
 const stepMs = 50;
-/** Interval at which the `join` addresses are resolved again, and the time limit for that, in milliseconds. */
+/** The interval between DNS lookups of the `join` addresses, and the lookup timeout, in milliseconds. */
 const resolveMs = 1_000;
 const lookupTimeoutMs = 5_000;
-/**
- * How long the chosen node waits for listed nodes that do not respond, because they may have a cluster.
- */
+/** How long the elected node waits for unresponsive `join` addresses, whose nodes may already have a cluster. */
 const maxSilentMs = 30_000;
 /** Delay before the node logs what it is waiting for, and the interval between reminders. */
 const firstLogMs = 5_000;
@@ -39,7 +37,7 @@ export async function isElectedToBootstrap(node: ExpectingNode): Promise<boolean
   // Unknown until the addresses are resolved.
   let listed: number | undefined;
   let endpoints: readonly string[] = [];
-  /** The endpoints at which the last attempt has ended before its time limit. */
+  /** The endpoints whose last join attempt succeeded or failed without timing out. */
   const responsive = new Set<string>();
   const search = async (): Promise<void> => {
     while (!stopping.signal.aborted) {

@@ -25,11 +25,11 @@ export interface GossipContext {
   readonly security: Security;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether the node contacts the members of its last run even if it has left them. */
+  /** Whether a restarted node contacts the members that it knew before, even if it had left their pool. */
   readonly rejoinAfterLeave: boolean;
-  /** Decides whether this node keeps its name against another live node, regardless of the pool. */
+  /** Decides whether this node keeps its name in a conflict with another live node, however the pool votes. */
   readonly keepsName: (conflict: ConflictReport) => boolean;
-  /** Accepts peer connections on the gossip port. Undefined without I/O threads. */
+  /** Accepts peer connections on the gossip port. Undefined if the node has no I/O threads. */
   readonly acceptPeerSocket: ((socket: Socket) => void) | undefined;
 }
 

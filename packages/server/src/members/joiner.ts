@@ -31,15 +31,15 @@ export class Joiner {
   /** The last error of each address. */
   readonly #faults = new Map<string, { readonly fault: string; readonly isSelf: boolean }>();
   /**
-   * The errors that were already logged: for all addresses together, and for each missing address while others answer.
-   * They are kept after a success, because a name can have several addresses of which some never answer.
+   * The errors that have already been logged, both for when no address responds and for individual addresses. They are
+   * kept after a success, because a host name can resolve to several addresses, some of which never respond.
    */
   readonly #logged = new Set<string>();
   readonly #loggedMissing = new Map<string, Set<string>>();
   #fault: string | undefined;
   #hasResponse = false;
   #isStopped = false;
-  /** Callbacks that wait for a response. */
+  /** Callbacks waiting for the first response. */
   readonly #waiting = new Set<() => void>();
 
   constructor(serf: Pick<Gossip, 'seek'>, addresses: readonly Address[], clock: Clock, logger: Logger) {
@@ -53,12 +53,12 @@ export class Joiner {
     return this.#addresses;
   }
 
-  /** The errors of all addresses. Undefined until all were tried, and after the first response. */
+  /** The combined errors of all addresses. Defined only once all have been tried, and until one responds. */
   get fault(): string | undefined {
     return this.#fault;
   }
 
-  /** Searches in the background until all addresses have answered, and again for those whose node is gone. */
+  /** Contacts each address in the background until it responds, and again if its node later disappears. */
   start(): void {
     if (this.#addresses.length === 0 || this.#seeker !== undefined || this.#isStopped) return;
     this.#seeker = this.#serf.seek(this.#addresses, {
@@ -146,8 +146,8 @@ function markLogged(logged: Set<string>, fault: string): boolean {
 
 /** Adds the probable reason to the error of a stream that was closed without a reply. */
 function withPortAdvice(fault: string): string {
-  // The port belongs to another protocol, or the other node has another key, so it closes the stream after the first
-  // bytes.
+  // The other side closes the stream after the first bytes if its port serves a different protocol, or if it uses a
+  // different encryption key.
   return (
     `${fault}; use the port of the other node's ${settingName('addr')}, not its ${settingName('rpc-port')}, ` +
     `and the same ${settingName('encrypt')} key`

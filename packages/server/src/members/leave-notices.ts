@@ -72,7 +72,7 @@ export class LeaveNotices {
     if (this.#options.log.status().confState.voters.some((id) => this.#known.has(id))) this.#broadcast();
   }
 
-  /** Call this when a connection opens. */
+  /** Sends the notices over a newly opened connection, if this node is leaving. */
   linkUp(id: number): void {
     if (this.#known.size > 0 && this.#known.has(this.#options.log.id)) this.#sendTo(id);
   }

@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
 import { announcementOf, type PoolMember } from './announcement.js';
 
-/** Gossip reports a crash within this time after the end of the node's connection, in milliseconds. */
+/** How long gossip may take to report a crash after the node's connection has closed, in milliseconds. */
 const detectionMs = 30_000;
 
 export interface GossipNode {
@@ -22,7 +22,7 @@ export function nodesOf(cluster: string | undefined, pool: readonly PoolMember[]
       usesDiscovery,
       cluster: theirs = '',
     } = announcementOf(member);
-    // Version 0.9.0 only declines its vote at SIGTERM. With discovery, there is no other reason to do so.
+    // On SIGTERM, version 0.9.0 announces only `declinesVote`. A node that uses discovery has no other reason to.
     const status = isTerminating || (declinesVote && usesDiscovery) ? 'left' : member.status;
     return raftId && theirs === cluster ? { name: member.name, status, raftId, lostNodes } : [];
   });
@@ -51,7 +51,7 @@ export interface LostNodesOptions {
  */
 export class LostNodes {
   readonly #options: LostNodesOptions;
-  /** The present and earlier members that gossip still knows. */
+  /** The names of the current members, and of former members that gossip still lists. */
   #knownNames = new Set<string>();
   /** The Raft IDs of dead nodes that have a replacement. */
   readonly #replaced = new Set<number>();
@@ -70,7 +70,7 @@ export class LostNodes {
     return [...this.#locallyObserved(), ...new Set(announced.filter((name) => !known.has(name)))];
   }
 
-  /** Call this after each change in gossip. */
+  /** Publishes the lost nodes that this node has observed. Call this after each gossip event. */
   announce(): void {
     // In a large cluster, a tag from every node would flood gossip.
     const names = this.#options.isVoter() ? this.#locallyObserved() : [];
@@ -101,7 +101,7 @@ export class LostNodes {
     if (this.#knownNames.size === 0) this.#knownNames = new Set(this.#options.members());
   }
 
-  /** Call this after each applied membership change. */
+  /** Matches new members with the dead nodes that they replace. Call this after each applied membership change. */
   onMembersChange(): void {
     const gossip = this.#options.gossip();
     const members = this.#options.members();

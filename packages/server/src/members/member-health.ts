@@ -14,11 +14,11 @@ const silentIntervals = 2_000 / intervalMs;
  */
 const unfitIntervals = 10_000 / intervalMs;
 
-/** What the leader has observed of the members in the last intervals. Empty on a node that does not lead. */
+/** Tracks each member's responsiveness and disk space, as observed by the leader. Empty on other nodes. */
 export class MemberHealth {
   /** The number of consecutive intervals without a response, by Raft ID. */
   readonly #silent = new Map<number, number>();
-  /** The same for intervals without a response or with a full disk. */
+  /** The number of consecutive intervals in which a member was unresponsive or had a full disk, by Raft ID. */
   readonly #unfit = new Map<number, number>();
   #members = '';
   #unchanged = 0;
@@ -53,7 +53,7 @@ export class MemberHealth {
     return true;
   }
 
-  /** How long the members and their status have not changed, in milliseconds. */
+  /** The time since the members or their statuses last changed, in milliseconds. */
   get unchangedMs(): number {
     return this.#unchanged * intervalMs;
   }

@@ -18,7 +18,7 @@ export interface NearbyLogOptions {
 const pollIntervalMs = 250;
 /** The polling interval on a voter, which only needs to notice a demotion. */
 const voterPollIntervalMs = 1_000;
-/** Delay between a response and the next request while no client reads from this node. */
+/** The delay between a response and the next request while no client is reading from this node. */
 const idleRequestDelayMs = 10;
 /** Response timeout. A healthy source responds within two seconds even if it has no new entries. */
 const responseTimeoutMs = 3_000;
@@ -27,16 +27,16 @@ const avoidMs = 10_000;
 
 // Append only: these numbers are the protocol.
 const ResponseStatus = {
-  /** The source does not have what this node needs. */
+  /** The source does not have the requested entries. */
   unknown: 0,
   /** There were no new entries. */
   none: 1,
-  /** An append follows. */
+  /** A Raft append message follows. */
   entries: 2,
 } as const;
 
 /**
- * Lets a learner fetch the log from a follower that votes, preferably in its own zone. The leader then sends the
+ * Lets a learner fetch the log from a voting follower, preferably in its own zone. The leader then sends the
  * learner only heartbeats, so the leader's load does not grow with each node. If the source fails or lags, the leader
  * sends the entries until another source is found (`core/source.ts` in `@dcache/raft`).
  *
@@ -103,14 +103,14 @@ export class NearbyLog {
     const responseStatus = new ByteReader(payload).u8();
     if (responseStatus === ResponseStatus.unknown) return this.#avoid(from);
     if (responseStatus === ResponseStatus.entries) {
-      // The log keeps views of these bytes.
+      // Copy the payload, because the log keeps views of these bytes.
       const [message] = decodeMessages(payload.slice(1));
       if (!message || !this.#options.log.node.learn(message)) return;
     }
     this.#scheduleRequest();
   }
 
-  /** Chooses a source if this node needs one, and asks it if no request is in progress. */
+  /** Chooses a source if this node needs one, and requests entries unless a request is already pending. */
   #poll(): void {
     const { clock } = this.#options;
     if (this.#requestedMs !== undefined && clock.monotonicMs() - this.#requestedMs < responseTimeoutMs) return;
@@ -166,7 +166,7 @@ export class NearbyLog {
       .filter(({ raftId }) => raftId !== log.leader() && !this.#avoidUntilMs.has(raftId));
     const near = voters.filter((member) => member.zone === zone);
     const candidates = near.length > 0 ? near : voters;
-    // Different learners choose different sources.
+    // Choose by Raft ID, to spread the learners across the sources.
     const chosen = candidates[log.id % candidates.length];
     return chosen && links.ensureConnected(chosen.raftId, chosen.name) ? chosen.raftId : undefined;
   }

@@ -39,7 +39,7 @@ async function socketsOf(protocol: string): Promise<readonly Socket[]> {
   return tables.flatMap((table) => parseSockets(table, protocol === 'tcp'));
 }
 
-/** Parses `/proc/net/tcp` and its relatives. The second column is the local address, the fourth one the state. */
+/** Parses a socket table such as `/proc/net/tcp`. Column 2 is the local address, and column 4 is the state. */
 export function parseSockets(table: string, isTcp: boolean): readonly Socket[] {
   return table
     .split('\n')

@@ -23,7 +23,7 @@ export class PoolMerger {
   readonly #serf: Pick<Serf, 'join' | 'member'>;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  /** A function for each contacted node that cancels the attempt and the pause, by name. */
+  /** The recently contacted nodes by name, each with a function that cancels its join attempt and cooldown. */
   readonly #contacted = new Map<string, () => void>();
   #isStopped = false;
 

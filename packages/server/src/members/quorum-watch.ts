@@ -12,9 +12,7 @@ export interface QuorumView {
   readonly hasStopped: (id: number) => boolean;
 }
 
-/**
- * The names of the voters that restarted without their data or have stopped permanently, and the number of all voters.
- */
+/** The names of the voters that restarted without their data or stopped permanently, and the total voter count. */
 export interface LostVoters {
   readonly lost: readonly string[];
   readonly voters: number;
@@ -51,11 +49,11 @@ export interface QuorumWatchOptions {
   readonly hasLeader: () => boolean;
   readonly cluster: () => string | undefined;
   /**
-   * Tries to elect a leader without the lost voters. Returns what prevents it, or undefined if it was started. Called
-   * at each check.
+   * Tries to elect a leader without the lost voters. Called on each check. Returns what is preventing the election, or
+   * undefined if it has started.
    */
   readonly recover: () => string | undefined;
-  /** Announces to the gossip pool whether this node has data of a cluster that cannot elect a leader. */
+  /** Announces to the gossip pool whether this node holds data from a cluster that cannot elect a leader. */
   readonly announce: (isLost: boolean) => void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -64,11 +62,11 @@ export interface QuorumWatchOptions {
 /** Polling interval. */
 const intervalMs = 1_000;
 /**
- * How long the state must last before it is logged, in milliseconds. A leader may appear late, and then the
- * configuration known here is outdated.
+ * How long the majority must appear lost before this is logged, in milliseconds. This node's configuration may be out
+ * of date, in which case a leader can still appear.
  */
 export const settleMs = 3_000;
-/** How often it is logged again, in milliseconds. */
+/** The interval at which the error is logged again, in milliseconds. */
 export const logAgainMs = 300_000;
 
 /** Detects on a surviving node that the cluster has permanently lost its majority, and attempts a recovery. */

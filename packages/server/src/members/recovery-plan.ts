@@ -34,7 +34,7 @@ export interface DataReport extends LogEnd {
 
 /** The final state that a node reports when it stops permanently. */
 export interface LeaveNotice extends LogEnd {
-  /** Whether it has ever excluded voters. It may then have acknowledged writes that no majority has. */
+  /** Whether the node has ever excluded voters. If so, it may have acknowledged writes that no majority stored. */
   readonly hasRecovered: boolean;
 }
 
@@ -43,14 +43,14 @@ type Voters = Pick<ConfState, 'voters' | 'votersOutgoing'>;
 export interface RecoveryView {
   readonly selfId: NodeId;
   readonly own: LogEnd & Pick<DataReport, 'commitIndex'>;
-  /** As of `own.commitIndex`. */
+  /** The Raft configuration as of `own.commitIndex`. */
   readonly confState: Voters & Pick<ConfState, 'learners'>;
   /** The voters after each later change in this node's log. A leader may have committed and used any of them. */
   readonly pending: readonly Voters[];
   readonly identityOf: (id: NodeId) => Identity | undefined;
   /** The members of this cluster. */
   readonly gossip: readonly Pick<GossipMember, 'name' | 'status' | 'raftId'>[];
-  /** The current reports of the nodes that have proved their names. */
+  /** The recent reports from authenticated nodes. */
   readonly reports: ReadonlyMap<NodeId, DataReport>;
   readonly leaveNotices: ReadonlyMap<NodeId, LeaveNotice>;
   /**
@@ -68,7 +68,7 @@ export type RecoveryPlan =
       /** Whether this node has every acknowledged write. */
       readonly keepsData: boolean;
     }
-  /** Why there is no recovery now. Empty if none is needed. */
+  /** What is preventing a recovery, or an empty string if none is needed. */
   | { readonly obstacle: string };
 
 /** Decides whether to elect a leader without the voters that have lost their log. */
@@ -87,7 +87,7 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
     return { obstacle: unresponsiveObstacle(identityOf(unknown)?.name ?? unknown) };
   if (2 * lost.length < voters.length) return { obstacle: '' };
 
-  // An acknowledged write is on a majority. So among half of the voters, the newest log contains all of them.
+  // Every acknowledged write is stored on a majority, so the newest log among any half of the voters has them all.
   const holdsForHalf = (counts: (id: NodeId) => boolean): boolean =>
     configurations.every((config) => 2 * config.voters.filter(counts).length >= config.voters.length);
   const isHalfRunning = holdsForHalf(isRunning);
@@ -101,7 +101,7 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   // A leave notice counts as a vote for any log that is at least as new, unless a lost member led without a majority.
   const isCovered = (id: NodeId): boolean =>
     isRunning(id) || compareLogs(leaveNotices.get(id) ?? unknownLogEnd, view.own) <= 0;
-  // With the vote of the backup, a lost partner may have continued alone. Only the backup knows that.
+  // A lost partner may have won the backup's vote and continued alone, which only the backup would show.
   if (view.hasWitness && configurations.some((config) => config.voters.length === 2 && !config.voters.every(isCovered)))
     return { lost, keepsData: false };
   const mayHaveLed = (id: NodeId): boolean => !isCovered(id) && (leaveNotices.get(id)?.hasRecovered ?? true);
@@ -134,7 +134,7 @@ export function rankLog(view: Pick<RecoveryView, 'selfId' | 'own' | 'confState' 
   return Math.min(...surplus) === 0 ? 'complete' : 'unknown';
 }
 
-/** Whether another process runs under the name of this member. */
+/** Whether a new process is running under this member's name. */
 function isRestarted({ identityOf, gossip }: RecoveryView, id: NodeId): boolean {
   const name = identityOf(id)?.name;
   const isReplaced = gossip.some((member) => member.name === name && member.status === 'alive');
@@ -152,7 +152,7 @@ function findObstacle(view: RecoveryView, isCandidate: (id: NodeId) => boolean):
     if (report.hasLeader) return `${name} still has a leader`;
     if (!report.isInMemory && !view.isForced) return `${name} keeps its log on disk`;
     if (!isCandidate(raftId)) continue;
-    // With the same log, a node that knows more of it to be committed can have other voters.
+    // If the logs are equal, prefer the higher commit index, because that node may have a newer configuration.
     const order = compareLogs(report, own) || report.commitIndex - own.commitIndex;
     if (order > 0) return `${name} has a newer log, and is responsible for the recovery`;
     // Break ties so that only one learner tries to lead, because it may not need any votes.

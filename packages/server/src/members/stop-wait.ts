@@ -21,7 +21,7 @@ export async function waitUntilSafeToStop(
   const { id, inMemory, stopWaitMs } = settings;
   if (inMemory || stopWaitMs === 0 || signal.aborted || !group.isMember) return;
   localNode.announce({ isStopping: true });
-  // A follower may have no connection to another one yet. The first check dials it.
+  // Followers may not be connected to each other yet. This first call only serves to dial them.
   isVoteNeeded(group.membership.standing);
   await pause(clock, pollIntervalMs, signal);
   const endMs = clock.monotonicMs() + stopWaitMs;

@@ -3,17 +3,17 @@ import { formatAddress } from '@dcache/base';
 import type { Member, Serf } from '@dcache/serf';
 import { announcementOf } from './announcement.js';
 
-/** Further members learn of a change by gossip alone. */
+/** The maximum number of members to contact directly. The rest learn of a change through ordinary gossip. */
 const maxReceivers = 16;
 
 /**
- * Sends the tags of this node, and of the members that it knows, to the other nodes over TCP. Gossip uses a few UDP
- * packets, and repairs their loss only every 30 seconds. Joining and failover have shorter deadlines.
+ * Pushes the tags of this node and of all known members to the other nodes over TCP. Ordinary gossip sends a few UDP
+ * packets and makes up for lost packets only every 30 seconds, which is too slow for joining and failover.
  */
 export class TagSync {
   readonly #serf: Pick<Serf, 'members' | 'localMember' | 'join'>;
   readonly #stopping = new AbortController();
-  /** For each address with a running exchange, whether the tags have changed since its start. */
+  /** For each address with an exchange in progress, whether the tags have changed since the exchange began. */
   readonly #isOutdated = new Map<string, boolean>();
 
   constructor(serf: Pick<Serf, 'members' | 'localMember' | 'join'>) {
@@ -21,7 +21,7 @@ export class TagSync {
     setMaxListeners(0, this.#stopping.signal);
   }
 
-  /** Resolves when the exchanges that this call has started have ended. Never rejects. */
+  /** Sends the tags, and resolves when the exchanges started by this call have finished. Never rejects. */
   async send(): Promise<void> {
     const own = this.#serf.localMember().name;
     const priorityOf = (member: Member): number => (announcementOf(member).isLeader ? 1 : 0);
@@ -44,7 +44,7 @@ export class TagSync {
     if (isRunning) return;
     while (this.#isOutdated.get(address) && !signal.aborted) {
       this.#isOutdated.set(address, false);
-      // Failure detection reports an unreachable member.
+      // Ignore errors, because gossip's failure detector reports unreachable members.
       await this.#serf.join([address], { signal }).catch(() => {});
     }
     this.#isOutdated.delete(address);

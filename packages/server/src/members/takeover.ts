@@ -21,7 +21,7 @@ const maxMissedTakeovers = 1_000;
 /** The `IdFile` that keeps an abandoned node from starting. It contains the Raft ID of that node. */
 export const abandonedFileName = 'abandoned';
 
-/** The number of takeovers in the history to which a term belongs. */
+/** Returns the number of takeovers that preceded a term. */
 export function epochOf(term: number): number {
   return Math.floor(term / termsPerEpoch);
 }
@@ -31,13 +31,13 @@ export function takeoverTermOf({ lastTerm }: LogEnd): number {
   return (epochOf(lastTerm) + 1) * termsPerEpoch;
 }
 
-/** Whether a node has a log from before a takeover that has led to `laterTerm`. */
+/** Whether a node's log predates a takeover that happened before `laterTerm`. */
 export function hasMissedTakeover(node: LogEnd & Pick<RaftStatus, 'term'>, laterTerm: number): boolean {
   const missed = epochOf(laterTerm) - epochOf(Math.max(node.term, node.lastTerm));
   return node.lastIndex > 0 && missed > 0 && missed <= maxMissedTakeovers;
 }
 
-/** The node stops, because its cluster has continued without it after a takeover. */
+/** The error that stops a node whose cluster has continued without it after a takeover. */
 export class AbandonedError extends Error {
   readonly code = 'superseded';
 

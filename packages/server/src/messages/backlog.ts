@@ -3,16 +3,14 @@ export interface Position {
   /** The term of the leader that assigned the number. 0 on a node that has not received anything. */
   readonly term: number;
   readonly number: number;
-  /** The stream up to here has the messages of all scripts and transactions up to this log index. */
+  /** The log index up to which the messages of all scripts and transactions are in the stream at this position. */
   readonly coveredIndex: number;
 }
 
 /** Messages that share one sequence number. Their content is opaque to the stream. */
 export interface Batch {
   readonly position: Position;
-  /**
-   * The random ID of the process that has asked for this batch, and its request number. 0 if the leader has added it.
-   */
+  /** The random ID of the requesting process, and its request number. Both are 0 for the leader's own batches. */
   readonly origin: number;
   readonly request: number;
   /** The leader's subscriber counts, for the replies to the publishers. */
@@ -20,7 +18,7 @@ export interface Batch {
   readonly body: Uint8Array;
 }
 
-/** The batches that follow `start`, for a node at `after`. If these two differ, that node has a gap. */
+/** The batches that follow `start`, intended for a node at `after`. If the two differ, the node has missed batches. */
 export interface Slice {
   readonly after: Position;
   readonly start: Position;
@@ -37,10 +35,10 @@ export const isLater = (a: Position, b: Position): boolean =>
 
 export const endOf = ({ start, batches }: Slice): Position => batches.at(-1)?.position ?? start;
 
-/** The memory of a batch, including its objects. */
+/** Estimates a batch's memory usage, allowing 1 KiB for object overhead. */
 export const sizeOf = ({ body, counts }: Batch): number => body.length + counts.length + 1_024;
 
-/** The limit of a backlog: a sixteenth of the memory for clients, and at most 16 MiB. */
+/** Returns the backlog's size limit: one sixteenth of the client memory limit, up to 16 MiB. */
 export function backlogBytesOf(clientMemory: number = Number.POSITIVE_INFINITY): number {
   return Math.min(16 * 1_048_576, clientMemory / 16);
 }
@@ -48,11 +46,11 @@ export function backlogBytesOf(clientMemory: number = Number.POSITIVE_INFINITY):
 /** The in-memory tail of the stream, which other nodes may still need. Invariant: start <= delivered <= last. */
 export class Backlog {
   readonly #maxBytes: number;
-  /** By number, from `#start` (exclusive) to `last`. */
+  /** The batches after `#start`, up to and including `last`, keyed by number. */
   readonly #batches = new Map<number, Batch>();
   #start = noPosition;
   #bytes = 0;
-  /** The last batch that was given to the subscribers of this node. Only a leader has later ones. */
+  /** The position of the last batch delivered to this node's subscribers. Only a leader holds undelivered batches. */
   delivered: Position = noPosition;
   last: Position = noPosition;
 
@@ -91,7 +89,7 @@ export class Backlog {
     }
   }
 
-  /** Frees the delivered batches up to `floor`, and further ones while the batches after them exceed the limit. */
+  /** Frees delivered batches up to `floor`, and beyond it for as long as the remainder exceeds the size limit. */
   trim(floor: number): void {
     while (this.#start.number < this.delivered.number) {
       const oldest = this.#batches.get(this.#start.number + 1)!;
@@ -107,7 +105,7 @@ export class Backlog {
     this.last = this.delivered;
   }
 
-  /** Forgets everything, and continues at another position. */
+  /** Discards all batches and continues from `position`. */
   reset(position: Position): void {
     this.#batches.clear();
     this.#bytes = 0;

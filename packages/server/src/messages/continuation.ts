@@ -1,7 +1,7 @@
 import { endOf, isLater, type Slice } from './backlog.js';
 import { BacklogState, type Report } from './stream-codec.js';
 
-/** What a new leader knows while it collects the backlogs. */
+/** The information that a new leader has gathered about the members' backlogs of pub/sub messages. */
 export interface Collected {
   readonly term: number;
   /** The number of voters and learners, including the leader. */
@@ -10,9 +10,9 @@ export interface Collected {
    * Whether the leader is the only voter. In a two-member cluster, this means that it continued without its partner.
    */
   readonly isOnlyVoter?: boolean;
-  /** The index of the last log entry of an earlier term whose script or transaction has published. */
+  /** The index of the last log entry from an earlier term whose script or transaction published messages. */
   readonly publishingIndex: number;
-  /** At most one for each member, beginning with that of the leader. */
+  /** At most one report per member. The leader's own report comes first. */
   readonly reports: readonly Pick<Report, 'backlogState' | 'slice'>[];
 }
 
@@ -29,7 +29,8 @@ export function continuationOf({ term, members, isOnlyVoter, publishingIndex, re
   const hasPreviousLeader = reports.some(
     ({ backlogState, slice }) => backlogState === BacklogState.sequencer && endOf(slice).term === term - 1,
   );
-  // The report of a learner proves nothing after a restart of the only voter, which delivers without a second copy.
+  // A sole voter delivers batches without waiting for a second copy. If it has restarted, a learner's report therefore
+  // proves nothing.
   const isSurvivor = members === 2 && isOnlyVoter && complete[0] === reports[0];
   const needed = isSurvivor ? 1 : Math.max(2, members - 1);
   if (!hasPreviousLeader && complete.length < needed) return undefined;

@@ -6,7 +6,7 @@ const frameBytes = 1_048_576;
 
 /** The leader's view of one follower. */
 interface Progress {
-  /** Where the follower will be when it has received all frames. */
+  /** The position that the follower will reach once it has received all frames sent so far. */
   sent: Position;
   /** The number of the last batch that it has acknowledged in this term. */
   matchNumber: number;
@@ -18,19 +18,19 @@ interface Progress {
   rewoundToken: number;
   /** The `floor` in the last frame sent. */
   sentFloor: number;
-  /** Whether a send has failed. The follower then gets only probes until it acknowledges one. */
+  /** Whether a send has failed. If so, the follower is sent only empty probe frames until it acknowledges one. */
   isBlocked: boolean;
 }
 
 export interface FanOutOptions {
   readonly term: number;
   readonly backlog: Backlog;
-  /** Limit for the unacknowledged bytes of each follower. */
+  /** The maximum number of unacknowledged bytes per follower. */
   readonly windowBytes: number;
   readonly send: (to: number, frame: Append) => boolean;
 }
 
-/** Sends the backlog of the leader to each follower at its own pace, and repeats what a broken connection has lost. */
+/** Sends the leader's backlog to each follower at that follower's pace, and resends frames lost in a disconnect. */
 export class FanOut {
   readonly #options: FanOutOptions;
   readonly #followers = new Map<number, Progress>();
@@ -64,14 +64,14 @@ export class FanOut {
   }
 
   /**
-   * Sends new batches to all followers together, so that they precede the later writes of their publishers on each
-   * connection.
+   * Sends new batches to all followers at once, so that on every connection a message precedes any later write by its
+   * publisher.
    */
   flush(): void {
     for (const [id, progress] of this.#followers) this.#sendNewBatches(id, progress);
   }
 
-  /** Sends an empty frame to each follower that may lack something. Returns false if there is none. */
+  /** Sends an empty frame to each follower that may be behind. Returns false if all are up to date. */
   probe(): boolean {
     const { floor } = this;
     const { last } = this.#options.backlog;

@@ -16,9 +16,9 @@ import {
   type StreamFrame,
 } from './stream-codec.js';
 
-/** Interval at which lost frames are repeated, in milliseconds. An idle stream has no ticks. */
+/** The retransmission interval, in milliseconds. The timer does not run while the stream is idle. */
 const tickMs = 100;
-/** How long a leader that stops waits for its successor to collect the backlog, in milliseconds. */
+/** How long a stopping leader waits for its successor to collect the backlog, in milliseconds. */
 const handOverMs = 1_000;
 
 export interface MessageStreamOptions {
@@ -27,15 +27,15 @@ export interface MessageStreamOptions {
     'id' | 'isLeader' | 'isSettled' | 'leader' | 'leaderTerm' | 'settled' | 'status'
   >;
   readonly links: Pick<Peers, 'sendFrame' | 'sendInOrder'>;
-  /** A follower that lags by more than about twice this size has a gap. */
+  /** The backlog's size limit. A follower that falls behind by more than about twice this size misses messages. */
   readonly backlogBytes: number;
   readonly requestTimeoutMs: number;
-  /** Whether requests wait beyond that time. */
+  /** Whether requests should keep waiting after `requestTimeoutMs`. */
   readonly keepsWaiting?: () => boolean | undefined;
   readonly clock: Clock;
 }
 
-/** The request of this node that is not in its stream yet. */
+/** A request from this node whose batch has not appeared in the stream yet. */
 interface PendingRequest {
   readonly request: number;
   readonly body: Uint8Array;
@@ -82,7 +82,7 @@ export class MessageStream implements RespStream {
   #members: StreamMembers = { followers: [], hasOtherVoter: true };
   /** Set from this node's election until a later leader continues the stream. */
   #sequencer: Sequencer | undefined;
-  /** The highest term of a leader whose frame this node has answered, or in which it has led. */
+  /** The highest term in which this node has responded to a leader or has been the leader itself. */
   #term = 0;
   /** The leader of `#term` once this node has caught up with its stream, and 0 until then. */
   #syncedLeader = 0;
@@ -97,7 +97,7 @@ export class MessageStream implements RespStream {
   #publishingIndex = 0;
   /** The number of this node's latest request. */
   #lastRequest = 0;
-  /** The last term in which a request of this node was numbered. */
+  /** The last term in which a leader accepted one of this node's requests. */
   #numberedTerm = 0;
   #pending: PendingRequest | undefined;
   #cancelTick: (() => void) | undefined;
@@ -148,7 +148,7 @@ export class MessageStream implements RespStream {
     );
   }
 
-  /** Call this for each receipt in the log, while the entry with this index is applied. */
+  /** Records that the entry at `index` published messages. Call this for each receipt as its entry is applied. */
   applied(receipt: Uint8Array, index: number): void {
     if (!equalBytes(receipt, this.receipt)) return;
     const { isSettled, leaderTerm } = this.#options.log;
@@ -197,7 +197,7 @@ export class MessageStream implements RespStream {
     }
   }
 
-  /** Call this when the members change, and with the ID of a node to which a connection has opened. */
+  /** Updates the followers. Call this when the members change, or when a connection to `reconnected` opens. */
   membersChanged(reconnected?: number): void {
     if (reconnected === this.#syncedLeader) this.#sendPending();
     if (!this.#sequencer || !this.#options.log.isLeader) return;
@@ -217,7 +217,7 @@ export class MessageStream implements RespStream {
     if (this.#pending && id === this.#syncedLeader) this.#pending.sentAt = undefined;
   }
 
-  /** On a node that has just transferred its leadership: resolves when the new leader continues the stream. */
+  /** Waits until the new leader has taken over the stream. Call this after transferring leadership. */
   async handedOver(): Promise<void> {
     const { log } = this.#options;
     await this.#waitWhile(() => this.#sequencer !== undefined && !log.isLeader && log.leader() !== 0, handOverMs);
@@ -320,7 +320,7 @@ export class MessageStream implements RespStream {
   #sendPending(): void {
     const pending = this.#pending;
     if (pending) pending.sentAt = undefined;
-    // A request to a former leader would only make its outcome unknown.
+    // Wait for a current leader. Sending to a former leader would only leave the request's outcome unknown.
     if (!pending || this.#syncedLeader === 0 || this.#options.log.leader() === 0) return;
     const { links } = this.#options;
     const { request, body } = pending;
@@ -362,7 +362,7 @@ export class MessageStream implements RespStream {
     const nowMs = this.#options.clock.monotonicMs();
     if (this.#pending && nowMs >= this.#pending.untilMs && !this.#options.keepsWaiting?.()) this.#failPending('unsent');
     const sentAt = this.#pending?.sentAt;
-    // A leader ignores the first request of a node if its backlog no longer has the position of that request.
+    // A leader ignores a node's first request if the request's position is no longer in its backlog.
     const mayBeIgnored = sentAt && this.#numberedTerm !== this.#term && !this.#backlog.continues(sentAt);
     if (!sentAt || mayBeIgnored) this.#sendPending();
     if (this.#sequencer?.tick() || this.#pending) this.#scheduleTick();

@@ -4,7 +4,8 @@ import { FanOut } from './fan-out.js';
 import { type Ack, BacklogState, FrameType, type Report, type Request, type StreamFrame } from './stream-codec.js';
 
 /**
- * A new leader waits this many ticks for the backlogs. Then it begins a new stream, which disconnects all subscribers.
+ * How many ticks a new leader waits for the members' backlogs. On timeout, it starts a new stream, which disconnects
+ * all subscribers.
  */
 const maxCollectingTicks = 20;
 /** A sole voter waits less, because it has usually just given up on its partner. */
@@ -24,7 +25,7 @@ export interface SequencerHost {
   /** Whether voters were lost. They may have had their own leader and messages, which no report would show. */
   readonly hasLostVoters: boolean;
   readonly members: () => StreamMembers;
-  /** The index of the last applied log entry whose script or transaction has published. */
+  /** Returns the index of the last applied log entry whose script or transaction published messages. */
   readonly publishingIndex: () => number;
   readonly send: (to: number, frame: StreamFrame) => boolean;
   readonly count: (body: Uint8Array) => Uint8Array;
@@ -34,22 +35,22 @@ export interface SequencerHost {
   readonly onOpen: () => void;
 }
 
-/** The leader asks the members for their backlogs. It numbers nothing yet. */
+/** The initial state, in which the leader is collecting the members' backlogs and does not number batches yet. */
 interface Collecting {
   readonly kind: 'collecting';
   readonly own: Report;
   readonly reports: Map<number, Report>;
   readonly publishingIndex: number;
-  /** The messages of the scripts that have run meanwhile. */
+  /** Messages published by scripts during the collection. They are added once the stream opens. */
   readonly waiting: { readonly body: Uint8Array; readonly coveredIndex: number }[];
   ticks: number;
 }
 
-/** The leader numbers batches and sends them to the followers. */
+/** The normal state, in which the leader numbers batches and sends them to the followers. */
 interface Open {
   readonly kind: 'open';
   readonly fanOut: FanOut;
-  /** The last request of each node that this leader has numbered. */
+  /** The last request accepted from each node, for detecting duplicates. */
   readonly lastRequests: Map<number, Pick<Request, 'origin' | 'request'>>;
 }
 
@@ -58,7 +59,10 @@ export class Sequencer {
   readonly term: number;
   readonly #host: SequencerHost;
   #state: Collecting | Open;
-  /** Whether a later leader has taken over. This sequencer then only adds its last scripts' messages for its report. */
+  /**
+   * Whether a later leader has taken over. A retired sequencer sends nothing, but still adds the messages of its last
+   * scripts to the backlog, so that they are reported to the new leader.
+   */
   #isRetired = false;
   #isFlushDue = false;
 
@@ -75,7 +79,7 @@ export class Sequencer {
     };
   }
 
-  /** Whether the end of the backlog is from this sequencer. */
+  /** Whether collection has finished, which means that this sequencer numbered the latest batches in the backlog. */
   get hasOpened(): boolean {
     return this.#state.kind === 'open';
   }
@@ -105,7 +109,7 @@ export class Sequencer {
     if (this.#isRetired) return;
     if (state.kind === 'collecting') {
       const collect = { type: FrameType.collect, term: this.term, position: state.own.slice.after } as const;
-      // The previous leader may have added the messages of a script since its report.
+      // Ask the previous leader again, because it may have added a script's messages since it reported.
       for (const id of followers)
         if ((state.reports.get(id)?.backlogState ?? BacklogState.sequencer) === BacklogState.sequencer)
           send(id, collect);
@@ -126,7 +130,7 @@ export class Sequencer {
     this.#tryToOpen(state);
   }
 
-  /** Numbers the batch of a request, unless the stream may have it already. */
+  /** Adds a request's batch to the stream, unless it might be a duplicate. */
   handleRequest(from: number, { position, origin, request, body }: Request): void {
     const state = this.#state;
     const { backlog, count } = this.#host;
@@ -167,6 +171,7 @@ export class Sequencer {
     this.add(noBytes, 0);
   }
 
+  /** Opens the stream once the reports prove that nothing was lost. If they cannot, starts a new stream instead. */
   #tryToOpen({ own, reports, publishingIndex, waiting, ticks }: Collecting): void {
     const { term } = this;
     const { backlog, backlogBytes, hasLostVoters, members, send, adopt, onOpen } = this.#host;
@@ -206,9 +211,9 @@ export class Sequencer {
 
   #append(state: Open, batch: Batch): void {
     this.#host.backlog.append(batch);
-    // The client of a script does not wait for its messages, so they must leave before its next write.
+    // A script's client does not wait for delivery, so the messages must be sent before that client's next write.
     if (batch.origin === 0) return this.#flush(state);
-    // The requests of one turn share a frame and its acknowledgement.
+    // Requests from the same event loop turn share one frame and one acknowledgment.
     if (!this.#isFlushDue) setImmediate(() => this.#flush(state));
     this.#isFlushDue = true;
   }
@@ -218,7 +223,7 @@ export class Sequencer {
     this.#isFlushDue = false;
     if (this.#isRetired) return;
     state.fanOut.flush();
-    // No node can be elected without the only voter, so it needs no second copy, and never waits for a learner.
+    // No leader can be elected without a sole voter, so it can deliver without waiting for a learner's copy.
     if (!members().hasOtherVoter) this.#deliverUpTo(state, backlog.last.number);
   }
 

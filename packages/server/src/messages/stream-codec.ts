@@ -25,19 +25,19 @@ export const BacklogState = {
   incomplete: 0,
   /** The backlog has every batch that the node has ever acknowledged. */
   complete: 1,
-  /** The node has numbered the last batches itself, so no node has more of that term. */
+  /** The node assigned the latest batch numbers itself, so no other node has later batches from that term. */
   sequencer: 2,
 } as const;
 export type BacklogState = (typeof BacklogState)[keyof typeof BacklogState];
 
-/** A node asks the leader to add a batch. It has not found that batch in the stream up to `position`. */
+/** Asks the leader to add a batch. The sender has seen the stream up to `position` without finding that batch. */
 export interface Request extends Pick<Batch, 'origin' | 'request' | 'body'> {
   readonly type: typeof FrameType.request;
   readonly term: number;
   readonly position: Position;
 }
 
-/** The leader continues the stream of a follower. */
+/** Carries the next batches from the leader to a follower. */
 export interface Append {
   readonly type: typeof FrameType.append;
   readonly term: number;
@@ -45,7 +45,7 @@ export interface Append {
   readonly token: number;
   /** The number of the leader's last batch. */
   readonly lastNumber: number;
-  /** All members have the batches up to this number. */
+  /** The highest batch number that all members have received. */
   readonly floor: number;
   readonly slice: Slice;
 }
@@ -55,12 +55,12 @@ export interface Ack {
   readonly type: typeof FrameType.ack;
   readonly term: number;
   readonly token: number;
-  /** The slice was meant for another position. */
+  /** Whether the follower rejected the slice because it was intended for a different position. */
   readonly isRejected: boolean;
   readonly position: Position;
 }
 
-/** A new leader asks for the batches after its position. */
+/** A new leader's request for the batches that follow `position`. */
 export interface Collect {
   readonly type: typeof FrameType.collect;
   readonly term: number;

@@ -15,7 +15,7 @@ interface BusyLink {
   readonly send: (message: Message) => void;
 }
 
-/** An announcement has about 60 bytes. */
+/** The frame size limit. A busy announcement is only about 60 bytes long. */
 const maxFrameBytes = 1_024;
 
 /**
@@ -41,7 +41,7 @@ export class BusyLinks {
     return this.#links.some((link) => link.peer === peer);
   }
 
-  /** Adds a socket on which both sides have proved their key. */
+  /** Adds a socket on which both sides have authenticated with the shared key. */
   add(peer: NodeId, socket: Socket, { dialNonce, answerNonce }: Nonces, side: 'dial' | 'answer'): void {
     const { keys, onMessages, clock } = this.#options;
     const otherSide = side === 'dial' ? 'answer' : 'dial';
@@ -78,12 +78,12 @@ export class BusyLinks {
     this.#links = [...this.#links, { peer, connection, send }];
   }
 
-  /** Writes the message before this call returns, if there is a connection. */
+  /** Writes the message synchronously, if there is a connection to its recipient. */
   send(message: Message): void {
     for (const link of this.#links) if (link.peer === message.to) link.send(message);
   }
 
-  /** Closes the connections to one node, or all. */
+  /** Closes the connections to `peer`, or all connections if it is omitted. */
   close(peer?: NodeId): void {
     for (const link of this.#links) if ((peer ?? link.peer) === link.peer) link.connection.destroy();
   }

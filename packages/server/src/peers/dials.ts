@@ -5,15 +5,15 @@ import { busyProtocol } from './handshake.js';
 import { type DialResult, dialPeer, type PeerIdentity, PeerRefusal, type PeerSecurity } from './peer-socket.js';
 
 export interface DialsOptions {
-  /** The identity of this node. Called at each handshake, because the cluster ID may be known only later. */
+  /** Returns this node's identity. Called for each handshake, because the cluster ID may not be known at first. */
   readonly identity: () => PeerIdentity;
   /** The RPC address of a Raft ID; undefined if it is not known. */
   readonly addressOf: (id: NodeId) => Address | undefined;
-  /** Where the main thread of a node with I/O threads accepts its peers. Undefined for all other nodes. */
+  /** Returns a peer's direct address, which bypasses its I/O threads. Undefined if the peer has no I/O threads. */
   readonly directAddressOf?: ((id: NodeId) => Address | undefined) | undefined;
   readonly security: PeerSecurity | undefined;
   readonly onOpen: (id: NodeId, connection: OpenDial) => void;
-  /** The other side has rejected this node. */
+  /** Called when a peer rejects this node's handshake. */
   readonly onRefusal: (id: NodeId, refusal: PeerRefusal, address: Address) => void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -34,12 +34,12 @@ export interface OpenDial extends DialResult {
 const firstRetryMs = 50;
 const lastRetryMs = 400;
 
-/** Timeout for a dial of a direct address, in milliseconds. A firewall may drop its packets. */
+/** The timeout for dialing a direct address, in milliseconds. A firewall may silently drop the packets. */
 const directTimeoutMs = 2_000;
 /** Delay before a direct address that did not respond is tried again, in milliseconds. */
 const directRetryMs = 30_000;
 
-/** Number of stored dials above which old ones are deleted, and their age in milliseconds. */
+/** Once more than `maxDials` peers are tracked, entries older than `oldDialMs` are deleted. */
 const maxDials = 64;
 const oldDialMs = 60_000;
 
@@ -56,12 +56,12 @@ interface DialState {
 export class Dials {
   readonly #options: DialsOptions;
   readonly #dials = new Map<NodeId, DialState>();
-  /** Ends the dials in progress. */
+  /** Aborts the dials in progress. */
   readonly #stopping = new AbortController();
 
   constructor(options: DialsOptions) {
     this.#options = options;
-    // Each dial listens to it. Node.js would warn of a leak in clusters of more than ten nodes.
+    // Every dial listens to this signal, which would trigger Node.js's listener leak warning above ten peers.
     setMaxListeners(0, this.#stopping.signal);
   }
 
@@ -71,19 +71,19 @@ export class Dials {
     return count;
   }
 
-  /** Dials the direct address of a peer if it has one, and the RPC address if it has none or does not respond there. */
+  /** Dials a peer at its direct address if it has one, and falls back to its RPC address. */
   dial(id: NodeId): void {
     const dial = this.#stateIfDue(id);
     if (dial) this.#begin(id, dial, () => this.#connect(id, dial));
   }
 
-  /** Dials the RPC address, to prove that the peer uses it. */
+  /** Dials the RPC address, to verify that the peer is reachable there. */
   dialRpc(id: NodeId): void {
     const dial = this.#stateIfDue(id);
     if (dial) this.#begin(id, dial, () => this.#connectRpc(id));
   }
 
-  /** Dials a peer that is connected already, but only through I/O threads. */
+  /** Tries to open a direct connection to a peer that is currently connected only through I/O threads. */
   dialDirect(id: NodeId): void {
     const dial = this.#stateIfDue(id);
     const nowMs = this.#options.clock.monotonicMs();
@@ -137,7 +137,7 @@ export class Dials {
         if (this.#stopping.signal.aborted) return;
         dial.notBeforeMs = clock.monotonicMs() + dial.retryMs;
         dial.retryMs = Math.min(lastRetryMs, dial.retryMs * 2);
-        // The same fault is logged once, not at each attempt.
+        // Warn only when the error changes, not on every attempt.
         const fields = { peer: id, address: formatAddress(address.host, address.port) };
         if (dial.lastFailure !== error.message) logger.warn({ ...fields, fault: error.message }, 'cannot reach a peer');
         dial.lastFailure = error.message;
@@ -188,7 +188,7 @@ export class Dials {
     }
   }
 
-  /** Deletes dials that were not repeated since their last pause. Each start of an in-memory node has a new ID. */
+  /** Deletes stale dial states, which accumulate because an in-memory node gets a new ID on every start. */
   #pruneDials(): void {
     const oldMs = this.#options.clock.monotonicMs() - oldDialMs;
     for (const [id, { isPending, notBeforeMs }] of this.#dials)

@@ -25,7 +25,7 @@ const forwardFormat = 1;
 /** The result of a command: its reply, or an error. */
 export type Outcome = Reply | DcacheError;
 
-/** A command that is sent to the leader. `session` replaces its stamp. */
+/** A command to forward to the leader. If `session` is set, it overrides the command's own session stamp. */
 export interface ForwardedCommand {
   readonly command: Command;
   readonly session?: SessionStamp | undefined;

@@ -41,7 +41,7 @@ export const ForwardFrame = {
   /** A follower asks for the log time of the leader: see `TimeProbe`. */
   timeRequest: 80,
   timeResponse: 81,
-  /** The order of pub/sub messages: see `MessageStream`. */
+  /** Carries the ordered stream of pub/sub messages: see `MessageStream`. */
   messages: 82,
   /** See `ClusterHealth`. */
   health: 83,
@@ -49,7 +49,7 @@ export const ForwardFrame = {
   backupLookup: 84,
 } as const;
 
-/** The feature level of version 0.10.0, from which a node knows the frames `health` and `backupLookup`. */
+/** The feature level of version 0.10.0, which introduced the `health` and `backupLookup` frames. */
 export const healthLevel = 13;
 
 /** The methods of the peer connections that the forwarder needs. */
@@ -60,7 +60,7 @@ export interface FrameSender {
 
 interface Batch {
   readonly to: number;
-  /** Empty when the batch has ended. */
+  /** The writes awaiting a response. Cleared once the batch has completed or failed. */
   waiting: readonly WaitingWrite[];
   readonly cancelTimer: () => void;
 }
@@ -69,7 +69,7 @@ interface Batch {
 const bytesPerTimeout = 4_194_304;
 const itemsPerTimeout = 50_000;
 
-/** A larger frame arrives in several chunks, so it has a buffer of its own. */
+/** A frame above this size is reassembled from several chunks into its own buffer, so it need not be copied. */
 const ownFrameBytes = 65_536;
 
 const noWrites: readonly WaitingWrite[] = [];
@@ -109,7 +109,7 @@ export class Forwarder {
   receive(from: number, payload: Uint8Array): void {
     const response = decodeForwardResponse(payload);
     const batch = this.#batches.get(response.batch);
-    // The batch may have expired before this response. That is not an error of the sender.
+    // Ignore a late response to a batch that has timed out. It is not a protocol error.
     if (!batch || batch.to !== from) return;
     if (response.outcomes.length !== batch.waiting.length)
       throw new BytesError(
@@ -149,7 +149,7 @@ export class Forwarder {
       return;
     }
     if (sent === 'sent') {
-      // The leader needs time for a write with very many keys or items.
+      // Allow more time for large batches, which take the leader longer to process.
       const items = waiting.reduce((sum, { command }) => sum + itemCount(command), 0);
       const parts = Math.max(1, totalBytes(waiting) / bytesPerTimeout, items / itemsPerTimeout);
       const timeoutMs = this.#timeoutMs * Math.ceil(parts);
@@ -194,7 +194,7 @@ export async function handleForwarded(
   payload: Uint8Array,
   appendAll: (commands: readonly Command[]) => Promise<readonly Settled[]>,
 ): Promise<Uint8Array> {
-  // Copy a small frame, because the commands wait and its buffer may be reused. `slice` of a Buffer would not copy.
+  // Copy a small frame, whose buffer may be reused while the commands are pending. `Buffer.slice` would not copy.
   const { batch, commands } = decodeForwardRequest(payload.length > ownFrameBytes ? payload : new Uint8Array(payload));
   const settled = await appendAll(commands);
   return encodeForwardResponse({ batch, outcomes: settled.map((result) => result.reply ?? toOutcome(result.error)) });

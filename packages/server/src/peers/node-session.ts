@@ -7,7 +7,7 @@ import {
   WriteSequence,
 } from '@dcache/protocol/commands';
 
-/** How long the leader stores the session of a node after its last write, in milliseconds of log time. */
+/** How long the leader keeps a node's session after its last write, in milliseconds of log time. */
 const sessionTtlMs = 300_000;
 
 /**
@@ -19,7 +19,7 @@ const sessionTtlMs = 300_000;
  */
 export class NodeSession {
   #opening: Promise<void> | undefined;
-  /** By session ID, oldest first. */
+  /** The open sessions by ID, oldest first. */
   readonly #sessions = new Map<number, WriteSequence>();
 
   /**
@@ -28,7 +28,7 @@ export class NodeSession {
    */
   next(after?: SessionStamp): SessionStamp | undefined {
     if (after) return this.#sessions.get(after.session)?.next(after.sequence);
-    // A write must not overtake those that wait for a new session.
+    // A write must not overtake writes that are waiting for a new session.
     if (this.#opening) return undefined;
     for (const writes of this.#sessions.values()) {
       const stamp = writes.next();
@@ -37,7 +37,7 @@ export class NodeSession {
     return undefined;
   }
 
-  /** Like `next`, but opens a session if necessary. `open` sends the command for that. */
+  /** Like `next`, but opens a session if necessary, using `open` to submit the command. */
   async begin(open: (command: Command) => Promise<Reply>): Promise<SessionStamp> {
     for (;;) {
       const stamp = this.next();
@@ -51,7 +51,7 @@ export class NodeSession {
     this.#sessions.get(stamp.session)?.end(stamp);
   }
 
-  /** The session has expired on the leader. Later writes use another one. */
+  /** Discards a session that has expired on the leader, so that later writes use another session. */
   expired({ session }: SessionStamp): void {
     this.#sessions.delete(session);
   }

@@ -9,7 +9,7 @@ export const proofBytes = 32;
 /** Keys that peers share. Proofs are made with the first one, and accepted with any. */
 export type PeerKeys = readonly Uint8Array[];
 
-/** The random values of both sides of one handshake. */
+/** The nonces that the dialing side and the accepting side contributed to a handshake. */
 export interface Nonces {
   readonly dialNonce: Uint8Array;
   readonly answerNonce: Uint8Array;
@@ -41,7 +41,7 @@ export function prove(
     .digest();
 }
 
-/** Whether `proof` was made with one of the keys. Two are in use while keys are rotated. */
+/** Whether `proof` was made with any of the keys. More than one key is valid during a key rotation. */
 export function verifyProof(
   proof: Uint8Array,
   keys: PeerKeys,

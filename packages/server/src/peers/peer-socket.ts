@@ -38,7 +38,7 @@ export interface PeerIdentity {
    * if such nodes must not contact this node.
    */
   readonly gossipPort?: number;
-  /** The highest level of the commands that its log contains. Nodes that cannot read them are rejected. */
+  /** The highest feature level of any command in this node's log. Peers below this level are rejected. */
   readonly level?: number | undefined;
   /** This node's clock readings. */
   readonly time?: PeerTime | undefined;
@@ -57,8 +57,8 @@ export interface PeerSecurity {
   /** Keys derived from this node's tokens. Undefined if it has none, or if `keys` or `tls` provide authentication. */
   readonly tokenKeys?: (() => PeerKeys | undefined) | undefined;
   /**
-   * Why a peer without a proof of a token is rejected; undefined if it is accepted. Default: it is accepted. `name` is
-   * undefined if neither the log nor gossip knows the node.
+   * Returns the reason for rejecting a peer that has not authenticated with a token, or undefined to accept it. By
+   * default, such peers are accepted. `name` is undefined if the peer appears in neither the log nor gossip.
    */
   readonly refusalOf?: ((name: string | undefined) => string | undefined) | undefined;
   /** The name of the node with a Raft ID; undefined if it is not known. */
@@ -68,7 +68,7 @@ export interface PeerSecurity {
 /** The other side has rejected this node. */
 export class PeerRefusal extends Error {
   readonly status: HelloStatus;
-  /** Its gossip port and name; undefined if it did not send them. */
+  /** The peer's gossip port and name, if it sent them. */
   readonly gossip: GossipContact | undefined;
 
   constructor({ status, message }: Pick<HelloResponse, 'status' | 'message'>, gossip: GossipContact | undefined) {
@@ -87,9 +87,9 @@ export class PeerRefusal extends Error {
 interface OpenedConnection {
   /** Paused, and ready for frames. */
   readonly socket: Socket;
-  /** Set if both sides have proved a Serf key. */
+  /** Set if both sides have authenticated with a Serf key. */
   readonly nonces?: Nonces;
-  /** Whether the connection uses TLS with certificates from the Serf key. */
+  /** Whether the connection uses TLS with certificates derived from the Serf key. */
   readonly hasDerivedTls?: boolean;
 }
 
@@ -98,7 +98,7 @@ export interface DialResult extends OpenedConnection {
   readonly time: PeerTime | undefined;
   /** The other side's `featureLevel`. */
   readonly feature: number;
-  /** Whether the other side has proved that it has a key or token of this node. */
+  /** Whether the peer has proved that it shares a key or token with this node. */
   readonly isProven: boolean;
 }
 
@@ -199,7 +199,7 @@ async function performHandshake(
   return { ...(await encrypt(socket, 'server', response.protocol, nonces, security)), time, feature, isProven: true };
 }
 
-/** Continues with TLS after both proofs, if the selected protocol has it and the connection is not encrypted yet. */
+/** Upgrades an authenticated connection to TLS, unless it is already encrypted or is a `BusyLinks` connection. */
 async function encrypt(
   socket: Socket,
   role: 'client' | 'server',
@@ -219,11 +219,11 @@ async function encrypt(
   return { socket: secure, nonces, hasDerivedTls: true };
 }
 
-/** The hello of the dialer, and why it was rejected, if it was. */
+/** The result of an incoming handshake. `refusal` gives the reason if the peer was rejected. */
 export interface Accepted extends OpenedConnection {
   readonly hello: Hello;
   readonly refusal: string | undefined;
-  /** Whether it has proved that it has a key or token of this node. */
+  /** Whether the peer has proved that it shares a key or token with this node. */
   readonly isProven: boolean;
 }
 
@@ -354,7 +354,7 @@ function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array
   });
 }
 
-/** Whether the status says that the two nodes do not belong to one cluster. */
+/** Whether the status means that the two nodes are not in the same cluster. */
 function isForeignStatus(status: HelloStatus): boolean {
   return status === HelloStatus.foreignCluster || status === HelloStatus.noCluster;
 }

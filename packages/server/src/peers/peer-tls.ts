@@ -7,11 +7,12 @@ import type { PeerKeys } from './peer-proof.js';
 const peerName = 'peer.dcache.invalid';
 
 /**
- * Starts mutual TLS 1.3 on a connection whose handshake has ended (docs/design/protocols.md#tls-from-the-secret). A
- * node shows the certificate of its first key and trusts the roots of all keys, so keys rotate as they do for gossip.
+ * Starts mutual TLS 1.3 after the plaintext handshake (docs/design/protocols.md#tls-from-the-secret). A node presents
+ * the certificate derived from its first key and trusts the roots of all its keys, so keys can be rotated in the same
+ * way as for gossip.
  *
- * The node that has accepted the connection is the TLS client. It receives the last part of the plain handshake and
- * speaks next, so no TLS record can arrive before its receiver is ready for it.
+ * The accepting node acts as the TLS client. It receives the last plaintext message and sends the first TLS record, so
+ * no record can arrive before its receiver is ready.
  */
 export function startTls(
   socket: Socket,

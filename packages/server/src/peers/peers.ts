@@ -23,28 +23,28 @@ import { acceptPeer, type PeerSecurity } from './peer-socket.js';
 import { UnprovenPeers, type UnprovenPeersOptions } from './unproven-peers.js';
 
 export interface PeersOptions extends Omit<DialsOptions, 'security' | 'onOpen' | 'onRefusal'> {
-  /** Called for each frame that is not Raft's own. `reply` sends one back over the same connection. */
+  /** Called for each non-Raft frame. `reply` sends a frame back over the same connection. */
   readonly onFrame: (from: NodeId, kind: number, payload: Uint8Array, reply: Reply) => void;
-  /** Called while a large frame to or from `id` makes progress. */
+  /** Called whenever the transfer of a large frame to or from `id` makes progress. */
   readonly onTransfer?: (id: NodeId) => void;
-  /** Called when a connection to `id` is open and both sides have proved their identity. `time` is from its clocks. */
+  /** Called when a connection to `id` has completed its handshake. `time` holds the peer's clock readings. */
   readonly onLinkUp?: (id: NodeId, time: PeerTime | undefined) => void;
   /** Called when a connection to `id` has ended. Frames on it may or may not have arrived. */
   readonly onLinkDown: (id: NodeId) => void;
   /**
-   * Called at each dial if a node of another cluster, or without one, responds at the address of `id`. `foreignNode` is
-   * its name and gossip address, if it sends them.
+   * Called whenever dialing `id` reaches a node that belongs to another cluster or to none. `foreignNode` holds that
+   * node's name and gossip address, if it disclosed them.
    */
   readonly onForeignNode?: (id: NodeId, foreignNode: ForeignNode | undefined) => void;
   readonly security?: PeerSecurity;
   /** The state of the other members, if nodes authenticate with tokens. */
   readonly members?: Pick<UnprovenPeersOptions, 'otherMembers' | 'isRequiredElsewhere' | 'onRequired'> | undefined;
-  /** Handles exceptions of the callbacks. By default the connections have their own. */
+  /** Handles exceptions thrown by the callbacks. Defaults to a new guard. */
   readonly guard?: InputGuard;
   readonly connection?: PeerConnectionOptions;
 }
 
-/** A node of another cluster at the address of a member, and its gossip address. */
+/** The name and gossip address of a node from another cluster that was found at a member's address. */
 export interface ForeignNode extends Address {
   /** Empty if it is not known. */
   readonly name: string;
@@ -53,10 +53,10 @@ export interface ForeignNode extends Address {
 /** Sends a frame back. Returns false if the connection is closed or full. */
 export type Reply = (kind: number, payload: Uint8Array) => boolean;
 
-/** Maximum number of connections per peer: two if both sides dialed, and some that are half-open. */
+/** The maximum number of connections per peer. This allows for both sides dialing, plus half-open connections. */
 const maxLinks = 4;
 
-/** Limit for peers whose features are stored. Each start of an in-memory node has a new ID. */
+/** How many peers' handshakes are remembered. An in-memory node gets a new ID on every start, so a cap is needed. */
 const maxFeatures = 256;
 
 /** Interval at which a missing `BusyLinks` connection is dialed again, in milliseconds. */
@@ -64,11 +64,11 @@ const busyRetryMs = 2_000;
 
 /** The information that the handshake provides about a peer. */
 interface PeerInfo {
-  /** Undefined if it was dialed and did not have to prove its name. */
+  /** Undefined if this node dialed the peer and the handshake did not verify its name. */
   readonly name: string | undefined;
   readonly time?: PeerTime | undefined;
   readonly feature: number;
-  /** Whether it has proved that it has a key or token of this node. */
+  /** Whether the peer has proved that it shares a key or token with this node. */
   readonly isProven: boolean;
   /**
    * Whether either side relays the connection through an I/O thread. That is slower, so it is used only as a fallback.
@@ -84,8 +84,8 @@ interface Link extends PeerInfo {
 }
 
 /**
- * The connections between nodes: the transport of Raft, and frames for forwarded writes on the same sockets. Each
- * connection is used in both directions. A peer is dialed when there is something to send and no connection.
+ * Manages the connections between nodes, which carry both Raft messages and application frames such as forwarded
+ * writes. Each connection is used in both directions. Peers are dialed on demand.
  */
 export class Peers implements Transport, FrameSender {
   readonly #options: PeersOptions;
@@ -178,15 +178,15 @@ export class Peers implements Transport, FrameSender {
     return link ? sendOn(link, kind, payload) : 'no-link';
   }
 
-  /** As `sendFrame`, but uses the oldest connection, so that frames stay in order if another one opens. */
+  /** Like `sendFrame`, but uses the oldest connection, so that frames stay in order when a new connection opens. */
   sendInOrder(to: NodeId, kind: number, payload: Uint8Array): 'sent' | 'busy' | 'no-link' {
     const link = this.#links.get(to)?.find(isOpen)?.connection ?? this.#linkTo(to);
     return link ? sendOn(link, kind, payload) : 'no-link';
   }
 
   /**
-   * Whether a connection to `id` is open on which it has proved its name, if peers prove names. With `rpcAddr`, whether
-   * one is open that was dialed at this address. Dials the peer if not.
+   * Returns whether a connection to `id` is open, and dials the peer if not. If the handshake identified the peer by
+   * name, that name must match. If `rpcAddr` is given, only a connection dialed to that address counts.
    */
   ensureConnected(id: NodeId, name: string, rpcAddr?: string): boolean {
     const open = (this.#links.get(id) ?? []).filter(isOpen);
@@ -202,7 +202,7 @@ export class Peers implements Transport, FrameSender {
     return false;
   }
 
-  /** Takes over a socket whose first bytes are the peer preface. `isRelayed` if an I/O thread has accepted it. */
+  /** Takes over a socket that starts with the peer preface. `isRelayed` is true if an I/O thread accepted it. */
   accept(socket: Socket, onProven: () => void = () => {}, isRelayed = false): void {
     acceptPeer(socket, this.#options.identity(), this.#security).then(
       ({ socket: opened, hello, refusal, isProven, nonces }) => {
@@ -230,7 +230,7 @@ export class Peers implements Transport, FrameSender {
     for (const { connection } of [...this.#links.values()].flat()) connection.close();
   }
 
-  /** Keeps a `BusyLinks` connection open for as long as the encrypted connection that this node has dialed. */
+  /** Maintains a `BusyLinks` connection for as long as the outgoing connection `encrypted` stays open. */
   async #keepBusyLink(id: NodeId, address: Address, encrypted: Socket): Promise<void> {
     const { signal } = this.#stopping;
     const isNeeded = (): boolean => !signal.aborted && !encrypted.destroyed;

@@ -9,9 +9,9 @@ const maxWaitMs = 5_000;
 const maxWaitingBytes = 4_194_304;
 /** Maximum frame size. A larger message gets its own frame. */
 const maxFrameBytes = 1_048_576;
-/** How long `ask` waits for the answers of all nodes, in milliseconds. */
+/** How long `ask` waits for all nodes to respond, in milliseconds. */
 const broadcastTimeoutMs = 1_000;
-/** How long a question to a single node waits for its answer. */
+/** The timeout for a query to a single node, in milliseconds. */
 const singleTimeoutMs = 250;
 
 /** The other members, and how to reach them. */
@@ -40,8 +40,8 @@ interface QueuedFrame {
 }
 
 /**
- * Sends messages to all other nodes without using the log: at most once, and in order. All messages of one turn of the
- * event loop are sent in one frame. Messages for a node without a connection wait for a short time.
+ * Broadcasts messages to all other nodes, bypassing the log. Messages are delivered in order and at most once. Those
+ * from one event loop turn share a frame, and those for a disconnected node are queued briefly.
  */
 export class Relay {
   readonly #peers: RelayPeers;
@@ -50,9 +50,9 @@ export class Relay {
   #queue: RelayMessage[] = [];
   #queuedBytes = 0;
   #lastQueryId = 0;
-  /** Receives the messages of other nodes. */
+  /** Called for each message from another node. */
   onMessage: (message: RelayMessage, from?: number) => void = () => {};
-  /** Answers the questions of other nodes. */
+  /** Returns the response to another node's query. */
   onQuery: (parts: readonly Uint8Array[], from?: number) => readonly Uint8Array[] = () => [];
   readonly links: RelayLinks = {
     others: () => this.#peers.others(),
@@ -81,7 +81,7 @@ export class Relay {
     if (this.#queuedBytes >= maxFrameBytes) this.#flush();
   }
 
-  /** Returns the answers of all reachable nodes that arrive in time. */
+  /** Queries all reachable nodes, and returns the responses that arrive before the timeout. */
   ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
     this.#flush();
     const others = this.#peers.others();
@@ -92,7 +92,7 @@ export class Relay {
     );
   }
 
-  /** `send` receives the question, and returns the number of answers to wait for. */
+  /** Runs a query. `send` must transmit the frame and return the number of responses to wait for. */
   #ask(parts: readonly Uint8Array[], maxMs: number, send: (frame: Uint8Array) => number): ReturnType<Relay['ask']> {
     const id = ++this.#lastQueryId;
     const frame = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [numberBytes(id), ...parts] }]);
@@ -132,7 +132,7 @@ export class Relay {
   }
 
   linkUp(id: number): void {
-    // Notify the listener first, so that its messages arrive before any queued question.
+    // Notify the listener first, so that its messages arrive before any queued query.
     this.links.onChange(id, true);
     const waiting = this.#waiting.get(id);
     if (!waiting) return;
@@ -144,7 +144,7 @@ export class Relay {
   #onResponse(id: number, parts: readonly Uint8Array[]): void {
     const query = this.#queries.get(id);
     if (!query) return;
-    // Copied, because the memory of the frame is reused.
+    // Copy the parts, because the frame's buffer is reused.
     query.answers.push(parts.map((part) => new Uint8Array(part)));
     if (--query.missing === 0) query.done();
   }
@@ -161,7 +161,7 @@ export class Relay {
     for (const id of others) this.#sendOrWait(id, frame);
   }
 
-  /** Keeps the order: waiting frames are sent first. */
+  /** Sends a frame, or queues it if the node is disconnected or earlier frames are still queued. */
   #sendOrWait(id: number, frame: Uint8Array): void {
     if (this.#waiting.has(id) || this.#sendFrame(id, frame) === 'no-link') this.#queueUntilConnected(id, frame);
   }
@@ -176,7 +176,7 @@ export class Relay {
     const bytes = waiting.reduce((sum, queued) => sum + queued.frame.length, frame.length);
     if (bytes <= maxWaitingBytes) waiting.push({ frame, untilMs: nowMs + maxWaitMs });
     this.#waiting.set(id, waiting);
-    // An empty frame makes the node connect again after a failure.
+    // Send an empty frame to trigger another dial, in case the previous attempt failed.
     if (waiting.length > 1) this.#peers.sendInOrder(id, ForwardFrame.relay, encodeRelayMessages([]));
   }
 }

@@ -10,7 +10,7 @@ import { ForwardFrame, type FrameSender } from './forwarder.js';
  *   response   number:varint | logMs:varint      (0 if the node does not know log time)
  */
 
-/** A stamp that is further behind the log time of this node causes a probe, in milliseconds. */
+/** A probe is sent if an entry's timestamp is more than this many milliseconds behind this node's log time. */
 const maxBehindMs = 250;
 /** Minimum time between two probes, in milliseconds. */
 const intervalMs = 1_000;
@@ -36,7 +36,7 @@ export class TimeProbe {
     this.#context = context;
   }
 
-  /** Call this for each applied stamp, after `LogTime.observe`. */
+  /** Sends a probe if the timestamp is too old. Call this for each applied entry, after `LogTime.observe`. */
   check(stampMs: number): void {
     const { links, log, time, clock } = this.#context;
     const leader = log.leader();
@@ -47,12 +47,12 @@ export class TimeProbe {
     links.sendFrame(leader, ForwardFrame.timeRequest, new ByteWriter(8).varint(++this.#lastProbe).finish());
   }
 
-  /** Returns the response to a request. Throws a `BytesError`. */
+  /** Returns the response to a probe. Throws a `BytesError` if the request is malformed. */
   answer(request: Uint8Array): Uint8Array {
     return new ByteWriter(16).varint(new ByteReader(request).varint()).varint(this.#context.time.knownMs()).finish();
   }
 
-  /** Handles a response. Throws a `BytesError`. */
+  /** Corrects log time from the leader's response. Throws a `BytesError` if the response is malformed. */
   receive(from: number, response: Uint8Array): void {
     const { log, time, clock } = this.#context;
     const reader = new ByteReader(response);

@@ -47,8 +47,8 @@ export class UnprovenPeers {
   }
 
   /**
-   * Returns why the node is rejected; undefined if it is accepted. `name` is undefined for a node that neither the log
-   * nor gossip knows.
+   * Returns the reason for rejecting an unauthenticated peer, or undefined to accept it. `name` is undefined if the
+   * peer appears in neither the log nor gossip.
    */
   refusal(name: string | undefined): string | undefined {
     const remedy = `give ${name ?? 'it'} the same --auth-token-file as the other nodes, including a write token, or start all nodes with --encrypt`;

@@ -4,7 +4,7 @@ import type { LeaseState } from '../lease/writer-lease.js';
 import { reasons } from '../policy/failover-policy.js';
 import type { StoreAccess } from './store-access.js';
 
-/** Polling interval while clients wait. Polling is needed because no event signals that a node has become ready. */
+/** The polling interval while clients are waiting. No event signals that a node has become ready. */
 const waitingMs = 50;
 
 type Context = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
@@ -69,7 +69,7 @@ export class AvailabilityMonitor {
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
     const remainingMs = Math.min(lease.remainingMs(), leaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
     group.leaseTable.limit({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
-    // A node that is about to become ready may already lead, and must run the tasks of its followers.
+    // A node that is about to become ready may already be the leader, and must run the tasks that followers send.
     group.suspend(next.kind === 'unavailable' || next.reason === reasons.leaseExpired ? next.reason : undefined);
     group.requests.hold(leaseState === 'confirming');
     if (next.kind === this.current.kind && next.reason === this.current.reason) return;

@@ -37,15 +37,16 @@ import { stopCluster } from './retirement.js';
 const announcedFirstMs = 1_500;
 
 export interface FailoverOptions {
-  /** Undefined for the first node of a server. */
+  /** The state passed on by the node that this one replaces. Undefined for a server's first node. */
   readonly restart: Restart | undefined;
   /** Replaces this node with an empty one. */
   readonly onRestart: (restart: Restart) => void;
 }
 
 /**
- * The driver of failover: it polls the object store, collects the facts, and executes the action that `decideAction`
- * returns. `failover-state.ts` has the states, and `failover-policy.ts` the thresholds.
+ * Drives failover: polls the object store, collects the facts, and executes the action that `decideAction` returns. The
+ * writer is the cluster that currently owns the backup, and a standby is a node that is waiting to join or replace it.
+ * `failover-state.ts` defines the states, and `failover-policy.ts` the thresholds.
  */
 export class FailoverController {
   readonly #context: BackupContext;
@@ -56,7 +57,7 @@ export class FailoverController {
   #state: FailoverState;
   #isNewProcess: boolean;
   #isStopping = false;
-  /** The number of operators who wait for a failover. */
+  /** The number of pending `permitFailover` calls. */
   #waitingOperators = 0;
   #logRank: LogRank = 'unknown';
   readonly #warnedMs = new Map<string, number>();
@@ -126,7 +127,8 @@ export class FailoverController {
   }
 
   /**
-   * Waits on an empty standby. Resolves to true when it should claim the backup, or to false when it joins or stops.
+   * Waits while this node is an empty standby. Resolves to true if it should claim the backup, or to false if it has
+   * joined a cluster or stopped.
    */
   async awaitPromotion(): Promise<boolean> {
     const { node, localNode, tasks, changes } = this.#context;
@@ -253,7 +255,7 @@ export class FailoverController {
     if (state.name === 'claiming') return;
     const isActiveLeader = state.name === 'member' && isLeader;
     const isSteady = hasWritten && this.#hasFoundCluster() && !this.#handover.isSealed;
-    // The leader polls for its followers.
+    // The leader polls on behalf of its followers.
     if (isSteady && !isActiveLeader) return this.#probe.end();
     if (state.name === 'member' && !isMemberWithLeader(state) && localNode.discovery)
       this.#logRank = this.#context.group.recovery.rank();
@@ -309,8 +311,8 @@ export class FailoverController {
         `${chain.archive.url} is empty, so this standby cannot be promoted; ` +
           'restore its objects, or restart the node to start without data',
       );
-    // Upload in case another survivor fails over first with less of the log. Do it early, as a record resets the
-    // timeout.
+    // Upload in case another survivor with a shorter log fails over first. Do so early, because a new record resets the
+    // failover timeout.
     if (this.#probe.result.unansweredMs === 0) await this.#uploadCommitted();
     await this.#probe.repeat();
     this.#reportObstacle();
@@ -347,7 +349,7 @@ export class FailoverController {
     tasks.wake('handover');
   }
 
-  /** Whether a new process has found outdated data in its directory. It then behaves as with an empty directory. */
+  /** Whether a new process has found outdated data in its directory, and should start as if it were empty. */
   #shouldStartEmpty(): boolean {
     const { bootstrap, bootstrapExpect } = this.#context.settings;
     return this.#isNewProcess && !hasUnsavedTail(this.#state) && (bootstrap || bootstrapExpect > 1);

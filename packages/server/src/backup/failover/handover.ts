@@ -34,7 +34,7 @@ export class Handover {
     return this.#hasSeal || (this.#sealingTerm !== undefined && this.#sealingTerm === this.#context.node.leaderTerm());
   }
 
-  /** Call this for each applied seal. */
+  /** Updates the state whenever a log entry that seals or unseals the cluster is applied. */
   sealed(isSealed: boolean): void {
     this.#hasSeal = isSealed;
     this.#releasedMs = undefined;
@@ -69,8 +69,8 @@ export class Handover {
   }
 
   /**
-   * Accepts writes again. It first adds a record, which proves that no successor has come and makes a later one ask
-   * again.
+   * Resumes accepting writes. It first appends a backup record, which proves that no successor has claimed the backup
+   * and forces any later successor to request a new handover.
    */
   async reopen(): Promise<void> {
     const { uploader, logger } = this.#context;

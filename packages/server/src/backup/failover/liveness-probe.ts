@@ -14,11 +14,14 @@ interface Observation extends ProbeResult {
 const maxProbers = 8;
 const noResult: ProbeResult = { probedMs: 0, unansweredMs: 0, hasSeenHeartbeat: false };
 
-/** Asks the writer for heartbeats through the object store. `WriterLease` is the other side. */
+/**
+ * Tests whether the cluster that writes the backup is still alive. It stores a probe object in the object store, to
+ * which that cluster's `WriterLease` responds with heartbeats.
+ */
 export class LivenessProbe {
   /**
-   * With discovery, the addresses of other nodes that probe. After all members have restarted at new addresses, there
-   * is no leader to put these into a record.
+   * The addresses of other probing nodes, if discovery is enabled. Members that have all restarted at new addresses
+   * find each other this way, because they have no leader to publish the addresses in a record.
    */
   otherProbers: readonly string[] = [];
   readonly #context: Context;
@@ -66,9 +69,7 @@ export class LivenessProbe {
         : { ...last, probedMs, unansweredMs: last.unansweredMs + elapsedMs, atMs: nowMs };
   }
 
-  /**
-   * Restarts the timeout. Call this when the object store fails, so that the writer gets its full time after an outage.
-   */
+  /** Restarts the timeout. Call this after an object store error, so that an outage is not held against the writer. */
   reset(): void {
     this.#last = undefined;
   }
@@ -85,7 +86,8 @@ export class LivenessProbe {
   }
 
   /**
-   * Notes who sent the last probe before overwriting it. Returns the address for this node's probe, once gossip runs.
+   * Records who sent the last probe before it is overwritten. Returns the address to put in this node's probe, or
+   * undefined if discovery is disabled or gossip has not started.
    */
   async #recordOtherProber(): Promise<string | undefined> {
     const { chain, localNode, timing } = this.#context;

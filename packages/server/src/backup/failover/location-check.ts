@@ -14,7 +14,7 @@ const readMs = 5_000;
  */
 const pairCompareMs = 15_000;
 const compareMs = 120_000;
-/** A check that has not ended after this time counts as failed, in milliseconds. */
+/** A check that takes longer than this many milliseconds is treated as failed. */
 const overdueMs = 8_000;
 
 type Context = Pick<BackupContext, 'group' | 'localNode' | 'chain' | 'node' | 'tasks' | 'timing' | 'clock' | 'logger'>;
@@ -30,9 +30,9 @@ export class LocationCheck {
   readonly file: IdFile;
   readonly #context: Context;
   readonly #isMember: () => boolean;
-  /** The members that have another location, or none. */
+  /** The members that use a different backup location or have no backup. */
   readonly #mismatched = new Set<number>();
-  /** The members that have shown the same location since they last connected. */
+  /** The members confirmed to share this node's location since they last connected. */
   readonly #confirmed = new Set<number>();
   /** Members whose test object this node did not find. It may have been deleted, so this node's own test decides. */
   readonly #suspects = new Set<number>();
@@ -74,7 +74,7 @@ export class LocationCheck {
     return this.#mismatched.size === 0;
   }
 
-  /** Whether all other voters have shown the same location. Version 0.9.0 cannot be asked. */
+  /** Whether all other voters are confirmed to share this location. Version 0.9.0 is exempt, as it has no lookup. */
   get isConfirmed(): boolean {
     const { log, links } = this.#context.group;
     const isConfirmed = (id: number): boolean =>
@@ -134,7 +134,7 @@ export class LocationCheck {
       const { raftId: id = 0, hasWitness: hasBackup, declinesVote } = announcementOf(member);
       const isVoter = voters.includes(id);
       known.add(id);
-      // It will not lead, so its location does not matter.
+      // This learner will never become leader, so its location does not matter.
       if (declinesVote && learners.includes(id)) this.#mismatched.delete(id);
       else if (!hasBackup) {
         if (isVoter || learners.includes(id)) this.#mismatched.add(id);

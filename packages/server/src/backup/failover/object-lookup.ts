@@ -19,7 +19,7 @@ export class ObjectLookup {
   readonly #context: Pick<BackupContext, 'group' | 'chain' | 'clock'>;
   readonly #onLookup: (from: number, result: LookupResult) => void;
   readonly #pending = new Map<number, { readonly name: string; readonly end: (result: LookupResult) => void }>();
-  /** The members whose request is in progress. Each gets one request to the object store at a time. */
+  /** The members with a lookup in progress. Each member is limited to one object store request at a time. */
   readonly #activeRequesters = new Set<number>();
 
   /** `onLookup` is called with each result that this node sends. */

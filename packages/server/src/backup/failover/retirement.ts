@@ -36,7 +36,7 @@ async function stopReplaced(context: Context, handover: Handover, isNewProcess: 
   if (group.log.isLeader) await handover.seal().catch(() => {});
   const isSaved = hasSavedAll(context, handover.isSealed);
   const { message } = chain.newerFormat ?? new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);
-  // A record has the revisions of its latest predecessors only.
+  // A record lists the final revisions of only the most recent previous writers.
   const isCertain = !isNewProcess || chain.head?.predecessors.includes(node.cluster()!);
   const lost = isSaved ? '' : `; the last writes of this cluster ${isCertain ? 'are not' : 'may not be'} in the backup`;
   const next = isNewProcess
@@ -74,7 +74,7 @@ function hasSavedAll({ group, machine, chain, uploader, node }: Context, isSeale
   if (!chain.head) return false;
   const { cluster, predecessors, revisions, sequence } = chain.head;
   const { appliedIndex, lastIndex } = group.log.status();
-  // The backup was emptied, and the other cluster has begun without any data.
+  // The backup was emptied, and the other cluster started without any data.
   if (cluster !== node.cluster() && sequence <= (uploader.head?.sequence ?? 0)) return false;
   const saved = revisions?.[predecessors.indexOf(node.cluster()!)] ?? uploader.head?.position.revision ?? 0;
   return (isSealed || appliedIndex === lastIndex) && saved >= machine.revision;

@@ -26,7 +26,7 @@ export class SilenceWatch {
     this.#isSealed = isSealed;
   }
 
-  /** Whether another member should lead. */
+  /** Whether the object store has been silent for so long that another member should take over as leader. */
   get isOutage(): boolean {
     return this.silentMs >= this.#context.timing.stepDownMs && this.#isSilent();
   }

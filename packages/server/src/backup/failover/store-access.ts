@@ -6,7 +6,7 @@ import type { SilenceWatch } from './silence-watch.js';
 
 type Context = Omit<BackupContext, 'settings' | 'hooks' | 'machine'>;
 
-/** A follower waits this long for the leader's next tag, which may never arrive. */
+/** The maximum time that a follower honors `confirming`, because the leader's next update may never arrive. */
 const maxConfirmingMs = 20_000;
 
 /**
@@ -26,7 +26,7 @@ export class StoreAccess {
   readonly #isSealed: () => boolean;
   /** The monotonic time of the last check. */
   #checkedMs: number;
-  /** How long this leader has had a failed task. */
+  /** How long this leader's uploads or polls have been failing. */
   #failedForMs = 0;
   /** When this follower first saw the leader in the `confirming` state. */
   #confirmingSinceMs: number | undefined;
@@ -80,7 +80,7 @@ export class StoreAccess {
   async #checkAsLeader(): Promise<void> {
     const { group, localNode, node, chain, lease, tasks, timing, clock, logger } = this.#context;
     const nowMs = clock.monotonicMs();
-    // A pause of the process does not count.
+    // Cap the elapsed time, so that a process pause is not counted.
     const elapsedMs = Math.min(nowMs - this.#checkedMs, timing.pollMs);
     this.#checkedMs = nowMs;
     // Ignore a full bucket, because another leader would not help.

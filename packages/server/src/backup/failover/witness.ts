@@ -2,14 +2,14 @@ import { hasAtomicCondition } from '@dcache/backup';
 import { pause } from '@dcache/base';
 import type { BackupContext } from '../backup-context.js';
 
-/** Interval of the check while one of two voters has no leader, or the partner lags, in milliseconds. */
+/** The check interval, in milliseconds, while a two-voter cluster has no leader or the other voter is lagging. */
 const checkMs = 50;
-/** The times within which a healthy partner responds to a pre-vote, and completes an election. */
+/** How long a healthy partner (the other voter) may take to respond to a pre-vote, and to complete an election. */
 const preVoteMs = 100;
 const electionMs = 1_000;
 /** How long a recently paused node waits, so that a healthy partner can request the backup's vote first. */
 const yieldMs = 2_000;
-/** A partner that answers heartbeats, but stores nothing for this long, has a stuck disk. */
+/** If the partner responds to heartbeats but stores no entries for this long, its disk is considered stuck. */
 const stuckMs = 1_500;
 
 /**
@@ -21,7 +21,7 @@ export class Witness {
   readonly #context: BackupContext;
   readonly #isMember: () => boolean;
   readonly #isShared: () => boolean;
-  /** The last term in which this node has led, or has asked for the vote as the last leader. */
+  /** The last term in which this node was the leader, or requested the backup's vote as the most recent leader. */
   #ownTerm: number | undefined;
   #leaderChangedMs: number;
   /** Whether this process was recently paused. It may be about to die, so it lets its partner ask first. */
@@ -60,9 +60,7 @@ export class Witness {
     void tasks.repeat('vote', intervalMs, () => this.#requestVoteIfNeeded());
   }
 
-  /**
-   * Whether the backup can vote. It cannot until the object store has passed its test, or while requests to it fail.
-   */
+  /** Whether the backup can vote. False until the object store has passed its test, and while requests are failing. */
   get canVote(): boolean {
     return this.#isAtomic === true && this.#context.tasks.errors.size === 0;
   }
@@ -136,7 +134,7 @@ export class Witness {
     const { group, chain, uploader, node } = this.#context;
     const { head } = chain;
     if (!this.#isInPair() || !group.log.node.mayAskWitness || chain.missing || chain.newerFormat) return false;
-    // With separate backups, each voter would win in its own.
+    // If the voters had separate backups, each could win the vote of its own backup.
     if (!this.#isShared() && !this.#isLastLeader()) return false;
     if (!head) return chain.polls === 0;
     const { lastTerm, lastIndex } = group.log.status();

@@ -6,8 +6,8 @@ const noiseMs = 50;
 /** The clock for the writer's lease. It also tracks how far the process has run without being paused. */
 export class LeaseClock {
   /**
-   * Follows `nowMs` while ticks come on time. It stands still during a pause, and also under CPU throttling, which is
-   * a series of short pauses. Afterwards it catches up at twice the speed.
+   * A time that tracks `nowMs` as long as ticks are punctual. It stops during a process pause, and also under CPU
+   * throttling, which is a series of short pauses. Afterwards, it catches up at double speed.
    */
   steadyMs: number;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
@@ -24,7 +24,10 @@ export class LeaseClock {
     this.#wallAheadMs = clock.wallMs() - this.steadyMs;
   }
 
-  /** Advances with the faster of both clocks, because the monotonic clock stops while a machine is suspended. */
+  /**
+   * Returns the monotonic time plus any forward jumps of the wall clock, because the monotonic clock stops while the
+   * machine is suspended.
+   */
   nowMs(): number {
     const monotonicMs = this.#clock.monotonicMs();
     const jumpMs = this.#clock.wallMs() - monotonicMs - this.#wallAheadMs;

@@ -11,7 +11,7 @@ export interface Follower {
   readonly id: number;
   /** Its gossip address. */
   readonly address: string | undefined;
-  /** Whether it follows this leader now, or has shut down. Both prove that it has not failed over. */
+  /** Whether the member is following this leader or has shut down. Either proves that it has not failed over. */
   readonly isAccountedFor: boolean;
   /** Whether it would fail over by itself if it lost this leader. */
   readonly mayFailOver: boolean;
@@ -74,7 +74,10 @@ export class PossibleSuccessors {
     this.suspect(missing, nowMs);
   }
 
-  /** Updates the list on the leader. A member silent since `crashedMs` is dropped: if running, it would have probed. */
+  /**
+   * Updates the list on the leader. A member that has been silent since `crashedMs` is dropped, because it would have
+   * sent a probe by now if it were running.
+   */
   lead(followers: readonly Follower[], nowMs: number, crashedMs: number): void {
     for (const [id, contact] of this.#contacts) {
       // A member that was removed while still responsive has left gracefully.

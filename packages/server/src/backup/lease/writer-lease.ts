@@ -10,16 +10,16 @@ import { type Follower, type LeaderReport, PossibleSuccessors, unknownSuccessor 
 export type LeaseState = 'valid' | 'confirming' | 'expired';
 
 export interface LeaseHolder {
-  /** The Raft term in which this node leads the cluster that writes the backup. Otherwise undefined. */
+  /** Returns the Raft term if this node is leading the cluster that writes the backup, and undefined otherwise. */
   term(): number | undefined;
   followers(): readonly Follower[];
-  /** Undefined unless this node follows a leader. */
+  /** Returns undefined unless this node is following a leader. */
   leaderReport(): LeaderReport | undefined;
   /** Called on each tick to persist `possible` for the next process, and to announce `missing` to the other members. */
   publish(possible: readonly number[], missing: readonly number[]): void;
 }
 
-/** With more probing nodes than this, only the object store renews the lease. */
+/** The number of probing nodes that are tracked. If there are more, only the object store can renew the lease. */
 const maxProbers = 16;
 
 /**
@@ -46,14 +46,14 @@ export class WriterLease {
   #term: number | undefined;
   #provenMs = Number.NEGATIVE_INFINITY;
   #assumedMs = Number.NEGATIVE_INFINITY;
-  /** Whether a pause has outlasted the lease. Any process may have claimed the backup then. */
+  /** Whether a pause has outlasted the lease, in which case any other process may have claimed the backup. */
   #wasPaused = false;
   /** When this node noticed that the lease had ended. */
   #expiredMs: number | undefined;
   readonly #successors = new PossibleSuccessors();
   /** The content of the last probe, and when it counts as abandoned. */
   #probe: { readonly mark: string | undefined; readonly untilMs: number } | undefined;
-  /** The senders of current probes that do not follow this leader yet. An empty string stands for an unknown sender. */
+  /** The addresses of probing nodes that are not yet following this leader. An empty string is an unknown sender. */
   readonly #probers = new Set<string>();
   #sentMs = Number.NEGATIVE_INFINITY;
 
@@ -65,7 +65,7 @@ export class WriterLease {
     this.#time = new LeaseClock(clock, timing.tickMs);
   }
 
-  /** Whether the lease depends on the object store now, so that its requests are urgent. */
+  /** Whether the lease currently depends on the object store, which makes object store requests urgent. */
   isNeeded(): boolean {
     return this.#probe !== undefined || this.remainingMs() < this.#timing.leaseMs / 2;
   }
@@ -90,12 +90,12 @@ export class WriterLease {
   checkState(): LeaseState {
     this.#expiredMs = this.hasExpired() ? (this.#expiredMs ?? this.#time.steadyMs) : undefined;
     if (this.#expiredMs === undefined) return 'valid';
-    // Measure in steady time, so that a throttled process also has time to renew. It runs at double speed after a
-    // pause.
+    // Measure in steady time, which excludes pauses, so that a throttled process also has time to renew. Steady time
+    // runs at double speed after a pause.
     return this.#time.steadyMs - this.#expiredMs < this.#timing.confirmMs ? 'confirming' : 'expired';
   }
 
-  /** Call this every `tickMs`. */
+  /** Detects process pauses and updates the possible successors. Call this every `tickMs`. */
   tick(): void {
     const { leaseMs } = this.#timing;
     const time = this.#time;
@@ -172,7 +172,7 @@ export class WriterLease {
     if (hasReadBackup && successors.length === 0) this.#prove(nowMs);
   }
 
-  /** The remaining time if this node leads. Never infinite. */
+  /** The time that remains on the lease, assuming that this node is the leader. Never infinite. */
   get #leftMs(): number {
     return Math.max(0, Math.max(this.#provenMs, this.#assumedMs) + this.#timing.leaseMs - this.#time.nowMs());
   }
@@ -197,10 +197,10 @@ export class WriterLease {
   #observeAsFollower(): void {
     const report = this.#holder.leaderReport();
     if (!report) return;
-    // The leader answers the probes now, and reports them.
+    // The leader is now responsible for responding to probes and reporting them.
     this.#forgetProbe();
     this.#wasPaused = false;
-    // After a pause, a node still believes in its former leader for a moment.
+    // Use steady time, because a node that resumes from a pause briefly assumes that its old leader is still there.
     const { steadyMs } = this.#time;
     this.#successors.follow(report, steadyMs);
     if (report.missing.length === 0) this.#prove(steadyMs);

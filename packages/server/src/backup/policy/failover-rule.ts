@@ -2,9 +2,10 @@ import type { Announcement } from '../../members/announcement.js';
 import type { LogRank } from '../../members/recovery-plan.js';
 
 /*
- * Whether a follower fails over without an operator: its own decision, and the prediction of its leader. If the
- * prediction is too narrow, two clusters serve. If it is too wide, a cluster stops needlessly in an outage of the
- * object store. The test compares the two in all combinations.
+ * Two rules for whether a follower fails over without an operator: the follower's own decision, and the leader's
+ * prediction of it. If the leader misses a possible failover, two clusters may serve clients at once. If it predicts
+ * one that cannot happen, the cluster stops needlessly during an object store outage. The unit test compares the two
+ * rules for all input combinations.
  */
 
 export interface FollowerFacts {
@@ -12,11 +13,11 @@ export interface FollowerFacts {
   /** The role of this node and the number of voters, in the Raft configuration that it has applied. */
   readonly role: 'voter' | 'learner' | 'none';
   readonly voters: number;
-  /** Whether lost voters cannot return with their logs. */
+  /** Whether logs are volatile, so that a lost voter cannot come back with its data. */
   readonly isVolatile: boolean;
-  /** Whether this former standby has joined a cluster that has sent it nothing. */
+  /** Whether this node is a former standby that has joined a cluster but has not received any entries yet. */
   readonly isUnadmitted: boolean;
-  /** Only known with discovery, on a member without a leader. */
+  /** How this node's log compares with the others. Known only on a leaderless member that uses discovery. */
   readonly logRank: LogRank;
 }
 

@@ -1,36 +1,37 @@
 import { assert } from '@dcache/base';
 
 /*
- * The states of a node with a backup, and their transitions. docs/design/failover.md has the diagram.
+ * The failover states of a node and their transitions. See docs/design/failover.md for the diagram. The writer is the
+ * cluster that currently owns the backup.
  *
- * No transition leaves `retired`: the server replaces such a node by an empty one. So a Raft log and a state machine
- * belong to one cluster for their whole life.
+ * `retired` is final: the server replaces a retired node with an empty one. A Raft log and a state machine therefore
+ * belong to a single cluster for their entire lifetime.
  */
 export type FailoverState =
-  /** Has not read the backup yet, so it must not choose a cluster. */
+  /** The node has not read the backup yet, so it must not choose a cluster. */
   | { readonly name: 'reading' }
-  /** Opens its own log, joins a cluster or takes part in the bootstrap vote. Raft is not running yet. */
+  /** The node is opening its log, joining a cluster or voting on a bootstrap. Raft is not running yet. */
   | { readonly name: 'starting' }
-  /** Is empty, and watches the writer in order to join or replace it. */
+  /** The node has no data, and is monitoring the writer in order to join or replace it. */
   | { readonly name: 'standby'; readonly verdict: Verdict | undefined }
-  /** Restores the backup and becomes its writer. Without a verdict, it asks whoever writes for a handover. */
+  /** The node is restoring the backup to become its writer. If it has no verdict, it requests a handover first. */
   | { readonly name: 'claiming'; readonly verdict: Verdict | undefined }
   /** Raft is running. `leaderlessSinceMs` is undefined while a leader is known. */
   | { readonly name: 'member'; readonly leaderlessSinceMs: number | undefined }
   /** A standby that still has the data of its old cluster. `isSaved` resolves when Raft has stopped. */
   | { readonly name: 'retired'; readonly cause: RetirementCause; readonly isSaved: Promise<boolean> };
 
-/** Why a standby may claim the backup. It lapses when the backup no longer matches it. */
+/** A standby's justification for claiming the backup. It becomes invalid once the backup no longer matches it. */
 export type Verdict =
-  /** No cluster is writing after the record with this hash. Undefined means that the backup is empty. */
+  /** The writer stopped after the record whose hash is `after`. `after` is undefined if the backup is empty. */
   | { readonly kind: 'vacant'; readonly after: string | undefined }
-  /** This cluster writes, and cannot be joined. */
+  /** The cluster `writer` is still running, but this node cannot join it. */
   | { readonly kind: 'unreachable'; readonly writer: string };
 
 export type RetirementCause =
-  /** Another writer has taken the backup from this serving cluster. */
+  /** Another cluster took over the backup while this cluster was serving clients. */
   | 'replaced'
-  /** Another node has failed over while this one had no leader. */
+  /** Another node failed over while this node had no leader. */
   | 'overtaken'
   /** This node has failed over, so the tail of its log may be missing from the backup. */
   | 'failed-over'
@@ -40,15 +41,15 @@ export type RetirementCause =
 /** What a node passes on to the empty node that replaces it in its process. */
 export interface Restart {
   readonly state: Extract<FailoverState, { name: 'reading' | 'standby' }>;
-  /** Whether the backup has all that the old node had. */
+  /** Whether the backup contains all of the old node's writes. */
   readonly isSaved: boolean;
-  /** Whether the process has not served yet. Only such a process may request a handover. */
+  /** Whether the process has yet to serve any clients. Only such a process may request a handover. */
   readonly isNewProcess: boolean;
-  /** As in `HostFacts`. */
+  /** Whether instances are known to be able to reach each other. See `HostFacts`. */
   readonly isNetworkProven: boolean;
 }
 
-/** With discovery, an empty node begins as a standby. */
+/** Returns the state after the first read of the backup. An empty node that uses discovery starts as a standby. */
 export function finishReading(state: FailoverState, usesDiscovery: boolean): FailoverState {
   expectState(state, 'reading', 'standby');
   if (state.name === 'standby') return state;
@@ -61,8 +62,8 @@ export function joinWriter(state: FailoverState): FailoverState {
 }
 
 export function beginClaim(state: FailoverState, verdict: Verdict | undefined): FailoverState {
-  // A standby needs a verdict. If it requested a handover unconditionally, it would alternate with its successor
-  // forever.
+  // A standby needs a verdict. If it requested a handover unconditionally, it and its successor would keep taking the
+  // backup from each other.
   expectState(state, verdict ? 'standby' : 'starting');
   return { name: 'claiming', verdict };
 }

@@ -19,7 +19,7 @@ type Context = Omit<BackupContext, 'settings' | 'timing' | 'machine' | 'node' | 
  */
 export class DiskCheck {
   readonly #context: Context;
-  /** Resolves when the marker is written. Undefined without one. */
+  /** Resolves once the marker file has been written. Undefined if there is no marker. */
   #marked: Promise<void> | undefined;
 
   constructor(context: Context) {
@@ -56,7 +56,7 @@ export class DiskCheck {
     const isPending = (): boolean =>
       chain.head !== undefined && uploader.head?.term !== group.log.leaderTerm && tasks.errors.size === 0;
     await changes.until(() => isStandby() || !isAlone() || !isPending() || tasks.signal.aborted, checkMs);
-    // If the object store is reachable, the leader of several voters does the comparison for all of them.
+    // In a cluster with several voters, the leader compares on behalf of all, if the object store is reachable.
     if (dataDir === '' || isStandby() || uploader.head || (chain.head && !isAlone())) return;
     // Ignore errors, because a node must be able to start on a full disk.
     this.#marked ??= replaceFile(nodeFileSystem, dataDir, markerName, new Uint8Array()).catch(() => {});
@@ -64,8 +64,8 @@ export class DiskCheck {
   }
 
   /**
-   * Removes the marker after a comparison. The disk wins over an `unproven` record, because it has usually just
-   * advanced during an object store outage.
+   * Removes the marker after a comparison. `unproven` is a record that was too old to compare. The local data takes
+   * precedence over it, because the usual cause is that the node kept running during an object store outage.
    */
   compared(unproven: Head | undefined): void {
     const { localNode, hooks, logger } = this.#context;

@@ -5,7 +5,7 @@ import { utf8 } from '@dcache/base';
 import { nodeFileSystem, replaceFile } from '@dcache/raft';
 import type { BackupContext } from '../backup-context.js';
 
-/** Has one line: `CLUSTER ORIGIN SEQUENCE`. */
+/** The file contains a single line: `CLUSTER ORIGIN SEQUENCE`. */
 const fileName = 'backup-origin';
 
 type Context = Pick<BackupContext, 'chain' | 'localNode' | 'node'>;
@@ -33,7 +33,7 @@ export class OriginFile {
     if (cluster && origin) chain.written = { cluster, origin, sequence: Number(sequence) };
   }
 
-  /** Call this when the last record may have changed. Writes once per cluster and backup. */
+  /** Writes the file, once per cluster and backup. Call this whenever the last record may have changed. */
   update(): void {
     const { chain, localNode, node } = this.#context;
     const { dataDir } = localNode.openLog;

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { inheritOwnership } from '@dcache/base/data-directory';
 import { nodeFileSystem } from '@dcache/raft';
 
-/** Number of logs to keep that are not fully backed up. Each contains a full copy of the data. */
+/** How many replaced logs to keep if they are not fully backed up. Each contains a full copy of the data. */
 const maxUnsavedLogs = 3;
 const unsavedName = /^replaced-\d{4}-\d\d-\d\dT\d{6}\.\d{3}Z$/;
 
@@ -23,7 +23,7 @@ export async function setLogAside(dataDir: string, isSaved: boolean, wallMs: num
   await inheritOwnership(directory);
   await copyFile(join(dataDir, 'dcache.json'), join(directory, 'dcache.json'));
   await inheritOwnership(join(directory, 'dcache.json'));
-  // One rename, so that a crash leaves the whole log or none of it.
+  // Use a single rename, so that a crash cannot leave a partial log.
   await nodeFileSystem.rename(join(dataDir, 'raft'), join(directory, 'raft'));
   for (const changed of [directory, dataDir]) await nodeFileSystem.syncDirectory(changed);
   return directory;

@@ -26,7 +26,10 @@ type Context = Pick<
 
 /** Interval between progress messages. */
 const progressMs = 2_000;
-/** How far log time may be ahead of the bootstrapping node's clock. At half speed, it converges in twice this time. */
+/**
+ * How far log time may be ahead of the bootstrapping node's clock. Log time runs at half speed while it is ahead, so
+ * the gap closes within twice this time.
+ */
 const maxAheadMs = 60_000;
 
 /**
@@ -51,7 +54,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
       // Start over after the time was set back, because the state no longer matches any record.
       if (setsTimeBack) replay = createReplay(context);
       await replay.run();
-      // The new writer may be reachable, or another instance has joined the old writer during the download.
+      // Give up if joining may now work: the writer has changed, or another instance joined it during the download.
       const isJoinable = !hasWaited && replay.head !== undefined && hasNetwork(replay.head);
       if (verdict?.kind === 'unreachable' && (replay.head?.cluster !== verdict.writer || isJoinable))
         throw overtakenError();

@@ -2,7 +2,7 @@ import type { Head } from '@dcache/backup';
 import { settingAdvice, settingName } from '@dcache/base';
 import type { Discovery } from '../../members/discovery.js';
 
-/* What a new process logs when it cannot simply join or follow the writer. */
+/* The warnings that a new process logs when it cannot simply join or succeed the cluster that owns the backup. */
 
 /** Returns the warning that explains the cost of a handover and how to avoid it. */
 export function handoverWarning(url: string, head: Head, usesDiscovery: boolean): string {

@@ -3,7 +3,7 @@ import { hostLimits } from '@dcache/base';
 import type { Reply } from '@dcache/protocol/commands';
 import { CacheStateMachine } from '@dcache/state';
 
-/** Limit for the entries that wait for their upload, in bytes. Beyond it, a snapshot replaces them. */
+/** The maximum size of the entries awaiting upload, in bytes. If it is exceeded, a snapshot is uploaded instead. */
 export const maxBufferBytes: number = hostLimits().queues.backupBufferBytes;
 
 /** The state machine of a node with a backup. It keeps copies of the entries that it applies. */
@@ -11,10 +11,10 @@ export class BufferingMachine extends CacheStateMachine {
   readonly buffer: EntryBuffer = new EntryBuffer(maxBufferBytes);
   /** Called after each entry. */
   onEntry: () => void = () => {};
-  /** False after an entry has failed. It may be partly applied, so the state must not be backed up. */
+  /** False once applying an entry has thrown. The entry may be partly applied, so the state must not be backed up. */
   isIntact = true;
 
-  /** An entry without an index comes from the backup. */
+  /** Applies and buffers an entry. An entry without an index is being restored from the backup, and is not buffered. */
   override apply(entry: Parameters<CacheStateMachine['apply']>[0]): readonly Reply[] {
     this.isIntact = false;
     const replies = super.apply(entry);

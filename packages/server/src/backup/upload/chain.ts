@@ -1,26 +1,26 @@
 import { type Archive, type Head, isDamage, isRequest, NewerFormatError, originOf } from '@dcache/backup';
 
-/** States that a cluster has written the record `sequence` of the chain with this origin. */
+/** Evidence that `cluster` wrote record number `sequence` of the chain identified by `origin`. */
 export interface WrittenRecord {
   readonly cluster: string;
   readonly origin: string;
   readonly sequence: number;
 }
 
-/** A node's view of the record chain. All its tasks share it, so that they agree on the writer. */
+/** A node's view of the backup's chain of records. All tasks share it, so that they agree on who owns the backup. */
 export class Chain {
   readonly archive: Archive;
   /** The last record. It is kept even if its object is deleted, so that an earlier writer does not appear current. */
   head: Head | undefined;
   /** Describes an object that a restore needs but that is missing or corrupt. If set, the next upload is a snapshot. */
   missing: string | undefined;
-  /** The content of the object `handover`. */
+  /** The content of the `handover` object, which names the cluster that last requested a handover. */
   requester: string | undefined;
-  /** Set while the last record has a format that this version cannot read. `head` is outdated then. */
+  /** Set while the last record is in a format that this version cannot read. In that case, `head` is out of date. */
   newerFormat: NewerFormatError | undefined;
   /** The number of polls that have succeeded. */
   polls = 0;
-  /** What the data directory remembers: see `origin-file.ts`. */
+  /** A record that this cluster is known to have written, persisted by `origin-file.ts`. */
   written: WrittenRecord | undefined;
   #knownWriter: string | undefined;
 
@@ -54,9 +54,9 @@ export class Chain {
   }
 
   /**
-   * Reads the handover request and, with `checksNext`, checks for a new record. The head is reread only after a change,
-   * because listing costs ten times as much. Every new writer changes the request, so a node notices it even if it was
-   * paused until the next record had been pruned.
+   * Reads the handover request and, if `checksNext` is set, checks for a new record. The head is reread only after a
+   * change, because listing costs ten times as much as reading. Every new writer changes the request, so a node notices
+   * the new writer even if it was paused until after the next record was pruned.
    */
   async poll(checksNext: boolean): Promise<void> {
     const { archive, head } = this;
@@ -72,7 +72,7 @@ export class Chain {
     const known = this.head;
     const found = await this.archive.head().catch(async (error) => {
       if (error instanceof NewerFormatError) this.newerFormat = error;
-      // A damaged record after the known one may be that of a successor.
+      // A damaged record that is newer than the known head may have been written by a successor.
       if (!known || !isDamage(error) || (await this.archive.lastSequence()) > known.sequence) throw error;
       return undefined;
     });

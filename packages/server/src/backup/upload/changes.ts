@@ -9,7 +9,7 @@ export class Changes {
     this.#clock = clock;
   }
 
-  /** Called after each task, state transition, leader change and gossip event, and at the shutdown. */
+  /** Wakes all waiters. Called after each task, state transition, leader change and gossip event, and at shutdown. */
   notify(): void {
     for (const listener of this.#listeners) listener();
   }

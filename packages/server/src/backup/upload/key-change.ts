@@ -28,7 +28,7 @@ export class KeyChange {
     this.#context = context;
   }
 
-  /** Call this after a claim if instances of the earlier writer may still run. */
+  /** Delays the key change. Call this after claiming the backup if the previous writer's nodes may still be running. */
   expectStandby(): void {
     this.#expectedUntilMs = this.#context.clock.monotonicMs() + this.#context.timing.takeoverMs;
   }

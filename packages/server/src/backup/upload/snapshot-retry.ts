@@ -10,7 +10,7 @@ export class SnapshotRetry {
   #delay = firstDelay;
   #waited = 0;
 
-  /** Call this once per interval in which no snapshot is being uploaded. */
+  /** Advances the backoff and returns whether to retry now. Call this once per interval, except during a snapshot. */
   isDue(hasFailed: boolean): boolean {
     if (hasFailed && ++this.#waited < this.#delay) return false;
     this.#waited = 0;

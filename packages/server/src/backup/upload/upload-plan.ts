@@ -4,15 +4,15 @@ import type { Head, Position } from '@dcache/backup';
 const minCheckpointWeight = 16 * 1_048_576;
 
 export interface Upload {
-  /** The cluster accepts no more writes. */
+  /** Marks the backup as released: the cluster has stopped accepting writes, and a successor may take over. */
   readonly isReleased?: boolean;
   /** Adds a record even if nothing has changed. */
   readonly isForced?: boolean;
   /** Also uploads a snapshot, in the background. */
   readonly isCheckpoint?: boolean;
-  /** As in `Addition`. */
+  /** Switches to the new encryption key, starting with this record. */
   readonly changesKey?: boolean;
-  /** No leader will follow, so even a follower may upload a snapshot in place of missing entries. */
+  /** Lets even a follower upload a snapshot in place of missing entries, because there will be no new leader. */
   readonly isFailover?: boolean;
 }
 
@@ -31,9 +31,12 @@ type LastRecord = Pick<Head, 'term' | 'leader' | 'position' | 'isReleased' | 'ad
 
 export interface UploadView {
   readonly role: UploaderRole;
-  /** The last record, which has the ID of this cluster. Undefined for an empty backup. */
+  /** The last record, which belongs to this cluster. Undefined if the backup is empty. */
   readonly head: LastRecord | undefined;
-  /** Whether buffered entries lead from `head` to the state of this node. With `none`, the two are equal. */
+  /**
+   * The buffered entries between `head` and this node's state. `none` means that the two are equal, and `unknown` that
+   * the buffer does not connect them.
+   */
   readonly entries: 'none' | 'some' | 'unknown';
   /** The position before the oldest buffered entry. */
   readonly bufferStart: Pick<Position, 'index' | 'stampMs'>;
@@ -45,7 +48,7 @@ export interface UploadView {
 export type UploadPlan =
   /** The last record is not on the timeline of this leader. */
   | 'diverged'
-  /** This follower cannot continue the last record. */
+  /** This follower does not have the entries that follow the last record. */
   | 'leave-to-leader'
   | 'up-to-date'
   | 'append-entries'
@@ -93,7 +96,7 @@ function needsRecord(head: LastRecord, view: UploadView, { isReleased = false, i
 
 type Placement = Pick<Head, 'addresses' | 'hosts'>;
 
-/** Whether the last record no longer describes the members of its writer. */
+/** Whether the cluster's addresses or hosts have changed since the last record. */
 export function hasMoved(current: Placement, head: Placement): boolean {
   return JSON.stringify([current.addresses, current.hosts]) !== JSON.stringify([head.addresses, head.hosts]);
 }

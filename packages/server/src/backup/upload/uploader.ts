@@ -11,26 +11,30 @@ export interface UploadingNode {
   /** The Raft term in which this node leads. Undefined on a follower and on a standby. */
   leaderTerm(): number | undefined;
   /**
-   * Resolves when this node has applied all entries that were committed at the call. On a leader, this proves that it
-   * still leads. Also resolves when `leaderTerm` is no longer `term`.
+   * Resolves once this node has applied all entries committed before the call. On a leader, this also confirms its
+   * leadership. Resolves early if `leaderTerm` no longer equals `term`.
    */
   catchUp(term: number | undefined): Promise<void>;
-  /** Log time. */
+  /** Returns the current log time. */
   nowMs(): number;
-  /** Undefined without discovery. */
+  /** Returns the addresses at which the cluster can be joined, or undefined if discovery is disabled. */
   addresses(cluster: string): readonly string[] | undefined;
   hosts(): WriterHosts;
-  /** See `KeyChange.isDue`. */
+  /** Whether the next record should use a new encryption key. See `KeyChange.isDue`. */
   changesKey(head: Head): Promise<boolean>;
   readonly takeoverMs: number;
-  /** Called when the upload of a snapshot has ended. */
+  /** Called when a snapshot upload succeeds or fails. */
   onCheckpoint(error?: Error): void;
-  /** Called before each upload. `unproven` is a record that a snapshot replaces although it could not be compared. */
+  /**
+   * Called before each upload. `unproven` is the last record if it could not be compared with the local state and is
+   * about to be superseded by a snapshot.
+   */
   onCompared(unproven: Head | undefined): void;
 }
 
 /**
- * The last record belongs to another cluster, or to another history of this one. `decideAction` decides what follows.
+ * Thrown if the last record belongs to another cluster, or to a diverged timeline of this cluster. `decideAction`
+ * determines how the node reacts.
  */
 export class ForeignBackupError extends BackupError {
   constructor(url: string, { cluster, predecessors }: Head, own: string) {
@@ -50,9 +54,9 @@ export class ForeignBackupError extends BackupError {
  * Appending does not verify that earlier objects still exist. The audit does that, and sets `Chain.missing`.
  */
 export class Uploader {
-  /** The last record that this node has written, or has accepted as one of its own cluster. */
+  /** The last record that this node has written, or has accepted as belonging to its own cluster. */
   head: Head | undefined;
-  /** As in `BackupView`. */
+  /** Whether the backup was found to be on a different timeline of this cluster. */
   hasDiverged = false;
   /** The snapshot upload that is running in the background. Never rejects. */
   checkpoint: Promise<void> | undefined;
@@ -61,7 +65,7 @@ export class Uploader {
   readonly #node: UploadingNode;
   readonly #logger: Logger;
   readonly id: string = randomUUID();
-  /** The term in which this node has read or written `head` as the leader. In any other, it reads the head again. */
+  /** The term in which this leader last read or wrote `head`. In any other term, the head must be read again. */
   #headTerm: number | undefined;
   #needsCheckpointRetry = false;
   #queue: Promise<unknown> = Promise.resolve();
@@ -73,7 +77,7 @@ export class Uploader {
     this.#logger = logger;
   }
 
-  /** Whether the backup is known to have all that this node has applied. */
+  /** Whether the backup is known to contain everything that this node has applied. */
   get isComplete(): boolean {
     const { head } = this;
     if (!head || this.#chain.missing) return false;
@@ -167,7 +171,7 @@ export class Uploader {
     };
   }
 
-  /** Returns the last record, once this node has applied all that it needs for a comparison. */
+  /** Returns the last record, after waiting until this node has applied enough of the log to compare with it. */
   async #readHead(role: UploaderRole, { isCheckpoint }: Upload): Promise<Head | undefined> {
     const chain = this.#chain;
     // A successor may have pruned the missing object.
@@ -180,7 +184,7 @@ export class Uploader {
     return head;
   }
 
-  /** The entries that lead from a record to the state of this node. Undefined if it does not have them, or lags. */
+  /** Returns the entries applied since a record, or undefined if this node no longer has them or is behind it. */
   #entriesAfter({ position: saved }: Head): Uint8Array[] | undefined {
     const entries = this.#machine.buffer.after(saved);
     if (entries?.length !== 0) return entries;
@@ -197,7 +201,7 @@ export class Uploader {
     const isDue = this.#needsCheckpointRetry || isCheckpointDue(weight, machine.sizeBytes);
     const isCheckpoint = !this.checkpoint && !isReleased && (isRequested || isDue);
     const position = entries.length > 0 ? machine.position : saved;
-    // Before the first `await`, so that the snapshot has exactly the state of the record.
+    // Open the snapshot before the first `await`, so that it matches the record's state exactly.
     const view = isCheckpoint ? machine.snapshot() : undefined;
     let isAdded = false;
     try {
