@@ -83,7 +83,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
     else this.#socket.destroy();
   }
 
-  proven(): void {
+  authenticated(): void {
     this.#options.onProven?.();
   }
 

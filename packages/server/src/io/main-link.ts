@@ -27,7 +27,7 @@ export interface RelayTarget extends RelayEnd {
   /** Called when a gRPC call has ended. `status` is undefined if it succeeded. */
   finished?(status: CallStatus | undefined): void;
   /** Called when the peer has authenticated. */
-  proven?(): void;
+  authenticated?(): void;
   /** Called when the main thread has replied to all commands in the first `receivedBytes` and is idle. */
   plain?(receivedBytes: number, state: PlainState): void;
 }
@@ -51,21 +51,21 @@ export class ValuesTooLargeError extends Error {
 export class MainLink {
   readonly #outbox: Outbox<ToMain>;
   readonly #targets = new Map<number, RelayTarget>();
-  /** Pending writes, reads and barriers, keyed by request number. */
+  /** Pending writes, reads and barriers, keyed by request ID. */
   readonly #waiting = new Map<number, Waiting>();
   /** The encoded writes of the current event loop turn. */
   #writer: ByteWriter | undefined;
-  /** The barrier shared by this turn's reads, its request number, and the number of those reads. */
+  /** The barrier shared by this turn's reads, its request ID, and the number of those reads. */
   #barrier: Promise<void> | undefined;
-  #barrierNumber = 0;
+  #barrierId = 0;
   #barrierReads = 0;
-  #lastNumber = 0;
+  #lastId = 0;
 
   constructor(post: (messages: readonly ToMain[]) => void) {
     this.#outbox = new Outbox(post, () => {
       if (this.#writer) this.send(['writes', compact(this.#writer.finish())]);
       this.#writer = undefined;
-      if (this.#barrier) this.send(['barrier', this.#barrierNumber, this.#barrierReads]);
+      if (this.#barrier) this.send(['barrier', this.#barrierId, this.#barrierReads]);
       this.#barrier = undefined;
       this.#barrierReads = 0;
     });
@@ -77,7 +77,7 @@ export class MainLink {
 
   /** Starts relaying a connection or call to the main thread, and returns its ID. */
   open(start: RelayedClient | CallStart, target: RelayTarget): number {
-    const id = ++this.#lastNumber;
+    const id = ++this.#lastId;
     this.#targets.set(id, target);
     this.send('protocol' in start ? ['open', id, start] : ['call', id, start]);
     return id;
@@ -98,21 +98,21 @@ export class MainLink {
     } catch (error) {
       return Promise.reject(error);
     }
-    const number = ++this.#lastNumber;
+    const requestId = ++this.#lastId;
     this.#writer ??= new ByteWriter(4_096);
-    writeNumbered(this.#writer, number, timeoutMs, command);
+    writeNumbered(this.#writer, requestId, timeoutMs, command);
     this.#outbox.schedule();
-    return this.#awaitResponse(number);
+    return this.#awaitResponse(requestId);
   }
 
   /** Resolves once the store reflects all writes completed before this turn. A turn's reads share one barrier. */
   barrier(): Promise<void> {
     this.#barrierReads++;
     if (this.#barrier) return this.#barrier;
-    const number = ++this.#lastNumber;
-    this.#barrierNumber = number;
+    const requestId = ++this.#lastId;
+    this.#barrierId = requestId;
     this.#outbox.schedule();
-    this.#barrier = this.#awaitResponse(number);
+    this.#barrier = this.#awaitResponse(requestId);
     return this.#barrier;
   }
 
@@ -123,18 +123,18 @@ export class MainLink {
     timeoutMs: number,
     maxBytes: number,
   ): Promise<readonly (Found | undefined)[]> {
-    const number = ++this.#lastNumber;
-    this.send(['read', number, keys.map(compact), level, timeoutMs, maxBytes]);
-    return this.#awaitResponse(number);
+    const requestId = ++this.#lastId;
+    this.send(['read', requestId, keys.map(compact), level, timeoutMs, maxBytes]);
+    return this.#awaitResponse(requestId);
   }
 
-  #awaitResponse<Result>(number: number): Promise<Result> {
-    return new Promise((resolve, reject) => this.#waiting.set(number, { resolve, reject } as Waiting));
+  #awaitResponse<Result>(requestId: number): Promise<Result> {
+    return new Promise((resolve, reject) => this.#waiting.set(requestId, { resolve, reject } as Waiting));
   }
 
-  #settle(number: number, outcome: unknown): void {
-    const waiting = this.#waiting.get(number);
-    this.#waiting.delete(number);
+  #settle(requestId: number, outcome: unknown): void {
+    const waiting = this.#waiting.get(requestId);
+    this.#waiting.delete(requestId);
     if (outcome instanceof Error) waiting?.reject(outcome);
     else waiting?.resolve(outcome);
   }
@@ -142,19 +142,20 @@ export class MainLink {
   /** The handlers for messages about requests or connections. */
   readonly handlers: Omit<Handlers<ToThread>, Control> = {
     outcomes: (bytes) => {
-      for (const [number, outcome] of decodeOutcomes(bytes)) this.#settle(number, outcome);
+      for (const [requestId, outcome] of decodeOutcomes(bytes)) this.#settle(requestId, outcome);
     },
-    passed: (number, hasPassed) =>
-      this.#settle(number, hasPassed ? undefined : new Error('this read must run on the main thread')),
-    found: (number, found) => this.#settle(number, found),
-    unread: (number, code, message) => this.#settle(number, new DcacheError(code, message, { statesOutcome: true })),
-    large: (number, bytes) => this.#settle(number, new ValuesTooLargeError(bytes)),
+    barrierResult: (requestId, hasPassed) =>
+      this.#settle(requestId, hasPassed ? undefined : new Error('this read must run on the main thread')),
+    found: (requestId, found) => this.#settle(requestId, found),
+    readFailed: (requestId, code, message) =>
+      this.#settle(requestId, new DcacheError(code, message, { statesOutcome: true })),
+    readTooLarge: (requestId, bytes) => this.#settle(requestId, new ValuesTooLargeError(bytes)),
     data: (id, bytes) => this.#targets.get(id)?.receive(bytes),
     accepted: (id, bytes) => this.#targets.get(id)?.accepted(bytes),
     end: (id) => this.#targets.get(id)?.receiveEnd(),
     close: (id) => this.#targets.get(id)?.receiveClose(),
     finished: (id, status) => this.#targets.get(id)?.finished?.(status),
-    proven: (id) => this.#targets.get(id)?.proven?.(),
+    authenticated: (id) => this.#targets.get(id)?.authenticated?.(),
     plain: (id, receivedBytes, state) => this.#targets.get(id)?.plain?.(receivedBytes, state),
   };
 }

@@ -106,10 +106,10 @@ export type ToMain =
   /** Requests a renewal of the read lease. See `RaftNode.renewLease`. */
   | readonly [type: 'renew']
   /** Requests a read barrier. `reads` is the number of reads waiting for it. */
-  | readonly [type: 'barrier', number: number, reads: number]
+  | readonly [type: 'barrier', requestId: number, reads: number]
   | readonly [
       type: 'read',
-      number: number,
+      requestId: number,
       keys: readonly Uint8Array[],
       level: ReadLevel | undefined,
       timeoutMs: number,
@@ -127,7 +127,7 @@ export type ToThread =
   /** A gRPC call has ended. `status` is undefined if it succeeded. */
   | readonly [type: 'finished', id: number, status: CallStatus | undefined]
   /** The peer on this connection has authenticated. */
-  | readonly [type: 'proven', id: number]
+  | readonly [type: 'authenticated', id: number]
   /**
    * The main thread has replied to all commands in the first `receivedBytes` of a RESP connection, and the connection
    * has no special state. The I/O thread may resume serving it.
@@ -136,13 +136,13 @@ export type ToThread =
   /** The results of `writes`, encoded by `write-codec.ts`. */
   | readonly [type: 'outcomes', bytes: Uint8Array]
   /** The response to `barrier`. If `hasPassed` is false, the reads must run on the main thread. */
-  | readonly [type: 'passed', number: number, hasPassed: boolean]
+  | readonly [type: 'barrierResult', requestId: number, hasPassed: boolean]
   /** A `read` has succeeded. */
-  | readonly [type: 'found', number: number, found: readonly (Found | undefined)[]]
+  | readonly [type: 'found', requestId: number, found: readonly (Found | undefined)[]]
   /** A `read` has failed. */
-  | readonly [type: 'unread', number: number, code: ErrorCode, message: string]
+  | readonly [type: 'readFailed', requestId: number, code: ErrorCode, message: string]
   /** A `read` was not completed because its values total `bytes`, which exceeds `maxBytes`. */
-  | readonly [type: 'large', number: number, bytes: number]
+  | readonly [type: 'readTooLarge', requestId: number, bytes: number]
   | readonly [type: 'listen', host: string, port: number]
   | readonly [type: ControlSignal];
 

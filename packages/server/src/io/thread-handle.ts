@@ -54,7 +54,7 @@ export class ThreadHandle {
   readonly #connections = new Map<number, { calls: number }>();
   /** RESP connections that were active during this event loop turn and may now be idle. */
   readonly #changed = new Set<RelayedSocket>();
-  #outcomes: [number: number, outcome: Outcome][] = [];
+  #outcomes: [requestId: number, outcome: Outcome][] = [];
   #listenCallbacks: ((fault: string | undefined) => void)[] = [];
   #reportCallbacks: (() => void)[] = [];
   #hasEnded = false;
@@ -98,20 +98,21 @@ export class ThreadHandle {
     close: (id) => this.#targets.get(id)?.receiveClose(),
     failed: (id) => this.#change(id, (target) => respConnectionOf(target)?.failPipeline()),
     writes: (bytes) => {
-      for (const { number, timeoutMs, command } of decodeWrites(bytes))
+      for (const { requestId, timeoutMs, command } of decodeWrites(bytes))
         this.#options.requests.submit(
           command,
           {
             resolve: (reply) => {
               this.#revision = Math.max(this.#revision, reply.revision);
-              this.#settle(number, reply);
+              this.#settle(requestId, reply);
             },
-            reject: (error) => this.#settle(number, toDcacheError(error)),
+            reject: (error) => this.#settle(requestId, toDcacheError(error)),
           },
           this.#deadlineOf(timeoutMs),
         );
     },
-    barrier: (number, reads) => this.#options.gate.pass(reads, (hasPassed) => this.send(['passed', number, hasPassed])),
+    barrier: (requestId, reads) =>
+      this.#options.gate.pass(reads, (hasPassed) => this.send(['barrierResult', requestId, hasPassed])),
     renew: () => this.#options.renewLease(),
     read: (...args) => void this.#read(...args),
     report: (report, wasRequested) => {
@@ -173,7 +174,7 @@ export class ThreadHandle {
     socket.once('close', () => this.#targets.delete(id));
     this.#changed.add(socket);
     this.#outbox.schedule();
-    this.#options.accept(client, socket, () => this.send(['proven', id]));
+    this.#options.accept(client, socket, () => this.send(['authenticated', id]));
   }
 
   /** Applies `change` to a connection or call, and schedules a check for whether the connection has become idle. */
@@ -214,8 +215,8 @@ export class ThreadHandle {
     return timeoutMs === Number.POSITIVE_INFINITY ? {} : { deadlineMs: this.#options.clock.monotonicMs() + timeoutMs };
   }
 
-  #settle(number: number, outcome: Outcome): void {
-    this.#outcomes.push([number, outcome]);
+  #settle(requestId: number, outcome: Outcome): void {
+    this.#outcomes.push([requestId, outcome]);
     this.#outbox.schedule();
   }
 
@@ -234,17 +235,17 @@ export class ThreadHandle {
     this.#changed.clear();
   }
 
-  async #read(...[number, keys, level, timeoutMs, maxBytes]: Parameters<Handlers<ToMain>['read']>): Promise<void> {
+  async #read(...[requestId, keys, level, timeoutMs, maxBytes]: Parameters<Handlers<ToMain>['read']>): Promise<void> {
     const admit = (bytes: number): void => {
       if (bytes > maxBytes) throw new ValuesTooLargeError(bytes);
     };
     try {
       const found = await this.#options.requests.readMany(keys, { level, admit, ...this.#deadlineOf(timeoutMs) });
-      this.send(['found', number, found.map((entry) => entry && { ...entry, value: compact(entry.value) })]);
+      this.send(['found', requestId, found.map((entry) => entry && { ...entry, value: compact(entry.value) })]);
     } catch (thrown) {
-      if (thrown instanceof ValuesTooLargeError) return this.send(['large', number, thrown.bytes]);
+      if (thrown instanceof ValuesTooLargeError) return this.send(['readTooLarge', requestId, thrown.bytes]);
       const error: DcacheError = toDcacheError(thrown);
-      this.send(['unread', number, error.code, error.message]);
+      this.send(['readFailed', requestId, error.code, error.message]);
     }
   }
 

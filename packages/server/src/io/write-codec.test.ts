@@ -37,10 +37,10 @@ test('the writes of an I/O thread are decoded as they were encoded, also those t
   const timeout = fc.oneof(fc.nat(), fc.constant(Number.POSITIVE_INFINITY));
   const ttl = fc.oneof(fc.constant(noTtl), integer);
   fc.assert(
-    fc.property(integer, timeout, bytes, bytes, ttl, (number, timeoutMs, key, value, ttlMs) => {
-      const writes = writesWith(key, value, ttlMs).map((command) => ({ number, timeoutMs, command }));
+    fc.property(integer, timeout, bytes, bytes, ttl, (requestId, timeoutMs, key, value, ttlMs) => {
+      const writes = writesWith(key, value, ttlMs).map((command) => ({ requestId, timeoutMs, command }));
       const writer = new ByteWriter();
-      for (const { command } of writes) writeNumbered(writer, number, timeoutMs, command);
+      for (const { command } of writes) writeNumbered(writer, requestId, timeoutMs, command);
       assert.deepEqual([...decodeWrites(writer.finish())], writes);
     }),
   );

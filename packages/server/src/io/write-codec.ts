@@ -4,44 +4,44 @@ import { type Outcome, readOutcome, writeOutcome } from '../peers/forward-codec.
 
 /*
  * Encodes an I/O thread's writes and their results, in the format that followers use for forwarded writes. Each write
- * has a number, because results can arrive in any order. `timeout` is the client's timeout in milliseconds plus one, or
+ * has an ID, because results can arrive in any order. `timeout` is the client's timeout in milliseconds plus one, or
  * 0 if it has none.
  *
- *   writes     repeated: number:varint | timeout:varint | command
- *   outcomes   repeated: number:varint | outcome
+ *   writes     repeated: requestId:varint | timeout:varint | command
+ *   outcomes   repeated: requestId:varint | outcome
  */
 
 /** A write that an I/O thread has received. */
 export interface NumberedWrite {
-  readonly number: number;
+  readonly requestId: number;
   /** `Infinity` if the client has not specified a timeout. */
   readonly timeoutMs: number;
   readonly command: Command;
 }
 
-export function writeNumbered(writer: ByteWriter, number: number, timeoutMs: number, command: Command): void {
+export function writeNumbered(writer: ByteWriter, requestId: number, timeoutMs: number, command: Command): void {
   const timeout = timeoutMs === Number.POSITIVE_INFINITY ? 0 : Math.max(0, Math.floor(timeoutMs)) + 1;
-  writeCommand(writer.varint(number).varint(timeout), command);
+  writeCommand(writer.varint(requestId).varint(timeout), command);
 }
 
 /** Decodes a batch of writes. Keys and values are views of `bytes`. */
 export function* decodeWrites(bytes: Uint8Array): Generator<NumberedWrite> {
   const reader = new ByteReader(bytes);
   while (reader.remaining > 0) {
-    const number = reader.varint();
+    const requestId = reader.varint();
     const timeout = reader.varint();
     const timeoutMs = timeout === 0 ? Number.POSITIVE_INFINITY : timeout - 1;
-    yield { number, timeoutMs, command: readCommand(reader) };
+    yield { requestId, timeoutMs, command: readCommand(reader) };
   }
 }
 
-export function encodeOutcomes(outcomes: readonly (readonly [number: number, outcome: Outcome])[]): Uint8Array {
+export function encodeOutcomes(outcomes: readonly (readonly [requestId: number, outcome: Outcome])[]): Uint8Array {
   const writer = new ByteWriter(outcomes.length * 16);
-  for (const [number, outcome] of outcomes) writeOutcome(writer.varint(number), outcome);
+  for (const [requestId, outcome] of outcomes) writeOutcome(writer.varint(requestId), outcome);
   return writer.finish();
 }
 
-export function* decodeOutcomes(bytes: Uint8Array): Generator<readonly [number: number, outcome: Outcome]> {
+export function* decodeOutcomes(bytes: Uint8Array): Generator<readonly [requestId: number, outcome: Outcome]> {
   const reader = new ByteReader(bytes);
   while (reader.remaining > 0) yield [reader.varint(), readOutcome(reader)];
 }
