@@ -2,10 +2,10 @@ import { settingName, withoutStack } from '@dcache/base';
 import { type Reply, ReplyType } from './command.js';
 import { DcacheError } from './errors.js';
 
-/** The error for a missing key, of a read or of a condition. */
+/** The error for a key that a read or a write condition did not find. */
 export const noSuchKey: DcacheError = withoutStack(new DcacheError('not-found', 'no such key'));
 
-/** The error for an operation on a key with another type. The message matches Redis's. */
+/** The error for an operation on a key that holds a different type. The message matches Redis's. */
 export function wrongType(): DcacheError {
   return new DcacheError('wrong-type', 'Operation against a key holding the wrong kind of value');
 }

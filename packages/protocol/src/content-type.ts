@@ -10,7 +10,7 @@ import { DcacheError } from './errors.js';
  * The state machine removes it when it reads, so all protocols get only the value.
  */
 
-// Append only: logs and snapshots contain the position of a type. 0 means that no type was given.
+// Append only: logs and snapshots store a type's index in this array. 0 means that no type was given.
 const types: readonly string[] = [
   'application/octet-stream',
   'text/plain',
@@ -67,7 +67,7 @@ const types: readonly string[] = [
 
 const typeIndexes: ReadonlyMap<string, number> = new Map(types.map((type, typeIndex) => [type, typeIndex]));
 
-/** A flag: the type is stored before the value. */
+/** The flag bit indicating that the media type is stored as a prefix of the value. */
 const typeInValue = 0x100;
 /** Maximum length of a type in bytes. */
 const maxTypeBytes = 255;
@@ -101,19 +101,19 @@ export function hasTypePrefix(flags: number): boolean {
   return (flags & typeInValue) !== 0;
 }
 
-/** Separates a stored value from the type before it. The value is a view. */
+/** Splits a stored value into its media type and its content, which is a view of `stored`. */
 export function splitTyped(stored: Uint8Array): { readonly contentType: string; readonly value: Uint8Array } {
   const length = stored[0] ?? 0;
   return { contentType: decodeType(stored.subarray(1, length + 1)), value: stored.subarray(length + 1) };
 }
 
-/** The last decoded type. Most values of an application have the same one. */
+/** Caches the last decoded type, because an application usually uses the same type for most values. */
 let lastDecoded = { bytes: new Uint8Array(0), text: types[0]! };
 
 function decodeType(bytes: Uint8Array): string {
   if (equalBytes(bytes, lastDecoded.bytes)) return lastDecoded.text;
   const text = String.fromCharCode(...bytes);
-  // A restored file can contain anything. An invalid type must not get into a header.
+  // A restored file can contain arbitrary bytes, and an invalid type must not end up in a header.
   lastDecoded = { bytes: new Uint8Array(bytes), text: headerText.test(text) ? text : types[0]! };
   return lastDecoded.text;
 }

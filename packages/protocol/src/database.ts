@@ -1,6 +1,6 @@
 /**
- * The databases of Redis clients. All entries share one store. A key of the databases 1 to 15 has a prefix, and a key
- * without it belongs to database 0, which all other protocols use.
+ * Redis's numbered databases. All databases share one store. Keys in databases 1 to 15 are prefixed. Unprefixed keys
+ * belong to database 0, which all other protocols use.
  */
 
 import { DcacheError } from './errors.js';
@@ -9,8 +9,8 @@ import { DcacheError } from './errors.js';
 export const databaseCount = 16;
 
 /**
- * The database of `librariesKey`. No client can select it, and its entry stays when all keys are deleted. Entries of
- * the log with it need `collectionsLevel`.
+ * The hidden database that holds `librariesKey`. Clients cannot select it, and its entry survives when all keys are
+ * deleted. Log entries that refer to it require `collectionsLevel`.
  */
 const libraryDatabase: number = databaseCount;
 
@@ -24,7 +24,7 @@ export const databasePrefixBytes: number = prefix.length + 1;
 
 /** The database of the key that starts at `at`. */
 export function databaseAt(bytes: Uint8Array, at: number, keyBytes: number): number {
-  // This is true for almost every key.
+  // Fast path: almost all keys are unprefixed.
   if (bytes[at] !== prefix[0] || keyBytes < databasePrefixBytes) return 0;
   for (let i = 1; i < prefix.length; i++) if (bytes[at + i] !== prefix[i]) return 0;
   const database = bytes[at + prefix.length]!;

@@ -35,10 +35,10 @@ export type ErrorCode =
 
 /** Maps every error code to its equivalent in each protocol. */
 export const errorTable: Readonly<Record<ErrorCode, ErrorRow>> = {
-  /** A key, value, option or body that is always invalid. */
+  /** A key, value, option or body is invalid, regardless of the cache's state. */
   'bad-argument': { grpc: 3, http: 400, resp: 'ERR' },
   unauthenticated: { grpc: 16, http: 401, resp: 'NOAUTH' },
-  /** The client is known but has no permission. Also used for cross-origin writes of a browser. */
+  /** The client is authenticated but not authorized. Also used for cross-origin writes from a browser. */
   forbidden: { grpc: 7, http: 403, resp: 'NOPERM' },
   'not-found': { grpc: 5, http: 404, resp: 'ERR' },
   /**
@@ -48,22 +48,21 @@ export const errorTable: Readonly<Record<ErrorCode, ErrorRow>> = {
   timeout: { grpc: 4, http: 408, resp: 'ERR' },
   'method-not-allowed': { grpc: 12, http: 405, resp: 'ERR' },
   'precondition-failed': { grpc: 9, http: 412, resp: 'ERR' },
-  /** The key has a value of another type, for example a list. Nothing was done. */
+  /** The key holds a value of a different type, such as a list. Nothing was done. */
   'wrong-type': { grpc: 9, http: 409, resp: 'WRONGTYPE' },
   'too-large': { grpc: 3, http: 413, resp: 'ERR' },
-  /** Another request had the same Idempotency-Key. Nothing was done. */
+  /** The `Idempotency-Key` was already used for a different request. Nothing was done. */
   'key-reused': { grpc: 9, http: 422, resp: 'ERR' },
-  /** A limited queue is full. Nothing was done, so the client can try again later. */
+  /** A bounded queue is full. Nothing was done, so the client can retry later. */
   busy: { grpc: 8, http: 429, resp: 'BUSY' },
   /**
-   * All clients together send more than the memory of this node can hold. Nothing was done. Another node may have
-   * space.
+   * The combined requests of all clients exceed this node's memory. Nothing was done. Another node may have capacity.
    */
   overloaded: { grpc: 8, http: 503, resp: 'BUSY' },
   internal: { grpc: 13, http: 500, resp: 'ERR' },
-  /** There was no leader in time. Nothing was done. */
+  /** No leader became available before the timeout. Nothing was done. */
   'no-leader': { grpc: 14, http: 503, resp: 'CLUSTERDOWN' },
-  /** This node does not have the data of the cluster yet. Nothing was done. Other nodes have it. */
+  /** This node does not have the cluster's data yet, but other nodes do. Nothing was done. */
   'not-ready': { grpc: 14, http: 503, resp: 'LOADING' },
   /** Only the leader can do this. Nothing was done. The message names the leader. */
   'not-leader': { grpc: 14, http: 503, resp: 'CLUSTERDOWN' },
@@ -71,14 +70,14 @@ export const errorTable: Readonly<Record<ErrorCode, ErrorRow>> = {
   stopping: { grpc: 14, http: 503, resp: 'LOADING' },
   /** The write may have been applied. Read the key before writing again. */
   'unknown-outcome': { grpc: 4, http: 504, resp: 'UNKNOWN' },
-  /** The session of the write has expired. It was not applied now, but may have been applied before. */
+  /** The write's session has expired. This attempt had no effect, but an earlier attempt may have been applied. */
   'session-expired': { grpc: 10, http: 504, resp: 'UNKNOWN' },
   /** The write's predecessor was not processed first. Retrying with the same sequence number has no effect. */
   'out-of-order': { grpc: 10, http: 409, resp: 'ERR' },
-  /** The cache is full, and its policy evicts nothing more. */
+  /** The cache is full, and its policy cannot evict any more entries. */
   full: { grpc: 8, http: 507, resp: 'OOM' },
   'disk-full': { grpc: 8, http: 507, resp: 'MISCONF' },
-  /** A member of the cluster runs a version without this feature. Nothing was done. */
+  /** A cluster member is running a version that does not support this feature. Nothing was done. */
   unsupported: { grpc: 12, http: 501, resp: 'ERR' },
 };
 
@@ -88,13 +87,13 @@ export function isUnknownOutcome(code: ErrorCode): boolean {
 }
 
 interface DcacheErrorOptions extends ErrorOptions {
-  /** Replaces the status of the table, for errors with a more specific one in HTTP. */
+  /** Overrides the status from `errorTable` if HTTP has a more specific one. */
   readonly httpStatus?: number;
   /** Suppresses the unknown-outcome suffix, for a message that already includes it, such as a quoted `DcacheError`. */
   readonly statesOutcome?: boolean;
 }
 
-/** The error class of the whole server. The message says what happened, where, and what is allowed. */
+/** The error class used throughout the server. The message says what happened, where, and what is allowed. */
 export class DcacheError extends Error {
   override readonly name = 'DcacheError';
   readonly code: ErrorCode;
@@ -118,7 +117,7 @@ export class DcacheError extends Error {
   }
 }
 
-/** Trailing metadata of a failed gRPC call with the error code, which is more specific than the gRPC status. */
+/** The trailing metadata key for a failed gRPC call's error code, which is more specific than the gRPC status. */
 export const errorMetadata = 'dcache-error';
 
 /** The trailing metadata key for a `FailureReason`. Servers up to 0.7.0 do not send it. */
@@ -140,8 +139,8 @@ export function toDcacheError(error: unknown): DcacheError {
 }
 
 /**
- * The entry is certainly not in the log, so it can be sent again, to this leader or the next one. No client sees this
- * error.
+ * Indicates that an entry was definitely not appended to the log, so it can safely be resent to this leader or the
+ * next. Clients never see this error.
  */
 export class NotAppendedError extends Error {
   override readonly name = 'NotAppendedError';

@@ -22,7 +22,7 @@ export interface Expiry {
 
 export const keepExpiry: Expiry = { type: ExpiryType.keep, ms: 0 };
 
-/** The expiry at a log time. 0 means never. */
+/** Returns an expiry at the absolute log time `ms`. 0 means never. */
 export function atTime(ms: number): Expiry {
   return { type: ms === 0 ? ExpiryType.never : ExpiryType.at, ms };
 }
@@ -34,7 +34,7 @@ export const ExpireOnly = {
   ifNone: 1,
   /** Only if the entry has a time to live. */
   ifSome: 2,
-  /** Only if the entry then lives longer. No limit counts as the longest time. */
+  /** Only if the new expiry is later than the current one. An entry without a TTL counts as expiring last. */
   ifLater: 3,
   ifEarlier: 4,
 } as const;

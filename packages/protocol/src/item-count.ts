@@ -7,7 +7,7 @@ import { UpdateType } from './update.js';
  */
 export const manyItems = 50_000;
 
-/** The number of entries or items of collections that a write contains. */
+/** Returns the number of entries or collection items in a write. */
 export function itemCount(command: Command | TransactionWrite): number {
   if (command.type === CommandType.setMany) return command.sets.length;
   if (command.type === CommandType.transaction) return command.writes.reduce((sum, write) => sum + itemCount(write), 0);

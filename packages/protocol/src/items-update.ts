@@ -1,7 +1,7 @@
 import { CollectionType, type Combining, type Item } from '@dcache/base';
 import type { ExpireOnly, Expiry } from './expiry.js';
 
-/** Changes of hashes, sets, sorted sets and lists. */
+/** Operations that modify hashes, sets, sorted sets and lists. A rank is an item's zero-based position. */
 
 // Append only: these numbers are in the log.
 export const ItemsOperationType = {
@@ -36,50 +36,50 @@ export const PutRule = {
    * must have exactly one item.
    */
   add: 16,
-  /** `count` of the reply includes the members whose score or value has changed. */
+  /** Makes the reply's `count` also include members whose score or value changed. */
   countsChanged: 32,
 } as const;
 
-/** What an `expire` has done with a field. Append only: these numbers are in replies. */
+/** The effect of an `expire` on one field. Append only: these numbers appear in replies. */
 export const FieldOutcome = { unchanged: 0, changed: 1, deleted: 2, missing: 3 } as const;
 export type FieldOutcome = (typeof FieldOutcome)[keyof typeof FieldOutcome];
 
-/** The end of a range. `isOpen` excludes the value itself. */
+/** One end of a range. If `isOpen` is set, the bound is exclusive. */
 export interface Bound<Value> {
   readonly value: Value;
   readonly isOpen: boolean;
 }
 
-/** Selects items. Undefined bounds are the ends of the collection. */
+/** Selects a range of items. An undefined bound leaves that side unbounded. */
 export type ItemRange =
-  /** From the rank `from` to `to`, both included. Negative ranks count from the end: -1 is the last item. */
+  /** Ranks `from` to `to`, inclusive. Negative ranks count from the end: -1 is the last item. */
   | { readonly by: 'rank'; readonly from: number; readonly to: number }
   | { readonly by: 'score'; readonly min: Bound<number> | undefined; readonly max: Bound<number> | undefined }
-  /** All members must have the same score. */
+  /** A lexicographic range. All members must have the same score. */
   | {
       readonly by: 'member';
       readonly min: Bound<Uint8Array> | undefined;
       readonly max: Bound<Uint8Array> | undefined;
     }
-  /** `count` different items. `seed` is a random integer below 2^32, so that all nodes select the same ones. */
+  /** `count` distinct random items. `seed`, an integer below 2^32, makes all nodes select the same items. */
   | { readonly by: 'random'; readonly count: number; readonly seed: number };
 
-/** The side of a list: 0 is the beginning, -1 the end. */
+/** An end of a list: 0 for the head, or -1 for the tail. */
 export type ListEnd = 0 | -1;
 
 export type ItemsOperation =
   /**
-   * Adds items, or replaces those with the same member. `rules` are bits of `PutRule`. `count` of the reply is the
-   * number of new members. With `PutRule.add`, `value` is the sum: decimal, or the item of a sorted set. It is
-   * undefined if a rule has prevented the change.
+   * Adds items, replacing any that have the same member. `rules` is a bit mask of `PutRule` values. The reply's `count`
+   * is the number of new members. If `PutRule.add` is set, the reply's `value` is the sum: decimal text for a hash, or
+   * an encoded item for a sorted set. It is undefined if a rule prevented the change.
    */
   | { readonly type: typeof ItemsOperationType.put; readonly items: readonly Item[]; readonly rules: number }
-  /** Removes members. `count` of the reply is the number of those that existed. */
+  /** Removes members. The reply's `count` is the number of members removed. */
   | { readonly type: typeof ItemsOperationType.remove; readonly members: readonly Uint8Array[] }
   /**
-   * Removes up to `most` selected items, starting from the end of the range if `isReverse` is set. With `isOutside`,
-   * removes the items outside the range instead. The reply's `count` is the number removed. With `isReturned`, its
-   * `value` holds them in removal order (see `readItems`).
+   * Removes up to `most` selected items, starting from the end of the range if `isReverse` is set. If `isOutside` is
+   * set, removes the items outside the range instead. The reply's `count` is the number removed. If `isReturned` is
+   * set, the reply's `value` holds the items in removal order (see `readItems`).
    */
   | {
       readonly type: typeof ItemsOperationType.cut;
@@ -90,13 +90,13 @@ export type ItemsOperation =
       readonly isReturned: boolean;
     }
   /**
-   * Adds elements to a list in their order, before the one at the rank `at`. -1 is the end of the list. `count` of the
-   * reply is the new length.
+   * Inserts elements into a list, in order, before the element at rank `at`. -1 appends them. The reply's `count` is
+   * the new length.
    */
   | { readonly type: typeof ItemsOperationType.insert; readonly at: number; readonly elements: readonly Uint8Array[] }
   /**
-   * Removes the elements of a list that are equal to `element`, at most `most`, beginning at its end with `isReverse`.
-   * `count` of the reply is their number.
+   * Removes up to `most` occurrences of `element` from a list, starting from the tail if `isReverse` is set. The
+   * reply's `count` is the number removed.
    */
   | {
       readonly type: typeof ItemsOperationType.drop;
@@ -105,8 +105,8 @@ export type ItemsOperation =
       readonly isReverse: boolean;
     }
   /**
-   * Adds an element to a list, before or after the first one that is equal to `pivot`. `count` of the reply is the new
-   * length. The reply is `notFound` without such an element. Then `count` is the length of the list.
+   * Inserts an element into a list, before or after the first occurrence of `pivot`. The reply is `notFound` if the
+   * list does not contain `pivot`. In either case, the reply's `count` is the list's resulting length.
    */
   | {
       readonly type: typeof ItemsOperationType.beside;
@@ -115,8 +115,8 @@ export type ItemsOperation =
       readonly isAfter: boolean;
     }
   /**
-   * Replaces the element of a list at the rank `at`, which can be negative. The reply is `notFound` if there is none.
-   * Then `count` is the length of the list.
+   * Replaces the list element at rank `at`, which may be negative. The reply is `notFound` if the rank is out of range.
+   * In either case, the reply's `count` is the list's length.
    */
   | { readonly type: typeof ItemsOperationType.replace; readonly at: number; readonly element: Uint8Array }
   /**
@@ -165,8 +165,8 @@ export type ItemsOperation =
       readonly most: number;
     }
   /**
-   * Changes the expiry of hash fields. A time in the past deletes them. The reply's `value` has one `FieldOutcome` per
-   * field. With `isReturned`, it instead has the existing fields, without duplicates (see `readItems`).
+   * Changes the expiry of hash fields. A time in the past deletes them. The reply's `value` holds one `FieldOutcome`
+   * per field. If `isReturned` is set, it instead holds the fields that existed, without duplicates (see `readItems`).
    */
   | {
       readonly type: typeof ItemsOperationType.expire;
@@ -176,9 +176,9 @@ export type ItemsOperation =
       readonly isReturned: boolean;
     }
   /**
-   * Sets fields of a hash with their expiry times. Without `expiry`, the score of each item is its time, or 0 for none.
-   * With the rule `absent` or `present`, nothing changes unless it holds for all fields. `count` of the reply is 1 if
-   * they were set, else 0.
+   * Sets hash fields and their expiry times. If `expiry` is undefined, each item's score is its expiry time, or 0 for
+   * none. An `absent` or `present` rule must hold for every field, or nothing changes. The reply's `count` is 1 if the
+   * fields were set, and 0 otherwise.
    */
   | {
       readonly type: typeof ItemsOperationType.putTimed;
@@ -196,9 +196,7 @@ export function restoring(collection: CollectionType, items: readonly Item[]): I
     : { type: ItemsOperationType.put, items, rules: 0 };
 }
 
-/**
- * The names of changes for `notify-keyspace-events`, as in Redis. Append only: the log contains the position of a name.
- */
+/** Redis's event names for `notify-keyspace-events`. Append only: the log stores indexes into this array. */
 export const itemsEvents = [
   'hset',
   'hincrby',
@@ -253,8 +251,8 @@ export const itemsEvents = [
 export type ItemsEvent = (typeof itemsEvents)[number];
 
 /**
- * Changes the collection of a key, or creates one. The reply is `wrongType` if the key has another type. An empty
- * collection is deleted. If nothing changes, neither does the revision.
+ * Modifies a key's collection, creating it if necessary. The reply is `wrongType` if the key holds a different type. A
+ * collection that becomes empty is deleted. If nothing changes, neither does the revision.
  */
 export interface ItemsChange {
   readonly collection: CollectionType;
@@ -264,10 +262,10 @@ export interface ItemsChange {
    */
   readonly event: ItemsEvent;
   /**
-   * Deletes the entry first, whatever its type. For commands that store a result. Always true for `combine`, `select`
-   * and `sort`.
+   * Whether to delete the existing entry first, regardless of its type. Used by commands that store a result, and
+   * always true for `combine`, `select` and `sort`.
    */
   readonly replaces: boolean;
-  /** Time to live of a new entry, in milliseconds. Undefined means no limit. An existing entry keeps its own. */
+  /** A new entry's TTL in milliseconds, or undefined for no expiry. An existing entry keeps its TTL. */
   readonly newTtlMs?: number;
 }

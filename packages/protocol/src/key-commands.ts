@@ -7,7 +7,7 @@ import { UpdateType } from './update.js';
 export interface FoundKey {
   readonly key: Uint8Array;
   readonly revision: number;
-  /** Milliseconds of log time. 0 means never. */
+  /** The expiry time in milliseconds of log time, or 0 if the key never expires. */
   readonly expiresAtMs: number;
   /** Set if the key holds a collection: its Redis type name and item count. */
   readonly collection?: { readonly type: string; readonly items: number } | undefined;
@@ -32,12 +32,12 @@ export function deleteManyCommand(keys: readonly Uint8Array[], session?: Session
   return { type: CommandType.transaction, checks: [], writes, session };
 }
 
-/** The sum in the reply to an increment. */
+/** Extracts the new value from the reply to an increment. */
 export function sumOf({ value }: Reply): bigint {
   return BigInt(fromUtf8(value ?? new Uint8Array()));
 }
 
-/** How many keys of a `deleteManyCommand` existed. */
+/** Returns the number of keys that a `deleteManyCommand` deleted. */
 export function deletedOf({ results = [] }: Reply): number {
   return results.filter(({ type }) => type === ReplyType.ok).length;
 }

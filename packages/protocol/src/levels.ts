@@ -1,4 +1,4 @@
-/** Feature levels: which version can read a command of the log. */
+/** Feature levels keep a command out of the log until every member is running a version that can read it. */
 
 import { type Command, CommandType, type EntryWrite } from './command.js';
 import { databaseOf, isLibrariesKey } from './database.js';

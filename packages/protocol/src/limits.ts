@@ -2,7 +2,7 @@ import { settingAdvice } from '@dcache/base';
 import { keyIn } from './database.js';
 import { DcacheError } from './errors.js';
 
-/** Size limits of requests. The server's options set them. */
+/** Request size limits, set by the server's options. */
 export interface Limits {
   /** Maximum size of a key in bytes. Default 65,536. */
   readonly maxKeyBytes: number;
@@ -16,15 +16,15 @@ export const maxManyKeys = 1_024;
 /** Maximum size of the values in one response. */
 export const maxManyBytes: number = 32 * 1_048_576;
 
-/** Responses up to this size reserve no memory. The limits of connections bound their number. */
+/** Responses up to this size need no memory reservation, because connection limits already cap their number. */
 export const smallBytes = 16_384;
 
-/** The highest limits that a node can have. */
+/** The highest limits that can be configured. */
 export const maxLimits: Limits = { maxKeyBytes: 65_536, maxValueBytes: 32 * 1_048_576 };
 
 export const defaultLimits: Limits = { maxKeyBytes: 65_536, maxValueBytes: 8 * 1_048_576 };
 
-/** Why a key is too long for the limits, or undefined. */
+/** Returns an error message if a key exceeds the size limit, or undefined otherwise. */
 export function keySizeFault(bytes: number, { maxKeyBytes }: Limits): string | undefined {
   return bytes > maxKeyBytes ? `the key has ${bytes} bytes; at most ${maxKeyBytes} are allowed` : undefined;
 }
@@ -56,7 +56,7 @@ export function isAboutValueLimit(message: string): boolean {
   return aboutValueLimit.test(message);
 }
 
-/** Why a value is too large for the limits, or undefined. */
+/** Returns an error message if a value exceeds the size limit, or undefined otherwise. */
 export function valueSizeFault(bytes: number, { maxValueBytes }: Limits): string | undefined {
   return bytes > maxValueBytes
     ? `${oversize('value', bytes)}; at most ${maxValueBytes} are allowed${valueLimitName()}`

@@ -2,8 +2,8 @@ import { ReadLevel } from './command-handler.js';
 import { DcacheError } from './errors.js';
 
 /**
- * Parses a consistency level, which can be missing. Throws `bad-argument` with the valid values. `name` is the name of
- * the parameter.
+ * Parses an optional consistency level. If it is invalid, throws a `bad-argument` error that mentions the parameter
+ * `name` and lists the valid values.
  */
 export function parseReadLevel(text: string | undefined, name: string): ReadLevel | undefined {
   if (text === undefined || text === ReadLevel.local || text === ReadLevel.lease || text === ReadLevel.linearizable)

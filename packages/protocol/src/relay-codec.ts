@@ -9,7 +9,7 @@ import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 
 const relayFormat = 1;
 
-// Append only: these numbers are the protocol.
+// Append only: these numbers are part of the wire protocol.
 export const RelayTopic = {
   publish: 0,
   publishShard: 1,
@@ -37,7 +37,7 @@ export function encodeRelayMessages(messages: readonly RelayMessage[]): Uint8Arr
   return writer.finish();
 }
 
-/** The parts are views of `bytes`. Throws a `BytesError`. */
+/** Decodes a frame. The message parts are views of `bytes`. Throws a `BytesError` if it is malformed. */
 export function decodeRelayMessages(bytes: Uint8Array): readonly RelayMessage[] {
   const reader = new ByteReader(bytes);
   const format = reader.u8();

@@ -2,7 +2,7 @@ import { type ByteReader, BytesError, type ByteWriter } from '@dcache/base';
 import type { Reply, ReplyType } from './command.js';
 import { DcacheError, type ErrorCode, errorTable } from './errors.js';
 
-/** Bits of a reply's type. Each is set if its part follows the revision, in this order. */
+/** Flags in a reply's type byte that indicate which optional fields follow the revision, in this order. */
 const hasCount = 0x80;
 const hasValue = 0x40;
 const hasResults = 0x20;
@@ -11,7 +11,7 @@ const nestedResults = (): BytesError => new BytesError('transaction results must
 
 /**
  * Writes a reply: `type:u8 | revision:varint | [count:varint] | [value:bytes] | [count:varint | count x reply]`. Throws
- * for a reply that `readReply` would refuse.
+ * for a reply that `readReply` would reject.
  */
 export function writeReply(writer: ByteWriter, reply: Reply): void {
   const { type, revision, count, value, results } = reply;

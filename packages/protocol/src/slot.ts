@@ -1,4 +1,4 @@
-/** The number of slots of a Redis Cluster. */
+/** The number of hash slots in a Redis Cluster. */
 export const slotCount = 16_384;
 
 const openBrace = 0x7b;

@@ -1,4 +1,4 @@
-/** The id of an entry in a stream: milliseconds and a sequence number, with 64 bits each. */
+/** A stream entry's ID: a 64-bit millisecond timestamp followed by a 64-bit sequence number. */
 export type StreamId = bigint;
 
 const sequenceBits = 64n;
@@ -47,7 +47,7 @@ export class IdMap<Value> {
     this.#values.delete(id.toString(32));
   }
 
-  /** In the order in which their ids were first set. */
+  /** Returns the values in insertion order. */
   values(): Iterable<Value> {
     return this.#values.values();
   }

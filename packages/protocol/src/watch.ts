@@ -13,18 +13,18 @@ export interface WatchedChange {
   /** Empty for `clear`. */
   readonly key: Uint8Array;
   /**
-   * The revision of the write. For an expired or evicted entry, that of the entry. If it is lower than the revision of
-   * a read value, the change is older than that value.
+   * The write's revision, or the entry's last revision if it expired or was evicted. If this is lower than the revision
+   * of a value that you have read, the change predates that value.
    */
   readonly revision: number;
-  /** The position after this change. A watch on any node can continue here. */
+  /** The position after this change. A watch can resume from it on any node. */
   readonly position: string;
 }
 
-/** The changes in one message of a watch. */
+/** A batch of changes delivered to a watch. */
 export interface WatchedNews {
   readonly changes: readonly WatchedChange[];
-  /** The position after these changes, and after skipped changes of other keys. */
+  /** The position after these changes and any skipped changes to unwatched keys. */
   readonly position: string;
   /** Whether changes before `position` are missing. */
   readonly isCompacted: boolean;

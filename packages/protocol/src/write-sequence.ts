@@ -1,8 +1,8 @@
 import type { SessionStamp } from './command.js';
 
 /**
- * The cluster stores the last 4,096 replies of a session. A write without a response prevents the removal of all later
- * ones.
+ * The maximum size of the window of writes that starts at the oldest unanswered one. The cluster must keep the replies
+ * for this whole window, and stores only 4,096 replies per session.
  */
 export const maxUnanswered = 4_000;
 
@@ -10,14 +10,14 @@ export const maxUnanswered = 4_000;
 const ringLength = 4_096;
 
 /**
- * The numbers of the writes in one session. The cluster stores the reply for each number. So a write without a response
- * can be sent again to any node with the same number, and is applied once. (Thesis §6.3)
+ * Assigns sequence numbers to a session's writes. The cluster stores the reply for each number, so an unanswered write
+ * can be resent to any node with the same number and is still applied only once (Thesis §6.3).
  */
 export class WriteSequence {
   /** The id of the session. */
   readonly session: number;
   #last = 0;
-  /** 1 for each unanswered write, at its number modulo the length. */
+  /** Holds 1 for each unanswered write, indexed by sequence number modulo `ringLength`. */
   readonly #ring = new Uint8Array(ringLength);
   #unanswered = 0;
   /** All writes below this number have received a reply. */

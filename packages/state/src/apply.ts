@@ -93,7 +93,7 @@ function set(keyspace: Keyspace, entry: EntryWrite): Reply {
   return ok(keyspace.revision);
 }
 
-/** Writes all entries or none. It writes nothing before it has checked all conditions and the total size. */
+/** Writes all entries or none. All conditions and the total size are checked before anything is written. */
 function setMany(keyspace: Keyspace, sets: readonly EntryWrite[]): Reply {
   const { limiter } = keyspace;
   const tooLargeAt = limiter?.firstTooLarge(sets);

@@ -8,7 +8,7 @@ import {
 
 type KeyUpdate = Pick<UpdateCommand, 'key' | 'update'>;
 
-/** The keys whose values a command can change. `all` if it can be any key. */
+/** Returns the keys that a command may change, or `all` if it may change any key. */
 export function changedKeysOf(command: Command): readonly Uint8Array[] | 'all' {
   switch (command.type) {
     case CommandType.set:
@@ -52,7 +52,7 @@ function keysOf({ key, update }: KeyUpdate): readonly Uint8Array[] {
   return isTransfer ? [key, update.operation.to] : [key];
 }
 
-/** The keys that an update changes, and those from which it reads. */
+/** Returns the keys that an update reads or writes. */
 export function usedKeysOf(command: KeyUpdate): readonly Uint8Array[] {
   const { key, update } = command;
   if (update.type !== UpdateType.items) return keysOf(command);

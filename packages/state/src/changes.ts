@@ -2,7 +2,7 @@ import type { ItemsEvent, ValueEvent } from '@dcache/protocol/commands';
 
 /**
  * What happened to a key. `expire` changes the time to live. `expired` and `evicted` remove an entry without a command.
- * `clear` removes all keys. `replaced` means that a snapshot or an exchange of databases may have changed any key.
+ * `clear` removes all keys. `replaced` means that a snapshot or a database swap may have changed any key.
  */
 export type ChangeKind = 'set' | 'delete' | 'expire' | 'expired' | 'evicted' | 'clear' | 'replaced';
 
@@ -18,11 +18,11 @@ export interface Change {
   readonly kind: ChangeKind;
   /** Empty if the change affects all keys. Valid until the listener returns; copy it to keep it. */
   readonly key: Uint8Array;
-  /** The revision of the write. For an expired or evicted entry, the revision of this entry. */
+  /** The write's revision, or the entry's last revision if it expired or was evicted. */
   readonly revision: number;
   /** The Redis event name of the update. Undefined if the whole value was written. */
   readonly by?: ValueEvent | 'persist' | MoveEvent | ItemsEvent | undefined;
-  /** Whether the write has set a time to live. */
+  /** Whether the write set a TTL. */
   readonly isTimed?: boolean | undefined;
   /**
    * The database that was cleared or replaced, or undefined for all databases. A swap involving database 0 reports 0.

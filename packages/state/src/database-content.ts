@@ -57,7 +57,7 @@ export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: Swa
   const counts = [first, second].map((database) => store.countOf(database).entries);
   if (counts[0]! + counts[1]! > maxSwapped) return { type: ReplyType.tooLarge, revision: 0 };
   if (canBeFull(host.eviction)) {
-    // The keys of all databases but 0 have a prefix, so an exchange with database 0 changes their size.
+    // Only keys in database 0 are unprefixed, so swapping with that database changes key sizes.
     const growth = first === 0 ? counts[0]! - counts[1]! : second === 0 ? counts[1]! - counts[0]! : 0;
     if (growth > 0 && store.keptBytes() + growth * databasePrefixBytes > store.stats().maxBytes)
       return { type: ReplyType.full, revision: 0 };
@@ -75,7 +75,7 @@ export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: Swa
   return ok(host);
 }
 
-/** Whether a key would be invalid after it has moved into database 0 or out of it. */
+/** Whether moving a key into or out of database 0 would make it invalid. */
 function cannotBeSwapped(stored: Uint8Array): boolean {
   if (databaseOf(stored) === 0) return stored.length + databasePrefixBytes > maxLimits.maxKeyBytes;
   return !isKeyOf(0, keyWithoutDatabase(stored));

@@ -1,6 +1,6 @@
 import { ByteReader, BytesError, type ByteWriter } from '@dcache/base';
 
-/** The identity of a node. The membership change that adds the node contains it. */
+/** A node's name and address, carried by the membership change that adds the node. */
 export interface Identity {
   readonly name: string;
   /** `host:port` of the RPC port. */
@@ -9,7 +9,7 @@ export interface Identity {
 
 const identityFormat = 1;
 
-/** format:u8 | name:text | rpcAddr:text. This is the context of a membership change. */
+/** Encodes an identity as a membership change's context: `format:u8 | name:text | rpcAddr:text`. */
 export function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.u8(identityFormat).text(identity.name).text(identity.rpcAddr);
 }
@@ -42,7 +42,7 @@ export class Directory {
     if (context.length > 0) this.#identities.set(id, readIdentity(new ByteReader(context)));
   }
 
-  /** Keeps only the members of the configuration. */
+  /** Removes the identities of nodes that are not in `members`. */
   retain(members: ReadonlySet<number>): void {
     for (const id of this.#identities.keys()) if (!members.has(id)) this.#identities.delete(id);
   }

@@ -2,7 +2,7 @@ import { type Collection, noBytes, withLarge } from '@dcache/base';
 import { type Found, hasTypePrefix, splitTyped, typedValue, wrongType } from '@dcache/protocol/commands';
 import type { Entry, StoredValue } from '@dcache/store';
 
-/** Returns the entry of a key. */
+/** Looks up a key's entry. */
 export type Find = (key: Uint8Array) => Found | undefined;
 
 /**
@@ -14,7 +14,7 @@ export type FindView = (key: Uint8Array) => StoredValue | 'ask' | undefined;
 /** An entry as the store keeps it. The value may begin with the media type. */
 export type Stored = Omit<Entry, 'valueBytes'>;
 
-/** An entry as clients see it. */
+/** Converts a stored entry to the form that clients see. */
 export function foundOf(entry: Stored): Found {
   const { large, revision, expiresAtMs, flags, collection } = entry;
   if (collection) return new FoundCollection(collection, entry);
@@ -25,7 +25,7 @@ export function foundOf(entry: Stored): Found {
     : { value, revision, expiresAtMs, flags };
 }
 
-/** The opposite of `foundOf`. */
+/** The inverse of `foundOf`. */
 export function storedOf(found: Found): Stored {
   const { collection, large, flags, expiresAtMs, revision } = found;
   if (large) return withLarge(large, { flags, expiresAtMs, revision });

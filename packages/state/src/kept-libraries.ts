@@ -19,20 +19,20 @@ export function isFilledByLibraries(store: Store): boolean {
   return bytes > 0 && bytes > store.stats().maxBytes;
 }
 
-/** The value of `librariesKey`. The read does not count for eviction. */
+/** Reads the value of `librariesKey` without affecting the eviction order. */
 export function librariesIn(store: Store): Uint8Array | undefined {
   return store.withoutTouches(() => store.get(librariesKey)?.value);
 }
 
 /** Builds a compare-and-set transaction for `librariesKey`. An undefined `revision` requires the key to be absent. */
 export function replaceLibraries(value: Uint8Array, revision: number | undefined): TransactionCommand {
-  // Without the condition, the write could undo a FUNCTION LOAD or a CONFIG SET of another client.
+  // Without the condition, this write could undo another client's FUNCTION LOAD or CONFIG SET.
   const condition = revision === undefined ? ifAbsent : { type: ConditionType.revision, revision };
   return {
     type: CommandType.transaction,
     checks: [{ key: librariesKey, condition }],
     writes: [{ type: CommandType.set, key: librariesKey, value, ttlMs: 0, flags: 0 }],
-    // Programs send CONFIG SET when they start, so a full cache must accept it, as Redis does.
+    // Applications send CONFIG SET at startup, so a full cache must accept it, as Redis does.
     atomic: { mayExceed: true, receipts: [] },
   };
 }

@@ -18,13 +18,13 @@ export interface Keyspace {
   readonly limiter: MemoryLimiter | undefined;
   /** Writes a value with the next revision. */
   put(key: Uint8Array, written: Written): SetResult;
-  /** Returns the result of a long update if it was computed before. */
+  /** Returns an expensive update's precomputed result, if there is one. */
   takePrepared(key: Uint8Array, update: ItemsUpdate): Prepared | undefined;
   /** Reports a change. */
   emitChange(kind: ChangeKind, key: Uint8Array, revision: number, details?: Pick<Change, 'by' | 'isTimed'>): void;
 }
 
-/** The methods of the store that create collections without a key. */
+/** The store methods that create collections not yet assigned to a key. */
 export type Drafts = Pick<Store, 'newDraft' | 'combining' | 'parting'>;
 
 /** The store methods that do not enforce the memory limit. */
@@ -54,7 +54,7 @@ export interface MemoryLimiter {
 /** The new content of an entry. */
 export interface Written extends WithValue {
   readonly flags: number;
-  /** In log time. 0 means never. */
+  /** The expiry time in milliseconds of log time, or 0 if the entry never expires. */
   readonly expiresAtMs: number;
 }
 

@@ -10,7 +10,7 @@ export function limited(find: Find, maxBytes: number = maxReadBytes): Find {
   let bytes = 0;
   return (key): Found | undefined => {
     const found = find(key);
-    // Commands copy only parts of a collection. A large value counts its copies itself.
+    // Commands copy only parts of a collection, and a large value accounts for its own copies.
     bytes += found?.collection ? 0 : eagerBytes(found);
     if (bytes <= maxBytes) return found;
     throw tooManyBytes(maxBytes);

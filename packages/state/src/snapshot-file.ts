@@ -12,7 +12,7 @@ import { utf8 } from '@dcache/base';
 
 export const snapshotFileMagic: Uint8Array = utf8('DCACHE1\n');
 
-/** The file in chunks of at most about 256 KiB. */
+/** Yields the snapshot file in chunks of up to about 256 KiB. */
 export function* writeSnapshotFile(stored: Iterable<Uint8Array>): Generator<Uint8Array> {
   yield snapshotFileMagic;
   yield* stored;

@@ -43,7 +43,7 @@ import { readSnapshotStream, writeSnapshotStream } from './snapshot-stream.js';
  */
 const snapshotFormat = 3;
 
-/** The limits of the cache. They are in the log, so they are the same on all nodes. */
+/** The cache's limits. They are replicated through the log, so they are the same on all nodes. */
 export interface Bounds {
   readonly maxBytes: number;
   readonly eviction: EvictionPolicy;
@@ -122,8 +122,8 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   }
 
   /**
-   * Moves log time backwards. Only for unreplicated state. With `keepsTtls`, keys keep their remaining TTL instead of
-   * their absolute expiry time.
+   * Moves log time backwards. Only for unreplicated state. If `keepsTtls` is set, keys keep their remaining TTL
+   * instead of their absolute expiry time.
    */
   setTimeBack(stampMs: number, keepsTtls: boolean): void {
     this.store.setTimeBack(stampMs, keepsTtls ? this.stampMs - stampMs : 0);
@@ -175,8 +175,8 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   }
 
   /**
-   * Called with the content of each receipt that is applied. Undefined means that some may be missing: after a
-   * snapshot, or if a write of the transaction was refused. The listener must not call this object.
+   * Called with the content of each applied receipt. Receives undefined if receipts may be missing, which happens after
+   * a snapshot or if one of the transaction's writes was rejected. The listener must not call this object.
    */
   set onReceipt(listener: (content: Uint8Array | undefined) => void) {
     this.#onReceipt = listener;
@@ -220,7 +220,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     );
   }
 
-  /** The entry of a key in the current state. */
+  /** Looks up a key in the current state. */
   read(key: Uint8Array): Found | undefined {
     return this.#content.find(key);
   }
@@ -291,7 +291,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     restorer.finish();
     const content = this.#content;
     content.setLevel(level);
-    // The bounds of the queue depend on the level.
+    // Resize after setting the level, because the queue's bounds depend on it.
     this.store.resizeSmallQueue(extraSmallBytes);
     content.revision = revision;
     content.stampMs = stampMs;

@@ -53,7 +53,7 @@ export class StoreLimiter implements MemoryLimiter {
     this.#host = host;
   }
 
-  /** The size of the large values and items that were written since the last call. */
+  /** Returns the total size of the large values and items written since the last call. */
   takeBulkBytes(): number {
     const bytes = this.#bulkBytes;
     this.#bulkBytes = 0;
@@ -124,7 +124,7 @@ export class StoreLimiter implements MemoryLimiter {
     let oldBytes = 0;
     for (const key of new TextMap(sets.map(({ key }) => [nameOf(key), key])).values()) oldBytes += store.keptBytes(key);
     while (store.keptBytes() - oldBytes + newBytes > store.stats().maxBytes) if (!this.#expireMore()) return full;
-    // The old entries are deleted first, because one value may grow by the memory that another one frees.
+    // Delete all old entries first, because one value may need the memory that another frees.
     for (const { key } of sets) store.delete(key);
     return undefined;
   }
@@ -157,7 +157,7 @@ function sizeOf({ key, value }: EntryWrite): number {
   return key.length + value.length + ENTRY_OVERHEAD_BYTES;
 }
 
-/** The items that an operation can add to the collection of its key, or of the other key of a transfer. */
+/** Returns the items that an operation may add to its collection, or to the destination of a transfer. */
 function addedBy(store: Store, key: Uint8Array, operation: ItemsOperation): readonly Item[] {
   switch (operation.type) {
     case ItemsOperationType.put:

@@ -12,7 +12,7 @@ export function unlessExpired<Entry extends Pick<Found, 'expiresAtMs' | 'collect
   nowMs: () => number,
   toleratedMs = 0,
 ): Entry | undefined {
-  // Most entries never expire, so the clock is not read.
+  // Avoid reading the clock in the common case of an entry that never expires.
   if (!found || (found.expiresAtMs === 0 && !found.collection?.expiring)) return found;
   const timeMs = nowMs() - toleratedMs;
   if (hasExpired(found.expiresAtMs, timeMs)) return undefined;
@@ -24,7 +24,7 @@ export function unlessExpired<Entry extends Pick<Found, 'expiresAtMs' | 'collect
     : (foundOf({ ...storedOf(found as Entry & Found), collection }) as Entry & Found);
 }
 
-/** Implements `FindView` for a store. With `nowMs`, entries expired by this node's clock are treated as missing. */
+/** Implements `FindView` for a store. If `nowMs` is given, entries that have expired by that clock count as missing. */
 export function viewIn(
   store: Pick<Store, 'view' | 'noteMiss'>,
   key: Uint8Array,

@@ -21,12 +21,12 @@ import { PatchedValue } from './patched-value.js';
 
 type Entry = Omit<StoredEntry, 'valueBytes' | 'collection'> & { readonly collection?: unknown };
 
-/** The updates of one entry that are not changes of collections. */
+/** Updates to a single entry's value or expiry. */
 export type ValueUpdate = Exclude<Update, ItemsUpdate | MoveUpdate>;
 
 /**
- * The result of an update: a new content or a new expiry, and additional fields of the reply. With `refusal`, nothing
- * changes.
+ * The result of an update: new content and extra reply fields, a new expiry time, or a `refusal`, which is the reply to
+ * return without changing anything.
  */
 export type Outcome =
   | { readonly refusal: Reply }
@@ -34,12 +34,12 @@ export type Outcome =
   | { readonly expiresAtMs: number };
 
 const notInteger: Outcome = { refusal: { type: ReplyType.notInteger, revision: 0 } };
-/** `count` distinguishes an overflow of 64 bits from a value that is not a number. */
+/** `count` distinguishes a 64-bit overflow from a non-numeric value. */
 const overflow: Outcome = { refusal: { type: ReplyType.notInteger, revision: 0, count: 1 } };
 const wrongType: Outcome = { refusal: { type: ReplyType.wrongType, revision: 0 } };
 const tooLarge: Outcome = { refusal: { type: ReplyType.tooLarge, revision: 0 } };
 
-/** Whether the result of an update is the same for any old entry, so that it need not be read. */
+/** Whether an update's result is independent of the old entry, which therefore need not be read. */
 export function isOverwrite(update: ValueUpdate): boolean {
   return update.type === UpdateType.replace && update.event !== undefined && update.expiry.type !== ExpiryType.keep;
 }
@@ -88,6 +88,7 @@ function add(entry: Entry | undefined, amount: bigint, newExpiresAtMs: number): 
   return { write: withNewValue(entry, text, newExpiresAtMs), replyFields: { value: text } };
 }
 
+/** Writes bytes at `offset` for APPEND and SETRANGE. A large value is patched instead of copied where possible. */
 function writeAt(
   entry: Entry | undefined,
   { type, bytes, maxBytes }: Extract<Update, { readonly bytes: Uint8Array }>,
@@ -119,7 +120,7 @@ function expire(entry: Entry | undefined, expiresAtMs: number, only: ExpireOnly)
   return mayExpire(only, entry.expiresAtMs, expiresAtMs) ? { expiresAtMs } : unchanged;
 }
 
-/** Whether a condition allows a change of an expiry time. 0 means never. */
+/** Whether the condition `only` allows changing an expiry time from `oldMs` to `newMs`. A time of 0 means never. */
 export function mayExpire(only: ExpireOnly, oldMs: number, newMs: number): boolean {
   const current = oldMs === 0 ? Number.POSITIVE_INFINITY : oldMs;
   const proposed = newMs === 0 ? Number.POSITIVE_INFINITY : newMs;
@@ -151,7 +152,7 @@ function bareValue(entry: Entry | undefined): Uint8Array {
   return hasTypePrefix(entry.flags) ? splitTyped(entry.value).value : entry.value;
 }
 
-/** The log time of an expiry, or 0 for never. */
+/** Resolves an expiry to an absolute log time, or 0 for never. `keptMs` is the result for `keep`. */
 export function expiresAt({ type, ms }: Expiry, keptMs: number, stampMs: number): number {
   switch (type) {
     case ExpiryType.keep:

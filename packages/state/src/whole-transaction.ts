@@ -53,12 +53,12 @@ export function applyAllOrNothing(
   return results;
 }
 
-/** Whether a write was refused because of its size. */
+/** Whether a write was rejected because it did not fit. */
 export function hasNoRoom({ type }: Reply): boolean {
   return type === ReplyType.full || type === ReplyType.tooLarge;
 }
 
-/** Whether a write can need more memory than before. */
+/** Whether a write may increase memory use. */
 export function mayGrow(write: Command): boolean {
   if (write.type === CommandType.set || write.type === CommandType.setMany || write.type === CommandType.load)
     return true;

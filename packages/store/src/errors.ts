@@ -2,7 +2,7 @@
  * - `corrupt-snapshot`: the data is not a snapshot, or is incomplete. The store is unchanged.
  * - `unsupported-snapshot`: this version does not know the format of the snapshot.
  * - `bad-cursor`: the scan cursor is not from this store.
- * - `closed`: a snapshot or restorer was used after its end.
+ * - `closed`: a snapshot or restorer was used after it was closed or finished.
  */
 export type StoreErrorCode = 'corrupt-snapshot' | 'unsupported-snapshot' | 'bad-cursor' | 'closed';
 

@@ -13,8 +13,8 @@ import type { StoreSharing } from './sharing/sharing.js';
 export type EvictionPolicy = 'sieve' | 's3fifo' | 'fifo' | 'volatile' | 'none';
 
 /**
- * The algorithms behind the policies. Version 1 replays the operations of releases up to 0.7.0, version 2 up to 0.9.0,
- * and version 3 of 0.10.0.
+ * Selects the algorithms that implement the policies. Version 1 matches releases up to 0.7.0, version 2 matches
+ * releases up to 0.9.0, and version 3 matches 0.10.0. They are kept for replaying old logs.
  */
 export type EvictionVersion = 1 | 2 | 3 | 4;
 export const latestEvictionVersion: EvictionVersion = 4;
@@ -25,7 +25,7 @@ export function isEvictionPolicy(text: string): text is EvictionPolicy {
   return evictionPolicies.some((policy) => policy === text);
 }
 
-/** Whether a policy rejects writes rather than evicting any entry. */
+/** Whether a policy may reject a write because it cannot evict enough entries. */
 export function canBeFull(policy: EvictionPolicy): boolean {
   return policy === 'none' || policy === 'volatile';
 }
@@ -38,7 +38,7 @@ export interface StoreOptions {
   readonly maxBytes?: number;
   /** Replicated state, like `maxBytes`. Default `'sieve'`. */
   readonly eviction?: EvictionPolicy;
-  /** Must be equal on all replicas. Snapshots do not contain it. Default 4. */
+  /** Must be the same on all replicas. Not saved in snapshots. Default 4. */
   readonly evictionVersion?: EvictionVersion;
   /** Maximum size of a key, 0 to 65,536 bytes. Must be equal on all replicas. Default 65,536. */
   readonly maxKeyBytes?: number;
@@ -49,23 +49,23 @@ export interface StoreOptions {
    * Default: random.
    */
   readonly seed?: number;
-  /** Replaces the key hash, for tests of collisions. Must return an integer from 0 to 2^32-1. */
+  /** Overrides the key hash, for testing collisions. Must return an integer from 0 to 2^32-1. */
   readonly hash?: KeyHash;
   /**
-   * Divides the entries into groups, for `countOf`, `deleteGroup` and `rename`. Must be equal on all replicas. Default:
-   * one group.
+   * Assigns keys to groups, for `countOf`, `deleteGroup` and `exchange`. Must be the same on all replicas. By default,
+   * there is a single group.
    */
   readonly groupOf?: GroupOf;
   /**
-   * Size of a memory segment, 4 KiB to 64 MiB. A record above a quarter of it gets its own. Not replicated. Default 1
-   * MiB.
+   * The size of a memory segment, from 4 KiB to 64 MiB. A record larger than a quarter of this gets a dedicated buffer.
+   * Not replicated. Default 1 MiB.
    */
   readonly segmentBytes?: number;
-  /** Lets other threads read the store. It takes about 45 bytes more for each entry. `hash` must be undefined. */
+  /** Lets other threads read the store, at a cost of about 45 bytes per entry. Cannot be combined with `hash`. */
   readonly sharing?: StoreSharing | undefined;
 }
 
-/** The group of a key, from 0 to 15. `at` is the position of its first byte. */
+/** Returns the group, from 0 to 16, of the key that starts at offset `at`. */
 export type GroupOf = (bytes: Uint8Array, at: number, keyBytes: number) => number;
 
 /** Replicated settings. They must be equal on all replicas, so snapshots contain them. */
@@ -89,8 +89,8 @@ export interface LocalSettings {
 export type ResolvedOptions = Readonly<Settings> & LocalSettings;
 
 /**
- * Logical overhead of an entry, in addition to its key and value. It is about the size of its parts in the table and
- * the queue and of its record header, so that `maxBytes` is accurate for small values too.
+ * The logical overhead per entry, in addition to its key and value. It approximates the entry's table slot, queue links
+ * and record header, so that `maxBytes` is accurate even for small values.
  */
 export const ENTRY_OVERHEAD_BYTES = 40;
 
@@ -98,8 +98,8 @@ export const MAX_KEY_BYTES = 65_536;
 export const MAX_VALUE_BYTES: number = 2 ** 31 - 1;
 
 /**
- * Validates the options and adds the defaults. Throws a `TypeError` that names the option, its value and the allowed
- * ones.
+ * Validates the options and applies defaults. Throws a `TypeError` that names the invalid option, its value and the
+ * allowed values.
  */
 export function resolveOptions(options: StoreOptions): ResolvedOptions {
   const eviction = options.eviction ?? 'sieve';

@@ -2,11 +2,11 @@ import type { Collection, LargeValue } from '@dcache/base';
 
 /** The metadata that `set` stores with an entry. */
 export interface SetMeta {
-  /** The number of the write in the replicated order, from 0 to 2^53-1. Unique among the existing entries. */
+  /** The write's position in the replicated order, from 0 to 2^53-1. Unique among existing entries. */
   readonly revision: number;
-  /** The expiry time in log time, in milliseconds. The entry does not expire if it is 0 or undefined. */
+  /** The expiry time in milliseconds of log time. 0 or undefined means that the entry never expires. */
   readonly expiresAtMs?: number;
-  /** An unsigned 32-bit number for the caller. Default 0. */
+  /** An unsigned 32-bit integer for the caller's own use. Default 0. */
   readonly flags?: number;
 }
 
@@ -20,7 +20,7 @@ export type SetResult = 'stored' | 'full' | 'too-large';
 /** An entry without its value. */
 export interface EntryMeta {
   readonly revision: number;
-  /** The expiry time in log time, in milliseconds; 0 if the entry does not expire. */
+  /** The expiry time in milliseconds of log time, or 0 if the entry never expires. */
   readonly expiresAtMs: number;
   readonly flags: number;
   readonly valueBytes: number;
@@ -29,13 +29,13 @@ export interface EntryMeta {
 export interface Entry extends EntryMeta {
   /** A copy that the caller can keep. Empty for a collection. */
   readonly value: Uint8Array;
-  /** Only from `borrow`. Then `value` is copied at its first use, which must come before the entry changes. */
+  /** Set only by `borrow`. If set, `value` is copied on first access, which must happen before the entry changes. */
   readonly large?: LargeValue | undefined;
   /** Valid until the store changes. */
   readonly collection?: Collection | undefined;
 }
 
-/** The position of a value in the memory of the store. */
+/** A value's location in the store's memory. */
 export interface StoredValue extends Omit<EntryMeta, 'valueBytes'> {
   readonly bytes: Uint8Array;
   readonly at: number;
@@ -55,7 +55,7 @@ export interface ScanOptions {
 export interface ScanEntry extends EntryMeta {
   /** A copy that the caller can keep. */
   readonly key: Uint8Array;
-  /** The number of items of a collection. Only for `scanFrom`. */
+  /** The number of items, if the entry is a collection. Set only by `scanFrom`. */
   readonly items?: number;
 }
 
@@ -69,14 +69,14 @@ export interface ScanPage {
   readonly cursor: string | undefined;
 }
 
-/** The state at the time of the call of `snapshot()`. Later writes do not change it. */
+/** The state at the time `snapshot()` was called. Later writes do not affect it. */
 export interface StoreSnapshot {
   /**
    * Returns the data in chunks of at most about 256 KiB. Can be called once. Ending the iteration early closes the
    * snapshot.
    */
   chunks(): Generator<Uint8Array, void, undefined>;
-  /** Releases the memory of the snapshot. Required unless `chunks()` has ended. Can be called twice. */
+  /** Releases the snapshot's memory. Required unless `chunks()` has finished. Safe to call more than once. */
   close(): void;
 }
 
@@ -91,14 +91,11 @@ export interface StoreRestorer {
 }
 
 /**
- * An entry that breaks a rule of the store. Operations that ignore the limits can create one if their caller does not
- * check the key. Version 0.2.0 did so, and its logs and snapshots must still open.
+ * An entry that violates a store invariant. Operations that ignore the limits can create one if the caller does not
+ * validate the key. Version 0.2.0 created such entries, and its logs and snapshots must remain readable.
  */
 export interface Damage {
-  /**
-   * An entry with a `long-key` is kept. Of two entries with a `duplicate-key`, the later one in the eviction order is
-   * deleted.
-   */
+  /** A `long-key` entry is kept. For a `duplicate-key`, the entry that is later in the eviction order is deleted. */
   readonly kind: 'long-key' | 'duplicate-key';
   /** Valid until the listener returns. */
   readonly key: Uint8Array;
@@ -118,9 +115,9 @@ export interface StoreStats {
   readonly allocatedBytes: number;
   /** Number of evicted entries since this object was created. Local, not replicated. */
   readonly evictions: number;
-  /** The part of `evictions` that were collections without an expiry time, such as queues. */
+  /** How many of the `evictions` were collections without an expiry time, such as queues. */
   readonly lostCollections: number;
-  /** Number of misses of keys that S3-FIFO has recently evicted. Local, and an estimate on a busy or large node. */
+  /** The number of misses on recently evicted keys. Not replicated, and only an estimate on a busy or large node. */
   readonly evictedMisses: number;
   /** Number of expired entries since this object was created. Local, not replicated. */
   readonly expirations: number;
@@ -131,13 +128,13 @@ export interface StoreStats {
 /** The result of removing a hash's expired fields. */
 export interface ExpiredFields {
   readonly key: Uint8Array;
-  /** The number of fields that were removed one by one, and at least 1. */
+  /** The number of fields removed individually, or 1 if the whole hash was removed. */
   readonly work: number;
-  /** Whether no field is left. */
+  /** Whether the hash was removed because no fields remain. */
   readonly isGone: boolean;
 }
 
-/** Counts the entries of a group. */
+/** The entry counts for one group. */
 export interface EntryCount {
   readonly entries: number;
   /** Number of entries with an expiry time. */

@@ -46,9 +46,7 @@ export interface NodeStatus {
   readonly liveBytes: number;
   /** The limit for `liveBytes`. Missing before version 0.7.0. */
   readonly maxBytes?: number;
-  /**
-   * Backup status. Present only over gRPC, and only with a continuous backup. The lag is undefined if it is unknown.
-   */
+  /** Backup status, reported only over gRPC and if continuous backup is enabled. `lagMs` is undefined if unknown. */
   readonly backup?: { readonly lagMs: number | undefined; readonly error: string | undefined };
   /** Absent before version 0.9.0, with an external engine, or if the node does not know of any members. */
   readonly faultTolerance?: {
@@ -143,7 +141,7 @@ export function grpcStatus(status: NodeStatus, version: string): StatusResponse 
   });
 }
 
-/** Decodes the response for the client. The inverse of `grpcStatus`. */
+/** Decodes a status response on the client. The inverse of `grpcStatus`. */
 export function fromGrpcStatus(message: StatusResponse): NodeStatus & { readonly version: string } {
   return {
     id: message.id,
@@ -185,7 +183,7 @@ export function fromGrpcStatus(message: StatusResponse): NodeStatus & { readonly
       rpcAddr: member.rpcAddr,
       isLeader: member.leader,
       voteStatus: member.voteStatus as ServerInfo['voteStatus'],
-      // An older server does not send it.
+      // Older servers do not send the Raft ID.
       ...(member.raftId === 0n ? {} : { raftId: Number(member.raftId) }),
     })),
   };

@@ -9,7 +9,7 @@ export type BatchMethod = NonNullable<BatchCall['request']['case']>;
 /** The response or error of one call. It has no `case` if a read could not run at its position. */
 export type BatchOutcome = BatchResult['response'];
 
-/** A session can store the results of this many writes for a retry. */
+/** The maximum number of calls in a batch. A session can retain this many write results for retries. */
 export const maxBatchCalls = 1_024;
 export const maxBatchKeys = 4_096;
 

@@ -45,7 +45,7 @@ export function v1TouchResponse(reply: Reply): TouchResponse {
   return create(TouchResponseSchema, { touched: true, revision: BigInt(checkStamped(reply)) });
 }
 
-/** The number of keys for a page of a scan. */
+/** Validates and returns a scan's page size. 0 selects the maximum. */
 export function v1ScanLimit(limit: number): number {
   if (limit > maxManyKeys)
     throw new DcacheError('bad-argument', `limit must be from 0 to ${maxManyKeys}, got ${limit}`);

@@ -206,8 +206,8 @@ export function v1CloseSessionResponse(): CloseSessionResponse {
 }
 
 /**
- * Like `checkReply`, but with a separate code for an expired session: a client that has sent the write only once can
- * send it again.
+ * Like `checkReply`, but reports session failures with their own error codes. If the session has expired, a client that
+ * has sent the write only once can safely resend it.
  */
 export function checkStamped(reply: Reply): number {
   if (reply.type === ReplyType.outOfOrder)

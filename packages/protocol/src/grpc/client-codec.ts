@@ -20,7 +20,7 @@ import type {
  * handle.
  */
 
-/** A tag is the number of a field times eight, plus its wire type. */
+/** A protobuf tag is the field number times eight, plus the wire type. */
 const varintTag = (field: number): number => field << 3;
 const bytesTag = (field: number): number => (field << 3) | 2;
 
@@ -195,8 +195,8 @@ function writeBytes(field: number, bytes: Uint8Array): void {
 }
 
 /**
- * Returns a copy of the written message and resets the writer. The caller may then change its arrays while the message
- * waits to be sent.
+ * Returns a copy of the encoded message and resets the writer. Copying lets the caller modify its arrays while the
+ * message is waiting to be sent.
  */
 function finishMessage(): Buffer {
   const { length } = writer;

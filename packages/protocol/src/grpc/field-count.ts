@@ -23,7 +23,7 @@ function fieldsLeft(schema: DescMessage, bytes: Uint8Array, left: number): numbe
     // The library parses known fields by their schema, so a wrong wire type could hide fields from this count.
     if (field && type !== wireTypeOf(field)) throw new Error(`field ${number} has unsupported wire type ${type}`);
     if (field?.message) left = fieldsLeft(field.message, reader.bytes(), left);
-    // The fields of an unknown group count like others.
+    // Do not skip unknown groups, so that their fields are counted too.
     else if (type !== WireType.StartGroup && type !== WireType.EndGroup) reader.skip(type);
   }
   return left;

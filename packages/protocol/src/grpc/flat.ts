@@ -10,7 +10,7 @@ const field1 = 0x0a;
 const field2 = 0x12;
 const noBytes = new Uint8Array(0);
 
-/** A request whose key is decoded to text only when it is read as text. */
+/** A request that keeps its key as bytes and decodes it only when `key` is accessed. */
 export class FlatRequest<Name extends string> {
   readonly $typeName: Name;
   readonly keyBytes: Uint8Array;
@@ -27,7 +27,7 @@ export class FlatRequest<Name extends string> {
   }
 }
 
-/** Decodes a request. Its key and value are views. Undefined if the library must decode it. */
+/** Decodes a request into views of `bytes`. Returns undefined if the protobuf library must decode it instead. */
 export function readFlat<Name extends string>(
   typeName: Name,
   bytes: Uint8Array,
@@ -70,7 +70,7 @@ export function writeFlat(value: Uint8Array): Buffer {
   return bytes;
 }
 
-/** Reads a varint below 2^28 in its shortest encoding. Returns -1 for any other. */
+/** Reads a minimally encoded varint below 2^28. Returns -1 for anything else. */
 function lengthAt(bytes: Uint8Array, at: number): number {
   let value = 0;
   for (let shift = 0; shift <= 21; shift += 7) {

@@ -46,13 +46,13 @@ function withFlatMessages(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeo
   };
 }
 
-/** Request metadata with the consistency level of a read. */
+/** The request metadata key for a read's consistency level. */
 export const consistencyMetadata = 'dcache-consistency';
 
-/** Request metadata of `GetServers`. With the value `optional`, the client accepts members without an address. */
+/** A `GetServers` metadata key. The value `optional` means that the client accepts members without an address. */
 export const addressesMetadata = 'dcache-addresses';
 
-/** Creates the command of a `Set`. Throws a `DcacheError` if the key or value exceeds the limits. */
+/** Converts a `Set` request to a command. Throws a `DcacheError` if the key or value exceeds the limits. */
 export function grpcSetCommand(request: SetRequest, limits: Limits): Command {
   const key = requestKey(request, limits);
   checkValueBytes(request.value.length, limits);

@@ -12,7 +12,9 @@ export function v1IdentifyRequest(): IdentifyRequest {
   return create(IdentifyRequestSchema);
 }
 
-/** The reply to `Identify`. Anyone may ask, so it must not reveal the cluster id, which seeds the hash of keys. */
+/**
+ * Builds the reply to `Identify`. Anyone may call it, so it must not reveal the cluster ID, which seeds key hashing.
+ */
 export function grpcIdentity({ id, cluster }: Pick<NodeStatus, 'id' | 'cluster'>): IdentifyResponse {
   return create(IdentifyResponseSchema, { cluster: cluster ? identityDigest(cluster) : '', node: identityDigest(id) });
 }

@@ -55,7 +55,7 @@ function encodeGetParts({ entry }: GetResponse): Uint8Array[] {
   return encodeField(firstField, [...encodeField(firstField, [entry.value]), rest]);
 }
 
-/** Adds the tag and length of a field to the parts of its content. */
+/** Prepends a field's tag and length to its content. */
 function encodeField(tag: number, parts: readonly Uint8Array[]): Uint8Array[] {
   return [Uint8Array.of(tag, ...encodeVarint(lengthOf(parts))), ...parts];
 }

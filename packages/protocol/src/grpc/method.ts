@@ -43,8 +43,8 @@ export function grpcMethods<Service extends DescService>(service: Service): Grpc
 }
 
 /**
- * Makes protobuf keep a byte order mark at the start of strings, which it normally removes. Without this, a key of
- * `pb.Cache` could become another key. Affects the whole process, so only a server should call it.
+ * Makes protobuf preserve a leading byte order mark in strings. By default it strips the mark, which would turn a
+ * `pb.Cache` key into a different key. This affects the whole process, so only a server should call it.
  */
 export function keepByteOrderMarks(): void {
   const lenient = new TextDecoder('utf-8', { ignoreBOM: true });

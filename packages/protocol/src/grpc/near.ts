@@ -13,22 +13,22 @@ import {
 import { toNumber, v1GetResponse } from './cache.js';
 import { type EntryView, fromV1GetResponse } from './requests.js';
 
-/** A message from a near cache to the leader. */
+/** A message to the leader from a near cache, which is a client's local copy of the entries it has read. */
 export interface NearWord {
-  /** The number of a lease request, which the response repeats. 0 for none. */
+  /** The lease request's sequence number, which the response echoes. 0 if no lease is requested. */
   readonly ask: number;
-  /** The number of the last message whose keys the cache has dropped. */
+  /** The sequence number of the last invalidation that the cache has processed. */
   readonly forgotten: number;
 }
 
 /** A message from the leader to a near cache. */
 export interface NearNews {
-  /** The id of the cache for `GetNear`. Only in the first message, else 0. */
+  /** The cache's ID, to be passed to `GetNear`. Set in the first message, and 0 afterwards. */
   readonly cache?: number;
   readonly ask?: number;
-  /** The duration of the lease in milliseconds, starting when the request was sent. */
+  /** The lease duration in milliseconds, measured from when the request was sent. */
   readonly leaseMs?: number;
-  /** The number of this message, if it contains keys to drop. */
+  /** This message's sequence number, if it invalidates keys. */
   readonly number?: number;
   readonly keys?: readonly Uint8Array[];
   /** The cache must drop all keys. */

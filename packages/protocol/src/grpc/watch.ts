@@ -33,7 +33,7 @@ export function v1WatchResponse({ changes, position, isCompacted }: WatchedNews)
   });
 }
 
-/** An unknown kind from a later version becomes `set`, so that clients read the key again. */
+/** Decodes a watch response. An unknown change kind from a newer version becomes `set`, so clients reread the key. */
 export function fromV1WatchResponse({ changes, position, compacted }: WatchResponse): WatchedNews {
   return {
     changes: changes.map((change) => ({

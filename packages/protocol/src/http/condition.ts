@@ -9,7 +9,7 @@ import { DcacheError } from '../errors.js';
  * a missing key, the status is always 404 (§13.2.1).
  *
  * For a write, the log can evaluate a single condition: If-None-Match: *, If-Match: *, or If-Match with one ETag of
- * this server. ETags from elsewhere never match. Anything else is refused, and never ignored. For the deletion of a
+ * this server. ETags from elsewhere never match. Anything else is rejected, never ignored. For the deletion of a
  * missing key, the status is 404.
  *
  * If-Modified-Since, If-Unmodified-Since and If-Range are ignored, as the RFC requires for a server without dates and
@@ -52,13 +52,13 @@ export function judgeRead(
   return isListed ? 'unchanged' : 'found';
 }
 
-/** No value has this revision: with a million writes per second, that would take 285 years. */
+/** A revision that no value can have. Reaching it would take 285 years at a million writes per second. */
 const impossibleRevision = Number.MAX_SAFE_INTEGER;
 
 /**
- * The condition of a write, or undefined without one. If no ETag of the list can belong to a value, returns a condition
- * that is always false, because permission and existence of the key must be checked first. Throws `bad-argument` for
- * unsupported conditions.
+ * Parses a write's condition, or returns undefined if it has none. If none of the ETags could ever match, returns a
+ * condition that always fails instead of throwing, because permissions and the key's existence must be checked first.
+ * Throws `bad-argument` for unsupported conditions.
  */
 export function parseWriteCondition(match: Header, noneMatch: Header): Condition | undefined {
   const ifNoneMatch = parseEtags('If-None-Match', noneMatch, '* for a write');
@@ -84,8 +84,8 @@ export function parseWriteCondition(match: Header, noneMatch: Header): Condition
 }
 
 /**
- * The revision in an ETag of this server. Undefined for any other ETag, and for a weak one, which If-Match never
- * matches.
+ * Extracts the revision from an ETag issued by this server. Returns undefined for foreign ETags and for weak ETags,
+ * which never satisfy If-Match.
  */
 function revisionOf(etag: string): number | undefined {
   const digits = /^"([1-9]\d{0,15})"$/.exec(etag)?.[1];

@@ -70,7 +70,7 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
     const query = queryStart === -1 ? '' : target.slice(queryStart + 1);
     const keysRequest = parseKeysRequest(method, path, query, limits, textOf(headers['last-event-id']));
     if (keysRequest) return keysRequest;
-    // For other methods, report the method as the error.
+    // Check only GET and HEAD. For any other method, the error should be about the method itself.
     if (queryStart !== -1 && (method === 'GET' || method === 'HEAD')) checkNoParameters(path, target.slice(queryStart));
     return { kind: 'internal', path };
   }
@@ -130,7 +130,7 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
   }
 }
 
-/** Separates the parameter `key` from the others. Undefined if there is none. */
+/** Extracts the `key` parameter from a query. Returns undefined if it is absent. */
 function splitKey(query: string): { readonly key: string; readonly query: string } | undefined {
   const parts = query.slice(1).split('&');
   const at = parts.findIndex((part) => part.startsWith('key='));
@@ -163,7 +163,7 @@ function toExpiry(ttlMs: number): Expiry {
   return ttlMs === noTtl ? { type: ExpiryType.never, ms: 0 } : { type: ExpiryType.after, ms: ttlMs };
 }
 
-/** Refuses partial content, because it must not replace the whole value (RFC 9110 §14.5). */
+/** Rejects partial content, which must not replace the whole value (RFC 9110 §14.5). */
 function rejectPartialContent(headers: HttpHeaders): void {
   const range = textOf(headers['content-range']);
   if (range === undefined) return;
@@ -239,8 +239,8 @@ const parameters: Readonly<Record<string, readonly (keyof Parameters)[]>> = {
 };
 
 /**
- * The last parsed query, because the next request usually has the same one. Parsing it would cost as much as all other
- * headers.
+ * Caches the last parsed query, because consecutive requests usually repeat it. Parsing a query costs as much as
+ * parsing all the headers.
  */
 let lastQuery: { readonly method: string; readonly query: string; readonly found: Parameters } | undefined;
 
@@ -252,8 +252,8 @@ function parseQuery(method: string, query: string): Parameters {
 }
 
 /**
- * Parses `query`, which starts with its `?`. Unknown parameters are refused, because ignoring them could have the wrong
- * effect: with `?tll=5s`, the value would never expire.
+ * Parses `query`, including its leading `?`. Unknown parameters are rejected, because ignoring a typo such as `?tll=5s`
+ * would store a value that never expires.
  */
 function readQuery(method: string, query: string): Parameters {
   const allowed = Object.hasOwn(parameters, method) ? parameters[method]! : undefined;

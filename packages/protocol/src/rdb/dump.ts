@@ -19,7 +19,7 @@ export interface DumpedStream extends StreamEnd {
   readonly entries: readonly DumpedEntry[];
 }
 
-/** A whole value. See `ValuePart`. */
+/** A fully decoded value. See `ValuePart`. */
 export type Dumped =
   | { readonly value: Uint8Array }
   | { readonly stream: DumpedStream }

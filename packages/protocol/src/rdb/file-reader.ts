@@ -13,7 +13,7 @@ import { expiryOf, openValue, type ValuePart, type ValueSteps } from './value-re
 /** The opcodes of records other than keys. */
 export const FileMark = {
   template: 0xf2,
-  /** In Valkey: the slots that a node is receiving. */
+  /** Valkey uses this opcode instead for slots that are being migrated to the node. */
   keyMetadata: 0xf3,
   slotSizes: 0xf4,
   library: 0xf5,
@@ -31,11 +31,11 @@ export const FileMark = {
 export interface KeyHead {
   readonly database: number;
   readonly key: Uint8Array;
-  /** 0 means never. */
+  /** The expiry time in Unix milliseconds, or 0 if the key never expires. */
   readonly expiresAtMs: number;
 }
 
-/** Receives the content of a file. The bytes that it gets stay valid. */
+/** Receives a file's contents as they are parsed. It may keep the byte arrays that it is given. */
 export interface FileVisitor {
   begin(head: KeyHead): void;
   add(part: ValuePart): void;
@@ -45,24 +45,24 @@ export interface FileVisitor {
   leaveOut(text: string): void;
 }
 
-/** The next step for a user who has append-only files. */
+/** Advice for a user who tries to import append-only files. */
 export const aofAdvice =
   'load the append-only files into Redis, then import from that server or from the file that its BGSAVE writes';
 
 /** Matches the replication end marker that `redis-cli --rdb -` leaves after the file. */
 const replicationMark = /^[0-9a-f]{0,40}$/;
 
-/** Reads an RDB file from chunks of any size. It holds one step of a value at a time, such as a field of a hash. */
+/** Parses an RDB file from chunks of any size. It buffers only one part of a value at a time, such as a hash field. */
 export class RdbFileReader {
   readonly #visitor: FileVisitor;
   readonly #context = { isValkey: false, templates: new Map<number, readonly Uint8Array[]>() };
   readonly #parser = this.#readFile();
   #bytes: Uint8Array = new Uint8Array();
   #reader = new PayloadReader(this.#bytes);
-  /** Chunks that wait until `#neededBytes` have arrived. */
+  /** Chunks that are buffered until `#neededBytes` more bytes have arrived. */
   #pendingChunks: Uint8Array[] = [];
   #neededBytes = 0;
-  /** The length and the checksum of all that precedes `#bytes`. */
+  /** The length and checksum of the input that precedes `#bytes`. */
   #offset = 0;
   #checksum = 0n;
   #isComplete = false;
@@ -147,7 +147,7 @@ export class RdbFileReader {
     return Number(redis ?? valkey);
   }
 
-  /** Returns the steps of a key's value, true after another record, and false at the end. */
+  /** Reads a record. Returns the value's steps for a key, true for any other record, or false at the end. */
   #readRecord(reader: PayloadReader): ValueSteps | boolean {
     const type = reader.u8();
     if (type === FileMark.end) return false;
@@ -169,6 +169,7 @@ export class RdbFileReader {
       );
   }
 
+  /** Reads a record that is not a key, such as an expiry time, a database selector or a function library. */
   #readMark(reader: PayloadReader, mark: number): void {
     const { isValkey, templates } = this.#context;
     if (mark === FileMark.expiry) this.#expiresAtMs = expiryOf(reader.integer(8));

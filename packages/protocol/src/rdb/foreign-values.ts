@@ -6,9 +6,7 @@ import { PayloadError, type PayloadReader } from './payload-reader.js';
 
 const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
-/**
- * Skips the data of a module, and returns the name of its type. The id has nine letters of 6 bits, and a version of 10.
- */
+/** Skips a module's data and returns its type name. The module ID packs nine 6-bit characters and a 10-bit version. */
 export function skipModule(reader: PayloadReader): string {
   const id = reader.wideLength();
   skipFields(reader);
@@ -16,7 +14,8 @@ export function skipModule(reader: PayloadReader): string {
 }
 
 /**
- * Each field starts with its type: 1 and 2 for integers, 3 for a float, 4 for a double and 5 for a string. 0 ends them.
+ * Skips a module's fields. Each starts with its type: 1 or 2 for an integer, 3 for a float, 4 for a double, or 5 for a
+ * string. Type 0 marks the end.
  */
 function skipFields(reader: PayloadReader): void {
   for (let kind = reader.length(); kind !== 0; kind = reader.length()) {

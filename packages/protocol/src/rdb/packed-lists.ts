@@ -43,8 +43,8 @@ function encodeBacklen(size: number, hasShortBacklen: boolean): Uint8Array {
 }
 
 /**
- * Creates a listpack of strings and integers, for Redis 7, or with `hasShortBacklen` for later servers.
- * (docs/design/commands.md#copies-for-redis)
+ * Encodes strings and integers as a listpack for Redis 7, or for newer servers if `hasShortBacklen` is set
+ * (docs/design/commands.md#copies-for-redis).
  */
 export function encodeListpack(elements: readonly (Uint8Array | bigint)[], hasShortBacklen = false): Uint8Array {
   const parts = elements.flatMap((element) => {

@@ -3,7 +3,7 @@ import { objectBytes, spend, utf8 } from '@dcache/base';
 /** Thrown for invalid or unsupported RDB or DUMP data. */
 export class PayloadError extends Error {}
 
-/** A value that cannot be read, although its end is known. */
+/** A value that cannot be decoded, but can be skipped because its length is known. */
 export interface Unreadable {
   readonly fault: string;
 }
@@ -30,10 +30,10 @@ function toSafeNumber(value: bigint): number {
 /** Three bytes of LZF expand to at most 264. */
 const maxExpansion = 88;
 
-/** Twice the longest string of a Redis with default settings. */
+/** Twice Redis's default maximum string length. */
 export const maxStringBytes: number = 2 ** 30;
 
-/** Counts an element of a collection, which takes far more memory than its one or two bytes in a dump. */
+/** Charges a decoded element to the memory budget. It uses far more memory than its one or two bytes in a dump. */
 export function chargeElement<Element>(element: Element): Element {
   spend(objectBytes);
   return element;
@@ -42,7 +42,8 @@ export function chargeElement<Element>(element: Element): Element {
 const truncatedError = (): PayloadError => new PayloadError('the value is truncated');
 
 /**
- * Reads the lengths, numbers and strings of a dumped value. Throws a `PayloadError`, or the error of the current meter.
+ * Reads the lengths, numbers and strings in a dumped value. Throws a `PayloadError` for invalid data, or the current
+ * memory meter's error if its budget is exceeded.
  */
 export class PayloadReader {
   readonly #bytes: Uint8Array;
@@ -59,17 +60,17 @@ export class PayloadReader {
     return this.#at === this.#bytes.length;
   }
 
-  /** The number of bytes that were read. */
+  /** The number of bytes read so far. */
   get position(): number {
     return this.#at;
   }
 
-  /** After an error: the number of further bytes that the read needed. 0 if the error has another cause. */
+  /** How many more bytes the failed read needed, or 0 if the failure was not caused by truncated input. */
   get missingBytes(): number {
     return this.#missingBytes;
   }
 
-  /** The bytes that were read from this position on. */
+  /** Returns the bytes read since `position`. */
   since(position: number): Uint8Array {
     return this.#bytes.subarray(position, this.#at);
   }
@@ -110,18 +111,18 @@ export class PayloadReader {
     return this.#view.getFloat64(this.#skip(8), true);
   }
 
-  /** A time in milliseconds. */
+  /** Reads a timestamp in milliseconds. */
   time(): number {
     return toSafeNumber(this.integer(8));
   }
 
-  /** A length. Its first byte can also announce an encoded string, which is an error here. */
+  /** Reads a length. Throws if the prefix indicates a specially encoded string instead. */
   length(): number {
-    // Most lengths have one or two bytes.
+    // Fast path for the common one-byte and two-byte lengths.
     return this.#bytes[this.#at]! < 0x80 ? this.#readLengthPrefix().length : toSafeNumber(this.wideLength());
   }
 
-  /** A length that can have 64 bits, such as a part of an id. */
+  /** Reads a length of up to 64 bits, such as half of a stream ID. */
   wideLength(): bigint {
     if (this.#bytes[this.#at] === 0x81) {
       this.u8();
@@ -145,14 +146,14 @@ export class PayloadReader {
     return decompressLzf(packed, bytes);
   }
 
-  /** Reads a count, and as many elements. */
+  /** Reads a count, followed by that many elements. */
   many<Element>(read: () => Element): Element[] {
     const elements: Element[] = [];
     for (let left = this.length(); left > 0; left--) elements.push(chargeElement(read()));
     return elements;
   }
 
-  /** Reads a string that contains a structure of its own. */
+  /** Reads a string that holds a nested structure, and returns a reader for it. */
   part(): PayloadReader {
     return new PayloadReader(this.string());
   }
@@ -183,7 +184,7 @@ export class PayloadReader {
   }
 }
 
-/** Expands the LZF compression: literal bytes, and copies of earlier ones. */
+/** Decompresses LZF data, which consists of literal runs and back-references. */
 function decompressLzf(packed: Uint8Array, bytes: number): Uint8Array {
   // Every byte is written below. Small results share a block, which costs the garbage collector far less.
   const block = Buffer.allocUnsafe(bytes);
@@ -204,7 +205,7 @@ function decompressLzf(packed: Uint8Array, bytes: number): Uint8Array {
     const length = (control >> 5 === 7 ? 7 + next() : control >> 5) + 2;
     const distance = ((control & 31) << 8) + next() + 1;
     if (distance > to || to + length > bytes) throw truncatedError();
-    // The copy can contain bytes that it has just written.
+    // Copy byte by byte, because a back-reference may overlap its own output.
     for (let count = 0; count < length; count++, to++) result[to] = result[to - distance]!;
   }
   if (to !== bytes) throw truncatedError();

@@ -23,7 +23,7 @@ export function doubleBytes(value: number): Uint8Array {
   return bytes;
 }
 
-/** A time in milliseconds. */
+/** Encodes a timestamp in milliseconds. */
 export function timeBytes(timeMs: number): Uint8Array {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setBigUint64(0, BigInt(timeMs), true);
@@ -33,7 +33,7 @@ export function timeBytes(timeMs: number): Uint8Array {
 /** Encodes a length-prefixed string. */
 export const stringParts = (value: Uint8Array): readonly Uint8Array[] => [lengthBytes(value.length), value];
 
-/** Adds the version of the format and the checksum. */
+/** Completes a DUMP payload by appending the format version and checksum. */
 export function sealed(parts: readonly Uint8Array[], formatVersion: number = version): Uint8Array {
   const body = concatBytes([...parts, Uint8Array.of(formatVersion, 0)]);
   const checksum = new Uint8Array(8);

@@ -42,7 +42,7 @@ type Consumer = Readonly<{ name: Uint8Array; seenMs: number; activeMs: number | 
 export interface DumpedGroup {
   readonly name: Uint8Array;
   readonly lastId: StreamId;
-  /** The number of entries that it has read. Undefined if this is unknown. */
+  /** The number of entries that the group has read, or undefined if unknown. */
   readonly read: number | undefined;
   readonly pending: readonly Pending[];
   readonly consumers: readonly Consumer[];
@@ -61,7 +61,7 @@ export type StreamPart =
   | { readonly entries: readonly DumpedEntry[]; readonly raw: Uint8Array }
   | { readonly end: StreamEnd; readonly type: number; readonly raw: Uint8Array };
 
-/** Reads the nodes of a stream, then its end. A call that throws a `PayloadError` can be repeated with more bytes. */
+/** Reads a stream's nodes, then its metadata. A call that throws a `PayloadError` can be retried with more input. */
 export class StreamReader {
   readonly #type: number;
   #length = 0;
@@ -133,6 +133,7 @@ function countProducers(reader: PayloadReader): number {
   return length;
 }
 
+/** Decodes a stream node's listpack, skipping deleted entries. Entry IDs are relative to the ID in `key`. */
 function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] {
   if (key.length !== 16) throw new PayloadError('a stream ID must be 16 bytes');
   const first = readRawId(new PayloadReader(key));

@@ -19,10 +19,7 @@ export type ValuePart =
   | { readonly foreign: string }
   | Unreadable;
 
-/**
- * A value is read in steps, so that a large one needs little memory. A step that throws can be repeated with more
- * bytes.
- */
+/** Reads a value in steps, to limit memory use for large values. A step that throws can be retried with more input. */
 export interface ValueSteps {
   readonly count: number;
   read(reader: PayloadReader, step: number): ValuePart;
@@ -30,13 +27,13 @@ export interface ValueSteps {
 
 /** Context from the enclosing file or payload that is needed to decode a value. */
 export interface ValueContext {
-  /** Valkey 9 and Redis give the types from 22 on different meanings. */
+  /** Whether Valkey wrote the data. Types 22 and above have different meanings in Valkey 9 and Redis. */
   readonly isValkey: boolean;
-  /** Since Redis 8.10, hashes of a file can share the names of their fields. */
+  /** Lists of field names shared by the hashes in a file, by template ID (Redis 8.10 and later). */
   readonly templates: ReadonlyMap<number, readonly Uint8Array[]>;
 }
 
-/** The first version of the format that belongs to Valkey. */
+/** The lowest format version that is specific to Valkey. */
 export const valkeyVersion = 80;
 
 type Read = (reader: PayloadReader) => ValuePart;
@@ -44,7 +41,7 @@ type Read = (reader: PayloadReader) => ValuePart;
 const singleStep = (read: Read): ValueSteps => ({ count: 1, read });
 const stringSteps = singleStep((reader) => ({ value: reader.string() }));
 
-/** Reads a string that contains a structure of its own. */
+/** Wraps a reader so that it decodes a structure nested inside a string. */
 const nested =
   (read: Read): Read =>
   (reader) => {
@@ -61,7 +58,7 @@ const elementReaders: Readonly<Record<number, Read>> = {
   [ValueType.hash]: (reader) => hashOf([item(reader.string(), reader.string())]),
   [ValueType.sortedSet]: (reader) => sortedSetOf([item(reader.string(), undefined, reader.double())]),
   14: nested((part) => listOf(decodeZiplist(part))),
-  // Each node is one long element, or several that are packed.
+  // A quicklist: each node is either one large element or a listpack.
   18: (reader) => (reader.length() === 1 ? listOf([reader.string()]) : listNode(reader)),
 };
 
@@ -78,7 +75,7 @@ const singleStepReaders: Readonly<Record<number, Read>> = {
   20: nested((part) => setOf(decodeListpack(part))),
 };
 
-/** Reads the beginning of a value of this type. Throws a `PayloadError`. */
+/** Reads a value's header and returns the steps that read the rest. Throws a `PayloadError`. */
 export function openValue(reader: PayloadReader, type: number, context: ValueContext): ValueSteps {
   if (type === ValueType.string) return stringSteps;
   if (elementReaders[type]) return { count: reader.length(), read: elementReaders[type] };
@@ -114,7 +111,7 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
       const nodes = header.length();
       return { count: nodes + 1, read: (reader, step) => (step < nodes ? stream.node(reader) : stream.end(reader)) };
     }
-    // 22 and 23 are from previews of Redis 7.4, which do not begin with the earliest time.
+    // Types 22 and 23 come from Redis 7.4 previews, and do not start with the earliest expiry time.
     case 22:
     case ValueType.timedHash: {
       const firstMs = type === 22 ? 1 : header.time();
@@ -138,8 +135,8 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
       };
       return { count, read };
     }
-    // Hashes with a template. 29 and 31 contain it, and the others have its id. A listpack of values begins with the
-    // id.
+    // Hashes that use a template. Types 29 and 31 contain the template inline, while 30 and 32 refer to it by ID. A
+    // listpack of values starts with the ID.
     case 29:
     case 30: {
       const inlineFields = type === 29 ? readInlineTemplate(header) : undefined;

@@ -10,7 +10,7 @@ const significandBits = 53;
 const minExponent = -1_074;
 /** A double is less than 2 to the power of this number. */
 const maxExponent = 1_024;
-/** Hexadecimal digits that are enough for a significand and its rounding. */
+/** The number of hexadecimal digits needed to round a significand correctly. */
 const keptDigits = 16;
 
 /**
@@ -32,10 +32,7 @@ export function parseDouble(text: string): number | undefined {
   return /[^0.]/.test(digits) ? undefined : value;
 }
 
-/**
- * The part of a text that `strtod` sees in a C string: after the leading white space, and before the first zero
- * byte.
- */
+/** Returns the text that C's `strtod` would parse: everything between leading whitespace and the first NUL byte. */
 export function numberPartOf(text: string): string {
   const end = text.indexOf('\0');
   const whole = end === -1 ? text : text.slice(0, end);
@@ -43,7 +40,7 @@ export function numberPartOf(text: string): string {
   return start === -1 ? whole : whole.slice(start);
 }
 
-/** The nearest double to `text` * 2^`power`, and the even one if two are equally near. */
+/** Rounds `text` * 2^`power` to the nearest double, with ties to even. */
 function fromHexadecimal(text: string, power: number): number {
   const [whole = '', fraction = ''] = text.split('.');
   const all = whole + fraction;
@@ -63,7 +60,7 @@ function fromHexadecimal(text: string, power: number): number {
   return scaleByPowerOfTwo(Number(rounded), unit);
 }
 
-/** `value` * 2^`exponent`, if a double can express that exactly. */
+/** Returns `value` * 2^`exponent`. The result must be exactly representable as a double. */
 function scaleByPowerOfTwo(value: number, exponent: number): number {
   // `**` is not exact in all versions of V8.
   const half = Math.trunc(Math.abs(exponent) / 2);
@@ -72,7 +69,7 @@ function scaleByPowerOfTwo(value: number, exponent: number): number {
   return exponent < 0 ? value / firstFactor / secondFactor : value * firstFactor * secondFactor;
 }
 
-/** Removes the zeros at the end of a fraction, and the decimal point if nothing follows it. */
+/** Strips trailing zeros from the fraction, and the decimal point if no digits remain after it. */
 export function withoutZeros(text: string): string {
   if (!text.includes('.')) return text;
   let end = text.length;

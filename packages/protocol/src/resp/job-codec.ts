@@ -35,20 +35,20 @@ const stepKinds = ['single', 'transaction', 'part', 'wait'] as const;
 export interface JobStep {
   readonly kind: (typeof stepKinds)[number];
   readonly commands: readonly RemoteCommand[];
-  /** The keys of WATCH. */
+  /** The checks for keys that the client is watching with WATCH. */
   readonly watched: readonly Check[];
 }
 
-/** Consecutive commands of one connection. */
+/** Consecutive commands from one connection, forwarded to the leader. */
 export interface RemoteJob {
   readonly steps: readonly JobStep[];
   /** The client's RESP version. */
   readonly version: 2 | 3;
-  /** The memory that the sender has for the replies. */
+  /** The sender's memory budget for the replies, in bytes. */
   readonly maxBytes: number;
-  /** The job shares no transaction with others, so that its result has the revisions of its writes. */
+  /** Whether the job needs its own transaction, so that its result can report the revisions of its writes. */
   readonly isAlone: boolean;
-  /** The job has the text of each script that the sender knows, instead of its digest. */
+  /** Whether scripts known to the sender are included as source text instead of as digests. */
   readonly hasTexts: boolean;
 }
 
@@ -61,31 +61,31 @@ export interface JobRequest {
   readonly jobs: readonly RemoteJob[];
 }
 
-/** The reply to a step, or the error that has undone it. */
+/** A step's reply, or the error that caused it to be rolled back. */
 export type StepOutcome = RespReply | DcacheError;
 
 export interface JobResult {
-  /** One for each step that has run. The leader did nothing with the steps after them. */
+  /** One outcome per step that ran. The remaining steps had no effect. */
   readonly outcomes: readonly StepOutcome[];
-  /** The reply to the next step needs this much memory. */
+  /** The memory needed for the next step's reply, in bytes. */
   readonly neededBytes?: number | undefined;
-  /** The next step has the digest of a script that the leader does not know. */
+  /** Whether the next step refers to a script digest that the leader does not know. */
   readonly lacksScript?: boolean | undefined;
-  /** The revision of the cache after the writes of the job. */
+  /** The cache's revision after the job's writes. */
   readonly revision?: number | undefined;
-  /** The revisions of the job's writes. Set only with `isAlone`. */
+  /** The revisions of the job's writes. Present only if `isAlone` was set. */
   readonly revisions?: readonly number[] | undefined;
 }
 
 export interface JobResults<Version = unknown> {
   readonly nonce: number;
   readonly number: number;
-  /** The leader will do nothing more for this request. */
+  /** Whether the leader has finished with this request. */
   readonly isEnd: boolean;
   readonly results: readonly (readonly [job: number, result: JobResult | DcacheError, version: Version])[];
 }
 
-// Append only: these numbers are the protocol.
+// Append only: these numbers are part of the wire protocol.
 const Tag = {
   encoded: 0,
   error: 1,
@@ -182,7 +182,7 @@ function writeOutcome(writer: ByteWriter, outcome: StepOutcome, version: 2 | 3):
   else writer.u8(Tag.encoded).bytes(encodeRespReply(outcome, version));
 }
 
-/** The number of the request that results belong to. Throws a `BytesError`. */
+/** Identifies the request that encoded results belong to. Throws a `BytesError` if they are malformed. */
 export function requestOfResults(bytes: Uint8Array): Pick<JobResults, 'nonce' | 'number'> {
   const reader = new ByteReader(bytes);
   return { nonce: reader.u64(), number: reader.varint() };

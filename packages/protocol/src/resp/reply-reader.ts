@@ -5,32 +5,32 @@ import { ServerError, type ServerReply, toReply } from './server-reply.js';
 const lineFeed = 0x0a;
 const noBytes = Buffer.alloc(0);
 
-/** An array whose elements have not all arrived. */
+/** An array, set or map that is still waiting for elements. */
 interface PartialAggregate {
   readonly kind: number;
   readonly items: ServerReply[];
   missing: number;
 }
 
-/** The approximate memory of an element without its content, in bytes. */
+/** The approximate memory overhead per element, in bytes. */
 const elementBytes = 32;
 
 /**
- * Reads replies of RESP2 and RESP3 from chunks of any size, in linear time. Bulk strings are views of the received
- * chunks. A reply above the limit is skipped, and a `ServerError` takes its place.
+ * Parses RESP2 and RESP3 replies from chunks of any size, in linear time. Bulk strings are views of the received
+ * chunks. A reply that exceeds the size limit is skipped and replaced with a `ServerError`.
  */
 export class ReplyReader {
   #bytes: Buffer = noBytes;
   #at = 0;
-  /** Chunks of an element that is incomplete, and the size at which it can be complete. */
+  /** The chunks of an incomplete element, buffered until they total `#neededBytes`. */
   #pendingChunks: Buffer[] = [];
   #pendingBytes = 0;
   #neededBytes = 0;
   readonly #openAggregates: PartialAggregate[] = [];
   readonly #maxBytes: number;
-  /** The memory that the current reply needs so far. */
+  /** The memory used by the current reply so far. */
   #replyBytes = 0;
-  /** The rest of a string that is skipped, in bytes. */
+  /** The remaining bytes of an oversized string that is being skipped. */
   #bytesToSkip = 0;
 
   constructor(maxBytes: number = Number.POSITIVE_INFINITY) {
@@ -155,7 +155,7 @@ export class ReplyReader {
     }
   }
 
-  /** Keeps the rest of the chunk until the element can be complete. */
+  /** Buffers the rest of the chunk until at least `neededBytes` bytes are available. */
   #awaitInput(neededBytes: number): undefined {
     if (this.#at < this.#bytes.length) {
       this.#pendingChunks = [this.#bytes.subarray(this.#at)];

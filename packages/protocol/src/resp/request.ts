@@ -15,7 +15,7 @@ export class RespProtocolError extends Error {
 /** A command that exceeds a limit. It was skipped, and the reader continues with the next one. */
 export class RespTooLargeError extends Error {
   override readonly name = 'RespTooLargeError';
-  /** The length of the argument that was not kept, or 0 if the command has too many arguments. */
+  /** The length of the skipped argument, or 0 if the command has too many arguments. */
   readonly argumentBytes: number;
 
   constructor(argumentBytes: number) {
@@ -29,16 +29,16 @@ export interface RespRequestLimits {
   readonly maxArgumentBytes: number;
   /** Maximum size of all arguments of one command in bytes. */
   readonly maxCommandBytes: number;
-  /** Maximum number of arguments of one command. Default: 1,048,576, the most that the reader accepts. */
+  /** Maximum number of arguments per command. Defaults to the reader's hard limit of 1,048,576. */
   readonly maxArguments?: number;
 }
 
 /** Maximum length of a line: an inline command, a count or a length. */
 const maxLineBytes = 65_536;
 const maxArguments = 1_048_576;
-/** Longer arguments close the connection, as in Redis. Shorter ones above the limits are skipped. */
+/** Oversized arguments up to this length are skipped. Longer ones close the connection, as in Redis. */
 const maxSkippedBytes = 536_870_912;
-/** Approximate memory of an argument in addition to its bytes. */
+/** The approximate memory overhead per argument. */
 const argumentOverheadBytes = 100;
 /** The most argument slots that are allocated up front. The array grows as further arguments arrive. */
 const maxAllocatedArguments = 16;
@@ -58,7 +58,7 @@ const dollar = 0x24;
 
 /**
  * Splits a stream of bytes into commands, which are arrays of arguments or inline commands (the RESP specification).
- * Memory is only used for received bytes, and not for a claimed length.
+ * Memory is allocated only as bytes arrive, regardless of the length that the client declares.
  *
  * Arguments are views of the received bytes, or of a copy if the command arrived in several parts. Copy a small
  * argument to keep it. A large argument may be tied to a lent buffer. Releasing it with `returnTied` invalidates only
@@ -73,7 +73,7 @@ export class RespRequestReader {
   #buffer: ArrayBufferLike = this.#bytes.buffer;
   #offset = 0;
   #at = 0;
-  /** Received chunks that wait until there are `#wantedBytes`. */
+  /** Received chunks, buffered until `#wantedBytes` bytes are available. */
   #pendingChunks: Uint8Array[] = [];
   #pendingBytes = 0;
   #wantedBytes = 0;
@@ -100,13 +100,13 @@ export class RespRequestReader {
     this.#limits = limits;
   }
 
-  /** The approximate memory of the bytes and arguments that `next` has not returned. */
+  /** The approximate memory held by input and arguments that `next` has not yet returned. */
   get heldBytes(): number {
     const argumentBytes = this.#argumentBytes + (this.#joined?.length ?? 0) + this.#count * argumentOverheadBytes;
     return this.#bytes.length - this.#at + this.#pendingBytes + argumentBytes;
   }
 
-  /** Number of bytes that the current argument still needs, as far as its length is known. */
+  /** The number of bytes still missing from the current argument, or 0 if its length is not yet known. */
   get missingBytes(): number {
     return Math.max(0, this.#wantedBytes - (this.#bytes.length - this.#at) - this.#pendingBytes);
   }
@@ -223,6 +223,7 @@ export class RespRequestReader {
     tie(large, this.#bytes);
   }
 
+  /** Reads the next bulk string, or skips it if it is oversized. Returns undefined if more input is needed. */
   #readArgument(): Uint8Array | undefined {
     const start = this.#at;
     const joined = this.#joined;
@@ -263,7 +264,7 @@ export class RespRequestReader {
     return new Uint8Array();
   }
 
-  /** Reads the number after `*` or `$`. Undefined while its line is incomplete; then nothing is consumed. */
+  /** Reads the number after `*` or `$`. If the line is incomplete, returns undefined without consuming input. */
   #readNumber(tooLongMessage: string, invalidMessage: string): number | undefined {
     const end = lineEndIn(this.#bytes, this.#at + 1);
     if (end === -1 || end + 1 >= this.#bytes.length) {
@@ -295,14 +296,14 @@ export class RespRequestReader {
   }
 }
 
-/** The position of the next carriage return, or -1. It is usually so near that a loop is faster than a search. */
+/** Finds the next carriage return, or returns -1. It is usually close enough that a loop beats `indexOf`. */
 function lineEndIn(bytes: Uint8Array, from: number): number {
   const near = Math.min(from + 8, bytes.length);
   for (let at = from; at < near; at++) if (bytes[at] === carriageReturn) return at;
   return bytes.indexOf(carriageReturn, near);
 }
 
-/** Parses a decimal integer in its normal form, with at most 15 digits and an optional minus sign. */
+/** Parses a canonical decimal integer, with at most 15 digits and an optional minus sign. */
 function toNumber(bytes: Uint8Array, from: number, to: number): number | undefined {
   const isNegative = bytes[from] === 0x2d;
   const start = isNegative ? from + 1 : from;

@@ -13,7 +13,7 @@ import {
 /** The RESP3-only types. Their elements are already converted to `RespReply`. */
 export type ServerReply3 = boolean | RespBigNumber | RespDouble | RespMap | RespSet | RespVerbatim;
 
-/** A reply of a server that speaks Redis. Bulk strings are bytes, simple strings are text. */
+/** A reply from a Redis-compatible server. Bulk strings are bytes, and simple strings are text. */
 export type ServerReply =
   | Uint8Array
   | string

@@ -32,7 +32,7 @@ import {
 const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
 const wrongType: Reply = { type: ReplyType.wrongType, revision: 0 };
 
-/** Applies a change of a collection, and reports what has changed. */
+/** Applies a collection update and reports the resulting changes. */
 export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate): Reply {
   const { entries } = keyspace;
   const { collection, operation, replaces } = update;
@@ -73,11 +73,11 @@ function hasOtherType(entries: EntryTable, key: Uint8Array, type: CollectionType
   return meta !== undefined && collectionTypeOf(meta.flags) !== type;
 }
 
-/** Stores the result of an update that was computed before. */
+/** Stores an update's precomputed result. */
 function applyPrepared(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, prepared: Prepared): ItemsOutcome {
   const { collection, outcome } = prepared;
   assert(collection !== undefined && outcome !== undefined, 'a prepared change must have a collection and an outcome');
-  // `edit` is needed even without a change, because it removes an expired entry of the key.
+  // Call `edit` even if nothing changed, because it removes the key's entry if that has expired.
   return edit(keyspace, key, update, (draft) => {
     if ('isChanged' in outcome && outcome.isChanged) draft.become(collection);
     else keyspace.entries.discard(collection);

@@ -18,7 +18,7 @@ export function isDerivation(operation: ItemsOperation): operation is Derivation
 /** Returns a key's collection, undefined if the key is missing, or null if it holds a plain value. */
 type Read = (key: Uint8Array) => Collection | undefined | null;
 
-/** Elements that are added to a list in one step. */
+/** The number of elements added to a list per step. */
 const stepItems = 200;
 
 const wrongType: Refusal = { refusal: { type: ReplyType.wrongType, revision: 0 } };

@@ -57,7 +57,7 @@ export function withFixedTime(update: ItemsUpdate, stampMs: number): ItemsUpdate
   return { ...update, operation };
 }
 
-/** The first log time after `stampMs` at which the operation may have another result. Infinite if there is none. */
+/** Returns the first log time after `stampMs` at which the operation's result may differ, or Infinity if none. */
 export function nextEffectMs(operation: FieldsOperation, stampMs: number): number {
   const futureOrInfinity = (atMs: number): number => (atMs > stampMs ? atMs : Number.POSITIVE_INFINITY);
   const { expiry } = operation;
@@ -68,7 +68,7 @@ export function nextEffectMs(operation: FieldsOperation, stampMs: number): numbe
   );
 }
 
-/** The fields to which an operation can give an expiry time. */
+/** Returns the fields on which an operation may set an expiry time. */
 export function* timedFields(
   hash: Collection | undefined,
   operation: FieldsOperation,

@@ -3,15 +3,15 @@ import { ItemsOperationType, type ItemsUpdate } from '@dcache/protocol/commands'
 import type { Store } from '@dcache/store';
 import { ranksOf } from './items.js';
 
-/** The leader prepares updates that move more items than this. Moving this many takes a few milliseconds. */
+/** The leader has updates precomputed (prepared) if they move more items than this, which takes a few milliseconds. */
 export const fewItems = 4_000;
 /** The threshold for items passed as arguments. It is higher because preparing writes them to the log twice. */
 const memberThreshold = 25_000;
 /** Like `memberThreshold`, for list elements, which are cheaper because they need no lookup. */
 const elementThreshold = 200_000;
-/** Moving an item costs as much as comparing this number of elements. */
+/** Moving an item costs as much as comparing this many elements. */
 const comparisonsPerMove = 16;
-/** Sorting an element costs as much as moving this number of items. */
+/** Sorting an element costs as much as moving this many items. */
 const movesPerSorted = 4;
 
 const lengthIfAtLeast = ({ length }: readonly unknown[], min: number): number => (length < min ? 0 : length);

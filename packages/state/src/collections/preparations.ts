@@ -38,7 +38,7 @@ class Preparation {
   readonly #steps: Steps<Prepared | undefined>;
   /** The collection that the steps change. */
   #draft: CollectionDraft | undefined;
-  /** From this log time on, the result is outdated, because a field has expired. */
+  /** The log time at which a field expires and makes the result stale. */
   #validUntilMs = Number.POSITIVE_INFINITY;
   #result: Prepared | undefined;
   /** Whether the first step has run. `isCurrent` is meaningful only after that. */
@@ -147,7 +147,7 @@ export class Preparations {
     this.onBegin();
   }
 
-  /** Does a small part of the work. Returns whether there is more. */
+  /** Runs one step of the oldest unfinished preparation. Returns false if there was nothing to do. */
   step(): boolean {
     const preparation = this.#preparations.find(({ isDone }) => !isDone);
     if (!preparation) return false;

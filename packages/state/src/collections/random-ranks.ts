@@ -1,6 +1,6 @@
 import { finish, type Steps } from '@dcache/base';
 
-/** Numbers that are visited in one step. */
+/** The number of ranks scanned per step. */
 const stepRanks = 16_384;
 /** Below this fraction of the ranks, drawing random ranks is cheaper than scanning all of them. */
 const minScanFraction = 1 / 32;

@@ -26,7 +26,7 @@ export interface SortRules {
 /** Do not change these rules: existing log entries must replay with the same results. */
 export const logSortRules: SortRules = { toNumber: parseLogWeight, reversedTypes: [CollectionType.sortedSet] };
 
-/** Elements that are read in one step. */
+/** The number of elements read per step. */
 const stepItems = 1_000;
 
 /** The types that can be sorted. */
@@ -58,7 +58,7 @@ export function* sortingElements(
   return elements?.slice(start, most < 0 ? undefined : start + most);
 }
 
-/** The elements of a list, and the members of a set or sorted set. */
+/** Reads a list's elements, or the members of a set or sorted set. */
 function* readElements(collection: Collection | undefined, isReverse: boolean): Steps<readonly Uint8Array[]> {
   const { size, type } = collection ?? { size: 0 };
   // Preallocate, because growing the array would copy all of it in one long step.

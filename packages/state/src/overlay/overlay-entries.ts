@@ -28,9 +28,9 @@ export interface KeyState {
   /** The collection of `entry`, if it is a private copy. */
   draft: CollectionDraft | undefined;
   isWritten: boolean;
-  /** Whether the key exists in the store, and no read of it has counted for eviction yet. */
+  /** Whether the key exists in the store but its access has not yet been recorded for eviction. */
   needsTouch: boolean;
-  /** False for an absent key without a check, which can be forgotten. */
+  /** False if the key is absent and needs no check, in which case `shrink` can forget it. */
   readonly isRemembered: boolean;
 }
 
@@ -43,12 +43,12 @@ export interface UsedKeys {
   max: number;
   /** Each stored key raises `max` by this much. */
   bonus: number;
-  /** The number of items in all their collections, and in the largest one. */
+  /** The total number of items in these keys' collections. `largest` is the size of the largest collection. */
   items: number;
   largest: number;
 }
 
-/** Counts the memory of an overlay, in bytes. `keep` and `copy` throw at the limit. */
+/** Tracks an overlay's memory use in bytes. `keep` and `copy` throw if the limit is exceeded. */
 export interface OverlayMeter {
   /** Counts retained memory. A negative value releases it. */
   keep(bytes: number): void;
@@ -66,7 +66,7 @@ const maxLongKeyBytes = 8 * 1_048_576;
 
 /** `shrink` does nothing until this many key states have accumulated. */
 const maxRecent = 256;
-/** Longer names of absent keys are not kept. */
+/** The name of an absent key is remembered only up to this length. */
 const maxAbsentNameBytes = 128;
 
 /** The revision of an entry that is not in the log yet. */
@@ -112,7 +112,7 @@ export class OverlayEntries implements EntryTable {
     this.#meter = meter;
   }
 
-  /** The state of a key if it was written. Does not count as a use of the key. */
+  /** Returns a key's state if it has been written. Does not count as an access to the key. */
   writtenState(name: string): KeyState | undefined {
     const state = this.#cachedState(name);
     if (state) return state.isWritten ? state : undefined;
@@ -221,7 +221,7 @@ export class OverlayEntries implements EntryTable {
 
   copy(key: Uint8Array, to: Uint8Array): void {
     const { entry } = this.stateOf(key);
-    // Later changes of one copy must not change the other one.
+    // Copy the collection, so that later changes to one key do not affect the other.
     const draft = entry?.collection?.draft();
     this.#setEntry(this.stateOf(to), entry, draft, draft);
   }

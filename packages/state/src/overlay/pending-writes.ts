@@ -28,18 +28,18 @@ const partBytes = 1_024;
 /** Maximum total size of superseded writes that are kept for keyspace notifications, in bytes. */
 const maxSupersededBytes = 65_536;
 
-/** The writes of one key. A later write of the whole key makes them superfluous. */
+/** One key's pending writes. A later write that replaces the whole key supersedes them. */
 interface KeyWrites {
   positions: number[];
-  /** Whether the writes contain the whole value, or a deletion, and not only changes of the stored value. */
+  /** Whether the writes replace or delete the whole value, rather than only modifying it. */
   isWhole: boolean;
   /** The last write, if later puts can be merged into it. */
   puts: MergedPuts | undefined;
 }
 
 /**
- * The writes of a transaction that is not in the log yet, in their order. A write of a whole key replaces the earlier
- * ones of this key.
+ * The ordered writes of a transaction that is not in the log yet. A write that replaces a whole key supersedes all
+ * earlier writes to that key.
  */
 export class PendingWrites {
   readonly #writes: (TransactionWrite | undefined)[] = [];
@@ -84,7 +84,7 @@ export class PendingWrites {
   /** Adds a partial change, or writes the whole new value (`result`) if that is cheaper. */
   change(name: string, key: Uint8Array, update: ValueUpdate, result: Written): void {
     const { positions, isWhole } = this.#writesOf(name);
-    // A large value is replaced only if its changes are about as large.
+    // Replace a large value only once its partial changes cost about as much as rewriting it.
     const isCheaperToReplace = result.large
       ? positions.length >= Math.max(maxParts, result.large.length / partBytes)
       : (isWhole && !this.#reportsEachWrite) || positions.length >= maxParts;
@@ -101,7 +101,7 @@ export class PendingWrites {
     this.#add(keyWrites, { type: CommandType.update, key, update: keyWrites.puts?.update ?? update });
   }
 
-  /** Adds a change that does not depend on the old content of the key. */
+  /** Adds an update that does not depend on the key's previous content. */
   renew(name: string, key: Uint8Array, update: Update): void {
     this.#add(this.#supersede(name), { type: CommandType.update, key, update });
   }

@@ -15,8 +15,8 @@ export const maxIdempotencyKeys = 131_072;
 /** Time after which a key is deleted, in milliseconds of log time. */
 export const idempotencyWindowMs = 300_000;
 /**
- * Minimum time for which a key is kept if the table is full, in milliseconds. Above 2,184 writes with keys per second,
- * further ones fail with `busy`.
+ * The minimum retention time in milliseconds, even if the table is full. This limits writes with idempotency keys to
+ * 2,184 per second. Any more fail with `busy`.
  */
 export const idempotencyMinAgeMs = 60_000;
 
@@ -41,9 +41,9 @@ export class IdempotencyTable {
   }
 
   /**
-   * Runs `apply` unless the key is known. For a known key, the same request gets the same reply, and a different one is
-   * refused. The replies `full` and `tooLarge` are not stored, because the write was not applied and may be tried
-   * again.
+   * Runs `apply` unless the key has been used before. If it has, an identical request gets the stored reply, and a
+   * different request is rejected. `full` and `tooLarge` replies are not stored, because the write was not applied and
+   * may be retried.
    */
   once(stamp: IdempotencyStamp, nowMs: number, apply: () => Reply): Reply {
     this.expire(nowMs);
@@ -58,7 +58,7 @@ export class IdempotencyTable {
     return reply;
   }
 
-  /** Deletes the keys whose time has passed. */
+  /** Deletes keys older than `idempotencyWindowMs`. */
   expire(nowMs: number): void {
     for (const [key, { atMs }] of this.#keys.fromOldest()) {
       if (nowMs - atMs <= idempotencyWindowMs) return;
@@ -66,7 +66,7 @@ export class IdempotencyTable {
     }
   }
 
-  /** count:varint | count x (key:16 | fingerprint:16 | atMs:varint | reply), oldest first. */
+  /** Encodes the table, oldest first: `count:varint | count x (key:16 | fingerprint:16 | atMs:varint | reply)`. */
   write(writer: ByteWriter): void {
     writer.varint(this.#keys.size);
     for (const [key, { fingerprint, reply, atMs }] of this.#keys) {

@@ -63,7 +63,7 @@ export class SessionReplies {
     return all.sort((a, b) => a.position - b.position);
   }
 
-  /** Returns the index of the slot with this number, or -1. */
+  /** Returns the ring offset of the slot that holds `sequence`, or -1. */
   #find(sequence: number): number {
     const at = this.#slotOf(sequence);
     return this.#ring[at] === sequence && this.#ring[at + 2]! > 0 ? at : -1;

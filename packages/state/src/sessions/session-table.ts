@@ -28,7 +28,7 @@ interface Session {
  * times are log time, so every node deletes a session at the same log entry.
  */
 export class SessionTable {
-  /** By id, least recently used first. */
+  /** Sessions by ID, least recently used first. */
   readonly #sessions = new QueueMap<number, Session>();
   /** The last entry of `#sessions`, if known. It need not be moved when it is used again. */
   #newest: Session | undefined;
@@ -79,7 +79,7 @@ export class SessionTable {
     session.replyBytes += bytes;
     this.#replyBytes += bytes;
     this.#replyCount++;
-    // The current session is deleted last.
+    // The current session is the newest, so it is never evicted here.
     while (this.#sessions.size > 1 && (this.#replyCount > maxReplies || this.#replyBytes > maxAllReplyBytes))
       this.#dropOldest();
     return reply;
@@ -91,7 +91,7 @@ export class SessionTable {
     return known !== undefined && (sequence < known.lowestUnanswered || known.replies.get(sequence) !== undefined);
   }
 
-  /** Deletes the sessions that were not used for their time to live. */
+  /** Deletes sessions that have been idle for longer than their TTL. */
   expire(nowMs: number): void {
     for (const [id, session] of this.#sessions.fromOldest()) {
       if (nowMs - session.lastUsedMs <= session.ttlMs) return;
@@ -142,7 +142,7 @@ export class SessionTable {
     return table;
   }
 
-  /** Adds a session that is not in the table. */
+  /** Inserts a session as the most recently used. It must not already be in the table. */
   #putLast(id: number, session: Session): void {
     this.#sessions.set(id, session);
     this.#newest = session;

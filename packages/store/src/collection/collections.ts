@@ -35,15 +35,15 @@ const FREED_BYTES_PER_BYTE = 4;
 /** Maximum number of pages that one write frees. */
 const MAX_FREED_PAGES = 500;
 
-/** A part that is smaller than this share of its collection is copied item by item. */
+/** A range smaller than this fraction of its collection is copied item by item. */
 const COPIED_SHARE = 1 / 8;
-/** Number of items that are copied in one step. */
+/** The number of items copied per step. */
 const STEP_ITEMS = 256;
 
-/** The index of a part of an entry: 0 for its items, 1 for its times. */
+/** Selects a part of an entry: 0 for its items, or 1 for its field expiry times. */
 type PartIndex = 0 | 1;
 
-/** The trees of a snapshot. */
+/** A point-in-time view of the trees, for a snapshot. */
 export interface CollectionsView {
   /** See `Collections.open`. */
   open(id: number, record: RecordView, bytes: Uint8Array, nowMs: number): StoredCollection | undefined;
@@ -51,15 +51,15 @@ export interface CollectionsView {
 }
 
 /**
- * The collections of an engine. Small ones are in the values of their entries, and this object has the trees of large
- * ones.
+ * Manages an engine's collections. Small collections are packed into their entries' values. Large collections are
+ * stored in trees, which this object owns.
  */
 export class Collections implements TreeMemory {
   readonly memory: PageMemory;
   readonly tree: Tree;
   /** A separate cursor for listing a page's children, so that the selected path in `tree` is preserved. */
   readonly #visitor: Tree;
-  /** The roots of both parts by entry id. They are local, so they are not in the value of the entry. */
+  /** The tree roots of both parts, by entry ID. They differ between replicas, so they are kept out of the value. */
   readonly #roots: Pages;
   #owedBytes = 0;
 
@@ -75,8 +75,8 @@ export class Collections implements TreeMemory {
   }
 
   /**
-   * The collection in a record, without the fields that have expired by `nowMs`. Undefined for a value. Valid until the
-   * store changes.
+   * Opens a record's collection, hiding fields that have expired by `nowMs`. Returns undefined for a plain value. The
+   * result is valid until the store changes.
    */
   open(id: number, record: RecordView, bytes: Uint8Array, nowMs: number): StoredCollection | undefined {
     return this.#open(this, this.#pageOf, id, record, bytes, nowMs);
@@ -117,7 +117,7 @@ export class Collections implements TreeMemory {
     return new TreeItems(tree, type, CollectionHeader.read(bytes, at), this.#rootsIn(rootsPage!, id, index));
   }
 
-  /** An empty collection. */
+  /** Creates an empty collection. */
   create(type: CollectionType): StoredCollection {
     return new StoredCollection(this, new PackedItems(type));
   }
@@ -139,7 +139,7 @@ export class Collections implements TreeMemory {
     return packIfSmall(new StoredCollection(this, items));
   }
 
-  /** A new collection with a range of the items of another one. The result belongs to no entry yet. */
+  /** Creates a collection from a range of another collection's items. The result is not yet assigned to an entry. */
   *parting(collection: StoredCollection, rank: number, count: number): Steps<StoredCollection> {
     const { items, type } = collection;
     if (items instanceof PackedItems || count < items.size * COPIED_SHARE) {
@@ -170,7 +170,7 @@ export class Collections implements TreeMemory {
     return new StoredCollection(trees, copy, times && this.twin(times), nowMs);
   }
 
-  /** The value and flags of an entry with this collection. */
+  /** Encodes a collection as an entry's value and flags. */
   encode(collection: StoredCollection): EncodedValue {
     const { type, times } = collection;
     const items = valueOfItems(type, encodedPart(collection));
@@ -189,7 +189,7 @@ export class Collections implements TreeMemory {
     page[at + 3] = times.scores;
   }
 
-  /** Gives an entry the items of another one, in constant time. */
+  /** Shares one entry's trees with another entry, in constant time. */
   copy(from: number, to: number): void {
     const page = this.#roots.read(from);
     const items = this.#rootsIn(page, from, 0);
@@ -224,8 +224,8 @@ export class Collections implements TreeMemory {
   }
 
   /**
-   * Frees pages of deleted collections in proportion to the bytes that a write has used. Otherwise values could fill
-   * the memory of a large collection a second time before its pages are free.
+   * Frees pages of deleted collections in proportion to the bytes written. Otherwise, new values could use up the space
+   * of a large deleted collection while its pages are still allocated, doubling its memory cost.
    */
   freeInProportion(bytes: number): void {
     if (!this.memory.hasGarbage) return;

@@ -14,7 +14,7 @@ import { TreeItems } from './tree-items.js';
 // Sets and sorted sets both have a tree that orders members by hash. A union therefore merges the trees and builds its
 // result in order. It needs no lookups, and copies bytes between pages without allocating objects for them.
 
-/** Number of members that are combined in one step. */
+/** The number of members combined per step. */
 const STEP_ITEMS = 256;
 
 /** A cursor over the members of a set or sorted set. */
@@ -46,7 +46,7 @@ class Source {
     if (--this.#remaining > 0) this.tree.step(1);
   }
 
-  /** Selects the same member as another source. Returns false if there is none. */
+  /** Seeks to the member that another cursor has selected. Returns false if this source does not contain it. */
   seek({ head, bytes, keyAt, keyBytes }: PageCursor): boolean {
     copyBytes(bytes, keyAt, soughtKey, 0, keyBytes);
     return this.tree.seek(this.#root, head, soughtKey, keyBytes);
@@ -76,7 +76,7 @@ class ResultBuilder {
   readonly #type: CollectionType;
   readonly #header = new CollectionHeader();
   readonly #members: TreeBuilder;
-  /** The scores of a sorted set, and where its members are in the new tree: page and position. */
+  /** For a sorted set, each member's score, and its page and position in the new tree. */
   readonly #scores: Float64Array;
   readonly #pages: Uint32Array;
   readonly #positions: Uint16Array;
@@ -230,7 +230,7 @@ function* unite(
   }
 }
 
-/** Orders sources by their selected member. */
+/** A min-heap of sources, ordered by their current member. */
 class Heap {
   readonly #sources: Source[] = [];
 

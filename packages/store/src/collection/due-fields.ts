@@ -5,7 +5,7 @@ import type { Items } from './items.js';
 const STEP_ITEMS = 1_024;
 
 /**
- * The fields of a hash that have expired, until the log removes them. Usually there are none, or a few for a few
+ * A hash's expired fields that the log has not yet removed. There are usually none, or only a few for a few
  * milliseconds. Valid until the hash changes.
  */
 export class DueFields {
@@ -13,7 +13,7 @@ export class DueFields {
   readonly #fields: Items;
   readonly #times: Collection;
   readonly #nowMs: number;
-  /** Their ranks among all fields, ascending. Only reads by rank need them. */
+  /** The expired fields' ranks in ascending order. Computed lazily, because only reads by rank need them. */
   #ranks: Uint32Array | undefined;
 
   private constructor(fields: Items, times: Collection, nowMs: number, count: number) {

@@ -11,14 +11,14 @@ import { wordAt } from './words.js';
  *   part   the packed items, or a `CollectionHeader` if they are in trees
  */
 
-// Bits of the flags. Part of the format.
+// Entry flag bits. Part of the format.
 const IN_TREES = 0x1000;
 const HAS_TIMES = 0x2000;
 const TIMES_IN_TREES = 0x4000;
 
 export const TAIL_BYTES = 12;
 
-/** The items or the times in the value of an entry. */
+/** The location of the items or the expiry times within an entry's value. */
 export interface Part {
   readonly type: CollectionType;
   readonly isInTrees: boolean;
@@ -26,7 +26,7 @@ export interface Part {
   readonly end: number;
 }
 
-/** A part before it is written. */
+/** An encoded part, ready to be written into an entry's value. */
 export interface EncodedPart {
   readonly bytes: Uint8Array;
   readonly isInTrees: boolean;
@@ -47,7 +47,7 @@ export function hasItemTrees(flags: number): boolean {
   return (flags & IN_TREES) !== 0 && collectionTypeOf(flags) !== undefined;
 }
 
-/** Whether it is a hash with expiring fields. */
+/** Whether the flags describe a hash with expiring fields. */
 export function hasTimes(flags: number): boolean {
   return (flags & HAS_TIMES) !== 0 && collectionTypeOf(flags) === CollectionType.hash;
 }
@@ -57,7 +57,7 @@ export function firstTimeMs(flags: number, bytes: Uint8Array, end: number): numb
   return hasTimes(flags) ? floatAt(bytes, end - 8) : Number.POSITIVE_INFINITY;
 }
 
-/** The parts of the value of a collection, from `at` to `end`. */
+/** Locates the parts of the collection value that spans `at` to `end`. */
 export function partsOf(
   flags: number,
   bytes: Uint8Array,
@@ -75,7 +75,7 @@ export function partsOf(
   ];
 }
 
-/** Logical size of the value of an entry, with its items in trees. */
+/** Returns the logical size of an entry's value, including any items stored in trees. */
 export function logicalBytes(flags: number, bytes: Uint8Array, valueAt: number, valueBytes: number): number {
   if (!hasTrees(flags)) return valueBytes;
   if (!hasTimes(flags)) return valueBytes + treeBytesAt(bytes, valueAt);
@@ -89,7 +89,7 @@ export function valueOfItems(type: CollectionType, { bytes, isInTrees }: Encoded
   return { value: bytes, flags: collectionFlags(type) | (isInTrees ? IN_TREES : 0) };
 }
 
-/** Adds the second part to the value of a hash. */
+/** Appends the field expiry times to a hash's encoded value. */
 export function withTimes(items: EncodedValue, { bytes, isInTrees }: EncodedPart, firstMs: number): EncodedValue {
   const tailAt = items.value.length + bytes.length;
   const value = new Uint8Array(tailAt + TAIL_BYTES);

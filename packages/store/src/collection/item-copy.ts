@@ -5,12 +5,12 @@ const SCRATCH_BYTES = 262_144;
 const copies = new Copies();
 let scratch: Uint8Array | undefined;
 
-/** Memory for items that are being changed. */
+/** Allocates memory for items that are being modified. */
 export function allocate(length: number): Uint8Array {
   return copies.allocate(length);
 }
 
-/** Memory that the caller must fill completely. */
+/** Allocates memory that may be uninitialized. The caller must overwrite all of it. */
 export function allocateUnfilled(length: number): Uint8Array {
   return length > 4_096 ? unfilledBytes(length) : allocate(length);
 }
@@ -25,7 +25,7 @@ export function borrowScratch(length: number): Uint8Array {
   return scratch.subarray(0, length);
 }
 
-/** A copy of some bytes of an item, which the caller can keep. */
+/** Copies a range of an item's bytes, so that the caller can keep them. */
 export function copyOf(bytes: Uint8Array, from: number, to: number): Uint8Array {
   return from === to ? noBytes : copies.take(bytes, from, to);
 }

@@ -6,7 +6,7 @@ import { SCORE_REST_BYTES, scoreOf } from './score-key.js';
 import { readOrderedItem } from './selected-item.js';
 import type { Tree } from './tree.js';
 
-// Adds or removes items in the header of a collection. Elements of lists also need `ItemDigest.link`.
+// Updates a collection's header as items are added or removed. List elements also need `ItemDigest.link`.
 
 export const digest: ItemDigest = new ItemDigest();
 

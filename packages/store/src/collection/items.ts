@@ -1,6 +1,6 @@
 import type { CollectionDraft, Item, Ranks } from '@dcache/base';
 
-/** The items of a collection in one of their two forms. The methods match `CollectionDraft`. */
+/** A collection's items, either packed or in trees. The methods match `CollectionDraft`. */
 export interface Items
   extends Omit<
     CollectionDraft,
@@ -18,7 +18,7 @@ export function removeOneByOne(
   ranks: Ranks,
   visit?: (item: Item) => void,
 ): void {
-  // Each removal changes the ranks after it.
+  // Each removal shifts the later ranks down by one.
   for (let i = 0; i < ranks.length; i++) {
     visit?.(items.range(ranks[i]! - i, 1)[0]!);
     items.removeAt(ranks[i]! - i, 1);

@@ -14,8 +14,8 @@ const KEPT_BYTES = MAX_MEMBER_BYTES + 1 - HASH_BYTES;
 export const memberHash: (bytes: Uint8Array, at: number, length: number) => number = seededHash(0);
 
 /**
- * The bytes that represent a member in a tree: the member itself, or the beginning of a long one and its SHA-256. The
- * result for a long member is longer than every short one, so it is never equal to another member.
+ * Returns a member's tree key: the member itself if it is short, or else its prefix followed by its SHA-256 hash. A
+ * long member's key is longer than any short member, so the two kinds cannot collide.
  */
 export function memberKey(member: Uint8Array): Uint8Array {
   if (member.length <= MAX_MEMBER_BYTES) return member;

@@ -1,14 +1,14 @@
 import { copyBytes } from '@dcache/base';
 import { HAS_LONG, HEAD_BYTES, ITEMS, LEVEL, type PageMemory, USED } from './page-memory.js';
 
-/** The words of a slot: the head of the key, high and low half, and the position of the item in the page. */
+/** A slot has three 16-bit words: the high and low halves of the key's head, and the item's offset in the page. */
 const SLOT_WORDS = 3;
-/** For fewer words, a loop is faster than a call. */
+/** Up to this many words, a loop is faster than `copyWithin`. */
 const LOOP_WORDS = 24;
 const noBytes = new Uint8Array(0);
 
 /**
- * One page of a tree, and one item in it.
+ * A cursor that selects a tree page and an item within it.
  *
  * ```
  * page   header | items in any order | free space | slots in the order of the items, from the end
@@ -16,7 +16,7 @@ const noBytes = new Uint8Array(0);
  * item   2 * length of the key without its head + (1 if the value is long): varint | length of the value: varint | key | value
  * ```
  *
- * A key has a head, which is a 32-bit number, and more bytes. The heads of a page are stored together, so a search
+ * A key consists of a 32-bit head followed by further bytes. A page's heads are stored together, so a search
  * touches few cache lines.
  */
 export class PageCursor {
@@ -25,7 +25,7 @@ export class PageCursor {
   protected base = 0;
   /** The position of the page in `halves`. */
   #page = 0;
-  /** The segment of the page, and the positions of the current item in it. */
+  /** The segment that contains the selected page. `keyAt` and `valueAt` are offsets into it. */
   bytes: Uint8Array = noBytes;
   view: DataView = new DataView(noBytes.buffer);
   /** Stored as a signed integer, because V8 allocates larger numbers on the heap. */
@@ -64,12 +64,12 @@ export class PageCursor {
     return this.halves[this.#page + LEVEL]!;
   }
 
-  /** Whether an item of the page may have a long value. */
+  /** Whether any item in the page may have a long value, which is stored in overflow pages. */
   protected get hasLong(): boolean {
     return this.halves[this.#page + HAS_LONG] !== 0;
   }
 
-  /** The free bytes of the page. */
+  /** The page's free space in bytes. */
   protected get freeBytes(): number {
     return this.memory.pageBytes - this.halves[this.#page + USED]! - 2 * SLOT_WORDS * this.count;
   }
@@ -115,7 +115,7 @@ export class PageCursor {
     return isLeaf ? low : low - 1;
   }
 
-  /** Compares the key of the current item, without its head. */
+  /** Compares the selected item's key with `key`, ignoring the head. */
   protected compare(key: Uint8Array, keyBytes: number): number {
     const { bytes, keyAt } = this;
     const min = Math.min(this.keyBytes, keyBytes);
@@ -229,7 +229,7 @@ export function writeNumber(bytes: Uint8Array, at: number, value: number): void 
   bytes[at + 3] = value >>> 24;
 }
 
-/** The size of an item with its slot. */
+/** Returns an item's size in a page, including its slot. */
 export function itemBytes(keyBytes: number, valueBytes: number): number {
   return 2 * SLOT_WORDS + (keyBytes < 0x40 ? 1 : 2) + (valueBytes < 0x80 ? 1 : 2) + keyBytes + valueBytes;
 }

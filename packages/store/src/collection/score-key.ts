@@ -46,7 +46,7 @@ export function readScore(bytes: Uint8Array, at: number): number {
   return scoreOf(wordAt(bytes, at), bytes, at + 4);
 }
 
-/** The score of a key with this head, whose other bytes are at `at`. */
+/** Decodes a score from a key's head and the remaining bytes at `at`. */
 export function scoreOf(head: number, bytes: Uint8Array, at: number): number {
   const flip = head < 0x8000_0000 ? 0xffff_ffff : 0;
   words[1] = head ^ (flip | 0x8000_0000);
@@ -54,7 +54,7 @@ export function scoreOf(head: number, bytes: Uint8Array, at: number): number {
   return float[0]!;
 }
 
-/** Reads a float of 64 bits, big-endian. */
+/** Reads a big-endian 64-bit float. */
 export function floatAt(bytes: Uint8Array, at: number): number {
   words[1] = wordAt(bytes, at);
   words[0] = wordAt(bytes, at + 4);

@@ -6,15 +6,15 @@ const DIGITS = 1 << DIGIT_BITS;
 /** Below this count, use a comparison sort, because radix sort has a fixed overhead. */
 const MIN_RADIX_SORTED = 4_096;
 
-/** Scores that are visited in one step. */
+/** The number of scores processed per step. */
 const STEP_SCORES = 16_384;
 /** Runs of equal scores longer than this are sorted in steps. */
 const MANY_TIES = 2_048;
 
-/** Number of bytes of a text that one number contains, in base 257. The digit 0 is the end of the text. */
+/** The number of text bytes packed into one number, in base 257. The digit 0 marks the end of the text. */
 const NUMBER_BYTES = 6;
 
-/** The bytes of a text, from `start` to `end`. */
+/** A byte string that spans `start` to `end` in `bytes`. */
 export interface TextView {
   bytes: Uint8Array;
   start: number;
@@ -116,7 +116,7 @@ function compareTexts(a: TextView, b: TextView): number {
   return a.bytes[a.start + common]! - b.bytes[b.start + common]!;
 }
 
-/** The number of equal bytes at the start of two texts, at most `max`. */
+/** Returns the length of the common prefix of two strings, up to `max`. */
 function commonBytes(a: TextView, b: TextView, max: number): number {
   const end = Math.min(max, b.end - b.start);
   let at = 0;

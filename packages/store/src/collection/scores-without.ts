@@ -4,7 +4,7 @@ import { scoreIn } from './selected-item.js';
 import type { Tree } from './tree.js';
 import { SPARE_BYTES, TreeBuilder } from './tree-builder.js';
 
-/** Number of members that are visited in one step. */
+/** The number of members processed per step. */
 const STEP_ITEMS = 256;
 
 /** A position in a sorted set. `key` represents the member. */

@@ -6,7 +6,7 @@ import { MAX_KEY_BYTES } from './tree.js';
 /** Space left free in each leaf of a tree with random insertions, so that not every insertion splits a page. */
 export const SPARE_BYTES = 128;
 
-/** The lengths of the values that refer to other pages, as in `tree.ts`. */
+/** The sizes of a child page reference and a long value reference, as in `tree.ts`. */
 const CHILD_BYTES = 8;
 const LONG_BYTES = 8;
 
@@ -18,7 +18,7 @@ export class TreeBuilder extends PageCursor {
   /** The last page of each level, and the number of items below it. */
   readonly #pages: number[] = [];
   readonly #totals: number[] = [];
-  /** Free bytes in each page of items. */
+  /** The number of bytes to leave free in each leaf. */
   readonly #spareBytes: number;
 
   constructor(memory: PageMemory, spareBytes = 0) {
@@ -26,13 +26,13 @@ export class TreeBuilder extends PageCursor {
     this.#spareBytes = spareBytes;
   }
 
-  /** Adds the selected item of another page. The pages of a long value then belong to both items. */
+  /** Appends another cursor's selected item. A long value's pages are shared instead of copied. */
   copy({ head, bytes, keyAt, keyBytes, valueAt, valueBytes, isLong }: PageCursor): void {
     if (isLong) this.memory.share(numberAt(bytes, valueAt));
     this.#append(0, head, bytes, keyAt, keyBytes, bytes, valueAt, valueBytes, isLong, 1);
   }
 
-  /** Adds an item with the key of the selected item of another page, and a short or long value. */
+  /** Appends an item with the key of another cursor's selected item and the given value. */
   addKeyOf({ head, bytes, keyAt, keyBytes }: PageCursor, value: Uint8Array): void {
     this.#add(head, bytes, keyAt, keyBytes, value);
   }

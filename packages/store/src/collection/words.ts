@@ -1,6 +1,6 @@
 // These helpers avoid creating a `DataView` for each value, which would cost more than all accesses to it.
 
-/** Reads an unsigned number of 32 bits, big-endian. */
+/** Reads a big-endian unsigned 32-bit integer. */
 export function wordAt(bytes: Uint8Array, at: number): number {
   return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
 }

@@ -14,7 +14,7 @@ const LONG_REBUILD = { entries: 20_000, liveBytes: 8 << 20, savedBytes: 1_024 };
 /** For this many `tidy` calls after a rebuild (about a minute), only a sparse index justifies a long rebuild. */
 const COOLDOWN_CALLS = 600;
 
-/** The memory that the engine has taken from the system. */
+/** Returns the total memory that the engine has allocated. */
 export function allocatedBytesOf(engine: Engine): number {
   const free = engine.pools.reduce((sum, pool) => sum + pool.freeBytes, 0);
   return free + indexBytesOf(engine) + engine.arena.allocatedBytes + engine.collections.allocatedBytes;
@@ -35,7 +35,7 @@ function indexBytesOf(engine: Engine): number {
   );
 }
 
-/** Frees some memory of removed records, if there were no writes since the last call. */
+/** Reclaims some unused memory. Records are compacted only if there have been no writes since the last call. */
 export function tidy(engine: Engine): void {
   engine.collections.memory.compact(IDLE_PAGES);
   engine.arena.tidy();

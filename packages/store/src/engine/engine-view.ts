@@ -4,7 +4,7 @@ import type { EntriesView } from '../records/entries.js';
 import type { Engine } from './engine.js';
 import { stateHashOf } from './state-hash.js';
 
-/** An immutable view of the state at one moment. Must be closed. */
+/** An immutable point-in-time view of the state. Must be closed. */
 export interface EngineView {
   readonly settings: Readonly<Settings>;
   readonly nowMs: number;

@@ -6,7 +6,7 @@ import type { DamageListener, ExpiredFields } from '../types.js';
 import type { Engine } from './engine.js';
 import { admit } from './limits.js';
 
-// Operations that read an entry and write it again. All ignore the limits.
+// Operations that modify existing entries. None of them enforces the limits.
 
 /** See `Store.edit`. */
 export function edit(
@@ -141,7 +141,7 @@ export function move(engine: Engine, key: Uint8Array, to: Uint8Array, revision: 
   engine.compactor.run();
 }
 
-/** Writes a copy of an entry to another key, and replaces the entry there. Ignores the limits. */
+/** Copies an entry, replacing any entry at `to`. Ignores the limits. */
 export function copy(engine: Engine, key: Uint8Array, to: Uint8Array, revision: number): void {
   const hash = engine.local.hash(to, 0, to.length);
   const old = engine.lookUp(to, hash);
@@ -174,7 +174,7 @@ function rename(engine: Engine, id: number, key: Uint8Array, revision: number): 
   engine.index?.add(hash, engine.sharedId(id), engine.entries.offset(id), revision, expiresAtMs);
 }
 
-/** The entries of some groups, in the order of the queues, which is the same on all replicas. */
+/** Returns the IDs of the entries in the selected groups, in queue order, which is the same on all replicas. */
 function idsOf(engine: Engine, isWanted: (group: number) => boolean): readonly number[] {
   const ids: number[] = [];
   for (const oldest of engine.entries.oldest)

@@ -8,7 +8,7 @@ import type { Engine } from './engine.js';
 /** Maximum number of entries that one page of a scan visits, matching or not. This takes a few milliseconds. */
 const MAX_SCANNED = 10_000;
 
-/** See `Store.scan`. `generation` is the number of engines that the store has had. */
+/** See `Store.scan`. `generation` counts how many times the store's engine has been replaced. */
 export function scan(engine: Engine, options: ScanOptions, generation: number): ScanPage {
   const limit = checkInteger('limit', options.limit, 1, Number.MAX_SAFE_INTEGER);
   const prefix = options.prefix ?? new Uint8Array(0);
@@ -81,7 +81,7 @@ export function scanFrom(
 }
 
 /**
- * A cursor identifies this store, its engine, and a position: the hash of a key, and the id among keys with this hash.
+ * Encodes a cursor. It identifies the store, its engine, and a position: a key hash, with an entry ID to break ties.
  */
 function cursorOf(engine: Engine, hash: number, id: number, generation: number): string {
   const tag = engine.local.hash(new Uint8Array(0), 0, 0);
@@ -99,7 +99,7 @@ function readCursor(engine: Engine, cursor: string | undefined, currentGeneratio
   return [hash, generation === currentGeneration ? id : 0];
 }
 
-/** An entry without its value. */
+/** Returns an entry's metadata. */
 export function metaOf(engine: Engine, id: number): EntryMeta {
   engine.read(id);
   const { flags, valueBytes } = engine.record;

@@ -1,7 +1,7 @@
 import { Digest } from '../hashing/digest.js';
 import type { Engine } from './engine.js';
 
-/** A hash of everything that influences results. Replicas that have applied the same operations have the same one. */
+/** Hashes everything that affects results. Replicas that have applied the same operations get the same hash. */
 export function stateHashOf(engine: Engine): string {
   const { maxBytes, eviction, maxKeyBytes, maxValueBytes } = engine.settings;
   const hand = engine.eviction.hand === 0 ? -1 : engine.entries.revision(engine.eviction.hand);

@@ -1,7 +1,8 @@
 /** Number of periods per turnover, which is the time that new data takes to fill the evictable memory once. */
 const PERIODS_PER_TURNOVER = 16;
 /**
- * The order of entries matters less while no eviction is near, so a period may also use this share of the free memory.
+ * Eviction order matters less while there is plenty of free memory, so a period also lasts until new data reaches this
+ * fraction of the free memory.
  */
 const FREE_SHARE = 0.25;
 
@@ -28,9 +29,7 @@ export class AccessPeriods {
     return id < this.#periods.length && this.#periods[id] === this.#current;
   }
 
-  /**
-   * Whether the entry was accessed within the last quarter of a turnover, so that its eviction is probably not near.
-   */
+  /** Whether the entry was accessed within the last quarter turnover, and so is unlikely to be evicted soon. */
   isRecent(id: number): boolean {
     const period = id < this.#periods.length ? this.#periods[id]! : 0;
     return period !== 0 && (this.#current - period + 255) % 255 < PERIODS_PER_TURNOVER / 4;
@@ -50,14 +49,14 @@ export class AccessPeriods {
     if (id < this.#periods.length) this.#periods[id] = 0;
   }
 
-  /** Counts a new entry, or a change of an entry's size. `capacityBytes` is the memory for evictable entries. */
+  /** Records a new entry or a change in an entry's size. `capacityBytes` is the memory for evictable entries. */
   noteGrowth(bytes: number, capacityBytes: number, freeBytes: number): void {
     this.#addedBytes = Math.max(0, this.#addedBytes + bytes);
     if (this.#addedBytes >= Math.max(capacityBytes / PERIODS_PER_TURNOVER, FREE_SHARE * freeBytes)) this.#advance();
   }
 
   /**
-   * Counts an eviction, which a lowered limit causes without any growth.
+   * Records an eviction. Evictions are counted separately, because lowering the limit causes them without any growth.
    *
    * If the victim was accessed in this period, so was its whole queue, for example by a job that reads all keys. The
    * most popular keys were reported first and would be evicted next, so the period ends immediately.

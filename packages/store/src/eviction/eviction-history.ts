@@ -4,7 +4,10 @@ import { MISS_STRIDE } from './miss-sample.js';
 
 /** The largest share of the memory that the small queue can have. */
 const MAX_SMALL_SHARE = 0.95;
-/** At most about this many evictions of one turnover are recorded. A store with more entries records a sample. */
+/**
+ * The approximate maximum number of evictions recorded per turnover, in which `maxBytes` of data is evicted. A store
+ * with more entries records a sample.
+ */
 const MAX_RECORDS = 65_536;
 const SLOTS_PER_ENTRY = 1.5;
 const MIN_BUCKETS = 64;
@@ -46,9 +49,11 @@ interface HistoryHost {
 export class EvictionHistory {
   smallClock = 0;
   mainClock = 0;
-  /** The size of the counted misses of the small queue, minus those of the main queue. */
+  /** The bytes missed because of small queue evictions, minus the bytes missed because of main queue evictions. */
   missedBytes = 0;
-  /** The same sum for writes that created an evicted key. Every replica sees these, so only one may report them. */
+  /**
+   * The same balance for writes that recreated an evicted key. Every replica sees these, so only one may report them.
+   */
   recreatedBytes = 0;
   /**
    * Which queue caused the recent misses: a moving average from -1 (only the main queue) to 1 (only the small queue).
@@ -57,7 +62,7 @@ export class EvictionHistory {
   readonly #host: HistoryHost;
   #words = new Int32Array();
   #buckets = 0;
-  /** The memory limit at the last eviction. It has set the sampling rate, and may have been raised since. */
+  /** The memory limit at the last eviction, which determined the sampling rate. It may have been raised since. */
   #sampledMaxBytes = 0;
 
   constructor(host: HistoryHost) {
@@ -80,7 +85,7 @@ export class EvictionHistory {
     const ticks = (TICKS_PER_TURNOVER * bytes) / Math.max(bytes, maxBytes);
     if (isSmall) this.smallClock += ticks;
     else this.mainClock += ticks;
-    // The probability is proportional to the size, so the sample has all large entries.
+    // Sample with a probability proportional to size, so that all large entries are included.
     if ((scramble(hash) >>> 0) * maxBytes > 2 ** 32 * MAX_RECORDS * bytes) return;
     this.#grow();
     const origin = isSmall ? (this.smallClock << TIME_SHIFT) | IS_SMALL : this.mainClock << TIME_SHIFT;
@@ -94,8 +99,8 @@ export class EvictionHistory {
   }
 
   /**
-   * Notes a miss that represents `weight` misses, with the clocks at its time. Each eviction changes `missedBytes` at
-   * most once. Returns the estimated number of misses of evicted keys.
+   * Records a sampled miss that represents `weight` misses, given the clock values when it occurred. Each eviction
+   * changes `missedBytes` at most once. Returns the estimated number of misses on evicted keys.
    */
   noteMiss(hash: number, weight: number, smallClock: number, mainClock: number): number {
     const at = this.#find(hash);
@@ -204,7 +209,7 @@ export class EvictionHistory {
   }
 }
 
-/** The ticks from the time of a record until `clock`. Times wrap around, and the shifts restore the sign. */
+/** Returns a record's age in ticks at `clock`. Timestamps wrap around, so the shifts sign-extend the difference. */
 function ageOf(record: number, clock: number): number {
   return (((clock | 0) - (record >> TIME_SHIFT)) << TIME_SHIFT) >> TIME_SHIFT;
 }

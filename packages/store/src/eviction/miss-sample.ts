@@ -1,4 +1,4 @@
-/** Number of misses after each `restart` that are all examined. */
+/** After each `restart`, this many misses are examined before sampling begins. */
 const EXACT_MISSES = 512;
 /**
  * After that, one in this many misses is examined. The number is prime, so that it does not align with a pipeline's
@@ -27,8 +27,8 @@ export class MissSample {
 }
 
 /**
- * The misses of another thread. Each has four numbers: the hash of its key, the result of `MissSample.nextWeight`, and
- * the two clocks of `EvictionHistory` at that time.
+ * Misses reported by another thread. Each consists of four numbers: the key's hash, the result of
+ * `MissSample.nextWeight`, and the two `EvictionHistory` clocks at the time of the miss.
  */
 export type SharedMisses = Float64Array;
 export const MISS_NUMBERS = 4;

@@ -3,10 +3,10 @@ import { Eviction, MAX_STEPS } from './eviction.js';
 
 /**
  * Evicts the oldest entry that has a TTL. Entries without a TTL are kept in the small queue, so the search does not
- * visit them. After a change of the policy, both queues hold both kinds, and evictions sort them gradually.
+ * visit them. After a policy change, both queues hold both kinds, and evictions sort them gradually.
  *
  * An entry gets another round for each access that was counted before eviction version 4. If the search finds no victim
- * within its steps, the entry that expires next is evicted.
+ * within `MAX_STEPS`, the entry that expires next is evicted.
  */
 export abstract class Volatile extends Eviction {
   victim(): number {

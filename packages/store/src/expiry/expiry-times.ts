@@ -8,7 +8,7 @@ const NO_OFFSET = 0xffff_ffff;
 /** Maximum difference between the times in a compact page, in milliseconds: 24.8 days. */
 const MAX_SPAN_MS = 2 ** 31;
 
-/** The times of 1,024 ids: either `offsets` from `baseMs`, or `absolute` times if they differ too much. */
+/** The expiry times for 1,024 IDs: `offsets` from `baseMs`, or `absolute` times if they are too far apart. */
 interface Page {
   baseMs: number;
   offsets: Uint32Array | undefined;
@@ -63,7 +63,7 @@ export class ExpiryTimes {
       page.offsets[at] = timeMs === Number.POSITIVE_INFINITY ? NO_OFFSET : timeMs - page.baseMs;
     else page.absolute![at] = timeMs;
     page.count += Number(before === Number.POSITIVE_INFINITY) - Number(timeMs === Number.POSITIVE_INFINITY);
-    // Without times, the page can become compact again.
+    // Free an empty page, so that it is recreated in the compact format.
     if (page.count === 0 && page.absolute !== undefined) {
       this.#pages[pageIndex] = undefined;
       this.#pool.give(asBlock(page.absolute));
@@ -72,7 +72,7 @@ export class ExpiryTimes {
     return before;
   }
 
-  /** The current times, as a function of the id. */
+  /** Captures the current expiry times. Returns a function that looks them up by ID. */
   view(): (id: number) => number {
     const pages = this.#pages.slice();
     return (id) => timeOf(pages[id >>> PAGE_SHIFT], id & (PAGE_IDS - 1));
@@ -94,7 +94,7 @@ export class ExpiryTimes {
     return owned;
   }
 
-  /** Changes the page so that it can store a time outside of its range. */
+  /** Rebases the page, or converts it to absolute times, so that it can store a time outside its current range. */
   #widen(page: Page, timeMs: number): void {
     const absolute = new Float64Array(PAGE_IDS).fill(Number.POSITIVE_INFINITY);
     let min = timeMs;

@@ -7,7 +7,7 @@ const CHUNK_SHIFT = 8;
 const CHUNK_NODES = 1 << CHUNK_SHIFT;
 const NEVER: number = Number.POSITIVE_INFINITY;
 
-/** The nodes of one level. Each contains the entry that expires first among the 32 below it, and its time. */
+/** One level of the tree. Each node holds the earliest-expiring entry among its 32 children, and its expiry time. */
 class Level {
   readonly times: Float64Array[] = [];
   readonly winners: Uint32Array[] = [];
@@ -92,7 +92,7 @@ export class ExpiryTree {
     this.#updateAncestors(id, before, timeMs);
   }
 
-  /** The current times, for a snapshot, as a function of the id. */
+  /** Captures the current expiry times for a snapshot. Returns a function that looks them up by ID. */
   view(): (id: number) => number {
     return this.#times.view();
   }
@@ -125,7 +125,7 @@ export class ExpiryTree {
       const times = level.times[node >>> CHUNK_SHIFT]!;
       const at = node & (CHUNK_NODES - 1);
       const winnerMs = times[at]!;
-      // The winner has the time of its node. An id whose old and new times are later does not affect it.
+      // This node is unaffected if both the old and new times are later than its winner's.
       if (beforeMs > winnerMs && challengerMs > winnerMs) return;
       const winners = level.winners[node >>> CHUNK_SHIFT]!;
       const winner = winners[at]!;
@@ -138,7 +138,7 @@ export class ExpiryTree {
     }
   }
 
-  /** The id that expires first among the 32 ids of a node of level 0, or 0. */
+  /** Returns the earliest-expiring ID under a level 0 node, or 0 if there is none. */
   #bestId(node: number): number {
     let best = 0;
     let bestMs = NEVER;
@@ -152,7 +152,7 @@ export class ExpiryTree {
     return best;
   }
 
-  /** The id that expires first among the 32 nodes below a node of a higher level, or 0. */
+  /** Returns the earliest-expiring ID under a higher-level node, or 0 if there is none. */
   #bestNode(below: Level, node: number): number {
     const from = (node * FAN) & (CHUNK_NODES - 1);
     const times = below.times[(node * FAN) >>> CHUNK_SHIFT]!;

@@ -1,6 +1,4 @@
-/**
- * Whether an entry with this expiry time does not exist any more at `nowMs`. The time 0 means that it never expires.
- */
+/** Whether an expiry time has passed at `nowMs`. An expiry time of 0 means never. */
 export function hasExpired(expiresAtMs: number, nowMs: number): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }

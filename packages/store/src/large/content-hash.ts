@@ -5,7 +5,7 @@ import type { Arena } from '../records/arena.js';
 import type { Entries } from '../records/entries.js';
 import { RecordView } from '../records/record.js';
 
-/** From this size on, keeping the hash of a record costs less than computing it again. */
+/** For records of at least this size, caching the hash is cheaper than recomputing it. */
 const MIN_CACHED_BYTES = 2_048;
 /**
  * Maximum total size of the records waiting to be hashed, unless there is only one record. Hashing this much takes
@@ -13,7 +13,7 @@ const MIN_CACHED_BYTES = 2_048;
  */
 const MAX_WAITING_BYTES = 32 * 2 ** 20;
 
-/** The parts of `Engine` that have the entries. */
+/** The parts of `Engine` needed to read entries. */
 interface Source {
   readonly arena: Arena;
   readonly entries: Entries;

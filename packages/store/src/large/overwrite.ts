@@ -3,9 +3,10 @@ import { type Arena, Stream } from '../records/arena.js';
 import { patchedBytes, type RecordView, WHOLE, writeHead } from '../records/record.js';
 
 /**
- * Finds the place for the record that replaces `old`, which lies at `offset` of `segment`, and sets the position of
- * `arena` to it. Returns whether it overwrites the old one. With `keepsValue`, it does so only if the value need not
- * move. Throws a RangeError before any change if the process has no memory.
+ * Chooses a location for the record that replaces `old`, which is at `offset` in `segment`, and stores it in
+ * `arena.segment` and `arena.offset`. Returns whether the old record will be overwritten in place. If `keepsValue` is
+ * set, this happens only if the value need not move. If the process is out of memory, throws a RangeError before
+ * changing anything.
  */
 export function placeRecord(
   arena: Arena,
@@ -28,8 +29,8 @@ export function placeRecord(
 }
 
 /**
- * Writes a record at the position of `arena`. Its value is `bytes` if `at` is `WHOLE`. Otherwise it is the value of
- * `old`, which lies in `source`, with `bytes` at `at`. Zeros fill a gap.
+ * Writes a record at the arena's current position. If `at` is `WHOLE`, its value is `bytes`. Otherwise, it is the old
+ * value from `source`, patched with `bytes` at offset `at`. Any gap is filled with zeros.
  */
 export function overwrite(
   arena: Arena,

@@ -4,7 +4,7 @@
  * write, and segments are not reused. Later memory can be changed.
  */
 export class Epochs {
-  /** The epoch of new memory. */
+  /** The epoch assigned to newly allocated memory. */
   current: number = 0;
   /** The newest epoch that is visible to an open view, or -1. Invariant: newestView < current. */
   newestView: number = -1;

@@ -25,14 +25,14 @@ export class IndexPool {
   readonly epochs: Epochs;
   readonly #slabUnits: number;
   readonly #slabs: ArrayBuffer[] = [];
-  /** The units of the last slab that have been used. The system provides memory only for these. */
+  /** The number of units ever used in the last slab. Only these consume physical memory. */
   #touchedUnits: number;
   #looseBytes = 0;
   #freeBytes = 0;
   /** The free runs, by their start and by their end. */
   readonly #endOf = new Map<number, number>();
   readonly #startOf = new Map<number, number>();
-  /** The starts of the free runs, by their length. The set at `MAX_UNITS` also has all longer runs. */
+  /** The start addresses of free runs, indexed by length. The set at `MAX_UNITS` also holds all longer runs. */
   readonly #byLength: (Set<number> | undefined)[] = [];
   readonly #retired = new Map<string, Retired>();
 
@@ -42,12 +42,12 @@ export class IndexPool {
     this.#touchedUnits = this.#slabUnits;
   }
 
-  /** The memory of freed blocks that waits for reuse. */
+  /** The total size of the freed blocks that are waiting to be reused. */
   get freeBytes(): number {
     return this.#freeBytes;
   }
 
-  /** Returns a block of zeros. */
+  /** Allocates a zero-filled block. */
   take(words: number): Uint32Array {
     this.#reclaim();
     const units = Math.ceil((words * 4) / UNIT_BYTES);
@@ -126,7 +126,7 @@ export class IndexPool {
     this.#freeBytes += (end - start) * UNIT_BYTES;
   }
 
-  /** Returns the end of the run. */
+  /** Removes a run from the free lists and returns its end address. */
   #removeRun(start: number): number {
     const end = this.#endOf.get(start)!;
     this.#endOf.delete(start);

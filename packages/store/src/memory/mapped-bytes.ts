@@ -5,7 +5,7 @@ import { hostLimits, markReusable } from '@dcache/base';
  * garbage collected (docs/design/store.md#off-heap-memory).
  */
 
-/** Linux allows a process 65,530 mappings by default. A store that has this many buffers creates ordinary ones. */
+/** Linux allows 65,530 mappings per process by default, so a store uses ordinary buffers beyond this count. */
 const MAX_MAPPED = 16_384;
 /** A smaller mapping would waste much of its last page. */
 const MIN_MAPPED_BYTES = 65_536;
@@ -33,7 +33,7 @@ const MAX_SPARE_BYTES = hostLimits().buffers.storeSpareBytes;
 /** A buffer for one large record. */
 export interface OwnBuffer {
   readonly bytes: Uint8Array;
-  /** The system provides memory only for the part that has been written. */
+  /** The number of bytes ever written. Only these consume physical memory. */
   readonly touchedBytes: number;
 }
 

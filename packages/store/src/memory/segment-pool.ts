@@ -7,12 +7,12 @@ import { markReusable } from '@dcache/base';
 export const SLAB_BYTES: number = 32 * 2 ** 20;
 /** The first segments are ordinary buffers, so that a small store needs no slab. */
 const LOOSE_BYTES = 8 * 2 ** 20;
-/** A slab is emptied if the others have room for its segments, and for this many bytes more. */
+/** A slab is emptied only if the other slabs can hold its segments with this many bytes to spare. */
 const MARGIN_BYTES = 4 * 2 ** 20;
 
 /** A user of segments, which the pool notifies when it moves them. */
 export interface SegmentOwner {
-  /** Whether nothing but the owner refers to its segments now. */
+  /** Whether the segments can be moved now, because only the owner holds references to them. */
   readonly canMove: boolean;
   /** Called after the content of `segment` has moved to `bytes`. */
   moved(segment: number, bytes: Uint8Array): void;
@@ -94,7 +94,7 @@ export class SegmentPool {
     }
   }
 
-  /** The slab for the next segment. Free segments are used before untouched ones. */
+  /** Returns the fullest slab that has room. Freed segments are reused before untouched ones. */
   #fullest(except: Slab | undefined): Slab | undefined {
     let best: Slab | undefined;
     for (const slab of this.#slabs.values()) {

@@ -8,8 +8,8 @@ import { maxSegments } from './entry-row.js';
 import { markDead } from './record.js';
 
 /**
- * The stream of a record: newly written, or moved by compaction. They use different segments, so that long-lived
- * records stay together.
+ * Distinguishes newly written records from records moved by compaction. Each stream fills its own segments, so that
+ * long-lived records stay together.
  */
 export const Stream = { fresh: 0, moved: 1 } as const;
 export type Stream = (typeof Stream)[keyof typeof Stream];
@@ -17,7 +17,7 @@ export type Stream = (typeof Stream)[keyof typeof Stream];
 const noBytes = new Uint8Array(0);
 const noView = new DataView(noBytes.buffer);
 const NONE = -1;
-/** Free bytes before a record with its own buffer, so that its value can stay in place if its key becomes longer. */
+/** Space reserved at the start of a dedicated buffer, so that the key can grow without moving the value. */
 const HEADROOM_BYTES = 256;
 
 /**
@@ -30,7 +30,7 @@ const HEADROOM_BYTES = 256;
  */
 export class Arena implements SegmentOwner {
   readonly segmentBytes: number;
-  /** By segment number. Empty if the number is unused. */
+  /** The segments, indexed by number. An unused number has an empty array. */
   readonly bytes: Uint8Array[] = [];
   /** The same memory as `DataView`s. */
   readonly views: DataView[] = [];
@@ -52,21 +52,21 @@ export class Arena implements SegmentOwner {
   readonly #active: [number, number] = [NONE, NONE];
   readonly #epochs: Epochs;
   readonly #index: SharedIndex | undefined;
-  /** The numbers of the segments in `#index`. Empty without one. */
+  /** Each segment's ID in `#index`. Empty if the store is not shared. */
   readonly sharedIds: number[] = [];
   /** Number of standard-size segments that contain records. */
   #standardSegments = 0;
   #standardLiveBytes = 0;
   #dedicatedLiveBytes = 0;
   #dedicatedCount = 0;
-  /** The sum of `used` for the buffers of single records. */
+  /** The sum of `#used` over all dedicated buffers. */
   #dedicatedUsedBytes = 0;
   readonly #ownBuffers = new OwnBuffers();
   /** The position of the record that `reserve` has placed. */
   segment: number = 0;
   offset: number = 0;
 
-  /** With `index`, other threads can read the segments, except dedicated buffers. */
+  /** If `index` is given, other threads can read all segments except dedicated buffers. */
   constructor(pool: SegmentPool, epochs: Epochs, index?: SharedIndex) {
     this.segmentBytes = pool.segmentBytes;
     this.#pool = pool;
@@ -107,8 +107,8 @@ export class Arena implements SegmentOwner {
   }
 
   /**
-   * Finds space for a record, and sets `segment` and `offset` to its position. Throws a RangeError if the process has
-   * no memory.
+   * Allocates space for a record, and sets `segment` and `offset` to its position. Throws a RangeError if the process
+   * is out of memory.
    */
   reserve(length: number, stream: Stream): void {
     if (length > this.segmentBytes / 4) {
@@ -169,7 +169,7 @@ export class Arena implements SegmentOwner {
     else if (!this.isSeen(segment)) this.#used[segment] = 0;
   }
 
-  /** Whether an open view may read the segment. Then it must not be overwritten. */
+  /** Whether an open view may read the segment, in which case it must not be overwritten. */
   isSeen(segment: number): boolean {
     return this.#epochs.isSeen(this.#births[segment]!);
   }
@@ -210,7 +210,7 @@ export class Arena implements SegmentOwner {
     this.#freeUnreferenced();
   }
 
-  /** Frees the segments that only a closed view has seen. */
+  /** Frees retired segments that are no longer visible to any view. */
   #freeUnreferenced(): void {
     if (this.#retired.length === 0) return;
     for (const retired of this.#retired.splice(0)) {
@@ -220,7 +220,7 @@ export class Arena implements SegmentOwner {
     }
   }
 
-  /** The number that the next segment gets. Throws a RangeError if there is none. */
+  /** Returns the next available segment number. Throws a RangeError if all numbers are in use. */
   #nextNumber(): number {
     const segment = this.#freeNumbers.at(-1) ?? this.bytes.length;
     if (segment >= maxSegments(this.segmentBytes))

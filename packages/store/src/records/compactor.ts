@@ -8,13 +8,13 @@ import type { Table } from './table.js';
 
 /** Compaction begins at this ratio of segment size to live bytes. */
 const START_RATIO = 1.15;
-/** Compaction runs at full speed from this ratio on. */
+/** Compaction runs at full speed at or above this ratio. */
 const FULL_PACE_RATIO = 1.5;
 /** Number of bytes that are visited or moved for each byte written or freed, at full speed. */
 const FULL_PACE = 32;
 /** Maximum size of one step, in bytes. It limits the pause after a large write. */
 const MAX_STEP_BYTES = 1 << 20;
-/** A step of an idle store does as much work as a write of this size, in bytes. */
+/** While the store is idle, each step does as much work as a write of this many bytes would trigger. */
 const IDLE_BYTES = 32_768;
 /** The cost of skipping a dead record, in moved bytes. */
 const DEAD_COST = 16;
@@ -74,8 +74,8 @@ export class Compactor {
   }
 
   /**
-   * Does one step while there are no writes. Otherwise the memory of deleted entries would only be freed by the next
-   * write.
+   * Runs one step if there have been no writes since the last call. Without this, memory from deleted entries would not
+   * be reclaimed until the next write.
    */
   idle(): void {
     const isIdle = this.#isIdle;

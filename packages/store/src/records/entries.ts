@@ -3,9 +3,9 @@ import type { IndexPool } from '../memory/index-pool.js';
 import { Pages, pageOf } from '../memory/pages.js';
 import { bitsOf, NEWER, OLDER, RowLayout, revisionOf, STRIDE, setBits, setRevision } from './entry-row.js';
 
-/** The bits of an entry. A row has space for four. */
+/** An entry's state bits. A row has space for four. */
 export const Bit = {
-  /** Two bits: the number of accesses, up to the limit of the policy. */
+  /** A two-bit access count, capped by the eviction policy. */
   touches: 0b0011,
   /** The entry is in the small queue. */
   small: 0b0100,
@@ -16,7 +16,10 @@ export const Bit = {
 /** The bits on which the digest depends. */
 const hashedBits = Bit.touches | Bit.small;
 
-/** The queues of the eviction policies. Only S3-FIFO and `volatile` put entries into the second one. */
+/**
+ * The eviction queues. The small queue holds new entries under ARC and S3-FIFO, and entries without a TTL under
+ * `volatile`.
+ */
 export const Queue = { main: 0, small: 1 } as const;
 export type Queue = (typeof Queue)[keyof typeof Queue];
 
@@ -140,7 +143,7 @@ export class Entries {
     this.digest.ofNumbers(olderRevision, revision, olderBits).add();
   }
 
-  /** Fills the row of a new entry without accesses and expiry, and adds it to a queue as the newest entry. */
+  /** Initializes a new entry's row with no accesses or expiry, and appends it to a queue. */
   start(id: number, revision: number, queue: Queue): void {
     const page = this.#pages.write(id);
     const at = this.#pages.at(id);
@@ -186,7 +189,7 @@ export class Entries {
     this.counts[queue]--;
   }
 
-  /** Makes an entry the oldest of its queue. The older ones become the newest, in their order. */
+  /** Rotates a queue so that this entry becomes the oldest. Older entries move to the newest end, in the same order. */
   rotateTo(id: number): void {
     const last = this.older(id);
     if (last === 0) return;
@@ -217,7 +220,7 @@ export class Entries {
   }
 }
 
-/** The rows at the time when the view was created. */
+/** A point-in-time view of the rows. */
 export class EntriesView {
   readonly oldest: readonly [number, number];
   readonly counts: readonly [number, number];

@@ -51,7 +51,7 @@ export class RowLayout {
   }
 }
 
-/** The limit for the numbers of segments of this size. */
+/** Returns the maximum number of segments of this size that a row can address. */
 export function maxSegments(segmentBytes: number): number {
   return 2 ** (POSITION_BITS - Math.ceil(Math.log2(segmentBytes)));
 }

@@ -4,8 +4,8 @@ const HAS_FLAGS = 1;
 const DEAD = 2;
 
 /**
- * The bytes of an entry in a segment. After it was written, a record is only read, moved as a whole, or overwritten
- * in its place (see `Arena`).
+ * The bytes of an entry in a segment. Once written, a record is only read, moved as a whole, or overwritten
+ * in place (see `Arena`).
  *
  * ```
  * varint  key length * 4 + (2 when dead) + (1 if flags follow)
@@ -61,7 +61,7 @@ export function recordBytes(keyBytes: number, valueBytes: number, flags: number)
   return varintBytes(keyBytes * 4) + varintBytes(valueBytes) + (flags === 0 ? 0 : 4) + keyBytes + valueBytes;
 }
 
-/** Writes a record at `at` up to its value, and returns the position of the value. */
+/** Writes a record's header and key at `at`, and returns the offset at which its value starts. */
 export function writeHead(bytes: Uint8Array, at: number, key: Uint8Array, valueBytes: number, flags: number): number {
   at = writeVarint(bytes, at, key.length * 4 + (flags === 0 ? 0 : HAS_FLAGS));
   at = writeVarint(bytes, at, valueBytes);
@@ -83,7 +83,7 @@ export function writeRecord(bytes: Uint8Array, at: number, key: Uint8Array, valu
 /** A patch offset that means "replace the whole value". */
 export const WHOLE = -1;
 
-/** The length of a value after `bytes` were written into it at `at`. */
+/** Returns a value's length after `bytes` is written into it at offset `at`. */
 export function patchedBytes(valueBytes: number, bytes: Uint8Array, at: number): number {
   return at === WHOLE ? bytes.length : Math.max(valueBytes, at + bytes.length);
 }

@@ -13,12 +13,12 @@ const FRESH_LOAD = 0.68;
  */
 const FREE_DEPTH = 16;
 /**
- * Secret and odd. It keeps the positions in a shard unknown to a client that knows the seed of the hash.
- * (docs/design/store.md#key-order)
+ * A secret odd multiplier. It makes slot positions unpredictable even to a client that knows the hash seed
+ * (docs/design/store.md#key-order).
  */
 const MULTIPLIER = 2 * randomInt(2 ** 31) + 1;
 
-/** Pairs of (hash, id) in open addressing with linear probing. An id of 0 marks an empty slot. */
+/** An open-addressed table of (hash, ID) pairs, using linear probing. An ID of 0 marks an empty slot. */
 interface Shard {
   slots: Uint32Array;
   /** Number of slots, which is half of `slots.length`. */
@@ -58,7 +58,7 @@ export class Table {
     return this.#allocatedBytes + this.#directory.length * 8;
   }
 
-  /** The first id for `hash`, or 0. Ids with the same hash have no order. */
+  /** Returns the first ID with this hash, or 0. IDs with the same hash are returned in no particular order. */
   first(hash: number): number {
     const shard = this.#shardOf(hash);
     this.#slots = shard.slots;
@@ -67,7 +67,7 @@ export class Table {
     return this.next();
   }
 
-  /** The next id for the hash of the last call of `first`, or 0. Invalid after `add` or `remove`. */
+  /** Returns the next ID for the hash last passed to `first`, or 0. Invalid after `add` or `remove`. */
   next(): number {
     const slots = this.#slots;
     const hash = this.#hash;
@@ -113,7 +113,7 @@ export class Table {
       if (++at === size) at = 0;
       if (slots[at * 2 + 1] === 0) break;
       const from = homeSlot(slots[at * 2]!, size);
-      // A pair may move back only if the search for it passes the empty slot.
+      // A pair may move back only if the hole lies on its probe path.
       const isBetween = hole <= at ? hole < from && from <= at : hole < from || from <= at;
       if (isBetween) continue;
       slots[hole * 2] = slots[at * 2]!;
@@ -127,11 +127,11 @@ export class Table {
   }
 
   /**
-   * Visits the ids from (hash, id) on, ordered by hash and then id, in the shard that contains `hash`. `visit` returns
-   * false to stop. Returns the first hash of the next shard, or 2^32 after the last one.
+   * Visits the IDs in the shard that contains `hash`, ordered by hash and then ID, starting at (`hash`, `id`). `visit`
+   * returns false to stop. Returns the first hash of the next shard, or 2^32 after the last shard.
    *
-   * Sorting takes most of the time. So with `wanted`, the walk ends after about this many ids, and returns the next
-   * hash. Ids that fail `accepts` can be left out.
+   * Sorting dominates the cost, so pass `wanted` to stop after about that many IDs. The result is then the hash to
+   * resume from. IDs that `accepts` rejects may be skipped.
    */
   walkShard(
     hash: number,
@@ -183,8 +183,8 @@ export class Table {
   }
 
   /**
-   * Splits a shard by its next hash bit. Returns false if that bit is equal for nearly all pairs. This only happens
-   * with a bad hash function, or chosen keys.
+   * Splits a shard by its next hash bit. Returns false if nearly all pairs agree on that bit, which happens only with a
+   * poor hash function or adversarial keys.
    */
   #split(shard: Shard): boolean {
     const shift = 31 - shard.depth;

@@ -67,12 +67,12 @@ export class SharedIndex {
     return segment;
   }
 
-  /** The number of a segment in slots. */
+  /** Returns the ID by which slots refer to a segment. */
   idOf(segment: Uint8Array): number {
     return this.segments.get(segment) ?? PRIVATE;
   }
 
-  /** The segment will not be used again. */
+  /** Tells readers to release a segment that will not be used again. */
   dropSegment(segment: Uint8Array): void {
     const id = this.segments.get(segment);
     if (id === undefined) return;
@@ -80,7 +80,7 @@ export class SharedIndex {
     this.listener?.dropped(id);
   }
 
-  /** Makes readers of this hash wait until the next `change`. Needed before a record is overwritten in place. */
+  /** Locks this hash's shard against readers until the next `change`. Call before overwriting a record in place. */
   lock(hash: number): void {
     this.#selectShard(hash);
     this.#lockShard();
@@ -98,7 +98,7 @@ export class SharedIndex {
     this.#unlockShard();
   }
 
-  /** Updates the position, revision and expiry time of an entry. Ends a `lock`. */
+  /** Updates an entry's position, revision and expiry time, and releases any `lock`. */
   change(
     hash: number,
     segment: number,
@@ -232,8 +232,8 @@ export class SharedIndex {
     }
     const span = 2 ** (DIRECTORY_BITS - depth);
     const from = Math.floor(directoryIndex(hash) / span) * span;
-    // Must happen before the lock ends: a reader that does not find an entry in the old shard then searches the new
-    // one. With a plain store, a reader on arm64 could see the new shard before its slots.
+    // Update the directory before unlocking, so that a reader that misses an entry in the old shard retries in the new
+    // one. The store must be atomic, or a reader on arm64 could see the new shard before its slots.
     for (let position = from + span / 2; position < from + span; position++)
       Atomics.store(this.directory, position, added);
     this.#words = words;

@@ -6,7 +6,7 @@
  *     shard       sequence:u32 | slots:u32 | omitted:u32 | 5 unused words | 1,024 slots of 6 words
  *     slot        hash | segment | offset | revision, low 32 | expiry time, low 32 | revision, high 16 : expiry time, high 16
  *
- * The sequence is odd while the shard changes. `omitted` is the number of entries for which the shard has no slot.
+ * The sequence is odd while the shard is being modified. `omitted` counts the entries that did not fit in the shard.
  */
 export const DIRECTORY_BITS = 16;
 export const SHARDS_PER_SLAB = 32;
@@ -18,27 +18,26 @@ export const SHARD_WORDS: number = HEAD_WORDS + SLOTS * SLOT_WORDS;
 /** Size of an index with one shard. */
 export const MIN_INDEX_BYTES: number = 4 * (2 ** DIRECTORY_BITS + SHARDS_PER_SLAB * SHARD_WORDS);
 
-/** The words at the start of a shard. */
+/** Word offsets within a shard's header. */
 export const Head = { sequence: 0, slots: 1, omitted: 2 } as const;
 
-/** The words of a slot. */
+/** Word offsets within a slot. */
 export const Slot = { hash: 0, segment: 1, offset: 2, revision: 3, expiry: 4, high: 5 } as const;
 
-/** The segment of an empty slot. */
+/** The segment ID that marks an empty slot. */
 export const EMPTY = 0;
-/** The segment of an entry that only the writer can read. */
+/** The segment ID that marks an entry as readable only by the writer. */
 export const PRIVATE = 1;
 
-/** Larger revisions and expiry times do not fit into a slot. The high 16 bits of smaller ones are never all set. */
+/** Revisions and expiry times must be below this to fit in a slot without being mistaken for `NO_NUMBERS`. */
 export const MAX_NUMBER: number = 2 ** 48 - 2 ** 32;
-/** The last word of a slot whose numbers do not fit. Only the writer can read this entry. */
+/** The `high` word of a slot whose revision or expiry time does not fit. Only the writer can read such an entry. */
 export const NO_NUMBERS = -1;
 
 /**
- * The words of the header, which exists as long as the `StoreSharing`: the number of the current index, log time as a
- * 64-bit float, a sequence that is odd while one operation changes several entries, and the clocks of `EvictionHistory`
- * as 64-bit floats. `HEADER_INDEX` and `HEADER_SEQUENCE` index 32-bit words, and the others index floats, so they do
- * not overlap.
+ * The header lives as long as the `StoreSharing`. It holds the current index's number, log time, a sequence number that
+ * is odd while a multi-entry operation is running, and the `EvictionHistory` clocks. `HEADER_INDEX` and
+ * `HEADER_SEQUENCE` index 32-bit words, while the others index 64-bit floats, so the fields do not overlap.
  */
 export const HEADER_BYTES = 64;
 export const HEADER_INDEX = 0;
@@ -47,7 +46,7 @@ export const HEADER_SEQUENCE = 4;
 export const HEADER_SMALL_CLOCK = 3;
 export const HEADER_MAIN_CLOCK = 4;
 
-/** The position in the directory for a hash. It contains the number of the shard. */
+/** Returns the directory position that holds the shard number for a hash. */
 export function directoryIndex(hash: number): number {
   return hash >>> (32 - DIRECTORY_BITS);
 }

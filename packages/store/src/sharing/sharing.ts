@@ -8,7 +8,7 @@ import {
   HEADER_SMALL_CLOCK,
 } from './shared-layout.js';
 
-/** Messages to a reader about the memory of the store, in this order. */
+/** Messages that tell a reader about the store's buffers. They must be processed in order. */
 export type SharingMessage =
   | {
       readonly type: 'index';
@@ -45,7 +45,7 @@ export class StoreSharing implements IndexListener {
   #index: SharedIndex | undefined;
   #seed = 0;
 
-  /** Starts to send messages about the memory of the store to a reader. */
+  /** Registers a reader, and starts sending it messages about the store's buffers. */
   open(port: SharingPort): SharingStart {
     this.#ports.add(port);
     if (this.#index) port.postMessage(this.#indexMessage(this.#index));
@@ -63,7 +63,7 @@ export class StoreSharing implements IndexListener {
     this.#index = index;
     index.listener = this;
     this.nowMs = nowMs;
-    // A reader that sees the new number before the message leaves the read to the writer.
+    // A reader that sees the new number before the message arrives falls back to asking the writer.
     Atomics.add(this.#words, HEADER_INDEX, 1);
     this.#post(this.#indexMessage(index));
   }
@@ -80,8 +80,7 @@ export class StoreSharing implements IndexListener {
   }
 
   /**
-   * Runs an operation that changes several entries. Readers see none of the changes before it has ended: they leave
-   * their reads to the thread of the writer.
+   * Runs a multi-entry operation atomically for readers. While it is running, they fall back to the writer's thread.
    */
   together<Result>(operation: () => Result): Result {
     Atomics.add(this.#words, HEADER_SEQUENCE, 1);

@@ -8,11 +8,11 @@ export interface FrozenEntry extends Entry {
   readonly key: Uint8Array;
 }
 
-/** All entries at one moment, including expired entries that were not removed yet. Later writes do not change them. */
+/** A point-in-time view of all entries, including expired ones not yet removed. Later writes do not affect it. */
 export interface FrozenEntries extends Iterable<FrozenEntry> {
   /** Whether any hash has fields with an expiry time. */
   readonly hasExpiringFields: boolean;
-  /** Releases the memory that only these entries use. Required. Can be called twice. */
+  /** Releases the memory retained by this view. Must be called, and is safe to call more than once. */
   close(): void;
 }
 

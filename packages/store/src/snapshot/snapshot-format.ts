@@ -29,7 +29,7 @@ import type { EvictionPolicy } from '../options.js';
  * end        text: the state hash
  * ```
  *
- * Append only: these numbers are the format. Another layout needs another version. A snapshot without collections has
+ * Append only: these numbers define the format. A new layout needs a new version. A snapshot without collections has
  * version 1, so that earlier versions of the program can read it.
  */
 export const MAGIC = 0x64637374;
@@ -76,7 +76,7 @@ export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
   return frame;
 }
 
-/** Reads frames from chunks of any size. Stores at most one frame. */
+/** Reads frames from chunks of any size. Buffers at most one frame. */
 export class SnapshotFrameReader {
   #buffer: Uint8Array = new Uint8Array(HEAD_BYTES + TAIL_BYTES);
   #length = 0;
@@ -87,7 +87,7 @@ export class SnapshotFrameReader {
     return this.#length > 0;
   }
 
-  /** Calls `onFrame` for each frame that is complete with `bytes`. The payload is valid only during the call. */
+  /** Adds input and calls `onFrame` for each completed frame. The payload is valid only during the call. */
   write(bytes: Uint8Array, onFrame: (kind: number, payload: Uint8Array) => void): void {
     for (let from = 0; from < bytes.length; ) {
       const needed = this.#length < HEAD_BYTES ? HEAD_BYTES : this.#frameBytes();

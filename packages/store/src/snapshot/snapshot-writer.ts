@@ -24,8 +24,8 @@ import {
 const MAX_SLICE_ITEMS = 128;
 
 /**
- * Writes a view as a snapshot, one chunk for each `next()`. Later writes do not change the view (see `Epochs`), so it
- * can follow the queues. It needs memory for one chunk, and keeps the segments and rows alive that existed when the
+ * Serializes a view as a snapshot, one chunk per `next()`. Later writes do not affect the view (see `Epochs`), so the
+ * queues can be traversed safely. The writer buffers one chunk, and retains the segments and rows that existed when the
  * view was opened.
  */
 export class SnapshotWriter implements StoreSnapshot {
@@ -91,7 +91,7 @@ export class SnapshotWriter implements StoreSnapshot {
     yield this.#flushFrame(FrameKind.end);
   }
 
-  /** The items of an entry, whose pages do not change while the view is open. */
+  /** Yields the frames for a collection's items. Their pages do not change while the view is open. */
   *#itemFrames(items: TreeItems): Generator<Uint8Array, void, undefined> {
     const { type } = items;
     const writer = this.#writer;
