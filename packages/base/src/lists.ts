@@ -12,7 +12,7 @@ export function times<T>(count: number, make: (at: number) => T): T[] {
   return result;
 }
 
-/** The elements of all lists in one list. */
+/** Concatenates the lists into a new array. */
 export function flatten<T>(lists: readonly (readonly T[])[]): T[] {
   const result: T[] = [];
   for (const list of lists) for (const element of list) result.push(element);

@@ -6,7 +6,7 @@ export interface Logger {
   error(fields: object, message: string): void;
 }
 
-/** Logs nothing. The default of all libraries here. */
+/** A logger that discards everything. This is the default in all dcache libraries. */
 export const silentLogger: Logger = {
   debug: () => {},
   info: () => {},

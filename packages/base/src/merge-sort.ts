@@ -4,9 +4,9 @@ import type { Steps } from './steps.js';
 const runItems = 256;
 const stepItems = 1_024;
 
-/** Sorts items in steps, and returns a new array. Yields when other clients may be served. */
+/** Sorts items in steps, and returns a new array. Yields regularly so that other clients can be served. */
 export function* mergeSort<T>(items: readonly T[], compare: (a: T, b: T) => number): Steps<readonly T[]> {
-  // The array has its final length from the beginning. Growing would copy all of it, in one long step.
+  // Preallocate the array, because growing it would copy every element in one long step.
   let sorted = new Array<T>(items.length);
   for (let at = 0; at < items.length; at += runItems) {
     const run = items.slice(at, at + runItems).sort(compare);

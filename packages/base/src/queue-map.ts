@@ -1,6 +1,6 @@
-// V8 leaves a hole for each deleted entry of a `Map` or `Set` until it rebuilds the table. A new iterator begins at the
-// front and passes all holes. So `map.keys().next()` takes time in proportion to the size, if the oldest entries are
-// the ones that are deleted. These classes keep one iterator instead.
+// V8 leaves a hole for each deleted entry of a `Map` or `Set` until it rebuilds the table, and a new iterator must skip
+// all leading holes. If entries are deleted oldest first, `map.keys().next()` therefore takes linear time. These
+// classes avoid that by reusing one iterator.
 
 /** Finds the oldest key of a collection. It must be told of each deletion. */
 class Front<Key> {
@@ -9,7 +9,7 @@ class Front<Key> {
   #deletions = 0;
 
   oldest(collection: { readonly size: number; keys(): Iterator<Key> }): Key | undefined {
-    // An iterator that has reached its end would stay there.
+    // Never exhaust the iterator, because it would then miss keys that are added later.
     if (collection.size === 0) return undefined;
     if (this.#oldest === undefined) {
       this.#keys ??= collection.keys();
@@ -71,7 +71,7 @@ export class QueueSet<Item extends string | number | object> extends Set<Item> {
     return this.#front.oldest(this);
   }
 
-  /** Deletes the oldest items above this size. */
+  /** Deletes the oldest items until at most `maxSize` remain. */
   trim(maxSize: number): void {
     while (this.size > maxSize) this.delete(this.oldest()!);
   }

@@ -1,4 +1,4 @@
-/** A source of random numbers. With a seed, a run can be repeated. */
+/** A source of random numbers. A seeded source makes runs reproducible. */
 export interface Random {
   /** Returns a number from 0 up to, but not including, 1. */
   next(): number;

@@ -25,7 +25,7 @@ interface LongText {
 /** A `Map` for keys that clients control. Access time is proportional to the key's length, even for very long keys. */
 export class TextMap<Value> {
   readonly #values = new QueueMap<string | LongText, Value>();
-  /** The long keys by their hash. Undefined before the first one. */
+  /** Long keys, grouped by hash. Created on first use. */
   #long: Map<number, readonly LongText[]> | undefined;
 
   constructor(entries: Iterable<readonly [string, Value]> = []) {
@@ -91,7 +91,7 @@ export class TextMap<Value> {
   }
 }
 
-/** Like a `Set`, with the costs of `TextMap`. */
+/** A `Set` of strings with the same performance guarantees as `TextMap`. */
 export class TextSet {
   readonly #texts = new TextMap<true>();
 

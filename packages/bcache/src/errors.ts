@@ -1,6 +1,6 @@
 /** The values of `CacheError.code`. */
 export type CacheErrorCode =
-  /** Another process uses the listen address. */
+  /** Another process is using the listen address. */
   | 'address-in-use'
   /** The listen address does not belong to this machine, or this process may not use it. */
   | 'cannot-listen'
@@ -34,7 +34,7 @@ export type CacheErrorCode =
   | 'recursive-update'
   /** A saved file is damaged, has a newer format, or is not a saved file. */
   | 'damaged-file'
-  /** A filler waits for its own key, or for a key whose filler waits for this one. */
+  /** A filler is waiting for its own key, either directly or through another filler. */
   | 'recursive-fill'
   /** Listeners that modify the cache have caused an infinite loop of events. */
   | 'endless-events'

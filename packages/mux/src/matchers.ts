@@ -52,8 +52,8 @@ export const http1: Matcher = (prefix) => {
 };
 
 /**
- * RESP: an array of arguments, or an inline command, which is any text, also with spaces or quotes before it. Must come
- * after `http1` in the list of routes.
+ * RESP: an array of arguments, or an inline command, which can be any text and may start with spaces or quotes. Must
+ * come after `http1` in the list of routes.
  */
 export const resp: Matcher = (prefix) => {
   const [first] = prefix;

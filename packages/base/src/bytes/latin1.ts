@@ -1,11 +1,11 @@
-/** Up to this length, a loop is faster than a call of Node.js. */
+/** Up to this length, a loop is faster than calling into Node.js. */
 const maxShortBytes = 64;
 /** Reusable argument arrays for `String.fromCharCode`, indexed by length. */
 const codes: readonly number[][] = Array.from({ length: maxShortBytes + 1 }, (_, length) =>
   Array.from({ length }, () => 0),
 );
 
-/** A string with one character for each byte. */
+/** Decodes Latin-1, which maps each byte to one character. */
 export function fromLatin1(bytes: Uint8Array): string {
   const { length } = bytes;
   if (length > maxShortBytes) return Buffer.from(bytes.buffer, bytes.byteOffset, length).toString('latin1');

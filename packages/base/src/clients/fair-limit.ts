@@ -11,7 +11,7 @@ export class FairLimit {
     this.maxBytes = maxBytes;
   }
 
-  /** Bytes of all clients. */
+  /** Total bytes reserved by all clients. */
   get bytes(): number {
     return this.#bytes;
   }

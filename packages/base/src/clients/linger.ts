@@ -6,15 +6,15 @@ import type { Duplex } from 'node:stream';
  * (RFC 9112 §9.6). To avoid this, the server reads and discards input for a limited time after responding.
  */
 
-/** Maximum number of dropped bytes. After that, the connection is closed. */
+/** Maximum number of input bytes to discard before closing the connection. */
 export const maxDroppedBytes: number = 16 * 1_048_576;
 
-/** The connection is closed if the client sends nothing for this time, in milliseconds. */
+/** The connection is closed if the client sends nothing for this long, in milliseconds. */
 export const lingerMs = 5_000;
 
 /**
- * Sends `text` as the last data on a connection that no parser reads any more. `maxBytes` limits what the client may
- * still send.
+ * Sends `text` and closes a connection whose input is no longer being parsed. Discards up to `maxBytes` of further
+ * input.
  */
 export function endWith(socket: Duplex, text: string, maxBytes: number = maxDroppedBytes): void {
   socket.removeAllListeners('data');

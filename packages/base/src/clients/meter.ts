@@ -4,7 +4,7 @@ export interface Meter {
   spend(bytes: number): void;
 }
 
-/** The approximate memory of a small array of bytes without its content, and of the object that refers to it. */
+/** Approximate overhead of a small byte array and the object that references it, excluding the contents. */
 export const objectBytes = 128;
 
 let current: Meter | undefined;

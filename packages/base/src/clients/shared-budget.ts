@@ -3,7 +3,7 @@ import type { Clock } from '../time/clock.js';
 export interface SharedBudgetOptions {
   /** Limit for all clients together. */
   readonly maxBytes: number;
-  /** If others wait for room, a client without progress for this time is evicted, in milliseconds. Default 5,000. */
+  /** How long a client may stall while others are waiting for memory before it is evicted. Default 5,000 ms. */
   readonly stallMs?: number;
   /**
    * Whether the server stops reading from a client that is waiting for memory. Such a client is not responsible for the
@@ -30,7 +30,7 @@ const minEvictionDivisor = 16_384;
  * threshold of Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998). So a
  * single client can use half of the budget, and even a hundred greedy clients leave something for a new one.
  *
- * A client that needs more waits. If the budget is full, the client that has waited longest and the one that came last
+ * A client that needs more waits. If the budget is full, the client that has waited longest and the most recent arrival
  * may both exceed the limit, because incomplete requests could otherwise deadlock. While clients are waiting, those
  * that make no progress are evicted, starting with the client that has been stalled longest.
  */
@@ -47,7 +47,7 @@ export class SharedBudget {
   #usedBytes = 0;
   #stopTicks: (() => void) | undefined;
   #cancelAdmission: (() => void) | undefined;
-  /** Counts ticks. It pauses while no client waits and at least half of the budget is free. */
+  /** A coarse clock for stall detection. It pauses while no client is waiting and at least half the budget is free. */
   ticks = 0;
 
   constructor(options: SharedBudgetOptions) {
@@ -103,11 +103,12 @@ export class SharedBudget {
     this.#waiting.delete(share);
   }
 
-  /** Combines the changes of a millisecond, because `#admit` visits all shares that wait. */
+  /** Batches changes for one millisecond, because `#admit` scans every waiting share. */
   #admitSoon(): void {
     this.#cancelAdmission ??= this.#clock.after(1, () => this.#admit());
   }
 
+  /** Grants the pending reservations that fit, then lets up to two shares exceed the limit to avoid deadlock. */
   #admit(): void {
     this.#cancelAdmission?.();
     this.#cancelAdmission = undefined;
@@ -135,7 +136,7 @@ export class SharedBudget {
     }
   }
 
-  /** A client that does not use its memory must not get more. */
+  /** Whether a client is active enough to exceed the limit. A stalled client must not be granted more memory. */
   #isMakingProgress(share: Share): boolean {
     return this.pausesWaiting || share.bytes === 0 || this.ticks - share.movedAt <= 1;
   }
@@ -153,6 +154,7 @@ export class SharedBudget {
     }
   }
 
+  /** Evicts stalled clients, longest stall first, until no share is waiting for memory. */
   #evictStalled(): void {
     const stalled = [...this.#holders]
       .filter((share) => this.ticks - share.movedAt >= this.#stallTicks && !share.isPaused)
@@ -174,7 +176,7 @@ export class Share {
   readonly #waiting: PendingReservation[] = [];
   #bytes = 0;
   #isClosed = false;
-  /** The tick of the last progress. */
+  /** The tick at which the client last made progress. */
   movedAt: number;
   #isPaused = false;
 
@@ -188,7 +190,7 @@ export class Share {
     return this.#bytes;
   }
 
-  /** The client has disconnected. */
+  /** Whether the client has disconnected or been evicted. */
   get isClosed(): boolean {
     return this.#isClosed;
   }
@@ -203,7 +205,7 @@ export class Share {
     this.moved();
   }
 
-  /** The first request of the share that waits for memory. */
+  /** This share's oldest pending reservation. */
   get next(): PendingReservation | undefined {
     return this.#waiting[0];
   }
@@ -213,7 +215,7 @@ export class Share {
     return this.#waiting.length === 0 && this.#budget.fits(this, bytes);
   }
 
-  /** Whether these `bytes` of this share are all that the budget holds. If so, they may grow to any size. */
+  /** Whether the given `bytes` are the only memory in use. If so, the reservation may grow to any size. */
   isOnly(bytes: number): boolean {
     return this.#waiting.length === 0 && this.#budget.usedBytes === bytes;
   }
@@ -225,7 +227,7 @@ export class Share {
     return true;
   }
 
-  /** Reserves memory as soon as there is enough. Resolves with false if the share is closed before. */
+  /** Reserves memory as soon as there is enough. Resolves with false if the share is closed first. */
   wait(bytes: number): Promise<boolean> {
     if (this.#isClosed) return Promise.resolve(false);
     return new Promise((settle) => {

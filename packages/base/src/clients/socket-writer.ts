@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { inParts, isLent, returnBuffer } from '../bytes/buffer-pool.js';
 
-/** Maximum number of bytes buffered in the socket. Small enough to see whether a slow client reads. */
+/** Maximum number of bytes buffered in the socket. Small enough to detect whether a slow client is still reading. */
 const maxBufferedBytes = 262_144;
 
 /** Writes a connection's output with backpressure, and releases borrowed buffers once they are written. */
@@ -21,7 +21,7 @@ export class SocketWriter {
     return this.#partsBytes + this.#socket.writableLength;
   }
 
-  /** Bytes that the operating system has accepted since the beginning. */
+  /** Total bytes that the operating system has accepted. */
   get takenBytes(): number {
     return this.#writtenBytes - this.#socket.writableLength;
   }
@@ -51,7 +51,7 @@ export class SocketWriter {
     return canWrite && this.#parts.length === 0;
   }
 
-  /** Closes the connection after all waiting output. */
+  /** Closes the connection once all queued output has been written. */
   end(): void {
     this.flush(Number.POSITIVE_INFINITY);
     this.#socket.destroySoon();

@@ -1,6 +1,6 @@
 /** A flag for shell completion. */
 export interface CompletedFlag {
-  /** Including the dashes. */
+  /** The flag's name, including the dashes. */
   readonly name: string;
   readonly description: string;
   /** Whether the flag has a value. */
@@ -127,7 +127,7 @@ function fishScript(program: CompletedCommand): string {
   ].join('\n');
 }
 
-/** A valid function name in every shell. */
+/** Converts a name to a function identifier that is valid in every shell. */
 function identifier(name: string): string {
   return name.replace(/\W/g, '_');
 }

@@ -70,7 +70,7 @@ export const flagsAsCommands: readonly (readonly [theirs: string, usage: string]
   ['stat cluster', 'status'],
 ];
 
-/** Commands of `redis-cli` and `etcdctl`, and the command of `dcache-client` for the same purpose. */
+/** Maps `redis-cli` and `etcdctl` commands to their `dcache-client` equivalents. */
 export const commandHabits: readonly (readonly [theirs: string, ours: string])[] = [
   ['put', 'set'],
   ['del rm remove unlink', 'delete'],

@@ -13,7 +13,7 @@ export function similar(given: string, names: readonly string[]): string | undef
   return nearest?.name;
 }
 
-/** The number of missing, additional, wrong and swapped letters. */
+/** Counts the insertions, deletions, substitutions and transpositions needed to turn `a` into `b`. */
 function editDistance(a: string, b: string): number {
   // rows[i][j] is the distance between the first i letters of a and the first j of b.
   const rows: number[][] = [Array.from({ length: b.length + 1 }, (_, j) => j)];

@@ -15,20 +15,20 @@ export { networkId, relay } from '../host/directory-bridge.js';
 /** The process that hosts the embedded node of a data directory. (docs/design/embedded.md#local-access) */
 export interface Owner {
   readonly pid: number;
-  /** Where other processes connect. Up to version 0.5.0 this is the advertised address, later a loopback address. */
+  /** The address that other processes connect to: a loopback address, or the advertised address up to version 0.5.0. */
   readonly address: string;
   readonly listen?: string | undefined;
-  /** The fixed port for clients, or 0. Missing for version 0.3.0, like `questions`. */
+  /** The fixed client port, or 0. Version 0.3.0 writes neither this field nor `questions`. */
   readonly port?: number;
-  /** A hash of the option `backup`. Missing up to version 0.4.0, which opens no port for other processes. */
+  /** A hash of the `backup` option. Missing up to version 0.4.0, which opens no port for other processes. */
   readonly backupId?: string;
   /** The query port. Other versions read this property, so its name must not change. */
   readonly questions?: QuestionPort;
-  /** Missing for version 0.3.0, whose lock says nothing about a process in another container. */
+  /** Whether the owner holds a socket lock. Missing in version 0.3.0, whose lock does not work across containers. */
   readonly hasSocketLock?: boolean;
   /** The options that apply to the whole node, as text. Missing up to version 0.5.0. */
   readonly options?: Readonly<Record<string, string>>;
-  /** Its `networkId`. Missing up to version 0.6.0. */
+  /** The owner's network namespace (see `networkId`). Missing up to version 0.6.0. */
   readonly network?: string | undefined;
 }
 
@@ -57,7 +57,7 @@ export async function readOwnerFile(path: string): Promise<Owner | undefined> {
   }
 }
 
-/** The last process that has hosted the node. Undefined if it has shut down cleanly. */
+/** Returns the process that most recently hosted the node, or undefined if it shut down cleanly. */
 export async function ownerOf(directory: string): Promise<Owner | undefined> {
   const found = await Promise.all(ownerFiles.map((name) => readOwnerFile(join(directory, name))));
   const owner = found.find(Boolean);
@@ -71,7 +71,7 @@ export function isInOtherContainer({ network }: Owner): boolean {
   return network !== undefined && network !== (networkId() ?? network);
 }
 
-/** Lets other containers with this directory reach the owner, until the returned function is called. */
+/** Lets other containers that mount this directory reach the owner, until the returned function is called. */
 export async function shareWithContainers(directory: string, { address, questions }: Owner): Promise<() => void> {
   if (networkId() === undefined) return () => {};
   const ports = [
@@ -94,8 +94,8 @@ export async function askAt({ port, key }: QuestionPort, query: string): Promise
 }
 
 /**
- * Gives a file that root has just created to the user who owns its directory. Otherwise one command under `sudo` would
- * lock the service out of its data.
+ * Transfers ownership of a file that root has just created to the user who owns its directory. Otherwise one command
+ * under `sudo` would lock the service out of its data.
  */
 export async function inheritOwnership(path: string): Promise<void> {
   if (process.geteuid?.() !== 0) return;

@@ -1,4 +1,7 @@
-/** How `dcache-client` finds the embedded nodes of its machine: each has a private file in a temporary directory. */
+/**
+ * A registry through which `dcache-client` discovers the embedded nodes on this machine. Each node writes a private
+ * file to a temporary directory.
+ */
 import { createHmac, randomBytes } from 'node:crypto';
 import { lstat, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -18,7 +21,7 @@ const maxEntryBytes = 65_536;
 /** Candidate temporary directories. The last is writable even in containers with a read-only file system. */
 const parents = (): string[] => [...new Set([tmpdir(), ...(process.platform === 'win32' ? [] : ['/tmp', '/dev/shm'])])];
 
-/** Shows that the author of an entry has the secret, so that a client may send the secret to that address. */
+/** Computes a proof that an entry's author knows the secret, so a client can safely send the secret to that address. */
 export function proofOf(secret: string, { address, questions }: Pick<LocalNodeEntry, 'address' | 'questions'>): string {
   return createHmac('sha256', secret).update(`local node ${address} ${questions.key}`).digest('hex');
 }

@@ -31,7 +31,7 @@ export function readSmallFile(path: string, maxBytes = 1_048_576): Buffer {
   }
 }
 
-/** Decodes UTF-8, and UTF-16 with a byte order mark. Undefined for other encodings. */
+/** Decodes UTF-8, and UTF-16 with a byte order mark. Returns undefined for other encodings. */
 export function decodeText(bytes: Buffer): string | undefined {
   const isUtf16 = bytes.length % 2 === 0 && ['fffe', 'feff'].includes(bytes.toString('hex', 0, 2));
   return isUtf16 || (isUtf8(bytes) && !bytes.includes(0)) ? withLineFeeds(secretText(bytes, '')) : undefined;
@@ -43,7 +43,9 @@ const readRemedies: Readonly<Record<string, string>> = {
   EACCES: 'grant this user read access to the file and its parent directories',
 };
 
-/** The error for a file that a setting names, with the remedy. `name` is like "--conf dcache.yaml". */
+/**
+ * Creates the error for an unreadable file, with a suggested fix. `name` is the setting, as in "--conf dcache.yaml".
+ */
 export function unreadableFile(name: string, cause: NodeJS.ErrnoException): ArgumentError {
   const remedy = readRemedies[cause.code ?? ''] ?? fileRemedy(cause);
   return new ArgumentError(`${name} cannot be read: ${cause.message}; ${remedy}`, { cause });
@@ -66,13 +68,13 @@ export function readTextFile(path: string, name: string): string {
 const withLineFeeds = (text: string): string => text.replace(/\r(?!\n)/g, '\n');
 
 export interface WordLine {
-  /** The first line has the number 1. */
+  /** The line number, starting at 1. */
   readonly number: number;
   readonly words: readonly string[];
   readonly isComment: boolean;
 }
 
-/** The lines of a file of tokens or secrets, without the empty ones. */
+/** Splits a token or secret file into lines of words, skipping blank lines. */
 export function wordLines(text: string): WordLine[] {
   return text.split('\n').flatMap((line, index) => {
     const words = line.match(/\S+/g);

@@ -2,9 +2,11 @@
 type ReadFile = (path: string) => string;
 
 /**
- * The lowest memory limit of this process's cgroup and its visible ancestors. Infinity or a huge number without one.
- * `reportedBytes` is the value of the runtime, or 0. It ignores the ancestors, and on cgroup v1 it can be a mere
- * reservation.
+ * Returns the lowest memory limit of this process's cgroup and its visible ancestors. If there is no limit, the result
+ * is Infinity or a huge number.
+ *
+ * `reportedBytes` is the limit reported by the runtime, or 0. It is not enough on its own: it ignores ancestors, and on
+ * cgroup v1 it may be only a soft limit.
  */
 export function cgroupBytes(read: ReadFile, reportedBytes: number): number {
   const groups = read('/proc/self/cgroup');

@@ -43,7 +43,9 @@ export async function exportPort(directory: string, name: BridgeName, port: numb
 
 const importedPorts = new Map<string, Promise<number>>();
 
-/** A loopback port that leads to whichever process owns the directory. It does not keep this process alive. */
+/**
+ * Returns a loopback port that forwards to whichever process owns the directory. It does not keep this process alive.
+ */
 export function importPort(directory: string, name: BridgeName): Promise<number> {
   const key = join(directory, name);
   if (!importedPorts.has(key)) {
@@ -57,7 +59,7 @@ export function importPort(directory: string, name: BridgeName): Promise<number>
   return importedPorts.get(key)!;
 }
 
-/** Copies the bytes of two connections to each other. Both must allow half-open connections. */
+/** Pipes two sockets to each other. Both must allow half-open connections. */
 export function relay(client: Socket, node: Socket): void {
   client.pipe(node).pipe(client);
   node.on('error', () => client.destroy());
@@ -67,7 +69,7 @@ export function relay(client: Socket, node: Socket): void {
 
 function forwarderTo(target: NetConnectOpts): Server {
   const accept = (client: Socket): void => relay(client, connect({ ...target, allowHalfOpen: true }));
-  // A connection that cannot be accepted must not end the process.
+  // A failure to accept a connection must not crash the process.
   return createServer({ noDelay: true, allowHalfOpen: true }, accept)
     .on('error', () => {})
     .unref();

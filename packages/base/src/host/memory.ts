@@ -24,7 +24,7 @@ export function hostLimits(): HostLimits {
   return limits;
 }
 
-/** The memory limit of the container or service, in bytes. Infinity or a huge number without one. */
+/** The memory limit of the container or service, in bytes. Infinity or a huge number if there is no limit. */
 export function containerBytes(): number {
   return cgroupBytes(readOrEmpty, process.constrainedMemory?.() ?? 0);
 }
@@ -56,15 +56,15 @@ export function memoryShare(fraction: number, maxBytes: number = Number.POSITIVE
   return shareOf(budgetOf(currentHost()))(fraction, maxBytes);
 }
 
-/** Declares that only a node runs in this thread, so that all of its heap is the node's. */
+/** Declares that this thread runs nothing but a node, so all heap usage can be attributed to the node. */
 export function claimHeap(): void {
   ownsHeap = true;
 }
 
 /**
  * Whether a large request may continue to allocate. It must leave room to encode and apply its result, because V8 ends
- * the process when the heap is full. Collects garbage before returning false. Always true without `claimHeap`, because
- * the size of an application's heap says nothing about a request.
+ * the process when the heap is full. Collects garbage before returning false. Always true unless `claimHeap` was
+ * called, because the size of an application's heap says nothing about a request.
  */
 export function hasHeapRoom(): boolean {
   if (!ownsHeap || process.versions['bun']) return true;
@@ -75,11 +75,11 @@ export function hasHeapRoom(): boolean {
 }
 
 /**
- * Calls the `gc` function of V8. Normally, Node.js provides it only with a flag at the start. With `compacts`, recent
- * versions also return the free pages of the heap, which takes several times as long.
+ * Calls V8's `gc` function, which Node.js normally exposes only through a startup flag. If `compacts` is set, recent
+ * versions also release free heap pages, which takes several times as long.
  */
 export function collectGarbage(compacts = false): void {
-  // All threads share the flag, so another one can reset it too early.
+  // Retry, because the flag is process-wide and another thread may reset it before it takes effect here.
   for (let tries = 0; !collect && tries < 3; tries++) {
     v8().setFlagsFromString('--expose-gc');
     collect = process.getBuiltinModule('node:vm').runInNewContext('globalThis.gc') as typeof collect;

@@ -4,7 +4,7 @@ export interface Address {
   readonly port: number;
 }
 
-/** Parses `host:port`. Undefined for anything else. Port 0 is valid and means any free port. */
+/** Parses `host:port`. Returns undefined for anything else. Port 0 is valid and means any free port. */
 export function parseAddress(text: string): Address | undefined {
   const parts = /^(?:\[([0-9a-fA-F:.]+)\]|([^\s:[\]/]+)):(\d{1,5})$/.exec(text);
   const port = Number(parts?.[3]);
@@ -16,12 +16,12 @@ export function formatAddress(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Whether a host means all addresses. Other nodes cannot connect to it. */
+/** Whether `host` is a wildcard address, which other nodes cannot connect to. */
 export function isUnspecified(host: string): boolean {
   return host === '0.0.0.0' || host === '::';
 }
 
-/** Whether only this machine reaches `host`. */
+/** Whether `host` is reachable only from this machine. */
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);
 }

@@ -24,8 +24,8 @@ const unitAliases: Readonly<Record<string, string>> = {
 };
 
 /**
- * Parses `1500`, `250ms`, `30s`, `5 min`, `1h30m`, `2 days` or `1w` to milliseconds. Undefined for any other text. The
- * time is proportional to the length of the text.
+ * Parses `1500`, `250ms`, `30s`, `5 min`, `1h30m`, `2 days` or `1w` to milliseconds. Returns undefined for any other
+ * text. Runs in linear time.
  */
 export function durationMs(text: string): number | undefined {
   const trimmed = text.trim();
@@ -46,7 +46,7 @@ export function durationMs(text: string): number | undefined {
 /** The `usualMs` to pass to `missingUnitWarning` for a TTL. */
 export const usualTtlMs = 86_400_000;
 
-/** A warning for a number without a unit that is far below the usual value, and so was probably meant in seconds. */
+/** Returns a warning if a unitless number is far below the usual value, and so was probably meant in seconds. */
 export function missingUnitWarning(name: string, text: string, usualMs: number): string | undefined {
   const number = Number(text);
   if (!(number > 0 && number < usualMs / 10)) return undefined;
@@ -79,10 +79,11 @@ export function toDurationMs(duration: number | string, option: string): number 
   return ms;
 }
 
-/** Whether a number is usual in seconds and unusual in milliseconds: 30, 300 or 86400, but not 250 or 60000. */
+/** Whether a duration was probably meant in seconds, such as 30, 300 or 86400, but not 250 or 60000. */
 export function looksLikeSeconds(duration: number | string): duration is number {
   if (typeof duration !== 'number' || !Number.isInteger(duration) || duration <= 0) return false;
   if (duration < 100) return true;
+  // Look for whole minutes, days or hours, expressed in seconds, that are not also round numbers of milliseconds.
   if (duration < 7_200) return duration % 60 === 0 && duration % 500 !== 0;
   if (duration % 86_400 === 0) return duration % 60_000 !== 0;
   return duration % 3_600 === 0 && duration % 1_000 !== 0;

@@ -1,4 +1,4 @@
-/** Rules for files and arguments that people write secrets into. No message contains any part of the secret. */
+/** Helpers for files and arguments that contain secrets. Error messages never include any part of a secret. */
 
 /**
  * Decodes UTF-8, and UTF-16 with a byte-order mark, which some editors and shells write. Throws a `TypeError` that
@@ -30,7 +30,7 @@ const nearMisses: readonly (readonly [pattern: RegExp, fault: string])[] = [
   [/^[^a-z0-9]*$/i, 'has no letter or digit, so it does not look like a token; only # begins a comment'],
 ];
 
-/** Why a word is probably not the token that its author meant. Undefined if nothing suggests that. */
+/** Describes a likely mistake in a token, such as stray quotes. Returns undefined if the token looks fine. */
 export function tokenMistake(word: string): string | undefined {
   return nearMisses.find(([pattern]) => pattern.test(word))?.[1];
 }

@@ -10,12 +10,12 @@ export type SettingNames = (id: string) => string | undefined;
 const asFlag = (id: string): string => `--${id}`;
 let names: SettingNames = asFlag;
 
-/** Sets the naming of this thread. Call it before loading modules that keep messages in constants. */
+/** Sets the naming scheme for this thread. Call it before loading modules that keep messages in constants. */
 export function useSettingNames(next: SettingNames): void {
   names = next;
 }
 
-/** Sets the naming while `run` runs, in a thread that is shared with other code. */
+/** Sets the naming scheme for the duration of `run`. Use this in a thread that is shared with other code. */
 export function withSettingNames<Result>(next: SettingNames, run: () => Result): Result {
   const before = names;
   names = next;
@@ -31,7 +31,7 @@ export function settingName(id: string): string {
   return names(id) ?? asFlag(id);
 }
 
-/** Advice about a setting that only some entry points have. The others get `otherwise`. */
+/** Returns advice about a setting, or `otherwise` if the current entry point does not have that setting. */
 export function settingAdvice(id: string, advise: (name: string) => string, otherwise = ''): string {
   const name = names(id);
   return name === undefined ? otherwise : advise(name);

@@ -1,6 +1,6 @@
 /**
- * Parses a size such as `1048576`, `64kb`, `1.5mb` or `2GiB` to bytes. All units are powers of 1,024. Undefined if it
- * is invalid.
+ * Parses a size such as `1048576`, `64kb`, `1.5mb` or `2GiB` to bytes. All units are powers of 1,024. Returns undefined
+ * if the text is invalid.
  */
 export function parseSize(text: string, round: (bytes: number) => number = Math.round): number | undefined {
   const parts = /^(\d{1,16}(?:\.\d{1,20})?)\s*(?:([kmgt])i?)?b?$/i.exec(text);

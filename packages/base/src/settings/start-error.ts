@@ -1,4 +1,4 @@
-/** Why a node does not start, or cannot continue. docs/server.md#errors explains each code. */
+/** Why a node failed to start or cannot continue. docs/server.md#errors explains each code. */
 export const startErrorCodes = [
   'bad-argument',
   'address-in-use',
@@ -39,7 +39,7 @@ interface SystemError extends Error {
 
 const isFull = ({ code }: SystemError): boolean => code === 'ENOSPC' || code === 'EDQUOT';
 
-/** What to do about an error of the file system. */
+/** Suggests a fix for a file system error. */
 export function fileRemedy(error: SystemError): string {
   const { code, syscall } = error;
   if (isFull(error)) return 'delete other files on that volume, or choose a larger one';

@@ -1,12 +1,15 @@
 import { type Beat, type Clock, systemClock } from './clock.js';
 
-/** Timers whose interval is a multiple of this duration are aligned to it, in milliseconds. */
+/**
+ * The time between beats, which are the instants at which timers fire together. A timer is aligned to the beat if its
+ * interval is a multiple of this duration.
+ */
 const beatMs = 200;
 /**
  * A timer is aligned to the first of these steps that divides its interval, so that slower timers also fire together.
  */
 const stepsMs = [1_000, 400, beatMs];
-/** A timer can fire too early by this time, in milliseconds. */
+/** Tolerance for timers that fire early, in milliseconds. */
 const earlyMs = 20;
 
 /** Shortens `delayMs` by less than one step, so that it ends at a multiple of one of `stepsMs`. */
@@ -18,7 +21,7 @@ export function toBeat(nowMs: number, delayMs: number): number {
 }
 
 /**
- * Runs all calls of a beat from one timer. In an idle process, a timer of Node.js costs more than most of these calls.
+ * Runs all of a beat's callbacks from one timer. In an idle process, a Node.js timer costs more than most callbacks.
  */
 class SharedBeat implements Beat {
   readonly intervalMs = beatMs;
@@ -26,7 +29,7 @@ class SharedBeat implements Beat {
   readonly #originMs: number;
   /** Callbacks by beat number. A beat remains until it is due, even if its callbacks were cancelled. */
   readonly #calls = new Map<number, Set<() => void>>();
-  /** The beat that the timer waits for. Negative infinity while calls run, so that they set no timer. */
+  /** The beat that the timer is set for. Negative infinity while callbacks are running, so they do not reset it. */
   #next = Number.POSITIVE_INFINITY;
   #cancel: (() => void) | undefined;
 
@@ -102,5 +105,5 @@ export function withBeat(clock: Clock, originMs: number): Clock {
   };
 }
 
-/** The clock of the machine, with a beat. */
+/** The system clock, with periodic timers aligned so that they fire together. */
 export const alignedClock: Clock = withBeat(systemClock, performance.timeOrigin);

@@ -19,9 +19,9 @@ export interface Clock {
 export interface Beat {
   /** Time between two beats, in milliseconds. */
   readonly intervalMs: number;
-  /** Shortens a multiple of `intervalMs`, so that it ends at a beat. */
+  /** Shortens a delay that is a multiple of `intervalMs` so that it ends on a beat. */
   align(delayMs: number): number;
-  /** Like `Clock.after`, at the beat that is nearest to the end of `delayMs`. */
+  /** Like `Clock.after`, but rounds the deadline to the nearest beat. */
   near(delayMs: number, run: () => void): () => void;
 }
 
@@ -46,7 +46,7 @@ export function pause(
   });
 }
 
-/** Settles like a promise, or rejects with `timeoutError()` if that takes longer than `ms`. */
+/** Settles like `promise`, or rejects with `timeoutError()` if that takes longer than `ms`. */
 export function inTime<Value>(
   clock: Pick<Clock, 'after'>,
   ms: number,
@@ -84,7 +84,7 @@ export function callAt(clock: Pick<Clock, 'after' | 'monotonicMs'>, atMs: number
 /** About 24 days. Node.js runs a timer with a longer delay immediately. */
 const maxTimerMs = 2 ** 31 - 1;
 
-/** The clock of the machine. */
+/** The real system clock. */
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),

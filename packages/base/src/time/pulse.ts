@@ -8,7 +8,7 @@ export interface PulseOptions {
   readonly quietMs: (quietCalls: number) => number;
   /** The number of calls without activity after which `quietMs` applies. */
   readonly quietAfter: number;
-  /** Receives the time since the last call, as planned. Returns whether there was activity. */
+  /** Called with the scheduled time since the previous call. Returns whether there was any activity. */
   readonly run: (passedMs: number) => boolean;
 }
 

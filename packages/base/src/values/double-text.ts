@@ -1,7 +1,7 @@
 /** Integers up to this size are written with all their digits. */
 const maxExactInteger = 2 ** 62;
 
-/** Formats a number as Redis does since 7.2: with the fewest digits that give the same number again. */
+/** Formats a number like Redis 7.2 and later, using the fewest digits that round-trip. */
 export function formatDouble(value: number): string {
   if (Number.isSafeInteger(value)) return Object.is(value, -0) ? '-0' : String(value);
   if (!Number.isFinite(value)) return value > 0 ? 'inf' : value < 0 ? '-inf' : 'nan';

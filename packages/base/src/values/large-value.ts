@@ -2,7 +2,7 @@ import { lendBuffer } from '../bytes/buffer-pool.js';
 import { unfilledBytes } from '../bytes/bytes.js';
 import { spend } from '../clients/meter.js';
 
-/** Longer values are copied only when they are read. Their copy would need a buffer of its own. */
+/** Longer values are copied lazily, because each copy needs its own buffer. */
 export const maxEagerBytes = 8_192;
 
 /**
@@ -17,7 +17,7 @@ export abstract class LargeValue {
     this.length = length;
   }
 
-  /** Fills `target` with the bytes from the position `from` on. They must exist. */
+  /** Fills `target` with the bytes starting at offset `from`. The range must lie within the value. */
   abstract copyTo(target: Uint8Array, from: number): void;
 
   /** A copy of all bytes. Each call returns the same array. */
@@ -44,13 +44,13 @@ export abstract class LargeValue {
   }
 }
 
-/** An entry of any layer. If it has `large`, the first access to `value` makes the copy. */
+/** Any entry that holds a value. If `large` is set, the bytes are copied when `value` is first accessed. */
 export interface WithValue {
   readonly value: Uint8Array;
   readonly large?: LargeValue | undefined;
 }
 
-/** Gives these fields a value that is copied on demand. */
+/** Returns an object with the given fields and a `value` that is copied on demand. */
 export function withLarge<Fields extends object>(large: LargeValue, fields: Fields): Fields & WithValue {
   return Object.assign(new OnDemand(large), fields);
 }
@@ -78,7 +78,7 @@ export function valuePart(entry: WithValue | undefined, from: number, to: number
   return entry.large ? entry.large.part(from, to) : entry.value.subarray(from, to);
 }
 
-/** The value for one reply. Nothing else may use it: see `lendBuffer`. */
+/** Returns the value for a single reply. It may be a pooled buffer (see `lendBuffer`), so do not use it elsewhere. */
 export function valueToSend(entry: WithValue | undefined): Uint8Array | undefined {
   return entry?.large ? entry.large.lend() : entry?.value;
 }

@@ -12,7 +12,7 @@ export type NextCacheSource = Namespace<unknown> | CacheOptions;
 export interface NextCache {
   readonly cache: Namespace<unknown>;
   readonly tags: NextTags;
-  /** Resolves when the revalidations of the other servers have arrived, or after a few seconds. */
+  /** Resolves when the other servers' revalidations have arrived, or after a few seconds. */
   readonly synced: Promise<void>;
 }
 

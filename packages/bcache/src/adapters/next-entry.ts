@@ -4,10 +4,7 @@ export interface CacheControl {
   readonly expire?: number | undefined;
 }
 
-/**
- * A page, the response of a route, an image, or the result of `fetch`, in the format of Next.js. Null for a missing
- * page.
- */
+/** A page, route response, image or `fetch` result in Next.js's format. A missing page is stored as null. */
 export type NextValue = {
   readonly kind: string;
   readonly headers?: Readonly<Record<string, unknown>> | undefined;

@@ -6,7 +6,10 @@ import { type NextContext, type StoredEntry, toStoredEntry } from './next-entry.
 const expiresAtMs = ({ lastModified, cacheControl }: StoredEntry): number =>
   lastModified + (cacheControl?.expire ?? Number.POSITIVE_INFINITY) * 1000;
 
-/** `res.revalidate()` renders a page without revalidating a tag. This tag carries that to the other builds. */
+/**
+ * Returns a page's implicit tag. `res.revalidate()` uses no tag of its own, so this one propagates the revalidation to
+ * other builds.
+ */
 export const pageTag = (cacheKey: string): string => `_bcache_${shortKey(cacheKey)}`;
 
 /**
@@ -17,7 +20,10 @@ export class NextPages {
   readonly #build: NextBuild;
   readonly #next: NextCache;
   readonly #rendered: Namespace<StoredEntry>;
-  /** Copies of files. They have their own namespace, so that a slow read cannot overwrite a newer page. */
+  /**
+   * Cached copies of prerendered files. They have their own namespace, so that a slow read cannot overwrite a newer
+   * page.
+   */
   readonly #copies: Namespace<StoredEntry>;
   /** The keys for which this process has seen a prerendered page. */
   readonly #prerendered = new Set<string>();
@@ -73,7 +79,7 @@ export class NextPages {
     try {
       this.#copies.set(copyKey, copy, { ttl: '1d' });
     } catch {
-      // A page that is too large for the cache is read for each request.
+      // A page that is too large for the cache is read from disk on every request.
     }
     return copy;
   }

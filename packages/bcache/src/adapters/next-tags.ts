@@ -2,9 +2,9 @@ import type { Namespace } from '../api/namespace.js';
 
 /** The state of a tag. Times are in milliseconds since 1970. */
 interface TagState {
-  /** Older entries are stale: they are served while they are rendered again. */
+  /** Entries created up to this time are stale: they are still served while being re-rendered. */
   readonly staleMs: number;
-  /** Older entries have expired from this time on. 0 for never. */
+  /** Once this time is reached, entries created up to it are expired. 0 means never. */
   readonly expiredMs: number;
 }
 
@@ -56,7 +56,7 @@ export class NextTags {
   freshnessOf(tags: readonly string[], fromMs: number): 'fresh' | 'stale' | 'expired' {
     const states = this.#statesOf(tags);
     const now = Date.now();
-    // In the same millisecond, the order is unknown. Rendering an entry once too often is safe.
+    // Events within one millisecond cannot be ordered, so ties count as revalidated. An extra render is harmless.
     if (states.some(({ expiredMs }) => expiredMs <= now && expiredMs >= fromMs)) return 'expired';
     return states.some(({ staleMs }) => staleMs >= fromMs) ? 'stale' : 'fresh';
   }
@@ -67,8 +67,8 @@ export class NextTags {
   }
 
   /**
-   * Without durations, entries with these tags expire immediately. With them, entries are stale from now on, and expire
-   * after `expire` seconds.
+   * Revalidates the entries with these tags. If `durations` is given, they become stale now and expire after `expire`
+   * seconds. Otherwise, they expire immediately.
    */
   revalidate(tags: readonly string[], durations: { expire?: number } | undefined, atMs: number = Date.now()): void {
     for (const tag of tags) {

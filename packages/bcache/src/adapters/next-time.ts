@@ -14,7 +14,7 @@ function behindMs(): number {
   return Math.abs(ms) < suspendedMs ? 0 : ms;
 }
 
-/** Converts a wall time to the time that Next.js had then, or would have had. */
+/** Converts a wall-clock time to the equivalent time on Next.js's clock. */
 export function toNextMs(wallMs: number): number {
   return wallMs - behindMs();
 }

@@ -6,7 +6,7 @@ export type { NextCacheSource } from './next-cache.js';
 export { type NextIsrCacheHandler, type NextIsrEntry, nextIsrCacheHandler } from './next-isr.js';
 
 /**
- * An entry in the format of Next.js (`next/dist/server/lib/cache-handlers/types`). Times are in seconds, except for
+ * An entry in Next.js's format (`next/dist/server/lib/cache-handlers/types`). Times are in seconds, except for
  * `timestamp`.
  */
 export interface NextCacheEntry {
@@ -85,7 +85,7 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
       }
     },
 
-    /** Nothing to do, because the cache receives revalidated tags by itself. */
+    /** Does nothing, because tag revalidations are replicated automatically. */
     async refreshTags() {},
 
     async getExpiration(tags) {
@@ -99,7 +99,7 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
   };
 }
 
-/** Reads a stream and stores the entry. If the stream fails, the previous entry stays. */
+/** Reads a stream and stores the entry. If the stream fails, the previous entry is kept. */
 async function storeEntry(
   entries: Namespace<StoredEntry>,
   cacheKey: string,

@@ -109,7 +109,7 @@ export function fastifyRateLimitStore(
 ): new (
   options: object,
 ) => FastifyRateLimitStore {
-  // Checks the name when the server starts.
+  // Create the counters now, so that an invalid name fails at startup.
   const shared = new RateCounters(cache, name);
   return class Store implements FastifyRateLimitStore {
     readonly #counters: RateCounters;

@@ -11,7 +11,7 @@
 import type { BusMember } from '../bus/bus.js';
 import { maxMessageBytes } from '../net/frame.js';
 
-// Append only: the indexes are the protocol.
+// Append only: the indexes are part of the wire format.
 const kinds = ['join', 'heartbeat', 'leave', 'direct', 'shared', 'probe', 'ack'] as const;
 const version = 1;
 const headerBytes = 10;

@@ -3,7 +3,7 @@ import type { Frame, Part } from './redis-frame.js';
 const partBytes = 256 * 1024;
 /** By default, Redis disconnects a subscriber that is 32 MB behind, or 8 MB for a minute. */
 const windowBytes = 2 * 1024 * 1024;
-/** The approximate memory of a queued message in addition to its content. */
+/** Approximate memory overhead per queued message. */
 const overheadBytes = 256;
 /**
  * Number of large messages that are exempt from the queue limit. A state transfer sends eight chunks ahead, each with
@@ -22,7 +22,7 @@ export class Lane {
   readonly #queue: { readonly bytes: Uint8Array; readonly isExempt: boolean }[] = [];
   #queuedBytes = 0;
   #exempt = 0;
-  /** The number of sent bytes of the first queued message. */
+  /** How many bytes of the first queued message have been sent. */
   #offset = 0;
   /** Positions in bytes. Invariant: acknowledged <= sent. */
   #sent = 0;
@@ -97,7 +97,7 @@ export class Assembler {
   readonly #pending = new Map<string, { readonly position: number; readonly buffer: Uint8Array; filled: number }>();
   #bytes = 0;
 
-  /** Returns the message once it is complete. It has its own memory. */
+  /** Adds a part. Once the message is complete, returns it in a newly allocated buffer. */
   add(instance: string, { kind, position, size, offset, bytes }: Part): Uint8Array | undefined {
     if (bytes.length === size) return new Uint8Array(bytes);
     const lane = instance + kind;

@@ -34,7 +34,7 @@ export class Session {
   /** Broadcasts are paced by this node's own subscription, so that a slow peer does not delay the others. */
   readonly #shared: Lane;
   readonly #assembler = new Assembler();
-  /** Above 0 while a newer process uses this node's ID. */
+  /** Positive while a newer process is using this node's ID. */
   #replacedTicks = 0;
 
   constructor(setup: SessionSetup) {
@@ -53,7 +53,7 @@ export class Session {
     return this.#shared.isEmpty && [...this.#byId.values()].every(({ lane }) => lane.isEmpty);
   }
 
-  /** Sends to one member, or to all. */
+  /** Sends to one member, or to all members if `to` is undefined. */
   send(to: string | undefined, bytes: Uint8Array): void {
     const lane = to === undefined ? this.#shared : this.#byId.get(to)?.lane;
     if (this.#byId.size > 0 && lane?.send(bytes) === false) this.#setup.stats.overflows++;
@@ -104,7 +104,7 @@ export class Session {
 
   #add(instance: string, member: BusMember): void {
     const { own, handlers, maxQueueBytes, publish } = this.#setup;
-    // Of two processes with one ID, the newer process wins.
+    // If two processes share an ID, the newer one wins.
     const isNewerThan = (other: BusMember, otherInstance: string): boolean =>
       member.startedMs === other.startedMs ? instance > otherInstance : member.startedMs! > other.startedMs!;
     if (member.id === own.id && isNewerThan(own, this.#setup.instance)) this.#onDuplicateId();

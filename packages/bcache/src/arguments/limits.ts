@@ -12,7 +12,7 @@ export interface LimitOptions {
 const maxPossibleKeys = maxSlots - 1;
 export const noLimits: Limits = { maxKeys: maxPossibleKeys, maxBytes: Number.POSITIVE_INFINITY };
 
-/** Checks the limits of a cache or namespace. With `maxBytes` alone there is no limit on keys. */
+/** Checks the limits of a cache or namespace. If only `maxBytes` is set, the default key limit does not apply. */
 export function resolveLimits({ maxKeys, maxBytes }: LimitOptions, defaults: Limits): Limits {
   return {
     maxKeys:

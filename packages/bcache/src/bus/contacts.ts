@@ -14,9 +14,9 @@ interface Contact {
   readonly member: BusMember;
   /** Cancels the timer that reports the member as unresponsive. */
   readonly cancel: () => void;
-  /** This node has opened a stream to the member. */
+  /** Whether this node has opened a stream to the member. */
   isReached: boolean;
-  /** Why the last stream to the member was not opened. */
+  /** The error from the last failed attempt to open a stream to the member. */
   fault: Error | undefined;
 }
 

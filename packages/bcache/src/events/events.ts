@@ -56,8 +56,8 @@ export const eventNames: Known<CacheEvents> = {
 };
 
 /**
- * Limit for the events that listeners cause by changing the cache: `baseCascadeLimit`, plus `cascadeLimitPerEvent` for
- * each event with another cause.
+ * Limits how many events listeners can trigger by modifying the cache: `baseCascadeLimit`, plus `cascadeLimitPerEvent`
+ * for each original event.
  */
 const baseCascadeLimit = 1_000;
 const cascadeLimitPerEvent = 16;
@@ -122,7 +122,7 @@ export class Events extends EventEmitter<CacheEvents> {
     this.#updateWatchesReads();
     if (this.#cascadeBudget >= 0 || last === undefined) return;
     const message = `'${last.type}' listeners are modifying the cache in an infinite loop; dropping further events`;
-    // Reported as an error of an `error` listener, so that it is logged and no listener is called again.
+    // Attribute this to an `error` listener, so that it is logged without calling any more listeners.
     this.#onFault(new CacheError('endless-events', message), 'error');
   }
 

@@ -6,7 +6,7 @@ import { type Logger, silentLogger } from '@dcache/base';
 export function callSafely<T>(call: () => T, onFault: (fault: unknown) => void): T | undefined {
   try {
     const result = call();
-    // A rejection without a handler would end the process.
+    // An unhandled rejection would crash the process.
     if (isThenable(result)) Promise.resolve(result).catch(onFault);
     return result;
   } catch (fault) {

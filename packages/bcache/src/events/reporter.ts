@@ -42,7 +42,7 @@ export class Reporter {
   #isStarted = false;
   /** Startup errors that have not been emitted yet. */
   #early: Error[] = [];
-  /** Why no other node was found at the last search. */
+  /** The error from the last search, if it found no other node. */
   joinFault: Error | undefined;
   #cancel: () => void = () => {};
 

@@ -15,8 +15,8 @@ const smallShare = 0.25;
  * on promotion. With that scheme, one write can skip a whole main queue of abandoned entries and evict the newly
  * promoted entries.
  *
- * (Yang, Zhang, Qiu, Yue, Rashmi: FIFO queues are all you need for cache eviction, SOSP 2023, §4. Its small queue of
- * 10% and its two reads for a promotion lose sessions, so here they are 25% and one read.)
+ * (Yang, Zhang, Qiu, Yue, Rashmi: FIFO queues are all you need for cache eviction, SOSP 2023, §4. The paper's 10% small
+ * queue and two reads for promotion evict sessions too early, so we use 25% and one read.)
  */
 export class S3FifoPolicy implements Policy {
   readonly #slots: Slots;
@@ -48,8 +48,8 @@ export class S3FifoPolicy implements Policy {
 
   victim(written: number): number {
     const { marks } = this.#slots;
-    // Computed here, because with `maxBytes` the number of entries changes. The entry that was just written stays, and
-    // does not count.
+    // Recompute the target each time, because the entry count varies under `maxBytes`. Exclude the entry that was just
+    // written, which cannot be evicted.
     const entries = this.#small.length + this.#main.length - 1;
     const smallTarget = Math.max(1, Math.floor(entries * smallShare));
     for (;;) {

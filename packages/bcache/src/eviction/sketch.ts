@@ -1,6 +1,7 @@
 /**
  * Estimates how often a key was used recently: a count-min sketch of 4-bit counters, four for each key. All counters
- * are halved after ten times as many additions as the capacity. 16 counters (8 bytes) for each entry.
+ * are halved when the number of additions reaches ten times the capacity. The sketch uses 16 counters (8 bytes) per
+ * entry.
  *
  * (Einziger, Friedman, Manes: TinyLFU, ACM ToS 2017, §3)
  */

@@ -119,7 +119,7 @@ export class TinyLfuPolicy implements Policy {
     const candidateFrequency = this.#sketch.frequency(this.#hashOf(candidate));
     const victimFrequency = this.#sketch.frequency(this.#hashOf(victim));
     if (candidateFrequency > victimFrequency) return true;
-    // A counter instead of a random number, so that runs can be repeated.
+    // Admit one in 128 warm candidates. A counter replaces a random number to keep runs reproducible.
     return candidateFrequency >= warmFrequency && ++this.#admissions % 128 === 0;
   }
 
@@ -145,6 +145,10 @@ export class TinyLfuPolicy implements Policy {
     this.#sketch.double();
   }
 
+  /**
+   * Resizes the window by one step, reversing direction if the hit ratio fell. Steps shrink over time, but return to
+   * full size when the ratio changes sharply.
+   */
   #climb(): void {
     const hitRatio = this.#hits / (this.#hits + this.#misses);
     const change = hitRatio - this.#lastHitRatio;
@@ -159,7 +163,7 @@ export class TinyLfuPolicy implements Policy {
     const highest = Math.max(1, Math.floor(this.#capacity * protectedShare));
     const wanted = Math.round(this.#windowTarget + direction);
     this.#windowTarget = Math.min(highest, Math.max(1, wanted));
-    // At an end of the range, the next step goes in the other direction.
+    // Reverse direction at either end of the range.
     if (this.#windowTarget !== wanted) this.#step = -this.#step;
     this.#demote();
   }

@@ -54,7 +54,7 @@ export class Batch<V> {
     this.#activities = activities;
   }
 
-  /** Returns whether this method was called with the error before. One error can concern many keys. */
+  /** Records an error, and returns whether it repeats the previous one. A single error can affect many keys. */
   isReported(error: unknown): boolean {
     const isKnown = this.#reported === error;
     this.#reported = error;
@@ -104,7 +104,7 @@ function valuesOf<V>(given: Iterable<readonly [string, V]>): ReadonlyMap<string,
   return new Map(pairs as [string, V][]);
 }
 
-/** A signal that aborts when all of `signals` have, with the reason of the last one. */
+/** Returns a signal that aborts once all of `signals` have aborted, with the last one's reason. */
 function signalAfterAll(signals: readonly AbortSignal[]): AbortSignal {
   const all = new AbortController();
   let waiting = signals.length;

@@ -92,7 +92,7 @@ function serializeObject(value: object, context: ArgumentContext): string {
       .join();
   };
   if (Array.isArray(value)) {
-    // The text of an array does not name its class.
+    // Reject subclasses, because a serialized array does not include its class name.
     if (prototype !== Array.prototype && !isNative(prototype?.constructor))
       rejectIf('an instance of a subclass of Array');
     rejectIf(findExtraProperty(value));
@@ -113,7 +113,7 @@ function serializeObject(value: object, context: ArgumentContext): string {
     rejectIf(findOmittedField(value, json, text));
     return `${type}(${text})`;
   }
-  // The text of an instance without own properties would not contain its data.
+  // An instance without own properties keeps its data where serialization cannot see it.
   if (Object.keys(value).length === 0) rejectIf(`a ${type} without fields`);
   rejectIf(findHiddenClassState(prototype));
   return `${type}{${fields()}}`;

@@ -34,7 +34,7 @@ export type LeaseMessage =
       readonly id: number;
       readonly space: string;
       readonly key: string;
-      /** How long the fill may take. After that the other nodes do not wait for it. */
+      /** How long the fill may take before other nodes stop waiting for it. */
       readonly leaseMs: number;
       readonly wait: LeaseWait;
     }
@@ -43,7 +43,7 @@ export type LeaseMessage =
       readonly type: typeof LeaseType.done;
       readonly id: number;
       readonly outcome: LeaseOutcome;
-      /** The stored value, so that the asking node need not wait for the update. */
+      /** The stored value, so that the requester need not wait for the update. */
       readonly record: Change | undefined;
     }
   | {

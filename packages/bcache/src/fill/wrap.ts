@@ -36,7 +36,7 @@ export interface Wrapped<A extends readonly unknown[], V> {
 
 /** The namespace methods that `wrap` uses. */
 export interface WrapTarget<V> {
-  /** Functions that are identified by their names and sources. */
+  /** The functions wrapped so far, keyed by name and source hash. */
   readonly wrapped: Map<string, LoadFunction>;
   getOrSet(key: string, filler: Filler<V>, options: FillOptions): Promise<V | undefined>;
   delete(key: string): boolean;

@@ -21,13 +21,13 @@ export interface LocksOptions<C extends Claim> {
   readonly grant: (claim: C) => void;
   /** Called when the holder's lease expires. By default, the lock passes to the next claim. */
   readonly onExpired?: (claim: C) => void;
-  /** Called when a claim has had the lock for three quarters of its time. */
+  /** Called when a claim has held the lock for three quarters of its lease. */
   readonly onSlow?: (claim: C) => void;
   /** Called when a claim no longer has the lock. */
   readonly onEnd?: (claim: C) => void;
 }
 
-/** The claims for one key, in the order of their arrival. The first one has the lock. */
+/** The claims for one key, in arrival order. The first claim holds the lock. */
 interface Queue<C> {
   claims: QueueMap<string, C>;
   /** Cancels the current holder's timers. */
@@ -44,10 +44,7 @@ export function maxSilenceMs(leaseMs: number): number {
   return Math.min(silenceMs, leaseMs / 4);
 }
 
-/**
- * The locks of the keys that this node coordinates, for fills or for updates. A key has one holder at a time. The
- * others wait in a queue.
- */
+/** Fill or update locks for the keys that this node coordinates. Each key has one holder, and other claims queue. */
 export class Locks<C extends Claim> {
   readonly #options: LocksOptions<C>;
   readonly #queues = new Map<string, Queue<C>>();
@@ -88,7 +85,7 @@ export class Locks<C extends Claim> {
     return queue?.claims.get(holderOf(queue)!);
   }
 
-  /** The claims that wait for the lock, in order. */
+  /** The claims waiting for the lock, in order. */
   waiting(space: string, key: string): C[] {
     return [...(this.#queues.get(fullKey(space, key))?.claims.values() ?? [])].slice(1);
   }
@@ -98,7 +95,7 @@ export class Locks<C extends Claim> {
     return holder?.peer === peer && holder.id === id;
   }
 
-  /** Ends a claim, whether it has the lock or waits for it. The next one gets the lock. */
+  /** Removes a claim. If it held the lock, the lock passes to the next claim. */
   release(space: string, key: string, peer: string, id: number): void {
     this.#remove(fullKey(space, key), idOf(peer, id));
   }

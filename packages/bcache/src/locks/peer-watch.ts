@@ -25,7 +25,7 @@ export class PeerWatch {
   /** Number of replies received from each peer. */
   readonly #replyCounts = new Map<string, number>();
   readonly #silent = new Set<string>();
-  /** Monotonic time of the last ping of each peer. Many watches of one peer share its pings. */
+  /** Monotonic time at which each peer was last pinged. Concurrent watches on a peer share their pings. */
   readonly #pingedAtMs = new Map<string, number>();
 
   constructor(options: PeerWatchOptions) {

@@ -11,7 +11,7 @@ export interface Waiter {
   readonly isFill: boolean;
 }
 
-/** A lock that some request waits for. */
+/** A lock that a request is waiting for. */
 export interface WaitedLock {
   readonly isFill: boolean;
   readonly space: string;
@@ -26,11 +26,11 @@ export interface Probe extends WaitedLock {
   readonly round: number;
   /** The request along the chain that must give up if there is a cycle. */
   readonly victim: Waiter;
-  /** Whether the receiver holds the lock. Otherwise it coordinates the key. */
+  /** True if the probe is addressed to the lock's holder, or false if it is addressed to the key's coordinator. */
   readonly isForHolder: boolean;
 }
 
-/** The receiver's request has to give up. */
+/** Tells the receiver to abandon a lock request in order to break a deadlock. */
 export interface Yield {
   readonly type: typeof WaitType.yield;
   readonly id: number;

@@ -38,9 +38,9 @@ const maxSeen = 10_000;
 export class Waits {
   readonly #options: WaitsOptions;
   readonly #requests = new Map<number, Request>();
-  /** The flights of this node that hold a lock. */
+  /** This node's flights that hold a lock, by lock name. */
   readonly #holders = new Map<string, Flight>();
-  /** Probes that this node has passed on. Each is passed on once for each request. */
+  /** Probes that this node has forwarded. Each is forwarded only once per request. */
   readonly #seen = new Set<string>();
   #nextId = 1;
 

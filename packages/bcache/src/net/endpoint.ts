@@ -1,12 +1,14 @@
 import { isIP, SocketAddress } from 'node:net';
 
 export interface HostPort {
-  /** Without brackets. */
+  /** The host name or IP address, without IPv6 brackets. */
   readonly host: string;
   readonly port: number | undefined;
 }
 
-/** Parses `host:port` or `host`, with IPv6 addresses in brackets. Undefined if it is neither. The host may be empty. */
+/**
+ * Parses `host:port` or `host`, with IPv6 addresses in brackets. Returns undefined if invalid. The host may be empty.
+ */
 export function readHostPort(text: string): HostPort | undefined {
   const parts = /^(?:\[([^\]]*)\]|([^\s:[\]/]*))(?::(\d{1,5}))?$/.exec(text);
   if (parts === null) return undefined;

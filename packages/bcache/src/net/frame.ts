@@ -15,7 +15,10 @@ export function frame(message: Uint8Array): Buffer {
   return framed;
 }
 
-/** Reads messages of at most `maxBytes`. Each has its own memory. `push` throws a `CacheError` for a larger one. */
+/**
+ * Creates a reader that delivers each message in its own buffer. Its `push` method throws a `CacheError` if a message
+ * exceeds `maxBytes`.
+ */
 export function messageReader(maxBytes: number, onMessage: (message: Uint8Array) => void): FrameReader {
   return new FrameReader(
     maxBytes,

@@ -29,16 +29,16 @@ export interface GossipBusOptions extends ResolvedNetwork {
 /** Delay before gossip restarts after this node lost an ID conflict. */
 const restartMs = 10_000;
 
-/** Interval at which to search again at an address that may lead to several nodes. */
+/** Interval between searches at an address that may resolve to several nodes. */
 const repeatMs = 30_000;
 
 /** How long `start` waits for the first reply. */
 const startMs = 2_100;
 
-/** How long `stop` waits for a search, which introduces restarted nodes to the members that stay. */
+/** How long `stop` waits for a search, which introduces restarted nodes to the remaining members. */
 const introduceMs = 250;
 
-/** Members are found by Serf's gossip. Messages use one TCP stream in each direction between two members. */
+/** A bus that discovers members through Serf gossip, and connects each pair with one TCP stream per direction. */
 export class GossipBus implements Bus {
   readonly #options: GossipBusOptions;
   readonly #clock: Clock;
@@ -156,7 +156,7 @@ export class GossipBus implements Bus {
       this.#clock.after(restartMs, () => void this.#restartGossip(port));
       return;
     }
-    // `stop` was called while the sockets opened.
+    // `stop` may have been called while the sockets were opening.
     if (this.#isStopped) await this.#serf.stop();
     else await this.#join(this.#serf);
   }
@@ -266,6 +266,7 @@ export class GossipBus implements Bus {
     });
   }
 
+  /** Opens a stream to a member, replacing the existing stream if the member has restarted or changed its address. */
   #link(member: Member): void {
     const port = Number(member.tags.get(portTag) ?? 0);
     if (member.name === this.#options.node || port === 0 || this.#isStopped) return;
@@ -324,7 +325,7 @@ export class GossipBus implements Bus {
     if (type === 'member-failed') this.#searchAt([existing.member.address]);
     this.#unlink(name);
     this.#handlers.member(type, existing.member);
-    // This node may have been waiting for the state of the member that has gone.
+    // This node may have been waiting for a state transfer from the departed member.
     this.#checkAlone();
   }
 

@@ -53,8 +53,8 @@ export function writeHello(own: Identity, nonce: Uint8Array): { bytes: Uint8Arra
 }
 
 /**
- * Checks the first message of a client. Throws a `CacheError` with the reason if the client is rejected; the client
- * receives it too.
+ * Checks a client's first message. Throws a `CacheError` with the reason if the client is rejected; the client receives
+ * it too.
  */
 export function readHello(own: Identity, bytes: Uint8Array): Hello {
   const reader = new ByteReader(bytes);
@@ -90,7 +90,7 @@ export function writeRejection(reason: string): Uint8Array {
   return new ByteWriter().u8(1).text(reason).copy();
 }
 
-/** Checks the server's reply. Returns the proof to send and the key of the stream. Throws a `CacheError`. */
+/** Verifies the server's reply, and returns the client's proof and the stream key. Throws a `CacheError` on failure. */
 export function readReply(
   expectedNode: string,
   hello: { readonly bytes: Uint8Array; readonly key: Uint8Array | undefined; readonly nonce: Uint8Array },
@@ -105,7 +105,8 @@ export function readReply(
   const proof = reader.bytes();
   reader.end();
   if (node !== expectedNode) throw handshakeError(`expected peer '${expectedNode}', but reached '${node}'`);
-  // The new process may belong to another pool. If not, gossip announces it.
+  // A different process now has this address, and it may belong to another cluster. If it is ours, gossip will announce
+  // it.
   if (incarnation !== (expectedIncarnation ?? incarnation))
     throw new CacheError('unreachable', `another process with the id '${node}' has taken over its address`);
   if (hello.key === undefined) return { proof: noProof, streamKey: undefined };
@@ -117,7 +118,7 @@ export function readReply(
   };
 }
 
-/** Checks the proof of the client. Returns the key of the stream. Throws a `CacheError`. */
+/** Verifies the client's proof and returns the stream key. Throws a `CacheError` on failure. */
 export function readProof(own: Identity, hello: Hello, nonce: Uint8Array, bytes: Uint8Array): Buffer | undefined {
   if (hello.key === undefined) return undefined;
   if (!sameBytes(bytes, prove(hello.key, 'client', hello.bytes, own.node, nonce)))

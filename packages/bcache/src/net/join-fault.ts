@@ -22,7 +22,7 @@ const expected: readonly (JoinReason | undefined)[] = ['not-listening', 'unresol
 /** Maximum number of addresses to list. A port range would otherwise flood the message. */
 const maxReasons = 8;
 
-/** The message of `join-failed`. `faults` has the reason for each address of `peers`. */
+/** Builds the `join-failed` error message. `faults` maps each peer address to the reason that it failed. */
 export function joinFault(faults: ReadonlyMap<string, PeerFault>): string {
   const advice = [...faults.values()].map(({ reason }) => remedies[reason ?? 'closed']);
   const reasons = [...faults].map(([address, { text }]) => (text.includes(address) ? text : `${address}: ${text}`));

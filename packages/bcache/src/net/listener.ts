@@ -26,7 +26,7 @@ const handshakeMs = 5_000;
 /** Maximum number of streams that have not authenticated. */
 const maxUnauthenticated = 64;
 
-/** Accepts the streams of peers. On each one, a peer sends its messages. */
+/** Accepts incoming streams, on which peers send their messages. */
 export class Listener {
   readonly #options: ListenerOptions;
   #server: Server;
@@ -52,7 +52,7 @@ export class Listener {
     return server.on('tlsClientError', () => this.refusals++);
   }
 
-  /** Starts listening, and returns the port. With port 0, it selects a free port that is not in `reserved`. */
+  /** Starts listening, and returns the port. If `port` is 0, selects a free port that is not in `reserved`. */
   async listen(host: string, port: number, reserved: readonly number[] = []): Promise<number> {
     const bound = await this.#bind(host, port);
     if (port !== 0 || !reserved.includes(bound)) return bound;
@@ -65,7 +65,7 @@ export class Listener {
   #bind(host: string, port: number): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#server.once('error', reject);
-      // Otherwise, workers of node:cluster would share the port, and receive each other's peers.
+      // Without `exclusive`, node:cluster workers would share the port and receive each other's peers.
       this.#server.listen({ host, port, exclusive: true }, () => {
         this.#server.off('error', reject);
         this.#server.on('error', this.#options.onError);

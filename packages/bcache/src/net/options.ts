@@ -47,9 +47,9 @@ export const networkNames: Known<NetworkOptions> = {
   tls: true,
 };
 
-/** The checked options. */
+/** The validated network options. */
 export interface ResolvedNetwork {
-  /** Undefined without a network, or with a bus. */
+  /** Undefined if the cache is local or uses a custom bus. */
   readonly listen: string | undefined;
   readonly advertise: string | undefined;
   readonly streamPort: number;
@@ -66,8 +66,8 @@ const maxClusterLength = 128;
 const maxClusterBytes = 248;
 
 /**
- * Checks the options. Throws an `ArgumentError` that names the option, its value and what is allowed. `hasBus`: the
- * cache uses a bus and does not listen.
+ * Checks the options. Throws an `ArgumentError` that names the option, its value and what is allowed. Set `hasBus` if
+ * the cache uses a custom bus instead of listening.
  */
 export function resolveNetwork(options: NetworkOptions, hasBus: boolean): ResolvedNetwork {
   const { listenAddr, listen = listenAddr, advertise, streamPort = 0, cluster = 'bcache' } = options;
@@ -138,7 +138,7 @@ function checkSharedOptions({ streamPort, advertise }: ResolvedNetwork): void {
     throw new ArgumentError(`advertise must be a host without a port ${reason}; got ${show(advertise)}`);
 }
 
-/** Validates a node's address. With `isPortOptional`, the port is optional and defaults to the `listen` port. */
+/** Validates a node's address. If `isPortOptional` is set, the port defaults to the `listen` port. */
 function checkAddress(option: string, value: unknown, isPortOptional: boolean): string {
   const parsed = typeof value === 'string' ? readHostPort(value) : undefined;
   const { host = '', port } = parsed ?? {};

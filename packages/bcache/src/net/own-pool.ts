@@ -18,7 +18,7 @@ const isSeed = (tag: string | undefined): boolean => tag === emptySeed || tag ==
  * cluster name. See "Reused addresses" in docs/design/bcache.md.
  */
 export class OwnPool implements PoolRule {
-  /** Set when this node closes. */
+  /** Set when this node starts closing. */
   isClosing = false;
   readonly #peers: readonly string[];
   readonly #serf: () => Serf | undefined;
@@ -49,6 +49,7 @@ export class OwnPool implements PoolRule {
     if (this.#tag === emptySeed && this.#serf() !== undefined) this.#announce(usedSeed);
   }
 
+  /** Whether a member is a process that this node already knows, or has the same `peers` as a known member. */
   isOwnMember({ name, tags }: ListedMember): boolean {
     const serf = this.#serf();
     if (serf === undefined) return false;
@@ -58,6 +59,10 @@ export class OwnPool implements PoolRule {
     return tag?.startsWith('#') === true && serf.members().some((member) => member.tags.get(peersTag) === tag);
   }
 
+  /**
+   * Whether to join the unrecognized nodes at an address. This is allowed for a configured peer, or for a lone seed
+   * that has replaced a former seed.
+   */
   mayAdopt(address: string, members: readonly ListedMember[]): boolean {
     if (this.#peers.includes(address)) return true;
     if (members.length !== 1) return false;

@@ -1,7 +1,7 @@
 import { ArgumentError, show } from '@dcache/base';
 import { readHostPort } from './endpoint.js';
 
-/** Every node keeps probing the unused ports of a range. */
+/** Maximum size of a port range. It is limited because every node keeps probing the unused ports. */
 const maxPorts = 256;
 
 /** Expands `host:first-last` to one address for each port. Returns any other value as the only element. */

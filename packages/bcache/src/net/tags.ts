@@ -1,4 +1,4 @@
-/** Tags that a member announces: the port of its streams, its incarnation, and the version of its messages. */
+/** The gossip tags in which a member announces its stream port, incarnation and protocol version. */
 export const portTag = 'bcache_port';
 export const incarnationTag = 'bcache_inc';
 export const protocolTag = 'bcache_protocol';

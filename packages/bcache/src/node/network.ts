@@ -9,7 +9,7 @@ import type { ResolvedOptions } from '../options.js';
 
 export interface NetworkHost {
   readonly peerId: string;
-  /** Distinguishes this start of the node from all others. */
+  /** Identifies this run of the node. It changes on every restart. */
   readonly incarnation: number;
   readonly options: ResolvedOptions;
   readonly events: Events;
@@ -18,11 +18,11 @@ export interface NetworkHost {
 
 /** Callbacks for network events. */
 export interface NetworkHandlers extends Required<Omit<BusHandlers, 'member' | 'error'>> {
-  /** Another member has the id of this node. */
+  /** Called if another member has the same ID as this node. */
   duplicate(error: Error): void;
 }
 
-/** The other members, as this node sees them, and the transport to them. Without `listen` and `bus` there are none. */
+/** This node's view of its peers, and the transport to them. There are no peers unless `listen` or `bus` is set. */
 export class Network {
   readonly #host: NetworkHost;
   readonly #bus: Bus | undefined;
@@ -102,7 +102,7 @@ export class Network {
     if (this.#bus instanceof GossipBus) this.#bus.onData();
   }
 
-  /** Sends to one member, or to all. */
+  /** Sends to one member, or to all members if `to` is undefined. */
   send(to: string | undefined, bytes: Uint8Array): void {
     if (to === undefined) this.#bus?.broadcast(bytes);
     else this.#bus?.send(to, bytes);
@@ -119,7 +119,7 @@ export class Network {
     return this.#known.size + 1;
   }
 
-  /** Why no other node was found, or why a discovered node does not respond. */
+  /** Why no other node was found, or why a discovered node is not responding. */
   get joinFault(): Error | undefined {
     return this.peers.length === 0 ? this.#host.reporter.joinFault : this.#contacts.fault;
   }

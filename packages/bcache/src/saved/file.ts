@@ -18,20 +18,20 @@ const magic = Buffer.from('bcache\0\x01', 'latin1');
 const headerBytes = 8;
 const maxChunkBytes = 2 ** 28;
 
-/** Overlapping writes to one file, numbered in the order of their start. */
+/** Overlapping writes to one file, numbered in the order they started. */
 interface Writes {
   started: number;
   ended: number;
-  /** Resolves after the renames so far, with the number of the write that the file contains. */
+  /** Resolves once all queued renames have finished, with the number of the write that the file now contains. */
   newest: Promise<number>;
 }
 
-/** By absolute path, while a write is in progress. */
+/** In-progress writes, by absolute path. */
 const writesByPath = new Map<string, Writes>();
 
 /**
  * Writes chunks to a temporary file, and renames it when all are on the disk. Only the owner can read the file. If a
- * later write has already replaced the file, it is kept.
+ * later write has already replaced the file, the newer file is kept.
  */
 export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
   const temporaryPath = `${path}.${randomInt(2 ** 40).toString(36)}.tmp`;
@@ -69,7 +69,7 @@ export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array
   }
 }
 
-/** Opens a file for `readChunks`. Undefined if there is none. */
+/** Opens a file for `readChunks`. Returns undefined if it does not exist. */
 export async function openChunks(path: string): Promise<FileHandle | undefined> {
   try {
     return await open(path, 'r');
@@ -79,7 +79,7 @@ export async function openChunks(path: string): Promise<FileHandle | undefined> 
   }
 }
 
-/** Reads and checks each chunk. Throws a `CacheError` `damaged-file`. */
+/** Reads and verifies each chunk. Throws a `CacheError` with code `damaged-file` if the file is invalid. */
 export async function* readChunks(path: string, file: FileHandle): AsyncGenerator<Uint8Array> {
   const stats = await file.stat();
   // Some file systems give a directory the size 0, so it would look like a damaged file. Reading it throws EISDIR.

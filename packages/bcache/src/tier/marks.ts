@@ -15,7 +15,7 @@ const oldSign = '~';
  * `OldMarks`.
  */
 export class Marks {
-  /** By namespace and tag, or by namespace alone if all of it was cleared. Oldest first. */
+  /** Marks, oldest first. They are keyed by namespace and tag, or by namespace alone for a `clear`. */
   readonly #marks = new QueueMap<string, Change>();
   readonly #prefixes = new Map<string, Prefixes>();
   readonly old: OldMarks = new OldMarks();

@@ -9,7 +9,7 @@ const familyCount = 3 * familiesOfKind;
 /** Append only: these numbers are persisted in the second tier. */
 const Kind = { tag: 0, prefix: 1, clear: 2 } as const;
 
-/** `product:17` and `product:18` have the same stem. */
+/** Returns the part of a name before its first digit or colon, so `product:17` and `product:18` share a stem. */
 const stemOf = (name: string): string => /^[^\d:]*/.exec(name)![0];
 
 /** Hashes a deletion. The hash modulo `familyCount` is its family. */
@@ -29,7 +29,7 @@ function idOfMark({ kind, space, key }: Change): number {
  * the same stem. That can hide a valid value, but never exposes a deleted one (docs/design/bcache.md#the-second-tier).
  */
 export class OldMarks {
-  /** The highest stamp of all. */
+  /** The highest stamp of any mark. */
   latest = 0;
   readonly #stamps = new Map<number, number>();
   readonly #familyStamps = new Map<number, number>();
@@ -60,7 +60,7 @@ export class OldMarks {
     );
   }
 
-  /** Three lists of varints, each after its count: family and stamp, hash and stamp, and the lengths of prefixes. */
+  /** Writes three count-prefixed varint lists: (family, stamp) pairs, (hash, stamp) pairs, and prefix lengths. */
   write(writer: ByteWriter): void {
     for (const stamps of [this.#familyStamps, this.#stamps]) {
       writer.varint(stamps.size);

@@ -3,16 +3,16 @@ import { ByteReader, ByteWriter } from '@dcache/base';
 import type { Change } from '../core/record/change.js';
 import { readChange, writeChange } from '../core/record/change-codec.js';
 
-/** Keys that every store accepts. The limit of memcached is 250 characters without spaces. */
+/** Keys that every store accepts. memcached allows at most 250 characters without spaces. */
 const plainKey = /^[\x21-\x7e]{1,150}$/;
 
-/** Returns the key in the store. It is different for each key and namespace. */
+/** Returns the store key for a cache key. It is unique across clusters and namespaces. */
 export function nameOf(cluster: string, space: string, key: string): string {
   const name = `${encodeURIComponent(cluster)}:${encodeURIComponent(space)}:${key}`;
   return plainKey.test(name) ? name : `#${createHash('sha256').update(name).digest('base64url')}`;
 }
 
-/** First character of a record, its version. */
+/** The format version, stored as the first character of a record. */
 const version = '1';
 
 /** Converts a record to text, which any store accepts: the version, the origin, and the encoded change in base64. */

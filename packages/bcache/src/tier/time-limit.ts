@@ -7,14 +7,14 @@ interface PendingTimeout {
 }
 
 /**
- * A time limit for many calls with a single timer. Nearly all calls end long before the limit, and a timer for each
- * costs more.
+ * Enforces a timeout on many calls using a single timer. This is cheaper than a timer per call, because nearly all
+ * calls finish well within the limit.
  */
 export class TimeLimit {
   readonly ms: number;
   readonly #clock: Clock;
   readonly #keepAlive: KeepAlive;
-  /** In the order in which they are due. */
+  /** Pending timeouts, ordered by deadline. */
   readonly #waiting = new Set<PendingTimeout>();
   /** When the timer is due. This is in the past if no timer is set, or if it was discarded with a test's fake clock. */
   #timerDueMs = Number.NEGATIVE_INFINITY;

@@ -13,7 +13,7 @@ const exactMs = 1_000;
 const { performance, setTimeout } = globalThis;
 const { now: monotonicNow } = performance;
 
-/** Monotonic time. With `deadlineMs`, it is exact if the deadline is near or over. */
+/** Returns monotonic time, which may be cached unless `deadlineMs` is near or has passed. */
 export type ReadTime = (deadlineMs?: number) => number;
 
 /**

@@ -10,7 +10,7 @@ export function inNextTurn(run: () => void): void {
   setImmediate(run);
 }
 
-/** Calls `run` at the end of this turn of the event loop, after all promises that are settled. */
+/** Calls `run` at the end of this turn of the event loop, after pending promise callbacks. */
 export function atEndOfTurn(run: () => void): void {
   queueMicrotask(() => nextTick(run));
 }

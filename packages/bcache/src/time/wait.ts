@@ -2,8 +2,8 @@ import type { Clock } from '@dcache/base';
 import { isSystemClock } from './waking-clock.js';
 
 /**
- * Calls `run` once after `delayMs`. The returned function cancels it. Use it if a caller waits for `run`: unlike the
- * timers of `systemClock`, this one keeps the process alive.
+ * Calls `run` once after `delayMs`. The returned function cancels it. Use it if a caller is waiting for `run`: unlike
+ * the timers of `systemClock`, this one keeps the process alive.
  */
 export function afterWait(clock: Clock, delayMs: number, run: () => void): () => void {
   if (!isSystemClock(clock)) return clock.after(delayMs, run);
@@ -45,7 +45,7 @@ export function singleFlight<T>(run: () => Promise<T>): () => Promise<T> {
   };
 }
 
-/** Lets callers wait for the next change of something. */
+/** Lets callers wait for the next `notify` call, like a condition variable. */
 export class Changes {
   #waiting: (() => void)[] = [];
 
@@ -80,5 +80,5 @@ export class KeepAlive {
   }
 }
 
-/** The longest interval of a timer. */
+/** The maximum delay of a Node.js timer. */
 const maxTimerMs = 2 ** 31 - 1;

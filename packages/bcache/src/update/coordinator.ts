@@ -27,13 +27,13 @@ export interface Lock {
   readonly id: number;
   readonly space: string;
   readonly key: string;
-  /** The change gets this stamp. */
+  /** The stamp to assign to the update. */
   readonly stamp: number;
-  /** Values with a lower stamp were deleted. */
+  /** Values with a lower stamp than this have been deleted. */
   readonly floor: number;
 }
 
-/** A node that wants to change a key. */
+/** A node's request to update a key. */
 interface UpdateClaim extends Claim {
   /** Stamp of the value that the node holds; 0 for none. */
   readonly known: number;
@@ -45,9 +45,9 @@ type Reply = Extract<UpdateMessage, { type: (typeof UpdateType)['locked' | 'writ
 const disagreementMs = 50;
 /** If the coordinator does not respond for this long, a node changes its own copy of the counter. */
 const countMs = 1_000;
-/** A message can be lost. A node repeats a request after this time. */
+/** Interval at which a request is resent, in case a message was lost. */
 const repeatMs = 1_000;
-/** Writes that this node remembers, to recognize a repeated request. */
+/** Number of recent writes to remember in order to detect duplicate requests. */
 const maxWritten = 10_000;
 
 /**
@@ -72,7 +72,7 @@ export class Coordinator {
   readonly #written = new QueueSet<string>();
   /** The updates whose locks this node has granted, by their claims. */
   readonly #running = new Map<string, RunningFill>();
-  /** The members that can coordinate. Undefined after a change of the members. */
+  /** The members eligible to coordinate keys. Reset whenever the membership changes. */
   #candidates: Candidates | undefined;
   #nextId: number;
   #isClosed = false;
@@ -125,7 +125,7 @@ export class Coordinator {
       return undefined;
     }
     if (reply.record !== undefined) replicator.mergeOutOfSequence(reply.record);
-    // A later write of this node wins over the update.
+    // Advance the clock, so that this node's later writes supersede the update.
     replicator.observe(reply.stamp);
     return { owner, id, space, key, stamp: reply.stamp, floor: reply.floor };
   }
@@ -141,7 +141,7 @@ export class Coordinator {
     return reply?.type === UpdateType.written ? reply.isWritten : undefined;
   }
 
-  /** The node that has the lock of a key, if this node coordinates it. */
+  /** The node that holds a key's lock, if this node coordinates it. */
   holderOf(space: string, key: string): string | undefined {
     return this.#locks.holder(space, key)?.peer;
   }
@@ -153,7 +153,7 @@ export class Coordinator {
 
   /**
    * Changes a counter at its coordinator, so that no two callers get the same total. If the coordinator does not reply
-   * in time, this node changes its own copy. Undefined if the key holds no number.
+   * in time, this node changes its own copy. Returns undefined if the value is not a number.
    */
   async count(name: string, key: string, change: Count): Promise<Counted | undefined> {
     const { replica, peerId } = this.#host;
@@ -267,7 +267,7 @@ export class Coordinator {
     // A node that is still syncing must not serve values to peers, because they may have been deleted.
     const current = replicator.isSyncing ? undefined : store.recordOf(space, key);
     const isKnown = current?.stamp === known && !isCounter(current.tags);
-    // Only deletions count. An evicted value can still be held by the other node.
+    // Consider deletions but not evictions, because the requester may still hold a valid value that was evicted here.
     const deletedAt = Math.max(space.tombstones.get(key)?.stamp ?? 0, space.cleared?.stamp ?? 0);
     const floor = current === undefined ? deletedAt : 0;
     const record = isKnown || peer === this.#host.peerId ? undefined : current;

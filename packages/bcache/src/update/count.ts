@@ -2,7 +2,7 @@ import type { Space } from '../core/memory/space.js';
 import { totalOf } from '../core/record/counter.js';
 import type { Replica } from '../replica/replica.js';
 
-/** A change of a counter that must not exceed a limit. */
+/** A counter increment that is subject to a limit. */
 export interface Count {
   readonly by: number;
   /** Time to live of a new counter. */

@@ -23,30 +23,30 @@ interface KeyedMessage {
   readonly key: string;
 }
 
-/** Messages between a node that changes a key and the coordinator of the key. */
+/** Messages between a key's coordinator and a node that is updating the key. */
 export type UpdateMessage =
   | (KeyedMessage & {
       readonly type: typeof UpdateType.lock;
       /** Stamp of the value that the sender holds; 0 for none. */
       readonly known: number;
-      /** How long the change may take. After that the next node gets the lock. */
+      /** How long the update may take before the lock passes to the next node. */
       readonly leaseMs: number;
     })
   | (KeyedMessage & {
       readonly type: typeof UpdateType.locked;
-      /** The change gets this stamp. */
+      /** The stamp to assign to the update. */
       readonly stamp: number;
-      /** Values with a lower stamp were deleted. */
+      /** Values with a lower stamp than this have been deleted. */
       readonly floor: number;
       /** The current value, unless the sender of `lock` holds it. */
       readonly record: Change | undefined;
     })
   | (KeyedMessage & {
       readonly type: typeof UpdateType.write;
-      /** The new value, or a deletion. Undefined to end the lock without a change. */
+      /** The new value, or a deletion. Undefined to release the lock without a change. */
       readonly record: Change | undefined;
     })
-  /** False if the sender of `write` no longer had the lock. Then nothing was written. */
+  /** The reply to `write`. `isWritten` is false if the writer had lost the lock, in which case nothing was written. */
   | { readonly type: typeof UpdateType.written; readonly id: number; readonly isWritten: boolean }
   | (KeyedMessage & Count & { readonly type: typeof UpdateType.count })
   | {

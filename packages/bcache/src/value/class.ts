@@ -32,7 +32,7 @@ export function builtInOf(value: object, prototype: object): BuiltIn | undefined
 const builtInPrototypes = { object: 1, array: 2, date: 2, other: 2, view: 3 } as const;
 
 /**
- * Rows of the package `mysql` are instances of this class. Its methods are internal to the package, and programs use
+ * Rows from the `mysql` package are instances of this class. Its methods are internal to the package, and programs use
  * the rows as plain data.
  */
 const rowClass = 'RowDataPacket';

@@ -32,7 +32,7 @@ export interface Copier extends ValueCodec {
    * memory.
    */
   store(value: unknown, bytes: Uint8Array): Stored;
-  /** A copy that its owner may change. With `none`, the value itself. */
+  /** Returns a mutable copy, or the value itself in `none` mode. */
   draft(value: unknown): unknown;
 }
 

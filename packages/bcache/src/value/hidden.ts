@@ -17,7 +17,7 @@ const unsupportedClasses = [
 
 /**
  * Describes an object whose data is not in its properties, so that a copy would be empty: a Response, a URL, an
- * iterator, or an instance with only private fields. Undefined for other objects.
+ * iterator, or an instance with only private fields. Returns undefined for other objects.
  */
 export function describeHiddenData(value: object): string | undefined {
   const unsupported = unsupportedClasses.find((type) => value instanceof type);

@@ -6,7 +6,7 @@ import type { Space } from './space.js';
 
 /** What `Entries` needs from its store. */
 export interface EntriesOptions extends Limits {
-  /** `capacity` is the maximum number of entries that the policy sees. */
+  /** Creates an eviction policy for up to `capacity` entries. */
   readonly createPolicy: (slots: Slots, capacity: number) => Policy;
   readonly codec: ValueCodec;
   /**

@@ -66,7 +66,7 @@ export class Extras {
     if (slot < this.#tags.length) this.#tags[slot] = tags.length > 1 ? tags : tags[0];
   }
 
-  /** Frees the tags of a slot. The numbers stay until `set` replaces them. */
+  /** Frees the tags of a slot. Its numeric fields remain until `set` replaces them. */
   free(slot: number): void {
     if (slot < this.#tags.length) this.#tags[slot] = undefined;
   }

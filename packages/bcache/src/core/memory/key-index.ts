@@ -1,7 +1,5 @@
-// Finds the slot of a key, as a `Map` would, with less memory.
-//
-// Example: a and b hash the same key with different secret seeds. So a client cannot send keys that collide, and
-// thereby slow down a node.
+// Maps keys to slots, using less memory than a `Map`. Each node hashes keys with its own secret seed, so clients cannot
+// slow it down by sending keys that collide.
 
 import type { Slots } from './slots.js';
 
@@ -10,8 +8,8 @@ import type { Slots } from './slots.js';
  * algorithms L and R). A bucket is one integer. Bits 0-23 are the slot + 1, or 0 for a free bucket. Bits 24-31 are bits
  * of the hash, so that nearly all other keys are ruled out without reading them.
  *
- * It replaces a `Map`: 8 to 16 bytes for each entry instead of 30, and one memory access instead of one for a bucket
- * and more for its chain. JavaScript cannot read the hash that V8 keeps with a string, so each call computes one. This
+ * Compared with a `Map`, this uses 8 to 16 bytes per entry instead of 30, and needs one memory access instead of
+ * walking a bucket chain. JavaScript cannot read the hash that V8 keeps with a string, so each call computes one. This
  * takes about a nanosecond for two characters, less than one cache miss.
  *
  * Users choose the keys. Therefore the seed is secret, and a key that would be further than `maxProbes` from its home
@@ -53,7 +51,7 @@ export class KeyIndex {
     return this.#size;
   }
 
-  /** The slots of all keys at this moment. */
+  /** Returns a snapshot of all keys' slots. */
   slots(): number[] {
     const slots = this.#overflow === undefined ? [] : [...this.#overflow.values()];
     for (const entry of this.#table) if (entry !== 0) slots.push((entry & slotBits) - 1);

@@ -8,7 +8,7 @@ import type { Tombstone } from '../record/version.js';
 /** Maximum number of old prefix deletions to keep. */
 const maxRetired = 1_024;
 
-/** Deleted prefixes. A key finds its prefixes with one lookup for each length that occurs. */
+/** A set of deleted prefixes. Matching a key takes one lookup per distinct prefix length. */
 export class Prefixes {
   readonly #prefixes = new Set<string>();
   /** Prefixes whose deletion is old. New nodes need them, because a hashed tombstone does not contain the prefix. */
@@ -40,7 +40,7 @@ export class Prefixes {
     else this.#lengths.set(prefix.length, count);
   }
 
-  /** Whether a prefix of `key` is held for which `matches` returns true. */
+  /** Whether the set contains a prefix of `key` that satisfies `matches`. */
   some(key: string, matches: (prefix: string) => boolean): boolean {
     for (const length of this.#lengths.keys()) {
       if (length > key.length) continue;

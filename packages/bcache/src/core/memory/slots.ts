@@ -7,7 +7,7 @@
  * The fields that all entries have; `extras.ts` has the others.
  *
  * The cost of a `get` is mostly memory access. It reads the key and the value, which are adjacent, and three arrays
- * that are small enough for the CPU cache. Fields that only writes need are in other arrays. 53 bytes for each slot.
+ * that are small enough for the CPU cache. Fields that only writes need are in other arrays. Each slot takes 53 bytes.
  */
 export class Slots {
   /** Key and value of slot s at 2s and 2s + 1. Undefined for a free slot. */
@@ -15,13 +15,14 @@ export class Slots {
   /** Monotonic time at which the value expires. Infinity for never. */
   deadlines: Float64Array = new Float64Array(0);
   /**
-   * Neighbours in the list of the policy, at 2s (older) and 2s + 1 (newer), or -1. For a free slot: the next free one.
+   * The neighbours of slot s in the eviction policy's list, at 2s (older) and 2s + 1 (newer), or -1. A free slot links
+   * to the next free slot instead.
    */
   links: Int32Array = new Int32Array(0);
-  /** Bits of the policy, `partialBit`, `cloneBit` and `extraBit`. */
+  /** Per-slot flags: the eviction policy's bits, `partialBit`, `cloneBit` and `extraBit`. */
   marks: Uint8Array = new Uint8Array(0);
   stamps: Float64Array = new Float64Array(0);
-  /** `origin << 12 | space`: 20 and 12 bits. */
+  /** The IDs of the writing node (20 bits) and the namespace (12 bits), packed as `origin << 12 | space`. */
   owners: Uint32Array = new Uint32Array(0);
   /** Bytes of the encoded value and the key. */
   sizes: Int32Array = new Int32Array(0);
@@ -30,7 +31,7 @@ export class Slots {
   /** Length of the arrays. */
   capacity = 0;
   #limit: number;
-  /** Slots from this one on were never used. */
+  /** The lowest slot that has never been used. */
   #highWater = 0;
   #firstFree = -1;
 
@@ -48,7 +49,7 @@ export class Slots {
     return this.pairs[slot * 2] as string | undefined;
   }
 
-  /** From now on, only the memory limits the number of slots. */
+  /** Raises the slot limit to `maxSlots`. */
   unlimit(): void {
     this.#limit = maxSlots;
   }
@@ -75,7 +76,7 @@ export class Slots {
     this.#firstFree = slot;
   }
 
-  /** Frees all memory. No slot can be taken after this. */
+  /** Frees all memory. No slot can be allocated after this. */
   release(): void {
     this.#highWater = 0;
     this.#firstFree = -1;
@@ -95,7 +96,7 @@ export class Slots {
   }
 }
 
-/** A copy with this length. `push` would leave a third of the array unused. */
+/** Returns a copy resized to `length`. Growing the array with `push` would leave a third of it unused. */
 export function lengthen<T>(from: readonly T[], length: number): T[] {
   const to = new Array<T>(length);
   for (let i = 0; i < Math.min(from.length, length); i++) to[i] = from[i]!;
@@ -111,8 +112,9 @@ export function copyInto<T extends Float64Array | Int32Array | Uint32Array | Uin
 export const maxSlots: number = 2 ** 24 - 1;
 
 /**
- * Bits of a mark: those of the policy, whether the second tier may have more parts of a counter, whether each `get`
- * copies the value, and whether the entry has an `Extra`.
+ * The flags in `Slots.marks`. `policyMask` is reserved for the eviction policy. `partialBit` means that the second tier
+ * may have more parts of a counter, `cloneBit` that each `get` copies the value, and `extraBit` that the entry has an
+ * `Extra`.
  */
 export const policyMask = 0x1f;
 export const partialBit = 0x20;

@@ -1,4 +1,4 @@
-// A namespace of one node: its keys, and what was deleted there.
+// A node's local state for one namespace: its keys and tombstones.
 //
 // Example: a clears the namespace `users`. b removes its users, and remembers the deletion once for the namespace, not
 // for each key.
@@ -23,7 +23,7 @@ export interface SpaceCounters {
 
 /** A namespace: its keys, and its deletions. */
 export class Space implements SpaceCounters {
-  /** The number by which its entries refer to it; -1 while it has none. */
+  /** The ID that entries use to refer to this namespace, or -1 while it is empty. */
   id = -1;
   readonly name: string;
   hits = 0;
@@ -37,7 +37,7 @@ export class Space implements SpaceCounters {
   /** Whether this object has been freed. `Spaces.present` returns its replacement. */
   isFreed = false;
   mode: SpaceMode = 'replicate';
-  /** The limits for its entries. Undefined before the first one, unless it has limits of its own. */
+  /** The budget that its entries count against. Undefined until the first insert, unless it has its own limits. */
   budget: Budget | undefined;
   readonly index: KeyIndex;
   readonly tombstones: Map<string, Tombstone> = new Map();
@@ -57,7 +57,7 @@ export class Space implements SpaceCounters {
   }
 }
 
-/** Identifies a key among those of all namespaces. */
+/** Returns an identifier for a key that is unique across namespaces. */
 export function fullKey(space: string, key: string): string {
   return `${space}\0${key}`;
 }

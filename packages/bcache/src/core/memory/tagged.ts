@@ -1,7 +1,7 @@
 // Finds the values with a tag. Example: two values on a have the tag `news`. If b invalidates this tag, a finds both
 // without scanning its other values.
 
-/** The slots of the entries with each tag. Most tags have one entry, so only the others have a `Set`. */
+/** Maps tags to slots. Most tags have a single entry, which is stored without a `Set`. */
 export class Tagged {
   readonly #byTag = new Map<string, number | Set<number>>();
 

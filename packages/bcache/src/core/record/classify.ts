@@ -1,4 +1,4 @@
-// The one rule for whether a record is newer than what a node knows. `LocalStore.factsOf` collects its input.
+// Decides whether an incoming record is newer than a node's own data. `LocalStore.factsOf` collects its input.
 //
 // Example: b gets a value of k from yesterday. If b holds an older value, the record is newer. If b remembers that k
 // was deleted today, the record is outdated. If b has forgotten which keys were deleted today, the result is unknown.
@@ -11,18 +11,19 @@ export type Evidence = 'none' | 'later' | 'forgotten';
 /** What a node knows about the key of a record. */
 export interface Facts {
   /**
-   * The value that the node holds. `older`: an earlier write. `renewed`: the same write, to which the record gives a
-   * new TTL. `current`: this record, or a later one.
+   * How the node's stored value relates to the record. `older` is an earlier write, `renewed` is the same write before
+   * the record gave it a new TTL, and `current` is this record or a later one.
    */
   readonly held: 'none' | 'older' | 'renewed' | 'current';
-  /** The tombstones of the key. They are irrelevant if a value is held. */
+  /** What the key's own tombstones show. Ignored if the node holds a value. */
   readonly ofKey: Evidence;
-  /** The tombstones of the record's tags, prefixes and namespace. */
+  /** What the tombstones for the record's tags, prefixes and namespace show. */
   readonly ofGroups: Evidence;
-  /** The sender had seen every update that this node may have forgotten and that concerns the record. */
+  /** Whether the sender had seen every relevant update that this node may have forgotten. */
   readonly isVouched: boolean;
 }
 
+/** A verdict is `unknown` if the node has dropped tombstones that might have superseded the record. */
 export type Verdict = 'newer' | 'outdated' | 'unknown';
 
 export function classify({ held, ofKey, ofGroups, isVouched }: Facts): Verdict {

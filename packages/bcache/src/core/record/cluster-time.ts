@@ -16,17 +16,17 @@ import { assert } from '@dcache/base';
 const epochMs = 1_577_836_800_000;
 const stampsPerMs = 4096;
 
-/** The smallest stamp of a millisecond. */
+/** Returns the lowest stamp for a Unix time in milliseconds. */
 export function stampOf(wallMs: number): number {
   return Math.max(0, Math.floor(wallMs) - epochMs) * stampsPerMs;
 }
 
-/** The millisecond of a stamp, since 1970. */
+/** Converts a stamp to Unix time in milliseconds. */
 export function msOf(stamp: number): number {
   return Math.floor(stamp / stampsPerMs) + epochMs;
 }
 
-/** 2088-01-01. A later stamp is malformed: the 53 bits end in 2089. */
+/** 2088-01-01. A later stamp is malformed: stamps overflow 53 bits in 2089. */
 export const latestStamp: number = stampOf(3_723_753_600_000);
 
 /** 2080-01-01. A later wall clock is clamped to this date, so that a wrong clock cannot exhaust the stamps. */
@@ -53,12 +53,12 @@ export class ClusterTime {
   /** Added to the wall clock. */
   #offsetMs = 0;
   #wallMs = 0;
-  /** -1 before the first reading. */
+  /** The last monotonic clock reading, or -1 before the first. */
   #monotonicMs = -1;
 
   /**
-   * Reads the clocks. Call it before anything else that happens at that time. The wall clock is read each time, because
-   * two processes that only count from their starts drift apart by milliseconds.
+   * Records the current clock readings. Call it before handling each event. The wall clock is needed every time,
+   * because processes that rely only on their monotonic clocks drift apart by milliseconds.
    */
   advance(wallMs: number, monotonicMs: number): void {
     if (this.#monotonicMs < 0) this.#offsetMs = Math.min(Math.max(wallMs, epochMs), latestStartMs) - wallMs;

@@ -26,8 +26,9 @@ export interface Floor {
 }
 
 /**
- * A counter that merges: a part for each node that has counted, and a floor below which parts are invalid. Merging
- * takes the later version of each part. Concurrent counts therefore add up, in whatever order they arrive.
+ * A mergeable counter. It has one part for each node that has incremented it, and a floor below which parts are
+ * invalid. Merging takes the later version of each part. Concurrent counts therefore add up, in whatever order they
+ * arrive.
  *
  * (Shapiro, Preguiça, Baquero, Zawirski: Conflict-free Replicated Data Types, 2011, the PN-counter. Here a deletion
  * also removes concurrent counts that are older.)
@@ -96,7 +97,7 @@ export function expiryRange(counter: Counter): { readonly firstMs: number; reado
 
 function isLater(part: Part, known: Part): boolean {
   if (part.changed !== known.changed) return part.changed > known.changed;
-  // Each node computes the expiry time of a number that was set from its own clocks. The earliest one applies.
+  // For a number stored with `set`, each node derives the expiry time from its own clocks. The earliest one wins.
   return part.expiresAtMs < known.expiresAtMs;
 }
 
@@ -109,13 +110,13 @@ function isSet(id: string): boolean {
   return id.startsWith('=');
 }
 
-/** The name of a new part. `rank` identifies the node that counts. */
+/** The name of a new part. `rank` identifies the incrementing node. */
 export function partId(stamp: number, rank: number): string {
   return `${stamp.toString(36)}.${rank.toString(36)}`;
 }
 
 function withFloor(floor: Floor, all: ReadonlyMap<string, Part>): Counter {
-  // For a number that was set, `changed` is the stamp plus the rank.
+  // For a number stored with `set`, `changed` is the stamp plus the rank.
   const isAbove = ([id, { born, changed }]: [string, Part]): boolean =>
     born > floor.stamp || (born === floor.stamp && (!isSet(id) || changed - born >= floor.rank));
   return { floor, parts: new Map([...all].filter(isAbove)) };

@@ -17,23 +17,23 @@ export interface ValueCodec {
   clone(value: unknown): unknown;
 }
 
-/** The codec of the application cannot decode a value. Another node, with other code, may have written it. */
+/** Thrown if the application's codec cannot decode a value, perhaps written by a node running different code. */
 export class UnreadableValue extends Error {}
 
 /** A value as the cache holds it. */
 export interface Stored {
   readonly value: unknown;
-  /** The value or a part of it cannot be frozen, so each `get` returns a copy. */
+  /** Whether each `get` must return a copy, because the value cannot be fully frozen. */
   readonly cloneOnGet: boolean;
 }
 
 /** Fields that only some entries have. */
 export interface Extra {
-  /** 0 if it is the same as the stamp. */
+  /** The cluster time at which the record was issued, or 0 if that equals its stamp. */
   readonly dot: number;
   readonly graceMs: number;
   readonly tags: readonly string[];
-  /** How long the filler took; 0 for a value that was set. */
+  /** How long the filler took; 0 for a value stored with `set`. */
   readonly fillMs: number;
 }
 
@@ -51,7 +51,7 @@ export type RemoveReason = 'delete' | 'evict' | 'expire';
 /** Why an entry was evicted: a limit was reached, or its namespace was closed on this node. */
 export type EvictReason = 'maxKeys' | 'maxBytes' | 'close';
 
-/** What an entry counts towards `maxBytes`: its key, the memory of its value, and its tags. */
+/** Returns an entry's size as counted against `maxBytes`: its key, value and tags. */
 export function sizeOf(key: string, valueBytes: number, tags: readonly string[]): number {
   let size = key.length + valueBytes;
   for (const tag of tags) size += tag.length;

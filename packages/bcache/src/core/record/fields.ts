@@ -48,7 +48,7 @@ export function decodeFields<M extends Typed>(formats: Formats<M>, bytes: Uint8A
   return message as unknown as M;
 }
 
-/** A whole number of 0 or more. */
+/** A non-negative integer. */
 export const varint: Field<number> = {
   write: (writer, value) => writer.varint(value),
   read: (reader) => reader.varint(),
@@ -80,10 +80,7 @@ export const span: Field<number> = {
   read: varint.read,
 };
 
-/**
- * A number as text: it can be a fraction or negative. The sum of a counter can exceed ±(2^53 - 1), and is then sent as
- * this limit.
- */
+/** A number encoded as text, so it can be fractional or negative. A counter total beyond ±(2^53 - 1) is clamped. */
 export const decimal: Field<number> = {
   write: (writer, value) => {
     if (Number.isNaN(value)) throw new BytesError("invalid number 'NaN'");

@@ -42,7 +42,7 @@ export function voucherOf(
   };
 }
 
-/** The updates that this node has seen, and a peer has not. */
+/** The updates that this node has seen but a peer has not. */
 class UnseenUpdates {
   /** The tombstone hashes of these updates. */
   readonly #hashes = new Set<number>();
@@ -70,6 +70,7 @@ class UnseenUpdates {
     return tags.some(isInvalidated) || this.#prefixes.some(key, (prefix) => isInvalidated(prefixTag(prefix)));
   }
 
+  /** Reads the updates that the peer has not seen from the log. Any that are unavailable raise `unknownUpTo`. */
   catchUp(context: ReplicatorContext): void {
     if (this.unknownUpTo === Infinity) return;
     // Add this node's pending updates to the log first.

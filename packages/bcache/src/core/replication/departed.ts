@@ -17,7 +17,7 @@ import { forward } from './send.js';
  * request can get past the gap. After a quarter of `deletionDelayMs`, each node therefore forwards the updates after
  * the gap as its own. They keep their versions, so it does not matter how many nodes do this.
  *
- * After `deletionDelayMs` only the last position remains of an origin.
+ * After `deletionDelayMs` only the origin's final position is kept.
  */
 export function tickDeparted(context: ReplicatorContext): void {
   const { positions, monotonicMs: nowMs, deletionDelayMs } = context;

@@ -6,7 +6,7 @@ export interface Effects {
   /** `to` is undefined for a message to every peer. */
   readonly messages: readonly { readonly to: string | undefined; readonly bytes: Uint8Array }[];
   readonly events: readonly ReplicatorEvent[];
-  /** The transfer of a full state can continue. Call `pump` in a later turn. */
+  /** Whether a state transfer has more work to do. If so, call `pump` in a later event loop turn. */
   readonly hasMore: boolean;
 }
 
@@ -22,7 +22,7 @@ export type ReplicatorEvent =
   /** This node was disconnected for so long that it needs a full state. */
   | { readonly type: 'stale' };
 
-/** Counts since the start. */
+/** Counters since startup. */
 export interface ReplicatorStats {
   /**
    * Number of updates sent and received. `applied` counts the received updates that were newer than this node's data.

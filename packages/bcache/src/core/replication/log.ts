@@ -5,7 +5,7 @@ import { ByteReader } from '@dcache/base';
 import type { Change } from '../record/change.js';
 import { type Run, readChange } from '../record/change-codec.js';
 
-/** A message with updates of one origin: consecutive sequence numbers and the bytes of their changes. */
+/** A message containing consecutive updates from one origin. */
 export interface Batch {
   readonly origin: string;
   /** Sequence number of the first change; numbers start at 1. */
@@ -18,13 +18,13 @@ export interface Batch {
 }
 
 /**
- * Recent updates of all origins, for peers that missed some. Limited in bytes: the updates that arrived first are
- * dropped first. A sequence number is found by binary search.
+ * Recent updates from all origins, kept for peers that missed them. When the log exceeds its size limit, the earliest
+ * arrivals are dropped. Lookups by sequence number use binary search.
  */
 export class UpdateLog {
   readonly #maxBytes: number;
   readonly #origins = new Map<string, OriginLog>();
-  /** In the order of arrival. */
+  /** All batches, in order of arrival. */
   #arrivals = new BatchList();
   #bytes = 0;
 
@@ -148,7 +148,7 @@ class BatchList {
     else this.#items.splice(this.#head + index, 0, batch);
   }
 
-  /** Takes time in proportion to the index. */
+  /** Removes an item in O(index) time. */
   remove(index: number): void {
     for (let at = this.#head + index; at > this.#head; at--) this.#items[at] = this.#items[at - 1];
     this.#items[this.#head++] = undefined;
@@ -171,7 +171,7 @@ const overheadBytes = 128;
 function indexFrom(batches: BatchList, sequence: number): number {
   let low = 0;
   let high = batches.length;
-  // Nearly always the batch belongs at the end.
+  // Fast path: the batch almost always belongs at the end.
   if (high > 0 && batches.at(high - 1)!.first < sequence) return high;
   while (low < high) {
     const middle = (low + high) >>> 1;

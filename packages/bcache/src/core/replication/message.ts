@@ -5,7 +5,7 @@ import { ByteReader, BytesError, ByteWriter } from '@dcache/base';
 import { decodeFields, encodeFields, type Field, type Formats, flag, text, varint } from '../record/fields.js';
 import type { Batch } from './log.js';
 
-/** First byte of every message between replicators. Append only: these numbers are the protocol. */
+/** First byte of every message between replicators. Append only: these numbers are part of the wire format. */
 export const MessageType = {
   updates: 1,
   positions: 2,
@@ -21,7 +21,7 @@ export const MessageType = {
 } as const;
 export type MessageType = (typeof MessageType)[keyof typeof MessageType];
 
-/** Whether a node has the data of its cluster (`readiness.ts`). Append only: these numbers are the protocol. */
+/** Whether a node has its cluster's data (`readiness.ts`). Append only: these numbers are part of the wire format. */
 export const Readiness = {
   ready: 0,
   /** The node is waiting for a peer that has, or may have, data. */
@@ -30,13 +30,14 @@ export const Readiness = {
   withoutSource: 2,
 } as const;
 
+/** The sender's progress through the numbered updates of one origin (one run of a node). */
 export interface PositionEntry {
   readonly origin: string;
   /** The sender has seen all updates up to this number. */
   readonly seen: number;
-  /** The dot of update `seen`. */
+  /** The dot (issue time) of update `seen`. */
   readonly dot: number;
-  /** The sender can send all updates from this number to `seen`. */
+  /** The sender's log contains every update from this sequence number through `seen`. */
   readonly reach: number;
   /** In the sender's own entry: its `Readiness`. Default `ready`. */
   readonly readiness?: number;
@@ -51,8 +52,8 @@ export interface Status {
   readonly isPartial: boolean;
   readonly isClosing: boolean;
   /**
-   * The sender vouches for the records that follow, from this stamp on: no update that its positions count outdates
-   * them (`certainty.ts`). Version 0.8.0 vouches for none.
+   * The sender guarantees that subsequent records with at least this stamp are not superseded by any update that its
+   * positions cover (`certainty.ts`). Version 0.8.0 never sets this field.
    */
   readonly vouchesSince?: number;
 }
@@ -93,7 +94,7 @@ export type Message =
 
 const maxEntries = 100_000;
 
-/** A time or a span, rounded down to whole milliseconds. */
+/** A time or duration, rounded down to whole milliseconds. */
 const ms: Field<number> = {
   write: (writer, value) => writer.varint(Math.max(0, Math.floor(value))),
   read: varint.read,

@@ -6,16 +6,16 @@ export interface Position {
   readonly origin: string;
   /** The node that the origin is an incarnation of. */
   readonly node: string;
-  /** All updates from 1 to this number were seen. */
+  /** Every update up to this sequence number has been seen. */
   seen: number;
-  /** Dot of update `seen`. Every record of this origin with a dot up to this one was seen. */
+  /** The dot (issue time) of update `seen`. All of the origin's records up to this dot have been seen. */
   dot: number;
   /**
    * Updates received after a gap, mapped to their dots. The size is bounded, and updates that do not fit are fetched
    * again.
    */
   readonly early: Map<number, number>;
-  /** Highest number known to exist. */
+  /** The highest sequence number known to exist. */
   latest: number;
   /** Whether a record came outside the sequence, before its update. Other nodes may not have it. */
   hasOutOfSequence: boolean;
@@ -45,22 +45,22 @@ export function nodeOf(origin: string): string {
 
 type NamedPosition = LastPosition & { readonly origin: string };
 
-/** Whether a node with these positions has seen all updates that `wanted` counts. */
+/** Whether a node with these positions has seen all updates that `wanted` covers. */
 export function covers(positions: readonly NamedPosition[], wanted: readonly NamedPosition[]): boolean {
   const dots = new Map(positions.map(({ origin, dot }) => [origin, dot]));
   return wanted.every(({ origin, seen, dot }) => seen === 0 || (dots.get(origin) ?? 0) >= dot);
 }
 
 /**
- * The positions of all origins. An origin that is gone leaves the table after a while. Its last position remains in a
- * bounded list, because another node may have seen more of it, or less.
+ * The positions of all origins. A departed origin is eventually removed from the table, but its final position is kept
+ * in a bounded list, because peers may have seen more or fewer of its updates.
  */
 export class Positions {
   readonly #table = new Map<string, Position>();
   readonly #last = new Map<string, LastPosition>();
   readonly #ahead = new Map<string, number>();
   readonly #maxLast: number;
-  /** The highest dot of a last position that was dropped. */
+  /** The highest dot among the final positions dropped from `#last`. */
   #droppedDot = 0;
 
   constructor(maxLast = 1024) {
@@ -75,7 +75,7 @@ export class Positions {
     return this.#table.size;
   }
 
-  /** Origins that are gone. */
+  /** Returns the final positions of departed origins. */
   last(): IterableIterator<[origin: string, last: LastPosition]> {
     return this.#last.entries();
   }
@@ -133,7 +133,7 @@ export class Positions {
     for (const [origin, dot] of this.#ahead) if (this.hasSeen(origin, dot)) this.#ahead.delete(origin);
   }
 
-  /** Marks one update as seen. False if it was seen before, or if there is no room to remember it. */
+  /** Marks one update as seen. Returns false if it was seen before, or if there is no room to remember it. */
   mark(position: Position, sequence: number, dot: number): boolean {
     if (sequence > position.latest) position.latest = sequence;
     if (sequence <= position.seen || position.early.has(sequence)) return false;
@@ -165,7 +165,7 @@ export class Positions {
     else if (seen > this.seen(origin)) this.#rememberLast(origin, { seen, dot });
   }
 
-  /** No longer counts the updates above a gap as seen. */
+  /** Stops counting the updates after a gap as seen. */
   dropEarly({ origin, early }: Position): void {
     for (const dot of early.values()) this.noteAhead(origin, dot);
     early.clear();

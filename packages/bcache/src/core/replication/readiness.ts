@@ -19,7 +19,7 @@ export function advanceReadiness(context: ReplicatorContext): void {
   if (!hadNoSource) requestAllPositions(context);
   // A waiting peer may know a node that this one has not met yet.
   if (peers.some((peer) => peerReports.get(peer)!.readiness === Readiness.waiting)) return;
-  // New nodes can have writes of their own, or a part of the state of a node that is gone.
+  // Even a new node may have its own writes, or part of a departed node's state.
   const writer = peers.find((peer) => peerReports.get(peer)!.hasData);
   if (writer === undefined) becomeReady(context);
   else requestState(context, writer);

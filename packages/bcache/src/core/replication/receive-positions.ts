@@ -1,5 +1,6 @@
-// Two nodes compare how many updates they have seen of each node. Example: a has seen 9 updates of c, and b only 7. b
-// asks a for 8 and 9, although c is gone.
+// Peers compare how many updates they have seen from each node.
+//
+// Example: node a has seen 9 updates from c, but b has seen only 7. b can fetch 8 and 9 from a even if c has left.
 
 import { clockErrorMs } from '../record/cluster-time.js';
 import { voucherOf } from './certainty.js';

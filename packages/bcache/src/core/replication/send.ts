@@ -15,7 +15,7 @@ export function publish(context: ReplicatorContext, change: Change): void {
   if (context.outbox.isFull) flush(context);
 }
 
-/** Sends a record of another node, unchanged, among this node's own updates. */
+/** Sends another node's record, unchanged, among this node's own updates. */
 export function forward(context: ReplicatorContext, change: Change): void {
   publish(context, wrapForwarded(unwrapForwarded(change), context.time.stamp()));
 }
@@ -91,7 +91,7 @@ function sampleLastPositions({ positions, random }: ReplicatorContext): Position
   const all = [...positions.last()].filter(([, { seen }]) => seen > 0);
   const start = all.length > maxLast ? random.below(all.length) : 0;
   return [...all.slice(start), ...all.slice(0, start)].slice(0, maxLast).map(([origin, { seen, dot }]) =>
-    // `seen` is 0, and `reach` contains the number after the last one.
+    // A departed origin is encoded with `seen` set to 0 and `reach` set to its last sequence number plus one.
     ({ origin, seen: 0, dot, reach: seen + 1 }),
   );
 }

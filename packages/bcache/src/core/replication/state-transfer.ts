@@ -12,7 +12,7 @@ import type { Voucher } from '../store/merge.js';
 import type { LocalStore } from '../store/store.js';
 import { type Message, type MessageType, type PositionEntry, statusOf } from './message.js';
 
-/** Limits of one chunk. Making or merging it must not delay the event loop by more than a few milliseconds. */
+/** Chunk size limits. Building or merging a chunk must not delay the event loop by more than a few milliseconds. */
 const chunkBytes = 64 * 1024;
 const chunkRecords = 1024;
 /** Chunks that are sent before the receiver has to ask for more. */
@@ -100,17 +100,17 @@ export type StatePart = Extract<
 export class StateReceiver {
   readonly id: number;
   readonly from: string;
-  /** The sender's positions when it began. */
+  /** The sender's positions when the transfer began. */
   positions: readonly PositionEntry[] = [];
   heardAtMs: number;
   records = 0;
   /** Number of merged chunks that have not yet been acknowledged with `stateMore`. */
   unconfirmed = 0;
-  /** The records only add to an earlier state (`top-up.ts`). */
+  /** Whether this transfer only supplements an earlier, partial state (`top-up.ts`). */
   readonly isTopUp: boolean;
   hasHashedTombstones = false;
   voucher: Voucher | undefined;
-  /** How many more keys than this node the sender had when the state began. */
+  /** How many more keys than this node the sender had when the transfer began. */
   surplus = 0;
   /** Number of keys that a top-up has added, excluding keys that regular updates would have delivered anyway. */
   keysGained = 0;
@@ -121,7 +121,7 @@ export class StateReceiver {
   readonly #origins: string[] = [];
   /** 1 for each slot that was in use when the transfer started and whose key has not appeared in the state yet. */
   #unseenSlots = new Uint8Array(0);
-  /** Number of the next part. Later parts wait for it. */
+  /** Index of the next expected part. Later parts are buffered until it arrives. */
   #next = 0;
   readonly #early = new Map<number, StatePart>();
 

@@ -1,7 +1,7 @@
-// Connects the counters (`counter.ts`) with the entries of a node.
+// Stores counters (`counter.ts`) in a node's entries.
 //
-// Example: a counts to 3 and b to 4 during a partition. When they meet, each merges the part of the other one, stores 7
-// as the value of the key, and keeps the parts alongside it.
+// Example: during a partition, node a counts to 3 and node b to 4. When they reconnect, each merges the other's part,
+// stores 7 as the key's value, and keeps the parts alongside it.
 
 import type { Deletions } from '../deletions/deletions.js';
 import { keyHash } from '../deletions/hashed-tombstones.js';
@@ -53,9 +53,9 @@ interface CounterState {
   readonly counter: Counter;
   /** Stamp of the last change; 0 if there is none. */
   readonly stamp: number;
-  /** The tags that the application has given. */
+  /** The tags set by the application. */
   readonly tags: readonly string[];
-  /** When this process began its part, as a stamp. 0 if it has none, or if it has lost the entry since. */
+  /** The stamp at which this process started its part, or 0 if it has none or has since lost the entry. */
   readonly begun: number;
 }
 
@@ -124,7 +124,7 @@ export class Counters {
     return isCounter(this.#options.entries.extraAt(slot).tags);
   }
 
-  /** The last deletion that the counter in a slot contains. */
+  /** Returns the latest deletion recorded in the slot's counter. */
   floorAt(slot: number): Floor {
     return stateOf(this.#entryAt(slot)).floor;
   }
@@ -148,7 +148,7 @@ export class Counters {
     return { counter, stamp: current?.stamp ?? 0, tags, begun: entries.begunAt(slot) };
   }
 
-  /** Stores a counter that this process has changed. It began its part at the stamp `begun`. */
+  /** Stores a counter that this process has changed. `begun` is the stamp at which it started its part. */
   write(space: Space, change: Change, counter: Counter, begun: number): void {
     this.#write(space, change.key, { ...change, value: undefined }, counter, begun, undefined);
   }
@@ -236,7 +236,7 @@ export class Counters {
     return true;
   }
 
-  /** Removes the parts that are older than a deletion. False if nothing remains. */
+  /** Removes the parts that are older than a deletion. Returns false if nothing remains. */
   cut(space: Space, slot: number, floor: Floor): boolean {
     const { entries } = this.#options;
     const current = this.#entryAt(slot);
@@ -310,14 +310,14 @@ function exactOrBefore(ms: number): number {
 }
 
 /**
- * A record as a counter. A number that was set is a counter with a single part, which has the same name on every node.
- * Any other value has no parts. Both invalidate all older counts.
+ * Converts a record to a counter. A number stored with `set` becomes a counter with a single part, which has the same
+ * name on every node. Any other value has no parts. Both invalidate all older counts.
  */
 export function stateOf({ stamp, origin, tags, expiresAtMs, value }: Mergeable): Counter {
   if (isCounter(tags)) return readCounter(tags);
   const rank = rankOf(origin);
   if (typeof value !== 'number') return { floor: { stamp, rank }, parts: new Map() };
-  // Of two numbers with equal stamps, the one with the higher rank wins, like other records.
+  // As with other records, the higher rank wins if the stamps are equal.
   const part = { born: stamp, changed: stamp + rank, amount: value, expiresAtMs };
   return { floor: { stamp, rank }, parts: new Map([[setPartId(stamp), part]]) };
 }

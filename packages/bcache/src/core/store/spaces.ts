@@ -1,7 +1,7 @@
 // Namespaces exist as long as they have values, deletions, or an application that uses them.
 //
-// Example: a uses 10,000 tenants one after the other. When the last value of a tenant has expired, b frees its
-// namespace too, although b's application never used it.
+// Example: a uses 10,000 tenants one after the other. When a tenant's last value has expired, b frees its namespace
+// too, although b's application never used it.
 
 import { ArgumentError } from '@dcache/base';
 import { freedHash, type HashedTombstones } from '../deletions/hashed-tombstones.js';
@@ -10,12 +10,12 @@ import { Space, type SpaceCounters } from '../memory/space.js';
 import { higherFloor } from '../record/counter.js';
 import { rankOf } from '../record/version.js';
 
-/** An entry has 12 bits for the number of its namespace. */
+/** Each entry stores its namespace's number in 12 bits. */
 const maxNumbers = 4096;
 
 /**
- * The namespaces of a node. A namespace with values has a number. A namespace without values that no program uses is
- * freed.
+ * A node's namespaces. Each non-empty namespace is assigned a number, which its entries use to refer to it. An empty
+ * namespace is freed once the application is no longer using it.
  */
 export class Spaces {
   readonly #byName = new Map<string, Space>();
