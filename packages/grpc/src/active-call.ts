@@ -47,19 +47,19 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   #request: Message | undefined;
   /** Memory reserved for the decompressed request, whose size flow control does not limit. */
   #decompressedShare: Share | undefined;
-  /** The size of the request in the budget of its client. */
+  /** The number of bytes that this request has charged to its client's request budget. */
   #requestBytes = 0;
   /** Whether a large request is waiting for its client's request budget. Its window does not grow during that time. */
   #isWaitingForBudget = false;
   #unary: UnaryCall | undefined;
   /** Called when the handler has responded or failed. */
   #onSettled: (() => void) | undefined;
-  /** Reserved for the response until it exists. */
+  /** Memory reserved for the response while the handler is producing it. */
   #reservedBytes = 0;
   #streaming: StreamCall | undefined;
   /** Set if the method has a stream of requests. */
   #requestStream: RequestStream | undefined;
-  /** The first response was dropped because there was no room. The next one is kept. */
+  /** Whether the response has already been postponed for lack of memory. If so, the next attempt is always sent. */
   #isPostponed = false;
   #hasResponded = false;
   #isOver = false;
@@ -97,7 +97,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     return waitingBytes > 0 ? sentBytes : sentBytes + this.#host.acceptedBytes;
   }
 
-  /** The response has been sent, and its handler has finished. */
+  /** Whether the call has ended and released its resources. */
   get isOver(): boolean {
     return this.#isOver;
   }
@@ -145,8 +145,8 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   }
 
   /**
-   * Allows the client to send more of the request. The initial window has room for small requests. A large one must
-   * enter the budget of its client before it gets a larger window.
+   * Allows the client to send more of the request. Small requests fit in the initial window. A large request must be
+   * admitted by its client's request budget before its window grows.
    */
   #grantWindow(bytes: number): void {
     const { connection, requests } = this.#host;
@@ -171,7 +171,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     });
   }
 
-  /** The client cancelled the call or disconnected. */
+  /** Called when the client cancels the call or disconnects. */
   cancel(): void {
     if (this.#isOver) return;
     this.#reader?.release();
@@ -184,7 +184,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     this.#streaming?.cancel();
   }
 
-  /** The deadline has passed: responds to the client and cancels the call (gRPC's guide to deadlines). */
+  /** Sends a deadline error to the client and cancels the call, as gRPC's guide to deadlines specifies. */
   expire(): void {
     if (this.#isOver) return;
     if (!this.#unary) {
@@ -306,7 +306,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     this.#reservedBytes = bytes;
   }
 
-  /** Calls the handler. `settled` is called once: before the response is sent, or if there is none. */
+  /** Runs the handler. `settled` is called once, when the handler responds or fails. */
   #runHandler(settled?: () => void): void {
     this.#onSettled = settled;
     const { responses } = this.#host;
@@ -336,12 +336,12 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     this.#reservedBytes = 0;
   }
 
-  /** Whether the client no longer waits for the response. */
+  /** Whether the client has stopped waiting for the response. */
   get isGone(): boolean {
     return this.#unary?.cancelled ?? true;
   }
 
-  /** There is room for the postponed response: calls the handler again. */
+  /** Runs the handler again, now that there is memory for the postponed response. */
   retry(settled: () => void): void {
     const call = this.#unary!;
     if (call.cancelled) {

@@ -1,8 +1,8 @@
 const blockBytes = 16_384;
 
 /**
- * Received bytes that wait to be processed, in order. They are copied into common blocks: a client may send single
- * bytes, and each would keep a whole socket buffer in memory.
+ * A queue of received bytes that are waiting to be processed. They are copied into fixed-size blocks, because a client
+ * may send one byte at a time, and each byte would otherwise pin a whole socket buffer.
  */
 export class Backlog {
   #blocks: Buffer[] = [];

@@ -1,7 +1,7 @@
 import type { BodyFault } from './message-reader.js';
 import { Status, type StatusError } from './status.js';
 
-// The errors of calls whose request, deadline or handler is at fault.
+// Status errors for calls that fail because of an invalid request, an expired deadline or a handler failure.
 
 /** The deadline passed before the handler was called. */
 export const deadlineBeforeStart: StatusError = {

@@ -16,7 +16,7 @@ export interface StreamOwner {
   drained(): void;
 }
 
-/** The functions of a session that its calls need. */
+/** The session operations that a call needs. */
 export interface CallHost {
   readonly connection: Connection<StreamOwner>;
   /** The address of the client, as `address:port`. */

@@ -10,7 +10,7 @@ const okTrailers: Trailers = { fixed: [okStatus], others: [] };
 /** The prefix of the current message: not compressed, and its length ("Length-Prefixed-Message"). */
 const prefix = new Uint8Array(5);
 
-/** Sends a message, and before the first one the headers. Returns false if the sender should wait. */
+/** Sends a message, preceded by the response headers if `isFirst` is set. Returns false if the sender should wait. */
 export function sendMessage(host: CallHost, stream: Stream<StreamOwner>, message: Buffer, isFirst: boolean): boolean {
   if (isFirst) host.connection.respond(stream, 200, host.sharedHeaders.forGrpc(), [], false);
   const { length } = message;

@@ -5,11 +5,11 @@ import { Status, type StatusError } from './status.js';
 
 /** The transport operations that a call needs. */
 export interface Responder {
-  /** Sends one message. Returns false if it has to wait. */
+  /** Sends one message. Returns false if the caller should wait before sending more. */
   send(message: Buffer): boolean;
   /** Ends the call with an error, or with the status OK if it is undefined. */
   end(error: StatusError | undefined): void;
-  /** Allows the client to send this number of bytes. */
+  /** Grows the flow control window, so that the client can send `bytes` more bytes. */
   consume(bytes: number): void;
   /** Changes whenever the client accepts some of the data. */
   readonly progress: number;
@@ -18,16 +18,16 @@ export interface Responder {
   readonly peer: string;
   /** Identifies the connection. All its calls share this object. */
   readonly connection: object;
-  /** See `UnaryCall`. Undefined if the memory for responses has no limit here. */
+  /** See `UnaryCall.admit`. Omitted if the transport does not limit response memory. */
   admit?(bytes: number): void;
 }
 
-/** The call that a unary handler receives. Has the same API as `ServerUnaryCall` of grpc-js. */
+/** The call that a unary handler receives. It has the same API as `ServerUnaryCall` in grpc-js. */
 export class UnaryCall {
   readonly request: unknown;
   /** Whether the client cancelled the call or disconnected, or the deadline has passed. */
   cancelled = false;
-  /** The deadline of the client, according to `Clock.monotonicMs` of the server. `Infinity` without a deadline. */
+  /** The client's deadline on the server's monotonic clock, or `Infinity` if there is none. */
   readonly deadlineMs: number;
   readonly metadata: CallMetadata;
   readonly #responder: Responder;
@@ -61,7 +61,7 @@ const maxUnreadMessages = 1_024;
  */
 export class StreamCall extends Duplex {
   readonly metadata: CallMetadata;
-  /** The single request, if only the responses are a stream. */
+  /** The request of a server-streaming call. */
   readonly request: unknown;
   cancelled = false;
   /** See `UnaryCall`. */
@@ -115,7 +115,7 @@ export class StreamCall extends Duplex {
     this.#responder.end(error);
   }
 
-  /** Whether the maximum number of messages is unread. */
+  /** Whether the queue of unread messages is full. */
   get isFull(): boolean {
     return this.#unread.length >= maxUnreadMessages;
   }

@@ -2,10 +2,13 @@ import { gunzip, inflate } from 'node:zlib';
 import type { Share } from '@dcache/base';
 import { type Fault, Status, type StatusError } from './status.js';
 
-/** Supported compressions of requests (gRPC over HTTP/2, "Message-Encoding"). Responses are not compressed. */
+/**
+ * The compression algorithms supported for requests (gRPC over HTTP/2, "Message-Encoding"). Responses are not
+ * compressed.
+ */
 export const acceptedEncodings = 'identity,deflate,gzip';
 
-/** The highest ratio of DEFLATE: two bits for a match of 258 bytes (RFC 1951 §3.2.5). */
+/** DEFLATE's maximum compression ratio: a 258-byte match can be encoded in two bits (RFC 1951 §3.2.5). */
 const maxExpansion = 1_032;
 
 /** Returns an upper bound on a message's decompressed size. */

@@ -18,7 +18,7 @@ const maxDelayMs = 2 ** 31 - 1;
 export class Deadlines {
   readonly #clock: Clock;
   readonly #tracked = new Set<HasDeadline>();
-  /** The time of the timer, or Infinity. */
+  /** When the timer will fire, or Infinity if it is not armed. */
   #dueMs = Number.POSITIVE_INFINITY;
   #cancelTimer: () => void = () => {};
   /** The `setTimeout` that armed the timer. If a test has since removed its fake timers, the timer must be rearmed. */
@@ -72,9 +72,9 @@ export class Deadlines {
 }
 
 /**
- * Runs `run` after all timers that are due. After a pause of the process, many timers are due at once, in any order,
- * and the event loop may still use its old time. Only the next timer phase finds them all, and `setImmediate` alone can
- * run before it.
+ * Calls `run` after all timers that are currently due. After a process pause, many timers are due at once, but the
+ * event loop's cached time may be stale. Some then fire only in the next timer phase, so `setImmediate` alone could run
+ * too early.
  */
 export function afterDueTimers(run: () => void): void {
   setTimeout(() => setImmediate(run), 1);

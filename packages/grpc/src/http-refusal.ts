@@ -37,7 +37,7 @@ export function wrongContentType(type: string): HttpResponse {
   };
 }
 
-/** Maximum size of an unused body that is read and dropped before the response. */
+/** How much of the request body is read and discarded before the response is sent anyway. */
 const maxDroppedBytes = 16 * 1_048_576;
 
 /** Rejects a non-gRPC request. Waits for the whole request first, because it may still turn out to be malformed. */

@@ -1,4 +1,7 @@
-/** A message of a body, after its prefix of five bytes (gRPC over HTTP/2, "Length-Prefixed-Message"). */
+/**
+ * A message from a request or response body, without its five-byte prefix (gRPC over HTTP/2,
+ * "Length-Prefixed-Message").
+ */
 export interface Message {
   readonly bytes: Buffer;
   readonly isCompressed: boolean;
@@ -8,7 +11,7 @@ const prefixBytes = 5;
 
 const emptyBuffer: Buffer = Buffer.alloc(0);
 
-/** Why a body is invalid. `no-room`: the client has sent nothing for some time, and others need the memory. */
+/** Why a body cannot be read. `no-room` means that the client stalled while other clients needed the memory. */
 export type BodyFault = 'too-large' | 'no-room' | 'malformed';
 
 /**
@@ -16,7 +19,7 @@ export type BodyFault = 'too-large' | 'no-room' | 'malformed';
  * a buffer that grows with them. A subclass provides this buffer.
  */
 export abstract class MessageReader {
-  /** Begins with the received part of the incomplete message. */
+  /** Holds the part of the incomplete message that has arrived so far. */
   protected buffer: Buffer = emptyBuffer;
   readonly #maxBytes: number;
   #heldBytes = 0;

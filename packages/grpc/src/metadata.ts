@@ -9,7 +9,7 @@ export class CallMetadata {
     this.headers = headers;
   }
 
-  /** All values of a name, in order. Values of a `…-bin` name are decoded to bytes. */
+  /** Returns all values for a header name, in order. Values of `…-bin` headers are decoded to bytes. */
   get(name: string): (string | Buffer)[] {
     const wanted = name.toLowerCase();
     const values: (string | Buffer)[] = [];

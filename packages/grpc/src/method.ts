@@ -1,4 +1,4 @@
-/** A method. Compatible with `MethodDefinition` of grpc-js, which generated services and libraries use. */
+/** A gRPC method. Compatible with `MethodDefinition` in grpc-js, which generated services and libraries use. */
 export interface Method {
   /** `/package.Service/Method`. */
   readonly path: string;

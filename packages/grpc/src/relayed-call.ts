@@ -7,14 +7,14 @@ import { ResponsePostponed, smallBytes } from './response-budget.js';
 import type { Route } from './service.js';
 import { Status, type StatusError } from './status.js';
 
-/** A call whose connection another thread serves. */
+/** The transport side of a call whose connection is handled by another thread. */
 export interface RelayedCallOrigin extends Omit<Responder, 'onAllRead'> {
   readonly headers: HeaderList;
   /** See `UnaryCall`. */
   readonly deadlineMs: number;
 }
 
-/** Calls the handler of a method with messages from another thread. */
+/** Runs a method's handler on messages relayed from another thread. */
 export class RelayedCall {
   readonly #route: Route;
   readonly #origin: RelayedCallOrigin;
@@ -23,7 +23,7 @@ export class RelayedCall {
   readonly #responder: Responder;
   #streaming: StreamCall | undefined;
   #unary: UnaryCall | undefined;
-  /** The single request. */
+  /** The request, unless the method is client-streaming. */
   #request: Buffer | undefined;
   #isOver = false;
   /**

@@ -8,9 +8,9 @@ interface Waiting {
 }
 
 /**
- * Limits the large requests of one client that are received or processed at the same time. Above `maxBytes`, further
- * requests wait in order. Their flow control windows stay small, so the client keeps them, and small requests can
- * overtake them. The window of the connection is never used for this, because all calls need it.
+ * Limits the total size of one client's large requests that are being received or processed. Beyond `maxBytes`, further
+ * requests are queued. Their flow control windows stay small, so their data remains on the client and small requests
+ * can overtake them. The connection window is never restricted, because all calls share it.
  */
 export class RequestBudget {
   readonly #maxBytes: number;

@@ -4,24 +4,26 @@ import { MessageReader } from './message-reader.js';
 /** An incomplete message reserves memory in steps of this size, in bytes. */
 const stepBytes = 65_536;
 
-/** Initial buffer for an incomplete message. It doubles as data arrives, because the stated length can be false. */
+/**
+ * Initial buffer size for an incomplete message. It doubles as data arrives, because the declared length is untrusted.
+ */
 const initialBytes = 4_096;
 
-/** Reads the messages of a request. The buffer of an incomplete one grows in the memory that all clients share. */
+/** Reads request messages. The buffer for an incomplete message is charged to a budget that all clients share. */
 export class RequestReader extends MessageReader {
   readonly #budget: SharedBudget;
   readonly #evict: () => void;
   /** Set while there is an incomplete message. */
   #share: Share | undefined;
 
-  /** `evict` must end the call. It is called if the client sends nothing while others wait for memory. */
+  /** `evict` must end the call. It is called if the client stalls while other clients are waiting for memory. */
   constructor(maxBytes: number, budget: SharedBudget, evict: () => void) {
     super(maxBytes);
     this.#budget = budget;
     this.#evict = evict;
   }
 
-  /** Set while the client cannot send the rest, because other requests are processed first. */
+  /** Set while the client cannot send the rest of the message, because it is queued behind other requests. */
   set isPaused(isPaused: boolean) {
     if (this.#share) this.#share.isPaused = isPaused;
   }

@@ -2,9 +2,9 @@ import type { Share } from '@dcache/base';
 
 /** A call whose response was dropped or not created yet. */
 export interface Postponed {
-  /** Whether the client no longer waits for the response. */
+  /** Whether the client has stopped waiting for the response. */
   readonly isGone: boolean;
-  /** Calls the handler. Calls `settled` when the response exists. */
+  /** Runs the handler, and calls `settled` once it has responded. */
   retry(settled: () => void): void;
 }
 
@@ -22,16 +22,16 @@ export class ResponsePostponed extends Error {
   }
 }
 
-/** Smaller responses are always kept. The limit of calls on a connection bounds their number. */
+/** Responses up to this size are never postponed. The per-connection call limit bounds their number. */
 export const smallBytes = 16_384;
 /** The expected size of the first response. */
 const initialEstimateBytes = 1_048_576;
 
 /**
- * Limits the responses that wait for one client. If there is no room for a large response and the call is repeatable,
- * the response is dropped, and the handler is called again when the client has read enough. While responses are large,
- * only as many handlers run as there is room for. A client that requests more than it reads therefore has to wait, and
- * needs at most `maxBytes`, plus the small responses.
+ * Limits the memory used by responses that one client has not read yet. If a large response does not fit and the call
+ * is repeatable, the response is dropped, and the handler runs again once the client has read enough. While responses
+ * are large, handler concurrency is limited to what fits. A client that requests more than it reads therefore has to
+ * wait, and uses at most `maxBytes` plus its small responses.
  */
 export class ResponseBudget {
   readonly #maxBytes: number;
@@ -48,8 +48,8 @@ export class ResponseBudget {
   #waitsForShare = false;
 
   /**
-   * `waitingBytes` returns the number of bytes that wait for the client. `share` is its part of the memory of all
-   * clients.
+   * `waitingBytes` returns the number of bytes queued for the client. `share` is the client's share of the server-wide
+   * budget.
    */
   constructor(maxBytes: number, waitingBytes: () => number, share: Share) {
     this.#maxBytes = maxBytes;
@@ -92,7 +92,7 @@ export class ResponseBudget {
     else this.#share.give(-bytes);
   }
 
-  /** Releases the reservation when the response exists. */
+  /** Releases a reservation once the response has been created. */
   release(reservedBytes: number): void {
     this.#reserve(-reservedBytes);
   }
@@ -139,7 +139,7 @@ export class ResponseBudget {
     });
   }
 
-  /** The client has disconnected: ends all postponed calls. */
+  /** Ends all postponed calls after the client has disconnected. */
   close(): void {
     for (const { call } of this.#postponed.splice(0)) call.retry(() => {});
   }

@@ -14,7 +14,7 @@ export type Handler =
 export type OtherHandler = (path: string, call: StreamCall) => void;
 
 export type Service = Readonly<Record<string, Method>>;
-/** The handlers. The keys are the names in the service, or the last part of the path. */
+/** A service's handlers, keyed by the method's name in the service definition or by the last segment of its path. */
 export type Implementation = Readonly<Record<string, unknown>>;
 
 export interface Route {

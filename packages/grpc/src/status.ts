@@ -17,7 +17,7 @@ export const Status = {
 } as const;
 
 /**
- * The reason for which the server itself rejects or ends a call. More detailed than the status:
+ * Why the server itself rejects or ends a call. More detailed than the status:
  * - `no-method`: the method does not exist
  * - `bad-request`: the encoding, the `grpc-timeout` or the body is invalid
  * - `too-large`, `metadata-too-large`: a message or the metadata exceeds the limit
@@ -36,7 +36,7 @@ export type Fault =
   | 'no-room'
   | 'handler-failed';
 
-/** An error of a call. Compatible with the errors of grpc-js handlers. */
+/** The error that a call ends with. Compatible with the errors that grpc-js handlers return. */
 export interface StatusError {
   /** The reason, if the server itself ended the call. */
   readonly fault?: Fault;
@@ -53,7 +53,7 @@ const reserved = /^(grpc-(status|message)$|:|content-type$|te$|connection$|trans
 /** A header value must not begin or end with a space (RFC 9113 §8.2.1). */
 const outerSpace = /^ | $/g;
 
-/** The headers of an error: alternating names and values. Values of `…-bin` names are encoded as Base64. */
+/** Encodes an error as alternating header names and values. Binary values are Base64-encoded. */
 export function statusHeaders(error: StatusError): readonly string[] {
   const { code, details, message } = error;
   const headers = ['grpc-status', String(Number.isInteger(code) ? code : Status.unknown)];

@@ -1,4 +1,4 @@
-/** The address of a `lua_State`: the main thread of Lua, or a coroutine. */
+/** The address of a `lua_State`: Lua's main thread or a coroutine. */
 export type State = number;
 /** A `lua_CFunction`. Returns the number of its results. */
 export type LuaFunction = (L: State) => number;

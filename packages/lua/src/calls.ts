@@ -12,7 +12,7 @@ const maxArgumentBytes = hostLimits().request.luaCallBytes;
 /** Fuel per host call. A call can be slow, but checking the clock after every call would slow down short scripts. */
 const callFuel = fullFuel / 4;
 
-/** Passes the calls of a script to the host, and its results to the script. */
+/** Forwards a script's calls to the host, and returns the host's results to the script. */
 export class Calls {
   host: LuaHost | undefined;
   /** True while host code runs, so that its exceptions can be told apart from interpreter failures. */

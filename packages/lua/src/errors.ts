@@ -1,6 +1,6 @@
 /**
- * - `invalid`: the source does not compile, or the code of a library has failed. The message matches Redis's
- * - `memory`: the script needs too much memory or stack, and was ended
+ * - `invalid`: the source does not compile, or a library failed to load. The message matches Redis's.
+ * - `memory`: the script was aborted because it used too much memory or stack.
  */
 export type LuaErrorCode = 'invalid' | 'memory';
 

@@ -8,7 +8,7 @@ const standardLibraries = ['base', 'table', 'string', 'math', 'debug'] as const;
 /** Capacity reserved for a typical script, so that every run does not repeat the same garbage collection or resize. */
 const spare = { bytes: 1_048_576, strings: 128, slots: 128 } as const;
 
-/** Links the module, and creates the state with which all scripts begin. The result of the prelude is on its stack. */
+/** Links the module and creates the initial Lua state for all scripts. Leaves the prelude's result on the stack. */
 export function createState(vm: Vm, compiler: Compiler, libraries: readonly Library[], prelude: string): State {
   const { c } = vm;
   // Call through `vm`, so that the function table does not keep the first instance alive.

@@ -1,28 +1,33 @@
 import type { LuaWriter } from './writer.js';
 
-/** What a script can call. The functions write one value to `result`. They may throw to end the script. */
+/**
+ * The host functions available to a script. `call` and `ask` write one value to `result`, or throw to abort the script.
+ */
 export interface LuaHost {
-  /** Runs a command. Returns whether the result is an error for `redis.call`. */
+  /** Runs a command. Returns whether the result is an error, which `redis.call` then raises. */
   call(args: readonly Uint8Array[], result: LuaWriter): boolean;
   /** Runs a host function other than a command, such as `sha1` or `log`. */
   ask(name: string, args: readonly Uint8Array[], result: LuaWriter): void;
-  /** The size of the stored data that the script has used. It may take this much more memory, if the host has it. */
+  /** Returns how much stored data the script has accessed. Its memory limit grows by this amount, up to a maximum. */
   dataBytes?(): number;
   readonly debugger?: LuaDebugger;
 }
 
 export interface LuaDebugger {
-  /** Lua code that receives `ask` and the table of the libraries, and returns the function that inspects the script. */
+  /**
+   * Lua code that is called with `ask` and the table of loaded libraries, and returns a function that inspects the
+   * script.
+   */
   readonly source: Uint8Array;
   /** The seed of `math.random`. */
   readonly seed: number;
-  /** Returns whether the script is inspected before this line. May throw to end the script. */
+  /** Called before each line. Returns whether to inspect the script there. May throw to abort the script. */
   beginLine(line: number): boolean;
 }
 
 export interface LuaSource {
   readonly source: Uint8Array;
-  /** Whether the source is a library. Then the last argument is the name of the function: see `functionPrelude`. */
+  /** Whether the source is a function library. If so, the last argument names the function. See `functionPrelude`. */
   readonly isLibrary?: boolean;
   /** The digest of the source. */
   readonly sha: string;
@@ -30,13 +35,13 @@ export interface LuaSource {
   readonly name: string;
 }
 
-/** What a script gets as `KEYS` and `ARGV`. */
+/** The values of a script's `KEYS` and `ARGV`. */
 export interface LuaInput {
   readonly keys: readonly Uint8Array[];
   readonly args: readonly Uint8Array[];
 }
 
-/** What a script returns, with the conversions of Redis. Undefined is nil or false. */
+/** A script's return value, converted according to Redis's rules. Both nil and false become undefined. */
 export type LuaResult<Typed> = Uint8Array | number | bigint | undefined | Typed | readonly LuaResult<Typed>[];
 
 /** The fields that mark a returned table as a typed reply, such as `{err = …}`, and their content. */

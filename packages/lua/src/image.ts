@@ -1,14 +1,14 @@
 import { hostLimits } from '@dcache/base';
 
-/** Bytes that are compared and stored together. */
+/** The block size for comparing memory with the base image. */
 const blockBytes = 1_024;
 /** Memory limits for cached script images. Guest scripts have a separate limit (see `LuaOptions.isGuest`). */
 const maxGuestBytes = hostLimits().buffers.luaGuestImageBytes;
 const maxOwnBytes = hostLimits().buffers.luaImageBytes;
-/** Limit for the names of scripts that have run once. */
+/** Maximum number of scripts that are remembered as having run once. */
 const maxSeen = 10_000;
 
-/** The memory after a script was compiled. */
+/** A memory image taken after a script was compiled. */
 interface Compiled {
   /** The whole image. Unchanged parts are views of the base image. */
   readonly parts: readonly { readonly at: number; readonly bytes: Uint8Array }[];
@@ -16,11 +16,14 @@ interface Compiled {
   readonly bytes: number;
 }
 
-/** Compiled scripts up to a limit, above which the oldest are deleted. */
+/** A size-limited cache of compiled scripts that evicts the oldest first. */
 class CompiledCache {
   readonly kept: Map<string, Compiled> = new Map();
   bytes = 0;
-  /** Scripts that have run once. Storing the difference costs more than compiling, so it is done at the second run. */
+  /**
+   * Scripts that have run once. Diffing the memory costs more than compiling, so scripts are cached on their second
+   * run.
+   */
   readonly #seen = new Set<string>();
   readonly #maxBytes: number;
 

@@ -1,5 +1,5 @@
 /*
- * The memory of the module of `wasmoon-lua5.1`. The addresses belong to one file, whose digest `build/patch.ts` checks.
+ * The memory layout of `wasmoon-lua5.1`. The addresses belong to one file, whose digest `build/patch.ts` checks.
  *
  *   0       16     1024        26,096      30,272                                      4,224,576
  *   | unused | ours | constants | variables | stack, growing down | output | names | copy | heap, growing up
@@ -8,7 +8,7 @@
  * everything that a script can change lies in one contiguous address range.
  */
 export const layout = {
-  /** i32: the units of work until the host is called. */
+  /** i32: the units of work remaining before the host is polled. */
   fuel: 16,
   /** i32: the clamped string position for the most recent integer that exceeded 32 bits. */
   position: 20,
@@ -17,7 +17,7 @@ export const layout = {
   /** The text `%.14g`. */
   numberFormat: 3_715,
   variables: 26_096,
-  /** i32: the end of the heap, as `sbrk` keeps it. */
+  /** i32: the end of the heap, maintained by `sbrk`. */
   heapEnd: 26_556,
   variablesEnd: 30_272,
   heap: 4_224_576,

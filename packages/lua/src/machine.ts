@@ -17,7 +17,9 @@ import { Vm } from './vm.js';
 
 export interface LuaOptions<Typed> extends RedisVersion {
   readonly typed: LuaTyped<Typed>;
-  /** Whether the compiled form of a script goes to a second cache, where it evicts no other scripts. Default: never. */
+  /**
+   * Whether to cache a script separately, so that it cannot evict ordinary scripts. By default, no script is a guest.
+   */
   readonly isGuest?: (script: LuaSource) => boolean;
 }
 
@@ -33,8 +35,8 @@ const silentHost: LuaHost = {
 const errorHandlerIndex = 1;
 
 /**
- * Lua 5.1, the version of Redis. Before each script, the memory is restored to the same state. So no script sees data
- * of another one, and an interrupted script leaves nothing behind.
+ * Runs scripts in Lua 5.1, the version that Redis uses. Memory is restored to the same state before each script, so
+ * scripts cannot see each other's data, and an interrupted script leaves nothing behind.
  */
 export class LuaMachine<Typed> {
   readonly #options: LuaOptions<Typed>;
@@ -72,12 +74,12 @@ export class LuaMachine<Typed> {
     this.#image = new LuaImage(vm.bytes, Vm.imageStart, vm.heapEnd);
   }
 
-  /** The memory that is kept between scripts. */
+  /** The size of the memory images retained between scripts. */
   get bytes(): number {
     return this.#image.bytes;
   }
 
-  /** Compiles a script without running it. Throws as `run` does. */
+  /** Compiles a script without running it. Throws the same errors as `run`. */
   check(source: Uint8Array, poll: () => void): void {
     this.#vm.poll = poll;
     try {
@@ -91,8 +93,8 @@ export class LuaMachine<Typed> {
   }
 
   /**
-   * Runs a script. Its errors are returned as the type `err`. `poll` is called regularly, and may throw to end the
-   * script. Throws a `LuaError`, or what `poll` and `host` throw.
+   * Runs a script. Errors raised by the script are returned as an `err` result. `poll` is called periodically, and may
+   * throw to abort the script. Throws a `LuaError`, or any exception from `poll` or `host`.
    */
   run(script: LuaSource, input: LuaInput, host: LuaHost, poll: () => void): LuaResult<Typed> {
     const vm = this.#vm;
@@ -145,7 +147,7 @@ export class LuaMachine<Typed> {
     const { source, sha, isLibrary } = script;
     const vm = this.#vm;
     const L = this.#state;
-    // The same text can be a script and a library.
+    // The same source can be loaded both as a script and as a library.
     const id = isLibrary ? `library ${sha}` : sha;
     if (this.#restore(id)) return;
     if (isLibrary) {

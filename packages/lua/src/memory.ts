@@ -30,7 +30,7 @@ export class Memory {
     return fromLatin1(this.bytes.subarray(from, from + length));
   }
 
-  /** `lua_gettop` */
+  /** Returns the number of values on the stack, like `lua_gettop`. */
   count(L: State): number {
     return (this.word(L + state.top) - this.word(L + state.base)) >> 4;
   }

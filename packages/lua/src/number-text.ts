@@ -9,14 +9,14 @@ import type { Memory } from './memory.js';
 const minus = 0x2d;
 const zero = 0x30;
 const letterL = 0x6c;
-/** Integers with this number of digits are exact. */
+/** A double can exactly represent every integer with up to this many digits. */
 export const maxExactDigits = 15;
 
 export function isDigit(byte: number | undefined): boolean {
   return byte! >= zero && byte! <= zero + 9;
 }
 
-/** `luaO_str2d` for short integers. */
+/** A fast path for `luaO_str2d` that handles short integers. */
 export function parseInteger(memory: Memory, text: number, result: number): number {
   const { bytes } = memory;
   const first = bytes[text] === minus ? text + 1 : text;
@@ -28,7 +28,7 @@ export function parseInteger(memory: Memory, text: number, result: number): numb
   return 1;
 }
 
-/** `sprintf` with `%.14g` for integers. */
+/** A fast path for `sprintf("%.14g")` that handles integers. */
 export function formatNumber(memory: Memory, text: number, format: number, values: number): number {
   const number = memory.numberAt(values);
   if (format !== layout.numberFormat || !isWrittenInFull(number, 14)) return 0;
@@ -53,7 +53,7 @@ export function isWrittenInFull(number: number, digits: number): boolean {
   return Number.isInteger(number) && Math.abs(number) < limit && !Object.is(number, -0);
 }
 
-/** `sprintf` for a conversion of `string.format`, such as `%08lx`, whose argument does not fit into 31 bits. */
+/** Replaces `sprintf` for a `string.format` conversion, such as `%08lx`, whose argument does not fit in 31 bits. */
 export function formatInteger(memory: Memory, text: number, format: number): number {
   const number = memory.numberAt(layout.wideNumber);
   if (number >= 0 && number < 2 ** 31) return 0;

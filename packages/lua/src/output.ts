@@ -40,7 +40,7 @@ export class Output {
     this.length = 0;
   }
 
-  /** Frees the memory in the heap, if there is any. */
+  /** Frees any heap allocation and returns to the fixed area. */
   release(): void {
     if (this.start !== this.#fixedStart) this.#vm.c.free(this.start);
     this.reset();
@@ -51,7 +51,7 @@ export class Output {
     return this;
   }
 
-  /** Makes room for more bytes. Throws a `LuaError`. */
+  /** Makes room for `count` more bytes. Throws a `LuaError` if there is not enough memory. */
   ensure(count: number): void {
     const { length } = this;
     if (length + count <= this.#capacity) return;
@@ -65,7 +65,7 @@ export class Output {
     this.#capacity = capacity;
   }
 
-  /** Adds bytes that the caller fills, and returns their address. */
+  /** Appends `count` bytes for the caller to fill in, and returns their address. */
   reserve(count: number): number {
     this.ensure(count);
     this.length += count;
@@ -85,7 +85,7 @@ export class Output {
     return this;
   }
 
-  /** Adds bytes from the memory of the module. */
+  /** Appends bytes from the module's memory. */
   addRange(from: number, count: number): void {
     const at = this.reserve(count);
     const { bytes } = this.#vm;

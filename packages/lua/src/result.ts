@@ -21,7 +21,7 @@ const maxDepth = 1_000;
 /** Maximum result size. A few tables that refer to each other could otherwise expand without bound. */
 const maxBytes = 33_554_432;
 const valueBytes = 9;
-/** The approximate memory of a value in the reply, for the meter of the request. */
+/** The approximate memory used by each value in the reply, which is charged to the current request. */
 const replyBytes = 64;
 
 /** Converts the result of a script. It ignores metatables, as Redis does. */

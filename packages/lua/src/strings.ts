@@ -16,12 +16,12 @@ export function asciiBytes(text: string): Uint8Array {
   return bytes;
 }
 
-/** Decodes UTF-8, with replacements for invalid bytes. */
+/** Decodes UTF-8, replacing invalid bytes with U+FFFD. */
 export function textOf(bytes: Uint8Array): string {
   return fromShortAscii(bytes) ?? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
 }
 
-/** Replaces the stack by `{ err = text }`. */
+/** Replaces the contents of the stack with `{ err = text }`. */
 export function setError(vm: Vm, L: State, text: string): void {
   vm.c.lua_settop(L, 0);
   vm.c.lua_createtable(L, 0, 1);

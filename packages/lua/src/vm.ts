@@ -7,17 +7,15 @@ import { Memory } from './memory.js';
 import { formatInteger, formatNumber, isWrittenInFull, parseInteger } from './number-text.js';
 import { Output } from './output.js';
 
-/**
- * Limit for the memory of a script, in bytes. The stack of the module takes 4 MiB more, of which scripts touch little.
- */
+/** A script's heap limit, in bytes. The module's stack occupies another 4 MiB, most of which is never touched. */
 const maxHeapBytes = 63 * 1_048_576;
-/** Limit for the additional memory of a script that works on much stored data. */
+/** The maximum extra memory for a script that accesses a large amount of stored data. */
 const maxAddedBytes = Math.max(0, hostLimits().request.luaBytes - maxHeapBytes);
 const growthBytes = 4_194_304;
 const pageBytes = 65_536;
-/** Units of work between calls to `poll`. This lasts for tens of microseconds. */
+/** The units of work ("fuel") allowed between calls to `poll`. They last for tens of microseconds. */
 export const fullFuel = 2_000;
-/** A copy of 2^8 bytes takes one unit of fuel. */
+/** Copying 2^8 bytes costs one unit of fuel. */
 const copyShift = 8;
 
 /** The regions reserved at the top of the stack (see `layout.ts`). */
@@ -43,7 +41,7 @@ export class Vm extends Memory {
   dataBytes: () => number = () => 0;
   /** Whether the memory has grown. WebAssembly memory cannot shrink, so only `renew` frees it. */
   hasGrown = false;
-  /** The size of the memory of a new instance. */
+  /** The memory size of a new instance. */
   readonly initialBytes: number;
   /** The address of `string.format`. */
   format = 0;
@@ -61,7 +59,7 @@ export class Vm extends Memory {
     this.begin();
   }
 
-  /** By how much the running script may exceed the usual limits for its memory and its result. */
+  /** How far the running script may exceed the usual limits on its memory and result size. */
   get addedBytes(): number {
     return Math.min(maxAddedBytes, this.dataBytes());
   }
@@ -70,7 +68,7 @@ export class Vm extends Memory {
     return this.word(layout.heapEnd);
   }
 
-  /** Replaces the instance by one with little memory. Functions and names keep their addresses. */
+  /** Creates a new instance to release grown memory. Callbacks and interned strings keep their addresses. */
   renew(): void {
     // A new instance has no fuel, so disable polling to keep its startup from being interrupted.
     this.poll = () => {};
@@ -138,7 +136,7 @@ export class Vm extends Memory {
     return address;
   }
 
-  /** `lua_rawgeti` for a position from 1 on. */
+  /** A faster `lua_rawgeti`. `position` must be at least 1. */
   getItem(L: State, index: number, position: number): void {
     if (!this.pushItem(L, index, position)) this.c.lua_rawgeti(L, index, position);
   }
@@ -148,7 +146,7 @@ export class Vm extends Memory {
     return this.output.clear().addText(text).push(L);
   }
 
-  /** `luaL_error` */
+  /** Raises a Lua error that includes the source location, like `luaL_error`. */
   fail(L: State, text: string): never {
     this.c.luaL_where(L, 1);
     this.pushText(L, text);
@@ -161,7 +159,7 @@ export class Vm extends Memory {
     return this.c.luaL_argerror(L, index, this.textAt(this.slot(L, -1)));
   }
 
-  /** `%.*g`. Fractions are left to C, because `toPrecision` rounds ties differently. */
+  /** Formats a number like `%.*g`. Fractions are left to C, because `toPrecision` rounds ties differently. */
   numberText(L: State, number: number, digits: number): string {
     if (isWrittenInFull(number, digits)) return String(number);
     const { c } = this;
@@ -223,7 +221,7 @@ export class Vm extends Memory {
       provided[name] ?? unsupportedImport(name),
     ]);
     const { exports } = createInstance(compiled, { host: Object.fromEntries(imports) });
-    // The copy has faster properties.
+    // Copy the exports, because property access is faster on a plain object.
     const c = { ...exports } as unknown as CApi;
     this.setViews(c.memory.buffer);
     c.__wasm_call_ctors();

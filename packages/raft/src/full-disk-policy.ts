@@ -32,8 +32,10 @@ const maxPauseTimeouts = 8;
 const witnessWaitTimeouts = 8;
 
 /**
- * How suitable a voter is as the next leader. `none`: its disk is full or unknown, or it was silent for an election
- * timeout. `lagging`: it has free space, but is missing entries. `upToDate`: it has free space and the complete log.
+ * How suitable a voter is as the next leader.
+ * - `none`: it is not known to have free disk space, or it has not responded for an election timeout.
+ * - `lagging`: it has free space, but is missing entries.
+ * - `upToDate`: it has free space and the complete log.
  */
 const Suitability = { none: 0, lagging: 1, upToDate: 2 } as const;
 type Suitability = (typeof Suitability)[keyof typeof Suitability];
@@ -90,14 +92,14 @@ export class FullDiskPolicy {
     return this.#writeState === 'transferring' ? handingOverError() : diskFullError(this.#options.core().status());
   }
 
-  /** Calls `poll` if the state of the disk has changed. Call it in each turn. */
+  /** Calls `poll` if the disk has filled up or regained space. Call it in every iteration of the core loop. */
   pollIfChanged(): void {
     if (this.#isFull !== this.#options.storage.isFull) this.poll();
   }
 
   /**
-   * Reports the state of the disk to the core. On the leader, also decides about writes and transfers. Call it at each
-   * tick.
+   * Tells the core whether the disk is full. On the leader, also decides whether to accept writes or transfer
+   * leadership. Call it on every tick.
    */
   poll(): void {
     const core = this.#options.core();
@@ -115,6 +117,7 @@ export class FullDiskPolicy {
     this.#logTransition(core);
   }
 
+  /** Computes the leader's `#writeState` from the rules in the class comment. May start a leadership transfer. */
   #evaluate(core: RawNode): 'open' | 'transferring' | 'closed' {
     const { room: spaceQuorum } = core;
     const { hasWitness, clock, electionTimeoutMs } = this.#options;

@@ -3,7 +3,7 @@ const latencyBoundsSeconds: readonly number[] = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10,
 ];
 
-/** The current counts of a `Histogram`, in the format of Prometheus. */
+/** The current counts of a `Histogram`, in Prometheus format. */
 export interface HistogramSnapshot {
   readonly boundsSeconds: readonly number[];
   /** Cumulative: the number of values that are at most `boundsSeconds[i]`. */

@@ -19,7 +19,7 @@
  * });
  * ```
  *
- * Reading order: `core/message.ts`, `core/raw-node.ts`, `storage.ts`, `transport.ts`, `node.ts`.
+ * Reading order: `core/message.ts`, `core/raw-node.ts`, `log/storage.ts`, `wire/transport.ts`, `node.ts`.
  */
 
 export {

@@ -11,7 +11,7 @@ export type RaftRole = 'follower' | 'candidate' | 'leader' | 'pre-candidate';
 
 const noVoters: ReadonlySet<NodeId> = new Set();
 
-/** The names of the `Role` numbers of the core, in order. */
+/** Role names, indexed by the core's numeric `Role`. */
 const roleNames: readonly RaftRole[] = ['follower', 'candidate', 'leader', 'pre-candidate'];
 
 /** The replication progress of a member, as known to the leader. */
@@ -21,12 +21,13 @@ export interface MemberProgress {
   /** The highest index that is known to be in its log. */
   readonly matchIndex: number;
   /**
-   * `probe`: the leader searches the last common entry. `replicate`: it sends entries. `snapshot`: it sends a snapshot.
+   * Whether the leader is searching for the last matching entry (`probe`), sending entries (`replicate`) or sending a
+   * snapshot (`snapshot`).
    */
   readonly state: 'probe' | 'replicate' | 'snapshot';
   /** Whether it has responded since the last quorum check, which was at most one election timeout ago. */
   readonly isActive: boolean;
-  /** Whether its disk has space for more log. Undefined until it has reported this to the leader. */
+  /** Whether the member has free disk space. Undefined until it has reported this to the leader. */
   readonly hasRoom: boolean | undefined;
 }
 
@@ -46,19 +47,19 @@ export interface RaftStatus {
   readonly lastIndex: number;
   /** The term of the entry at `lastIndex`. 0 if there is none. */
   readonly lastTerm: number;
-  /** As of `appliedIndex`. */
+  /** The membership as of `appliedIndex`. */
   readonly confState: ConfState;
   /** The voters that `forsakeVoters` excluded, until they are removed. */
   readonly forsaken: ReadonlySet<NodeId>;
   /** The progress of all members, including this node. Empty unless this node is the leader. */
   readonly progress: readonly MemberProgress[];
-  /** False while the state machine is being restored. It must not be read then, not even for stale reads. */
+  /** False while the state machine is being restored. Even stale reads are not allowed during a restore. */
   readonly isReadable: boolean;
-  /** Whether the disk of this node is full. */
+  /** Whether this node's disk is full. */
   readonly isDiskFull: boolean;
 }
 
-/** Counters since the start, and current gauges. Durations are in seconds, sizes in bytes. */
+/** Counters since startup, and current gauges. Durations are in seconds, sizes in bytes. */
 export interface RaftStats {
   readonly proposals: number;
   readonly proposalsRefused: number;
@@ -76,8 +77,8 @@ export interface RaftStats {
   readonly messagesSent: number;
   readonly messagesReceived: number;
   /**
-   * Number of refused messages: those with a wrong sender or receiver, vote requests while this node withholds its
-   * vote, and entries while too many wait to be applied.
+   * Number of rejected messages: misaddressed messages, vote requests received while this node is withholding its vote,
+   * and appends received while too many entries are waiting to be applied.
    */
   readonly messagesRefused: number;
   readonly snapshotsSent: number;
@@ -87,9 +88,9 @@ export interface RaftStats {
   readonly isDiskFull: boolean;
   /** The longest delay of a tick, which shows how long the event loop was blocked. */
   readonly maxTickDelaySeconds: number;
-  /** Time from a proposal until it was applied on this node. */
+  /** Time from proposing an entry to applying it on this node. */
   readonly commitLatency: HistogramSnapshot;
-  /** Time from a write to the log until it was durable. */
+  /** Time taken for a log write to become durable. */
   readonly appendLatency: HistogramSnapshot;
 }
 
@@ -124,11 +125,11 @@ export interface RaftEvents {
   /** A snapshot from another node has replaced the state. */
   'snapshot-installed': [SnapshotInstalled];
   'snapshot-sent': [SnapshotSent];
-  /** The node has stopped after an error. End the process. Without a listener the error is thrown. */
+  /** The node has stopped after an error, and the process should exit. The error is thrown if there is no listener. */
   fatal: [RaftError];
 }
 
-/** Combines the status of a node. `core` is undefined before the core exists. */
+/** Builds a node's status. `core` is undefined until the node has started. */
 export function describeStatus(
   id: NodeId,
   core: Status | undefined,

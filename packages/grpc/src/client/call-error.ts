@@ -8,7 +8,7 @@ export interface HttpResponseHead {
   readonly contentType: string | undefined;
 }
 
-/** Why a call of a client has failed. */
+/** Describes why a client call failed. */
 export interface CallFailure {
   /** The gRPC status. */
   readonly code: number;
@@ -55,7 +55,7 @@ export function headerValue(headers: HeaderList, name: string): string | undefin
   return undefined;
 }
 
-/** The error of trailers whose `grpc-status` is `status`. */
+/** Creates the error for trailers with a non-OK `grpc-status`. */
 export function statusError(status: string, trailers: HeaderList): CallError {
   const code = /^([1-9]|1[0-6])$/.test(status) ? Number(status) : Status.unknown;
   return new CallError(code, percentDecode(headerValue(trailers, 'grpc-message') ?? ''), { trailers });
@@ -73,7 +73,7 @@ const httpStatuses: Readonly<Record<number, number>> = {
   504: Status.unavailable,
 };
 
-/** The error of a response without `grpc-status`. */
+/** Creates the error for a response that has no `grpc-status`. */
 export function httpError(http: HttpResponseHead): CallError {
   const details = `the response has the HTTP status ${http.status} and no gRPC status`;
   return new CallError(httpStatuses[http.status] ?? Status.unknown, details, { http });

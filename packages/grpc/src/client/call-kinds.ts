@@ -6,7 +6,7 @@ import type { RequestHeaders } from './request-headers.js';
 
 // The four kinds of calls. Each fails with a `CallError`.
 
-/** How a client encodes and decodes the messages of a method. Compatible with `MethodDefinition` of grpc-js. */
+/** How a client encodes and decodes a method's messages. Compatible with `MethodDefinition` in grpc-js. */
 export interface ClientMethod<Request, Response> {
   readonly requestSerialize: (message: Request) => Uint8Array;
   readonly responseDeserialize: (bytes: Buffer) => Response;
@@ -56,7 +56,7 @@ export async function* serverStreamCall<Request, Response>(
       const responses = unread;
       unread = [];
       for (const response of responses) {
-        // A caller that has cancelled does not want the rest.
+        // Discard the remaining messages if the caller has cancelled.
         if (setup.signal?.aborted || (result as { error?: CallError } | undefined)?.error?.code === Status.cancelled)
           throw new CallError(Status.cancelled, 'the call was cancelled');
         yield response;
@@ -68,7 +68,10 @@ export async function* serverStreamCall<Request, Response>(
   }
 }
 
-/** Sends `requests` as fast as the server reads them. If they throw, cancels the call and rejects with that error. */
+/**
+ * Sends `requests` as fast as the server reads them. If the iterator throws, cancels the call and rejects with that
+ * error.
+ */
 export async function clientStreamCall<Request, Response>(
   setup: CallSetup<Request, Response>,
   requests: AsyncIterable<Request>,
@@ -105,8 +108,8 @@ export async function clientStreamCall<Request, Response>(
 }
 
 /**
- * Opens a stream in both directions and waits for its end. `begin` receives a function to send messages, and returns
- * one that receives them.
+ * Opens a bidirectional stream and waits for it to end. `begin` is given a function for sending requests, and must
+ * return a callback for responses.
  */
 export function duplexCall<Request, Response>(
   setup: CallSetup<Request, Response>,

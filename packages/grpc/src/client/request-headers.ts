@@ -1,6 +1,9 @@
 import type { FixedHeader } from '../core/header-encoder.js';
 
-/** The headers of all calls of one method to one server. Create them once, so that each takes only one byte to send. */
+/**
+ * The headers shared by all calls to one method on one server. Create them once and reuse them, so that HPACK can
+ * encode each header in a single byte.
+ */
 export type RequestHeaders = readonly FixedHeader[];
 
 const post = { name: ':method', value: 'POST' };

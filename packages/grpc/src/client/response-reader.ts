@@ -4,7 +4,7 @@ import { MessageReader } from '../message-reader.js';
 const growthFactor = 16;
 const minBytes = 65_536;
 
-/** Reads the messages of a response. Their buffers are never lent or used again, because the application keeps them. */
+/** Reads response messages. Their buffers are never pooled or reused, because the application may retain them. */
 export class ResponseReader extends MessageReader {
   /** Grows through fractions of the final size, so that the last resize copies only a sixteenth of the message. */
   protected ensureCapacity(length: number, needed: number): void {

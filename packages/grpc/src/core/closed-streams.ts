@@ -15,8 +15,8 @@ export type ClosedBy =
   | 'end';
 
 /**
- * Maximum number of remembered streams. When an older one is removed, thousands of newer ones have been opened, so late
- * frames are very unlikely.
+ * Maximum number of closed streams to remember. By the time a stream is forgotten, thousands of newer streams have
+ * closed, so a late frame is very unlikely.
  */
 const maxRemembered = 4_096;
 
@@ -29,7 +29,7 @@ const maxGaps = 64;
  */
 export class ClosedStreams {
   readonly #closed = new QueueMap<number, ClosedBy>();
-  /** Ranges of skipped streams. Each has the opened streams on both sides of the gap. */
+  /** Ranges of skipped stream IDs. Both bounds are exclusive. */
   readonly #gaps: (readonly [below: number, above: number])[] = [];
 
   /** Records a newly opened stream. `last` is the previous highest stream ID. */

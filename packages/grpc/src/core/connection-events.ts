@@ -21,9 +21,9 @@ export const defaultConnectionLimits: ConnectionLimits = {
   connectionWindow: 4_194_304,
 };
 
-/** Callbacks of both sides of a connection. The passed bytes are views of the input, or copies. */
+/** Callbacks shared by clients and servers. The bytes passed to them may be views of the input. */
 export interface StreamEvents<Owner> {
-  /** A part of the body: `bytes` from `start` to `end`. */
+  /** Called with part of the body: `bytes` from `start` to `end`. */
   data(stream: Stream<Owner>, bytes: Uint8Array, start: number, end: number, isEnd: boolean): void;
   /** Called when a stream is reset. `fault` describes the peer's protocol violation, if that was the cause. */
   reset(stream: Stream<Owner>, code: number, fault?: string): void;
@@ -35,13 +35,13 @@ export interface StreamEvents<Owner> {
   malformed?(fault: string): void;
 }
 
-/** Callbacks of the server side. */
+/** Server-side callbacks. */
 export interface ConnectionEvents<Owner> extends StreamEvents<Owner> {
   /** Called when a request starts. `isEnd` is true if it has no body. An oversized header list is `tooLong`. */
   headers(stream: Stream<Owner>, headers: HeaderList, isEnd: boolean): void;
 }
 
-/** Callbacks of the client side. A stream that a GOAWAY excludes is reported as reset with REFUSED_STREAM. */
+/** Client-side callbacks. A stream that a GOAWAY excludes is reported as reset with REFUSED_STREAM. */
 export interface ClientEvents<Owner> extends StreamEvents<Owner> {
   /** Called when the final response starts. `isEnd` is true if it has no body. */
   response(stream: Stream<Owner>, status: number, headers: HeaderList, isEnd: boolean): void;

@@ -14,7 +14,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
   readonly #events: ConnectionEvents<Owner>;
   readonly #closed = new ClosedStreams();
   readonly #shutdown: GracefulShutdown;
-  /** The last header list that opened a stream, and its evaluation. The next list is usually the same. */
+  /** Caches the most recent request headers and their parsed form, because the next request usually repeats them. */
   #lastList: HeaderList | undefined;
   #lastHead: MessageHead = {};
 
@@ -56,7 +56,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
     this.noteOutput();
   }
 
-  /** The client has confirmed the shutdown, and new streams are refused. */
+  /** Whether the client has confirmed the shutdown, after which new streams are refused. */
   get hasLeft(): boolean {
     return this.#shutdown.isOver;
   }
@@ -99,11 +99,11 @@ export class Connection<Owner> extends Endpoint<Owner> {
     if (!stream.isRemoteEnded) this.#closed.remember(stream.id, 'server');
   }
 
-  /** DATA or HEADERS on a stream that is closed (RFC 9113 §5.1, §5.1.1). */
+  /** Handles DATA or HEADERS on a closed stream (RFC 9113 §5.1, §5.1.1). */
   protected onLateFrame(id: number, isEnd: boolean): void {
     switch (this.#closed.reasonOf(id)) {
       case 'server':
-        // The client sent this before it received the reset of the stream: ignore it.
+        // Ignore the frame, because the client sent it before it saw our reset.
         if (isEnd) this.#closed.onClientEnded(id);
         return;
       case 'client':

@@ -5,9 +5,9 @@ import type { Stream } from './stream.js';
 
 /** Handles the frames that concern the whole connection: SETTINGS, PING and GOAWAY (RFC 9113 §6.5, §6.7, §6.8). */
 export class ControlFrames<Owner> {
-  /** Whether the first SETTINGS of the peer have arrived. */
+  /** Whether the peer's first SETTINGS frame has arrived. */
   hasSettings = false;
-  /** The peer's limit for the streams that this side opens. */
+  /** The maximum number of concurrent streams that the peer allows this side to open. */
   maxStreams: number = Number.POSITIVE_INFINITY;
   /** Number of SETTINGS and PING frames that were acknowledged. */
   acknowledgements = 0;
@@ -27,7 +27,7 @@ export class ControlFrames<Owner> {
     const length = end - start;
     if ((flags & Flag.ack) !== 0) {
       if (length !== 0) throw wrongSize('SETTINGS with ACK', length);
-      // A client must know the limits of the server before its first stream.
+      // A client must know the server's limits before it opens a stream.
       if (this.#isClient && !this.hasSettings) throw protocolError('the first SETTINGS frame is an acknowledgement');
       this.hasSettings = true;
       return;

@@ -11,13 +11,12 @@ import { noTrailers, type Stream, type Trailers } from './stream.js';
 import { StreamTable } from './stream-table.js';
 
 /**
- * What both sides of an HTTP/2 connection do (RFC 9113): frames, header tables and flow control. `Connection` adds the
- * server role, and `ClientConnection` adds the client role. It is pure: it consumes and produces bytes, and uses
- * neither sockets nor time. Server push and priorities are not supported. Padding is accepted, but never sent.
+ * The HTTP/2 logic shared by clients and servers (RFC 9113): framing, header tables and flow control. `Connection` adds
+ * the server role, and `ClientConnection` adds the client role. This class only consumes and produces bytes, and uses
+ * no sockets or timers. Server push and priorities are not supported. Padding is accepted, but never sent.
  *
- * Memory is bounded for every input: there are limits for streams, header blocks and header lists, and flow control for
- * bodies. Each control frame produces a response. The user must therefore limit the input while the output is not
- * consumed.
+ * Streams, header blocks and header lists are limited, and flow control bounds the bodies. Control frames produce
+ * responses, however, so to keep memory bounded, the caller must limit input while the output is not being consumed.
  */
 export abstract class Endpoint<Owner> {
   protected readonly limits: ConnectionLimits;
@@ -85,12 +84,12 @@ export abstract class Endpoint<Owner> {
     return this.#error;
   }
 
-  /** The connection reads no more input. The remaining output tells the peer the reason. */
+  /** Whether the connection has stopped processing input. Any remaining output tells the peer why. */
   get isClosed(): boolean {
     return this.#isClosed;
   }
 
-  /** Bytes of bodies that wait for flow control. */
+  /** Number of body bytes that are queued because of flow control. */
   get waitingBytes(): number {
     return this.sender.waitingBytes;
   }
@@ -124,8 +123,7 @@ export abstract class Endpoint<Owner> {
   }
 
   /**
-   * Sends part of the body. The caller must not modify the bytes afterwards. Returns false if some wait for flow
-   * control.
+   * Sends part of the body, which the caller must not modify afterwards. Returns false if any data had to be queued.
    */
   send(stream: Stream<Owner>, bytes: Uint8Array): boolean {
     if (!this.isOpen(stream)) return true;
@@ -143,7 +141,7 @@ export abstract class Endpoint<Owner> {
     return stream.waitingBytes === 0;
   }
 
-  /** Ends the message after the waiting data, with a second header block if there are trailers. */
+  /** Ends the message once its queued data has been sent. Any trailers are sent as a second header block. */
   end(stream: Stream<Owner>, trailers: Trailers = noTrailers): void {
     if (!this.isOpen(stream)) return;
     stream.isLocalEnded = true;
@@ -248,6 +246,7 @@ export abstract class Endpoint<Owner> {
     }
   }
 
+  /** Checks a DATA frame against the stream's state, window and content-length, then delivers it without padding. */
   #onData(flags: number, id: number, bytes: Uint8Array, start: number, end: number): void {
     const stream = this.streams.get(id);
     if (!stream && this.isIdle(id)) throw protocolError(`DATA on stream ${id}, which was never opened`);
@@ -289,7 +288,7 @@ export abstract class Endpoint<Owner> {
     return false;
   }
 
-  /** Ends the peer's message with a second header block. Returns false if that is invalid; then the stream is reset. */
+  /** Ends the peer's message with trailers. If they are invalid, resets the stream and returns false. */
   protected endWithTrailers(stream: Stream<Owner>, headers: HeaderList, isEnd: boolean): boolean {
     if (stream.isRemoteEnded) {
       this.#failStream(stream, ErrorCode.streamClosed, 'HEADERS after the end of the stream');

@@ -2,9 +2,9 @@ import { clientPreface, defaultFrameBytes, frameHeaderBytes } from './frame.js';
 import { ErrorCode, Http2Error, protocolError } from './http2-error.js';
 
 /**
- * Receives a complete frame. Its header of nine bytes starts at `at`, and its payload is from `start` to `end`. Returns
- * false to stop reading. The bytes may be part of the chunk given to `read`, which a client overwrites with its next
- * read: copy what you keep.
+ * Called with a complete frame. Its nine-byte header starts at `at`, and its payload runs from `start` to `end`. Return
+ * false to stop reading. Copy any bytes that you keep, because they may belong to the chunk passed to `read`, which a
+ * client reuses for its next read.
  */
 export type OnFrame = (bytes: Uint8Array, at: number, start: number, end: number) => boolean;
 
@@ -47,8 +47,8 @@ export class Http2FrameReader {
   }
 
   /**
-   * Adds bytes to the incomplete frame. Passes the frame on when it is complete. Returns undefined if the callback
-   * stopped reading.
+   * Adds bytes to the incomplete frame, and delivers it once it is complete. Returns the number of bytes consumed, or
+   * undefined if the callback asked to stop.
    */
   #gather(part: { bytes: Uint8Array; length: number }, bytes: Uint8Array, from: number): number | undefined {
     const length = Math.min(part.bytes.length - part.length, bytes.length - from);

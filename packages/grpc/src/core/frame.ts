@@ -1,4 +1,4 @@
-/** Frame types of RFC 9113 §6. */
+/** Frame types (RFC 9113 §6). */
 export const FrameType = {
   data: 0,
   headers: 1,
@@ -15,7 +15,7 @@ export const FrameType = {
 /** Some flags have the same value but belong to different frame types. */
 export const Flag = { endStream: 1, ack: 1, endHeaders: 4, padded: 8, priority: 32 } as const;
 
-/** Settings of RFC 9113 §6.5.2. */
+/** Setting identifiers (RFC 9113 §6.5.2). */
 export const Setting = {
   headerTableSize: 1,
   enablePush: 2,
@@ -40,7 +40,7 @@ export function u32(bytes: Uint8Array, at: number): number {
   return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
 }
 
-/** The first bytes of a client (RFC 9113 §3.4). */
+/** The bytes that a client must send first (RFC 9113 §3.4). */
 export const clientPreface: Uint8Array = Uint8Array.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', (char) =>
   char.charCodeAt(0),
 );

@@ -19,7 +19,7 @@ export class GracefulShutdown {
     this.#sender = sender;
   }
 
-  /** The client has confirmed the shutdown, and new streams are refused. */
+  /** Whether the client has confirmed the shutdown, after which new streams are refused. */
   get isOver(): boolean {
     return this.#isOver;
   }

@@ -4,11 +4,11 @@ import { ErrorCode, Http2Error, protocolError } from './http2-error.js';
 /** Maximum number of frames in a block. Empty frames do not count towards its size, but cost time. */
 const maxFrames = 64;
 
-/** The other fields of the HEADERS frame that starts a block. */
+/** The fields of a HEADERS frame, other than the header block itself. */
 export interface BlockHead {
   readonly stream: number;
   readonly isEnd: boolean;
-  /** The stream on which the priority of this one depends, or 0. */
+  /** The stream dependency from the frame's priority fields, or 0. */
   readonly dependsOn: number;
 }
 

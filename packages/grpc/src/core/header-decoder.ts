@@ -8,7 +8,9 @@ import { staticTable } from './static-table.js';
  */
 export type HeaderList = readonly string[];
 
-/** The result for a header list above the limit. The block is still decoded, because it can change the table. */
+/**
+ * The sentinel for a header list that exceeds the limit. The block is still decoded, because it can change the table.
+ */
 export const tooLong: HeaderList = [];
 
 /** Overhead of a table entry besides its name and value (RFC 7541 §4.1). */
@@ -17,7 +19,7 @@ const entryOverhead = 32;
 /** Blocks up to this size are cached, because the next one on a connection is usually the same. */
 const maxCachedBytes = 64;
 
-/** A short block and its list. The length is 0 if there is none, or if the table has changed since. */
+/** A short header block and its decoded list. `length` is 0 if the entry is unused or a table change invalidated it. */
 class CachedBlock {
   readonly bytes = new Uint8Array(maxCachedBytes);
   length = 0;
@@ -32,8 +34,8 @@ class CachedBlock {
 }
 
 /**
- * Decodes header blocks to header lists (RFC 7541). The dynamic table limits the memory of the decoder, and
- * `maxListBytes` the size of a list, even if its block is very small.
+ * Decodes HPACK header blocks (RFC 7541). `maxTableBytes` bounds the decoder's memory. `maxListBytes` bounds the
+ * decoded list, which can be far larger than its block.
  */
 export class HeaderDecoder {
   readonly #maxTableBytes: number;
@@ -82,6 +84,10 @@ export class HeaderDecoder {
     return list;
   }
 
+  /**
+   * Decodes the current block. Each field's first byte selects its representation (RFC 7541 §6): 0x80 for an index,
+   * 0x40 for a literal that is added to the table, 0x20 for a table size update, and otherwise an unindexed literal.
+   */
   #readList(): HeaderList {
     let list: string[] | undefined = [];
     let listBytes = 0;

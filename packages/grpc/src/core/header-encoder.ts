@@ -15,7 +15,7 @@ const entryOverhead = 32;
 /** The first index of the dynamic table (RFC 7541 §2.3.3). */
 const firstIndex = 62;
 
-/** If the table is smaller, it is not used, because the fixed headers would evict each other. */
+/** The dynamic table is not used if it is smaller than this, because the fixed headers would evict each other. */
 const minTableBytes = 1_024;
 
 /** A cached block. Valid until the table changes. */
@@ -28,11 +28,11 @@ interface CachedBlock {
 }
 
 /**
- * Encodes header lists to header blocks (RFC 7541), without Huffman code. Fixed headers are added to the peer's table,
- * if that is large enough. All others are literals without indexing.
+ * Encodes HPACK header blocks (RFC 7541), without Huffman coding. Fixed headers are added to the peer's dynamic table
+ * if it is large enough. All other headers are sent as literals without indexing.
  */
 export class HeaderEncoder {
-  /** The number of each entry in the peer's table, in the order of insertion. */
+  /** The insertion sequence number of each entry in the peer's table. */
   readonly #positions = new Map<FixedHeader, number>();
   /** The same entries in order, oldest first. */
   readonly #entries: FixedHeader[] = [];
@@ -40,11 +40,11 @@ export class HeaderEncoder {
   #usedBytes = 0;
   /** The size of the peer's table that this encoder uses. At most the default. */
   #tableBytes = defaultTableBytes;
-  /** The limit of the peer: its SETTINGS_HEADER_TABLE_SIZE. */
+  /** The peer's SETTINGS_HEADER_TABLE_SIZE. */
   #limit = defaultTableBytes;
   /** The smallest limit since the last block, if the next block must contain it. */
   #smallestLimit: number | undefined;
-  /** The last blocks of response headers and of requests or trailers. The next ones are usually the same. */
+  /** The most recent response block, and the most recent request or trailer block. They usually repeat. */
   #lastResponse: CachedBlock | undefined;
   #lastTrailers: CachedBlock | undefined;
 

@@ -1,4 +1,4 @@
-/** Error codes of RFC 9113 §7. */
+/** Error codes (RFC 9113 §7). */
 export const ErrorCode = {
   noError: 0,
   protocolError: 1,
@@ -28,12 +28,12 @@ export class Http2Error extends Error {
   }
 }
 
-/** A protocol violation without an error code of its own. */
+/** Creates the error for a protocol violation that has no more specific code. */
 export function protocolError(what: string): Http2Error {
   return new Http2Error(ErrorCode.protocolError, what);
 }
 
-/** A frame whose length is invalid for its type. */
+/** Creates the error for a frame whose length is invalid for its type. */
 export function wrongSize(what: string, length: number): Http2Error {
   return new Http2Error(ErrorCode.frameSizeError, `invalid length for ${what}: ${length} bytes`);
 }

@@ -1,6 +1,6 @@
 import { type HeaderList, tooLong } from './header-decoder.js';
 
-/** The headers of a request or response that HTTP/2 itself evaluates. */
+/** The result of validating request or response headers at the HTTP/2 level. */
 export interface MessageHead {
   /** Why the message is malformed (RFC 9113 §8.1.1). Its stream is reset, and no handler is called. */
   readonly fault?: string;
@@ -30,14 +30,14 @@ const connectionHeaders: ReadonlySet<string> = new Set([
 
 const noFault: MessageHead = {};
 
-/** Evaluates the headers of a request. */
+/** Validates and parses request headers. */
 export function requestHead(headers: HeaderList): MessageHead {
   // The list was not stored, so it cannot be checked. The request is refused anyway.
   if (headers === tooLong) return noFault;
   return evaluate(headers, pseudoFault);
 }
 
-/** Evaluates the headers of a response (RFC 9113 §8.3.2). HTTP/2 has no status 101 (§8.6). */
+/** Validates and parses response headers (RFC 9113 §8.3.2). HTTP/2 has no status 101 (§8.6). */
 export function responseHead(headers: HeaderList): MessageHead {
   const head = evaluate(headers, (pseudo) => {
     if (!/^(?!101)[1-9]\d\d$/.test(pseudo.get(':status') ?? '')) return ':status is missing or invalid';
@@ -76,7 +76,7 @@ function evaluate(headers: HeaderList, checkPseudo: typeof pseudoFault): Message
   return bodyBytes === undefined ? noFault : { bodyBytes };
 }
 
-/** Why the headers after a body are malformed, or undefined. */
+/** Returns why the trailers are malformed, or undefined if they are valid. */
 export function trailersFault(headers: HeaderList): string | undefined {
   for (let i = 0; i < headers.length; i += 2) {
     const fault = fieldFault(headers[i]!, headers[i + 1]!);

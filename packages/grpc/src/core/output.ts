@@ -62,7 +62,7 @@ export class Output {
     this.#at = at;
   }
 
-  /** Adds bytes. Large and lent ones are not copied, so the caller must not modify them afterwards. */
+  /** Appends bytes. Large or pooled buffers are not copied, so the caller must not modify them afterwards. */
   bytes(bytes: Uint8Array): void {
     if (bytes.length >= largeBytes || isLent(bytes)) {
       this.#endPart();

@@ -5,10 +5,10 @@ import { ErrorCode, Http2Error, protocolError, windowTooLarge } from './http2-er
 import { Output } from './output.js';
 import { noTrailers, type Stream, type Trailers } from './stream.js';
 
-/** A larger message that must wait is not copied together with its prefix. */
+/** A message of at least this size is sent separately from its prefix, so that it does not have to be copied. */
 const largeBytes = 32_768;
 
-/** Callbacks of a sender. */
+/** The callbacks that `Sender` invokes. */
 export interface SenderEvents<Owner> {
   /** Called when the whole message has been sent. */
   ended(stream: Stream<Owner>): void;
@@ -33,7 +33,7 @@ export class Sender<Owner> {
   #streamWindow = defaultWindow;
   #frameBytes = defaultFrameBytes;
   #waitingBytes = 0;
-  /** Bytes of messages with several frames that may be sent before the next `allow`. The last frame may exceed it. */
+  /** How many more bytes of multi-frame messages may be sent before the next `allow`. The last frame may overshoot. */
   #allowedBytes = Number.POSITIVE_INFINITY;
 
   constructor(events: SenderEvents<Owner>) {
@@ -44,7 +44,7 @@ export class Sender<Owner> {
     return this.#out.isEmpty;
   }
 
-  /** Size of the body data that waits for flow control. */
+  /** Number of body bytes that are queued because of flow control. */
   get waitingBytes(): number {
     return this.#waitingBytes;
   }
@@ -185,7 +185,7 @@ export class Sender<Owner> {
     }
   }
 
-  /** Sends as much as the windows allow. The rest waits. */
+  /** Sends as much as the flow control windows allow, and queues the rest. */
   data(stream: Stream<Owner>, bytes: Uint8Array): void {
     let at = 0;
     if (stream.waitingBytes === 0) {
@@ -229,7 +229,7 @@ export class Sender<Owner> {
     if (isEnd) this.trailers(stream, noTrailers);
   }
 
-  /** Ends the message after all waiting data. */
+  /** Ends the message once all queued data has been sent. */
   trailers(stream: Stream<Owner>, trailers: Trailers): void {
     if (stream.waitingBytes > 0) {
       stream.trailers = trailers;
@@ -240,7 +240,7 @@ export class Sender<Owner> {
     this.#events.ended(stream);
   }
 
-  /** Drops the waiting data of a closed stream. */
+  /** Discards a closed stream's queued data. */
   forget(stream: Stream<Owner>): void {
     if (stream.waitingBytes === 0) return;
     this.#blocked.delete(stream);

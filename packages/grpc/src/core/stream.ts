@@ -16,24 +16,24 @@ export class Stream<Owner> {
   /** Flow control windows in both directions. They can be negative after a setting has reduced them. */
   sendWindow: number;
   receiveWindow: number;
-  /** Processed bytes that were not yet added to the peer's window again. */
+  /** Number of processed bytes that have not yet been returned to the peer's window. */
   consumed = 0;
-  /** Bytes of the body that are missing according to its content-length. Undefined without one. */
+  /** Number of body bytes still expected, or undefined if there is no content-length. */
   missingBytes: number | undefined = undefined;
-  /** The headers of the request or of the final response have arrived. */
+  /** Whether the request headers, or the final response headers, have arrived. */
   hasHeaders = false;
-  /** The peer has finished its message. */
+  /** Whether the peer has finished sending. */
   isRemoteEnded = false;
-  /** The message of this side is complete, but parts of it may be waiting. */
+  /** Whether this side has ended its message. Some of it may still be queued. */
   isLocalEnded = false;
-  /** Both sides have finished, or the stream was reset. Nothing more is sent. */
+  /** Whether both sides have finished, or the stream was reset. Nothing more is sent. */
   isClosed = false;
-  /** Data that waits for flow control, in order. Undefined if none has ever waited. */
+  /** Data queued because of flow control, oldest first. Allocated on first use. */
   waiting: Uint8Array[] | undefined = undefined;
   waitingBytes = 0;
-  /** Bytes of the body that were sent. */
+  /** Number of body bytes sent so far. */
   sentBytes = 0;
-  /** Sent after all waiting data. */
+  /** The trailers to send after the queued data. */
   trailers: Trailers | undefined = undefined;
   /** The next stream in the same slot of the `StreamTable`. */
   next: Stream<Owner> | undefined = undefined;

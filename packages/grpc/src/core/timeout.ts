@@ -8,8 +8,9 @@ const unitMs: Readonly<Record<string, number>> = {
 };
 
 /**
- * Parses a `grpc-timeout` to milliseconds: at most eight digits and a unit, undefined for anything else (gRPC over
- * HTTP/2, "Timeout"). The specification requires a positive number, but clients send 0 if the time has already passed.
+ * Parses a `grpc-timeout` into milliseconds. Returns undefined unless it consists of up to eight digits and a unit
+ * (gRPC over HTTP/2, "Timeout"). The specification requires a positive number, but clients send 0 if the deadline has
+ * already passed.
  */
 export function parseTimeout(value: string): number | undefined {
   const parts = /^(\d{1,8})([HMSmun])$/.exec(value);

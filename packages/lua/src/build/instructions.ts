@@ -1,6 +1,6 @@
 import { encodeUnsigned } from '../encoding.js';
 
-/* The instructions that the patch adds or looks for, with the names of the text format. */
+/* The instructions that the patch inserts or searches for, named as in the WebAssembly text format. */
 
 export type Code = readonly number[];
 
@@ -98,7 +98,7 @@ export class Reader {
   }
 
   /**
-   * The next instruction with its operands. Throws for one that could copy memory without spending fuel, or is unknown.
+   * Reads the next instruction and its operands. Throws if it is unknown or could copy memory without spending fuel.
    */
   instruction(): Uint8Array {
     const start = this.#at;

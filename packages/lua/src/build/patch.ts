@@ -94,7 +94,7 @@ function patchImport(section: Reader, index: number): Code {
 
 function patchBody(body: Uint8Array, index: number, parameters: number): Code {
   const input = new Reader(body);
-  // Groups of local variables: a count and a type. The counter of iterations is added as the last one.
+  // Locals are declared in groups, each with a count and a type. The iteration counter is appended as the last local.
   const locals = input.vector(() => [input.number(), input.byte()] as const);
   const inLoop = countIteration(locals.reduce((sum, [count]) => sum + count, parameters));
   const output = encodeVector([...locals.map(([count, type]) => [...encodeUnsigned(count), type]), [1, i32]]);

@@ -135,7 +135,7 @@ export class JsonDecoder {
     return 'T_STRING';
   }
 
-  /** Writes an escaped character, or a pair of surrogates, in UTF-8. */
+  /** Decodes an escape sequence or an escaped surrogate pair, and writes it as UTF-8. */
   #parseEscape(L: State, expected: string): void {
     const { bytes, output } = this.#vm;
     const letter = String.fromCharCode(bytes[this.#at + 1]!);
@@ -170,6 +170,10 @@ export class JsonDecoder {
     return unit;
   }
 
+  /**
+   * Parses a number and pushes it. Short integers take a fast path. Forms that JSON forbids, such as leading zeros,
+   * hexadecimal and NaN, are accepted only if `Setting.decodesInvalid` is on.
+   */
   #parseNumber(L: State, expected: string): string {
     const vm = this.#vm;
     const { bytes } = vm;

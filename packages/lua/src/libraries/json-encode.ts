@@ -14,10 +14,10 @@ const escapes = Array.from({ length: 256 }, (_, byte) => {
 });
 const isPlain = Uint8Array.from(escapes, (text) => Number(text === ''));
 const maxEscapeBytes = 6;
-/** A string is encoded in parts of this length, each of which spends fuel. */
+/** Strings are encoded in parts of this length, so that the script's time limit can be checked between parts. */
 const partBytes = 1_024;
 
-/** `cjson.encode` */
+/** Implements `cjson.encode`. */
 export class JsonEncoder {
   readonly #vm: Vm;
   #settings = 0;
@@ -116,7 +116,7 @@ export class JsonEncoder {
     output.addByte(Char.objectEnd);
   }
 
-  /** The highest key of a table whose keys are all positive integers. Otherwise 0. */
+  /** Returns the table's length as a JSON array, or 0 if it must be encoded as an object. */
   #arrayLength(L: State, table: number): number {
     const vm = this.#vm;
     let last = 0;

@@ -10,8 +10,8 @@ export const Setting = {
   maxDecodedDepth: 1,
   digits: 2,
   /**
-   * An array is too sparse if its highest key is above `sparseSafe`, and above `sparseRatio` times the number of its
-   * items.
+   * Whether an excessively sparse array is encoded as an object instead of raising an error. An array is excessively
+   * sparse if its highest key exceeds both `sparseSafe` and `sparseRatio` times its item count.
    */
   convertsSparse: 3,
   sparseRatio: 4,
@@ -24,12 +24,13 @@ export const Setting = {
 } as const;
 export type Setting = (typeof Setting)[keyof typeof Setting];
 
+/** The default values, indexed by `Setting`. */
 export const defaultSettings: readonly number[] = [1_000, 1_000, 14, 0, 2, 10, 0, 1, 1];
 
 /** What `encode` does with NaN and the infinities. */
 export const Invalid = { refused: 0, written: 1, null: 2 } as const;
 
-/** The index of the first setting of the running function in `vm.words`. */
+/** Returns the index in `vm.words` at which the current `cjson` instance's settings begin. */
 export function settingsOf(vm: Vm, L: State): number {
   return vm.c.lua_touserdata(L, Index.firstUpvalue) >> 2;
 }

@@ -4,7 +4,7 @@ import type { Vm } from '../vm.js';
 /** Opens a library in a state. It may leave values on the stack. */
 export type Library = (L: State) => void;
 
-/** Sets functions in the global table with this name, which is created if it is missing. */
+/** Returns a library that adds `functions` to the global table `name`, creating the table if necessary. */
 export function library(vm: Vm, name: string, functions: Readonly<Record<string, LuaFunction>>): Library {
   const addresses = Object.entries(functions).map(([field, run]) => [vm.name(field), vm.addressOf(run)] as const);
   return (L) => {

@@ -5,7 +5,7 @@ import { positionOfKey } from './library.js';
 /** Tables nested more deeply than this are encoded as nil, as in Redis. */
 const maxDepth = 16;
 
-/** `cmsgpack.pack`. All numbers are big-endian. */
+/** Implements `cmsgpack.pack`. The hexadecimal constants are MessagePack's type tags. All numbers are big-endian. */
 export class Packer {
   readonly #vm: Vm;
   readonly #tooDeep: number;

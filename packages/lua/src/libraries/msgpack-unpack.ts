@@ -7,7 +7,7 @@ const maxDepth = 2_000;
 const maxReserved = 64;
 const tooMany = 'too many values at once; use unpack_one or unpack_limit';
 
-/** `cmsgpack.unpack` and its variants. */
+/** Implements `cmsgpack.unpack` and its variants. */
 export class Unpacker {
   readonly #vm: Vm;
   readonly #tooMany: number;
@@ -47,6 +47,7 @@ export class Unpacker {
     return count + 1;
   }
 
+  /** Decodes one value and pushes it. The tag ranges come from the format table in the MessagePack specification. */
   #readValue(L: State, depth: number): void {
     const vm = this.#vm;
     const tag = vm.bytes[this.#consume(L, 1)]!;

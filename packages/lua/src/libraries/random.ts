@@ -5,7 +5,7 @@ import { type Library, library } from './library.js';
 
 const maxValue = 2 ** 31 - 1;
 const half = 2 ** 24;
-/** The factor 0x5deece66d in halves of 24 bits, whose products are exact. */
+/** The multiplier 0x5deece66d, split into 24-bit halves so that products are exact in floating point. */
 const factorHigh = 0x5de;
 const factorLow = 0xece66d;
 
@@ -15,7 +15,10 @@ export class Rand48 {
   #low = 0;
   #isSeeded = false;
 
-  /** Without a seed, the next call of `next` chooses one. Most scripts never need it. */
+  /**
+   * Seeds the generator. If `seed` is undefined, `next` picks a random seed on first use, which most scripts never
+   * reach.
+   */
   seed(seed: number | undefined): void {
     this.#isSeeded = seed !== undefined;
     this.#high = (seed ?? 0) >>> 8;
@@ -42,7 +45,7 @@ export function randomLibrary(vm: Vm, generator: Rand48): Library {
     const first = count === 1 ? 1 : vm.c.luaL_checkinteger(L, 1);
     const last = vm.c.luaL_checkinteger(L, count);
     if (first > last) vm.failArgument(L, count, 'interval is empty');
-    // The size of the interval has 32 bits, as in C.
+    // Truncate the interval's size to 32 bits, as the C implementation does.
     return Math.floor(fraction * ((last - first + 1) | 0)) + first;
   };
   return library(vm, 'math', {

@@ -1,19 +1,19 @@
 import { ByteReader, ByteWriter } from '@dcache/base';
 import { EntryType, type NodeId, noBytes } from './message.js';
 
-// Append only: these numbers are the protocol.
+// These numbers are part of the protocol. Add new values at the end, and never renumber.
 export const ConfChangeType = {
   /** Adds a voter, or promotes a learner to a voter. */
   addNode: 0,
   removeNode: 1,
-  /** Changes no member. Applications can use it to send `context` through the log. */
+  /** Leaves the membership unchanged. Applications can use it to send `context` through the log. */
   updateNode: 2,
   /** Adds a learner, or demotes a voter to a learner. */
   addLearner: 3,
 } as const;
 export type ConfChangeType = (typeof ConfChangeType)[keyof typeof ConfChangeType];
 
-// Append only: these numbers are the protocol.
+// These numbers are part of the protocol. Add new values at the end, and never renumber.
 export const Transition = {
   /** Applies a single change directly. Uses a joint configuration for several changes, and leaves it automatically. */
   auto: 0,
@@ -31,9 +31,9 @@ export interface ConfChangeSingle {
   readonly nodeId: NodeId;
 }
 
-/** A change of a single member, without a joint configuration. (Thesis §4.1) */
+/** A change to a single member that does not use a joint configuration. (Thesis §4.1) */
 interface ConfChangeV1 extends ConfChangeSingle {
-  /** Not used by Raft. */
+  /** Application data, which Raft does not interpret. */
   readonly context?: Uint8Array;
 }
 
@@ -45,7 +45,7 @@ export interface ConfChangeV2 {
   /** Default `auto`. */
   readonly transition?: Transition;
   readonly changes: readonly ConfChangeSingle[];
-  /** Not used by Raft. */
+  /** Application data, which Raft does not interpret. */
   readonly context?: Uint8Array;
 }
 

@@ -8,7 +8,7 @@ import type { ConfState, NodeId } from './message.js';
 //   votersOutgoing is empty unless the configuration is joint. Otherwise learnersNext is empty and autoLeave is false.
 //   No learner is in voters or votersOutgoing. A demoted outgoing voter is in learnersNext.
 
-/** The current configuration does not allow a change. */
+/** Thrown if a change is not valid for the current configuration. */
 export class ConfChangeError extends Error {
   override readonly name = 'ConfChangeError';
 }
@@ -45,7 +45,10 @@ export function applySimpleChange(from: ConfState, changes: readonly ConfChangeS
   return draft.finish(false);
 }
 
-/** Applies any changes. The current voters become the outgoing half. (Thesis §4.3) */
+/**
+ * Enters a joint configuration, which allows arbitrary changes. The current voters become the outgoing half. (Thesis
+ * §4.3)
+ */
 export function enterJoint(
   from: ConfState,
   changes: readonly ConfChangeSingle[],
@@ -141,7 +144,7 @@ class Draft {
     this.voters.add(id);
   }
 
-  /** An outgoing voter keeps its vote until the joint configuration ends, so it cannot be a learner before. */
+  /** An outgoing voter keeps its vote until the joint configuration ends, so its demotion is deferred until then. */
   #makeLearner(id: NodeId): void {
     if (this.learners.has(id)) return;
     this.voters.delete(id);

@@ -15,7 +15,7 @@ export function entriesSize(entries: readonly Entry[]): number {
   return size;
 }
 
-/** Bytes of data only. The empty entry of a new leader has size 0, so no limit rejects it. */
+/** Returns the total size of the entries' data. A new leader's empty entry has size 0, so no limit rejects it. */
 export function payloadSize(entries: readonly Entry[]): number {
   let size = 0;
   for (let i = 0; i < entries.length; i++) size += entries[i]!.data.length;

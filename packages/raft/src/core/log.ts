@@ -14,16 +14,16 @@ export class RaftLog {
   readonly unstable: Unstable;
   /** Highest index that is known to be stored on a quorum. */
   committed: number;
-  /** Highest index that was returned for application. */
+  /** Highest index that has been handed to the driver to apply. */
   applying: number;
   /** Highest index that is known to be applied. */
   applied: number;
   readonly #storage: LogReader;
   readonly #maxApplyingBytes: number;
   readonly #trace: Trace | undefined;
-  /** Bytes that were returned for application and are not known to be applied. */
+  /** Size of the entries that have been handed to the driver but not yet reported as applied. */
   #applyingBytes = 0;
-  /** Whether no entries are returned until some are applied. */
+  /** Whether `nextCommitted` is holding back entries until the driver has applied earlier ones. */
   #applyingPaused = false;
 
   constructor(storage: LogReader, maxApplyingBytes: number, trace: Trace | undefined) {
@@ -120,8 +120,8 @@ export class RaftLog {
   }
 
   /**
-   * Commits up to `index` if the entry there has `term`. A leader commits only entries of its own term by counting.
-   * (Raft §5.4.2)
+   * Commits up to `index` if that entry's term is `term`. A leader may commit by counting replicas only for entries
+   * from its own term. (Raft §5.4.2)
    */
   tryCommit(index: number, term: number): boolean {
     if (term === 0 || index <= this.committed || !this.hasEntry(index, term)) return false;
@@ -129,13 +129,16 @@ export class RaftLog {
     return true;
   }
 
-  /** Entries from `lo` on, with at most `maxBytes`. Undefined if they are compacted. */
+  /** Returns up to `maxBytes` of entries, starting at `lo`, or undefined if they have been compacted. */
   entriesFrom(lo: number, maxBytes: number): readonly Entry[] | undefined {
     const last = this.lastIndex;
     return lo > last ? noEntries : this.slice(lo, last + 1, maxBytes);
   }
 
-  /** Entries with `lo <= index < hi`, with at most `maxBytes`, but at least one. Undefined if `lo` is compacted. */
+  /**
+   * Returns the entries with `lo <= index < hi`, limited to `maxBytes`. The first entry is included regardless of its
+   * size. Returns undefined if `lo` has been compacted.
+   */
   slice(lo: number, hi: number, maxBytes: number): readonly Entry[] | undefined {
     if (lo > hi || hi > this.lastIndex + 1)
       invariantViolated(`entries ${lo} to ${hi} are out of range; the log ends at ${this.lastIndex}`);
@@ -166,9 +169,9 @@ export class RaftLog {
   }
 
   /**
-   * Committed entries that were not returned yet. Empty while a snapshot is being written, because they follow it, and
-   * while `maxApplyingBytes` are being applied. `allowUnstable` includes entries that are not on disk yet: the same
-   * `Ready` writes them.
+   * Returns the next committed entries to apply. Returns none while a preceding snapshot is being written, or while
+   * `maxApplyingBytes` of entries are being applied. If `allowUnstable` is set, includes entries that are not on disk
+   * yet, which the same `Ready` writes.
    */
   nextCommitted(allowUnstable: boolean): readonly Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return noEntries;
@@ -182,7 +185,7 @@ export class RaftLog {
     return entries;
   }
 
-  /** Marks the entries up to `index`, with `bytes` bytes, as being applied. */
+  /** Marks the entries up to `index` as being applied. `bytes` is their total size. */
   acceptApplying(index: number, bytes: number, allowUnstable: boolean): void {
     if (index > this.committed) invariantViolated(`entry ${index} is applied but only ${this.committed} is committed`);
     this.applying = index;
@@ -204,7 +207,7 @@ export class RaftLog {
     return this.unstable.snapshot ?? this.#storage.snapshot();
   }
 
-  /** Replaces the complete log by a snapshot. */
+  /** Replaces the entire log with a snapshot. */
   restore(snapshot: Snapshot): void {
     const { index, term } = snapshot.metadata;
     this.#trace?.({

@@ -51,7 +51,7 @@ export function applyConfChange(state: RaftState, change: ConfChange, index: num
   const next = configurationAfter(state.appliedMembers, change);
   state.appliedMembers = next.configuration;
   state.appliedChangeIndex = index;
-  // If a snapshot arrived after this entry was returned, its members already include this change and later ones.
+  // If a snapshot arrived after this entry was handed to the driver, its membership already includes this change.
   if (index > state.restoredIndex) switchTo(state, next);
   return next.configuration;
 }

@@ -19,13 +19,13 @@ export interface RawNodeOptions {
   /** Ticks between heartbeats. Must be well below `electionTicks`. Default 1. (Raft §5.2) */
   readonly heartbeatTicks?: number;
   /**
-   * Asks the voters before it increases the term, so that an isolated node does not disrupt the cluster. Default true.
-   * (Thesis §9.6)
+   * Whether a node polls the voters before incrementing its term, so that an isolated node does not disrupt the
+   * cluster. Default true. (Thesis §9.6)
    */
   readonly preVote?: boolean;
   /**
-   * A leader that hears no quorum for an election timeout steps down. Followers ignore other candidates while they hear
-   * a leader. Default true. (Thesis §6.2)
+   * Whether a leader steps down if it has not heard from a quorum for an election timeout. Also makes followers ignore
+   * candidates while they are in contact with a leader. Default true. (Thesis §6.2)
    */
   readonly checkQuorum?: boolean;
   /**
@@ -35,17 +35,17 @@ export interface RawNodeOptions {
    * based on a clock belongs in the driver, which knows when a heartbeat was sent. Default 'safe'. (Thesis §6.4)
    */
   readonly readOnly?: 'safe' | 'lease';
-  /** Limit for reads that wait for a quorum on the leader. Default 65536. */
+  /** Maximum number of reads waiting on the leader for quorum confirmation. Default 65536. */
   readonly maxPendingReads?: number;
-  /** Bytes of entries in one append. A larger entry is sent alone. Default 1 MiB. */
+  /** Maximum size of the entries in one append. A larger entry is sent alone. Default 1 MiB. */
   readonly maxSizePerMessage?: number;
-  /** Bytes of committed entries that were returned and not yet applied. Default `maxSizePerMessage`. */
+  /** Maximum size of the committed entries handed to the driver but not yet applied. Default `maxSizePerMessage`. */
   readonly maxCommittedSizePerReady?: number;
-  /** Bytes of uncommitted proposals. Above it, further proposals are dropped. Default 64 MiB. */
+  /** Maximum size of the uncommitted proposals. Further proposals are dropped. Default 64 MiB. */
   readonly maxUncommittedSize?: number;
-  /** Unacknowledged appends for each follower. Default 256. (Thesis §10.2.1) */
+  /** Maximum number of unacknowledged appends per follower. Default 256. (Thesis §10.2.1) */
   readonly maxInflightMessages?: number;
-  /** Bytes of unacknowledged appends for each follower. Default no limit. */
+  /** Maximum size of the unacknowledged appends per follower. Unlimited by default. */
   readonly maxInflightBytes?: number;
   /**
    * Other threads write the log and apply entries. They receive their work as messages. As in etcd, vote requests are
@@ -59,18 +59,18 @@ export interface RawNodeOptions {
   readonly disableConfChangeValidation?: boolean;
   /** Whether a leader steps down when it applies its own removal or demotion. Default true. */
   readonly stepDownOnRemoval?: boolean;
-  /** Called for each event. Default none, which costs nothing. */
+  /** Called for each trace event. Unset by default, in which case tracing has no overhead. */
   readonly trace?: Trace;
 }
 
-/** All options, with defaults. */
+/** The options with defaults applied. */
 export type ResolvedOptions = Required<Omit<RawNodeOptions, 'trace'>> & { readonly trace: Trace | undefined };
 
 const mebibyte = 1024 * 1024;
 
 /**
- * Returns a checked copy with defaults. For an invalid option, throws a `TypeError` with its name, its value and the
- * valid values.
+ * Validates the options and applies defaults. Throws a `TypeError` that names the invalid option, its value and the
+ * allowed values.
  */
 export function resolveOptions(options: RawNodeOptions): ResolvedOptions {
   const resolved: ResolvedOptions = {

@@ -12,7 +12,7 @@ export interface MatchIndexes {
   matchIndex(id: NodeId): number | undefined;
 }
 
-/** Reused by every call, because the commit index is computed for each response of a follower. */
+/** Reused to avoid allocations, because the commit index is computed for every follower response. */
 const scratch: number[] = [];
 
 /**
@@ -61,7 +61,7 @@ export function majorityVote(voters: readonly NodeId[], votes: ReadonlyMap<NodeI
   return granted + undecided >= quorum ? 'pending' : 'lost';
 }
 
-/** Won if both halves are won, lost if one is lost. */
+/** Returns the result of a joint vote. Winning requires a majority in both halves. */
 export function voteResult(
   incoming: readonly NodeId[],
   outgoing: readonly NodeId[],

@@ -1,10 +1,10 @@
 import type { NodeId } from './message.js';
 
-/** A read that waits until a quorum confirms the leader. */
+/** A read that is waiting for a quorum to confirm the leader. */
 export interface PendingRead {
   /** The node that requested the read: the leader itself, or a follower that forwarded it. */
   readonly from: NodeId;
-  /** The requester's number for the read. */
+  /** The ID that the requester assigned to the read. */
   readonly context: number;
   /** Whether the follower was in the term of this leader when it sent the request. */
   readonly isFromCurrentTerm?: boolean;
@@ -46,7 +46,7 @@ export class ReadIndexQueue {
     return this.#queue.length;
   }
 
-  /** Sequence number of the newest waiting read, for the next heartbeats. 0 if no read waits. */
+  /** Sequence number of the newest pending read, to include in heartbeats. 0 if no reads are pending. */
   get lastSequence(): number {
     return this.#queue.length === 0 ? 0 : this.#sequence;
   }

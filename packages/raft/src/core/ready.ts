@@ -45,7 +45,7 @@ export interface Ready {
 
 /** Why a proposal was dropped. It is in no log, so any node may propose it again. */
 export type DropReason =
-  /** The node knows no leader in this term. */
+  /** This node does not know of a leader in the current term. */
   | 'no-leader'
   /** This node is not the leader, and `disableProposalForwarding` is set. */
   | 'not-forwarding'
@@ -58,7 +58,7 @@ export type DropReason =
 
 /** Why a leader appended an empty entry instead of a configuration change. */
 export type ConfChangeRefusal =
-  /** An earlier change is not applied yet, or an entry of an earlier term that may be a change. */
+  /** An earlier change, or an entry from an earlier term that might be a change, has not been applied yet. */
   | 'pending-change'
   /** The joint configuration must end first. */
   | 'joint'
@@ -71,9 +71,7 @@ export type ConfChangeRefusal =
 
 /** The result of a proposal. */
 export type ProposeResult =
-  /**
-   * The leader appended it from `index` on. It is committed if the entry that is applied at `index` has this `term`.
-   */
+  /** The leader appended the entries starting at `index`. They were committed if they have this `term` when applied. */
   | {
       readonly status: 'appended';
       readonly index: number;
@@ -98,11 +96,11 @@ export type StepResult =
   | 'accepted'
   /** A forwarded proposal was dropped. */
   | 'proposal-dropped'
-  /** Only the node itself may send this type. */
+  /** This message type is internal, and is not accepted from peers. */
   | 'local-message'
   /** A response from a node that is not a member. */
   | 'unknown-peer'
-  /** No correct node sends such a message. */
+  /** A correctly functioning node could not have sent this message. */
   | 'malformed';
 
 /** The replication state of one member. (Thesis §10.2.1; the states are etcd's) */
@@ -115,19 +113,22 @@ export interface PeerStatus {
   readonly nextIndex: number;
   readonly isLearner: boolean;
   readonly isPaused: boolean;
-  /** Index of the snapshot that is being sent, else 0. */
+  /** Index of the snapshot being sent, or 0 if there is none. */
   readonly pendingSnapshot: number;
   /** Whether a response arrived since the last quorum check. */
   readonly recentActive: boolean;
-  /** Also true for a new member, and while a large message is in transit. It is no evidence of a response. */
+  /**
+   * Like `recentActive`, but also true for a new member and while a large message is in transit, so it does not prove
+   * that the member responded.
+   */
   readonly mayBeActive: boolean;
   /** Whether no message arrived for at least an election timeout, as seen by the quorum checks. */
   readonly isSilent: boolean;
-  /** Whether its disk has room for more log. Undefined until its first heartbeat response of this term. */
+  /** Whether the member has free disk space. Undefined until its first heartbeat response in this term. */
   readonly hasRoom: boolean | undefined;
   /** Number of unacknowledged appends. */
   readonly inflight: number;
-  /** Whether the leader waits for a response before the next append. */
+  /** Whether the in-flight limit has been reached, so that the leader must wait before sending more entries. */
   readonly isInflightFull: boolean;
 }
 
@@ -137,7 +138,7 @@ export interface BasicStatus extends SoftState, HardState {
   /** Index of the last entry known to be applied. */
   readonly applied: number;
   readonly lastIndex: number;
-  /** Target of the current leadership transfer, else 0. */
+  /** Target of the current leadership transfer, or 0 if there is none. */
   readonly leadTransferee: NodeId;
 }
 
@@ -145,10 +146,10 @@ export interface BasicStatus extends SoftState, HardState {
 export interface Status extends BasicStatus {
   /** Term of the last entry. 0 if there is none. */
   readonly lastTerm: number;
-  /** The members in use. `applyConfEntry` returns those as of the applied entry. */
+  /** The configuration in effect. It can be newer than the result of `applyConfEntry`. */
   readonly confState: ConfState;
   /** The voters that are excluded from majorities, because they have lost their log. */
   readonly forsaken: ReadonlySet<NodeId>;
-  /** Sorted by id. Empty on a node that does not lead. */
+  /** Sorted by ID. Empty unless this node is the leader. */
   readonly peers: readonly PeerStatus[];
 }

@@ -30,8 +30,8 @@ export interface LogPosition {
 }
 
 /**
- * The committed entries after `position`, as a message of the leader to `to`. `none` if there are none yet, and
- * undefined if this node cannot tell, because its log or its term differs.
+ * Returns the committed entries after `position` as an append from the leader to `to`. Returns `none` if there are no
+ * such entries yet, and undefined if this node cannot supply them because its log or term differs.
  */
 export function entriesAfter(
   { log, leader, term }: RaftState,
@@ -77,8 +77,8 @@ export function checkSources(state: RaftState): void {
 }
 
 /**
- * Sends the newest entries to a learner that is about to read them, if there are only a few. Otherwise it waits for its
- * source.
+ * Sends the newest entries directly to a learner that needs them for a read. A learner that is more than 8 entries
+ * behind waits for its source instead.
  */
 export function sendRecent(state: RaftState, to: NodeId): void {
   const member = state.tracker.get(to);

@@ -31,7 +31,7 @@ type ElectionEvent =
   | { readonly kind: 'votes-counted'; type: MessageType; granted: number; rejected: number }
   | ({
       readonly kind: 'vote-decided';
-      /** With 'lease', the vote was neither granted nor rejected, because the leader is alive. */
+      /** 'lease' means that the request was ignored because the leader is alive. */
       decision: 'cast' | 'rejected' | 'lease';
       type: MessageType;
       from: NodeId;
@@ -73,7 +73,7 @@ type FollowerEvent =
     }
   | { readonly kind: 'snapshot-refused'; reason: 'not-follower' | 'not-member'; confState: ConfState }
   | ({
-      /** The first two outcomes describe the change of the log, the last two the response to the leader. */
+      /** The first two outcomes describe the effect on the log. The last two describe the response to the leader. */
       readonly kind: 'snapshot-received';
       outcome: 'restored' | 'fast-forwarded' | 'accepted' | 'ignored';
       commit: number;
@@ -134,7 +134,7 @@ type TransferEvent = {
   term: number;
 };
 
-/** An event in the core, as data without text. Numbers without a unit are indexes and terms. */
+/** A structured event from the core. Numeric fields are log indexes or terms unless their names say otherwise. */
 export type TraceEvent =
   | TermEvent
   | RoleEvent

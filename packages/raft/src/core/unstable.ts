@@ -57,7 +57,7 @@ export class Unstable {
     return this.inProgress < this.offset + this.#entries.length;
   }
 
-  /** Entries to write that were not returned yet. */
+  /** Returns the entries that have not yet been handed to the driver for writing. */
   next(): readonly Entry[] {
     return this.hasNext ? this.#entries.slice(this.inProgress - this.offset) : noEntries;
   }
@@ -95,7 +95,7 @@ export class Unstable {
     this.snapshotInProgress = false;
   }
 
-  /** Replaces everything by a snapshot. */
+  /** Replaces all entries with a snapshot. */
   restore(snapshot: Snapshot): void {
     this.offset = snapshot.metadata.index + 1;
     this.inProgress = this.offset;

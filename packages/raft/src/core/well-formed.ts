@@ -8,8 +8,8 @@ import { type Entry, type Message, MessageType, type NodeId, noNode, type Snapsh
 const maxTerm = 2 ** 52;
 
 /**
- * Whether a correct node could have sent this message to node `id`. Others are refused completely, because the log
- * relies on correct indexes and terms. This does not detect false content: members are trusted.
+ * Whether a correctly functioning node could have sent this message to node `id`. Any other message is rejected,
+ * because the log relies on consistent indexes and terms. Members are trusted, so the content is not verified.
  */
 export function isWellFormed(message: Message, id: NodeId): boolean {
   const { type, to, from, entries, snapshot } = message;
@@ -33,8 +33,8 @@ export function isWellFormed(message: Message, id: NodeId): boolean {
 }
 
 /**
- * Whether a message may come from this node itself. These are responses of the storage, and requests that another node
- * forwards back because it considers this node the leader.
+ * Whether this node may be the sender of a message that it receives. This applies to responses delivered by the
+ * storage, and to requests that a peer forwards back because it believes that this node is the leader.
  */
 function mayBeSelfAddressed(type: MessageType): boolean {
   switch (type) {

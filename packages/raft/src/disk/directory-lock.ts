@@ -20,22 +20,22 @@ export function markOf(directory: string): LockMark | undefined {
 }
 
 /**
- * Locks `directory` with a file `lock` that names its owner, until the returned function is called or the thread ends.
- * (docs/design/log.md#the-directory-lock)
+ * Locks `directory` until the returned function is called or the thread exits. The lock is a file named `lock` that
+ * identifies its owner. (docs/design/log.md#the-directory-lock)
  *
- * Node.js has no `flock`. So the file is written under another name and then linked to `lock`, which fails if that
- * exists. The lock is stale if nobody listens on the socket of its owner. It is removed first, while holding a takeover
- * file that only one process can create.
+ * Node.js has no `flock`, so the file is written under a temporary name and then hard-linked to `lock`, which fails if
+ * `lock` exists. A lock is stale if its owner's socket is not listening. To remove a stale lock, a process must first
+ * create a takeover file, which only one process can do.
  *
- * A process on another machine cannot reach the socket, and takes the lock. Then `onLost` is called, and writes fail:
- * see `LockMark`.
+ * A process on another machine cannot reach the socket, so it will take over the lock. In that case, `onLost` is called
+ * and writes fail. See `LockMark`.
  */
 export async function lockDirectory(
   directory: string,
   onLost: (error: RaftError) => void = () => {},
 ): Promise<() => Promise<void>> {
   const path = resolve(directory, 'lock');
-  // A process that waits for the lock writes nothing.
+  // Check the current owner first, so that a process that is waiting for the lock does not write to the directory.
   let stale = await findStaleOwner(directory, path);
   const token = randomBytes(8).toString('hex');
   const stopListening = await listenIn(directory, token);
@@ -96,7 +96,7 @@ function monitorLock(
     if (heldLocks.get(key) === mark) heldLocks.delete(key);
     const loss = await detectLockLoss(mark);
     closeSync(fd);
-    // While the socket listens, no other process of this machine replaces the file.
+    // As long as the socket is listening, no other process on this machine will replace the file.
     if (!loss) await unlink(path).catch(() => {});
     await stopListening?.();
   };

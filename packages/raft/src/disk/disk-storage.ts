@@ -27,15 +27,15 @@ export type FsyncPolicy = 'always' | 'everysec';
 export interface DiskStorageOptions {
   /** The directory of the log. Only this node may use it. Created if it does not exist. */
   readonly directory: string;
-  /** The node id for a new log. An existing log must have the same id, if it is given. Default: random, below 2^52. */
+  /** The node ID for a new log. If given, it must match the ID of an existing log. Default: random, below 2^52. */
   readonly nodeId?: NodeId;
-  /** The cluster id of the log. An existing log must have the same one, if both are known. Default: unknown. */
+  /** The cluster ID. If given, it must match any cluster ID that the log already has. Unset by default. */
   readonly clusterId?: string;
   /** Size of a log file, from 64 KiB to 1 GiB. There are always at least two. Default 16 MiB. */
   readonly segmentBytes?: number;
   /**
-   * Limit for the newest entries that are kept in memory. Older ones are read synchronously from disk. Default 32 MiB.
-   * Only a large write reaches it. Otherwise the log keeps up to 8 MiB, or 256 KiB without other members.
+   * Maximum size of the in-memory cache of recent entries. Older entries are read synchronously from disk. Default 32
+   * MiB. Only a large write reaches this limit: the cache normally holds up to 8 MiB, or 256 KiB on a single node.
    */
   readonly cacheBytes?: number;
   /**
@@ -43,7 +43,7 @@ export interface DiskStorageOptions {
    * crashes, up to about two seconds of entries are lost. Default `always`.
    */
   readonly fsync?: FsyncPolicy | undefined;
-  /** Default: the file system of the machine. */
+  /** Default: the real file system. */
   readonly fileSystem?: FileSystem;
   readonly clock?: Clock;
   readonly random?: Random;
@@ -79,7 +79,7 @@ export class DiskStorage implements LogStorage {
   /** The index of the last membership change that was appended. */
   #changeIndex = 0;
   #temporaryCount = 0;
-  /** Resolves when all calls of `#adoptSnapshot` so far have ended. */
+  /** Resolves when all earlier `#adoptSnapshot` calls have finished. */
   #lastAdoption: Promise<void> = Promise.resolve();
   #snapshotBytes = 0;
   #reclaimableBytes = 0;
@@ -203,7 +203,7 @@ export class DiskStorage implements LogStorage {
     return this.#segments.availableBytes;
   }
 
-  /** The disk space of the log and its snapshots. */
+  /** The disk space used by the log and its snapshots. */
   get fileBytes(): number {
     return this.#segments.fileBytes + this.#snapshotBytes + this.#reclaimableBytes;
   }
@@ -324,8 +324,8 @@ export class DiskStorage implements LogStorage {
   }
 
   /**
-   * The file `temporary` is complete and synced. It becomes the current snapshot, unless there is a newer one by now.
-   * The node's own snapshot and one from the leader can finish together, so the calls run one at a time.
+   * Makes the complete, synced file `temporary` the current snapshot, unless a newer snapshot exists. Calls are
+   * serialized, because a local snapshot and one from the leader can finish at the same time.
    */
   #adoptSnapshot(temporary: string, metadata: SnapshotMetadata, fileBytes: number): Promise<void> {
     const adopted = this.#lastAdoption.then(() => this.#replaceSnapshot(temporary, metadata, fileBytes));

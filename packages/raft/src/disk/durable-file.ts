@@ -12,8 +12,8 @@ import type { DiskFile, FileSystem } from './file-system.js';
 const unsyncableCodes = new Set(['EACCES', 'EPERM', 'ENOENT', 'EINVAL', 'ENOTSUP', 'EROFS']);
 
 /**
- * Makes the names in `directory` durable, and also its own name and those of its parents. It is unknown which of them
- * an earlier process created, so this continues up to the root. Directories that this user cannot open are skipped.
+ * Syncs `directory` and all of its ancestors, because an earlier process may have created any of them without syncing.
+ * Ancestors that cannot be opened or synced are skipped.
  */
 export async function syncDirectories(fileSystem: FileSystem, directory: string): Promise<void> {
   await withPathInError(directory, () => fileSystem.syncDirectory(directory));
@@ -27,12 +27,12 @@ export async function syncDirectories(fileSystem: FileSystem, directory: string)
   }
 }
 
-/** Syncs an open file. An error contains its path. */
+/** Syncs an open file, adding its path to the error message on failure. */
 export function syncFile(file: DiskFile, path: string): Promise<void> {
   return withPathInError(path, () => file.sync());
 }
 
-/** Reads a small file of `directory` and makes it durable. Undefined if it does not exist. */
+/** Reads up to 64 KiB of a file in `directory`, and syncs the file. Returns undefined if it does not exist. */
 export async function readSmallFile(
   fileSystem: FileSystem,
   directory: string,
@@ -51,7 +51,7 @@ export async function readSmallFile(
   }
 }
 
-/** Replaces a file of `directory` atomically and durably: after a power failure it has the old or the new content. */
+/** Replaces a file in `directory` atomically and durably. A power failure leaves either the old or the new content. */
 export async function replaceFile(
   fileSystem: FileSystem,
   directory: string,
@@ -81,7 +81,7 @@ async function withPathInError(path: string, sync: () => Promise<void>): Promise
 
 function cannotSync(path: string, cause: unknown): unknown {
   const { code } = cause as { code?: string };
-  // Callers check for a full disk by this code.
+  // Do not wrap these errors, because callers use the code to detect a full disk.
   if (code === 'ENOSPC' || code === 'EDQUOT') return cause;
   return new RaftError('io', `failed to sync ${path}: ${messageOf(cause)}`, { cause });
 }

@@ -26,9 +26,7 @@ export class EntryLocations extends LogWindow<number> {
     return { term: term!, segment: segment!, position: position!, length: length! };
   }
 
-  /**
-   * Adds an entry that is not written yet, and replaces those with the same or higher indexes. `index` leaves no gap.
-   */
+  /** Adds an unwritten entry, replacing any entries at or after `index`. `index` must not leave a gap. */
   append(index: number, term: number, weight: number): void {
     this.truncateFrom(index);
     this.items.push(term, 0, 0, 0, weight);

@@ -2,8 +2,8 @@ import { closeSync, openSync } from 'node:fs';
 import { devNull } from 'node:os';
 
 /**
- * Number of files in the reserve. The log needs two at the same time: the next segment, and the directory to sync. The
- * others are spare, because clients may take a released file first.
+ * Number of reserved file descriptors. The log needs two at a time: one for the next segment, and one for the directory
+ * sync. The rest are spares, because a client connection may take a released descriptor first.
  */
 const reserveFiles = 8;
 

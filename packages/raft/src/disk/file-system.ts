@@ -32,15 +32,16 @@ export interface FileSystem {
   /** Makes all created, renamed and removed names in the directory durable. */
   syncDirectory(path: string): Promise<void>;
   /**
-   * Locks the directory for this process, until the returned function is called or the process ends. Rejects with the
-   * `RaftError` `foreign` if another running process has the lock. If the directory is deleted, replaced or taken by a
-   * process of another machine, `onLost` is called within seconds. From then on, durable writes, renames and removals
-   * in the directory fail.
+   * Locks the directory until the returned function is called or the process exits. Rejects with a `foreign` error if
+   * another running process holds the lock.
+   *
+   * If the directory is deleted, replaced or taken over by a process on another machine, `onLost` is called within
+   * seconds. From then on, durable writes, renames and removals in the directory fail.
    */
   lock(path: string, onLost?: (error: RaftError) => void): Promise<() => Promise<void>>;
 }
 
-/** An open file. Offsets and sizes are bytes. */
+/** An open file. Offsets and sizes are in bytes. */
 export interface DiskFile {
   size(): Promise<number>;
   /** Writes all of `bytes` at `position`. Durable only after `sync`. */
@@ -86,7 +87,7 @@ const sharesDescriptors = process.versions['deno'] === undefined;
  */
 const noDirectorySyncCodes = new Set(['EINVAL', 'ENOTSUP', ...(isWindows ? ['EPERM', 'EACCES', 'EISDIR'] : [])]);
 
-/** The errors of Windows while another program, such as a virus scanner, has a file open. */
+/** Error codes that Windows returns while another program, such as a virus scanner, has the file open. */
 const inUseCodes = new Set(isWindows ? ['EPERM', 'EACCES', 'EBUSY'] : []);
 const inUsePausesMs = [10, 20, 50, 100, 200, 500, 1_000, 2_000];
 
@@ -105,7 +106,7 @@ const responsiveMs = 20;
  */
 const poolWaitMs = 100;
 
-/** The file system of the machine. */
+/** The real file system. */
 export const nodeFileSystem: FileSystem = {
   makeDirectory,
   list: (path) => reserve.open(() => readdir(path)),

@@ -46,7 +46,7 @@ export async function claimDirectory(
   return identity;
 }
 
-/** The error for a directory of another cluster. */
+/** Creates the error for a directory that belongs to another cluster. */
 export function foreignClusterError(directory: string, found: string, wanted: string): RaftError {
   return new RaftError('foreign', `${directory} belongs to cluster ${found}, not ${wanted}`);
 }

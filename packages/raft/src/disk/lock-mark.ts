@@ -4,7 +4,7 @@ import { open } from 'node:fs/promises';
 /** Identifies the lock file that this process created. If a different file appears at its path, the lock is lost. */
 export interface LockMark {
   readonly path: string;
-  /** Device and inode. The owner keeps the file open, so that no other file gets them. */
+  /** The device and inode numbers. The owner keeps the file open, so that the inode cannot be reused. */
   readonly file: string;
 }
 

@@ -10,13 +10,13 @@ import { isListening } from './lock-socket.js';
 /** The owner of a lock, as stored in the lock file. Version 0.3.0 reads and writes the first four fields. */
 export interface Owner {
   readonly pid: number;
-  /** Start time of the process in units of `/proc`, because process ids are reused. Empty if unknown. */
+  /** The process's start time from `/proc`, used to detect a reused process ID. Empty if unknown. */
   readonly started: string;
   /** The id of the boot in which the process started. Empty if unknown. */
   readonly boot: string;
   readonly token: string;
   readonly host?: string;
-  /** Whether the owner listens on the socket of its token. */
+  /** Whether the owner listens on a socket named after its token. */
   readonly hasSocket?: boolean;
 }
 
@@ -61,14 +61,14 @@ function emptyToken(path: string): string {
   return `empty-${createHash('sha256').update(basename(path)).digest('hex').slice(0, 16)}`;
 }
 
-/** Whether the owner still has its lock of `directory`. An owner on another machine counts as dead. */
+/** Whether the owner still holds the lock on `directory`. An owner on another machine is treated as dead. */
 export async function isAlive(directory: string, owner: Owner): Promise<boolean> {
   if (owner.hasSocket) return isListening(directory, owner.token);
   if (owner.boot !== bootId()) return false;
   return isRunning(owner) || (isFromAnotherContainer(owner) && (await isBeingModified(directory)));
 }
 
-/** Whether the process still runs. A killed process keeps its id until its parent reads the exit status. */
+/** Whether the process is still running. A killed process keeps its ID until its parent reads the exit status. */
 function isRunning({ pid, started }: Owner): boolean {
   if (pid === process.pid) return started === startTimeOf(pid);
   try {
@@ -86,7 +86,7 @@ function isFromAnotherContainer({ started }: Owner): boolean {
   return started !== '' && Number(started) < Number(startTimeOf(1));
 }
 
-/** Whether a file in the directory or in one below it changes within `watchMs`. */
+/** Whether any file in the directory or its subdirectories changes within `watchMs`. */
 async function isBeingModified(directory: string): Promise<boolean> {
   const poll = async (): Promise<string> => {
     const names = (await readdir(directory, { recursive: true })).filter((name) => !/(^|\/)lock\./.test(name));
@@ -121,7 +121,8 @@ function startTimeOf(pid: number): string {
 }
 
 /**
- * The fields of a `stat` file from the third on. The second is a name in parentheses, which can contain any character.
+ * Returns the fields of a `stat` file, starting with the third. The second is a parenthesized name that can contain any
+ * character.
  */
 function statFields(path: string): string[] {
   const stat = readFileSync(path, 'utf8');

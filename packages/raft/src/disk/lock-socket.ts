@@ -22,7 +22,7 @@ const noListenerCodes = new Set(['ENOENT', 'ECONNREFUSED', 'ENOTSOCK']);
 
 const nameOf = (token: string): string => `lock.${token}.sock`;
 
-/** Listens until the returned function is called. Undefined if the file system has no sockets. */
+/** Listens until the returned function is called. Returns undefined if the file system does not support sockets. */
 export async function listenIn(directory: string, token: string): Promise<(() => Promise<void>) | undefined> {
   const server = createServer((socket) => socket.destroy()).unref();
   const address = await addressOf(directory, token);
@@ -32,7 +32,7 @@ export async function listenIn(directory: string, token: string): Promise<(() =>
     await removeSocket(directory, token);
   };
   try {
-    // Otherwise the primary process of `node:cluster` would listen for its worker.
+    // Without `exclusive`, a `node:cluster` primary would listen on behalf of its worker.
     await once(server.listen({ path: address.path, exclusive: true }), 'listening');
     // A failure to accept a connection must not crash the process.
     server.on('error', () => {});

@@ -14,7 +14,7 @@ import {
   segmentHeaderBytes,
 } from './segment.js';
 
-/** An existing file of the log. */
+/** A log file on disk. */
 export interface Segment {
   readonly sequence: number;
   readonly path: string;
@@ -50,7 +50,7 @@ interface Spare {
   readonly salt: number;
 }
 
-/** Interval of the attempts to write to a full disk, in milliseconds. */
+/** Interval between write retries while the disk is full, in milliseconds. */
 const retryMs = 500;
 const removalFailedMessage = 'failed to remove a log segment';
 const zeros = new Uint8Array(1024 * 1024);
@@ -64,16 +64,16 @@ export class SegmentStore {
   readonly #options: SegmentStoreOptions;
   readonly #segments: Segment[] = [];
   readonly #newest: NewestSegment;
-  /** The numbers of the segments before a gap. */
+  /** Sequence numbers of the segments that precede a gap in the numbering. See `removeLeftovers`. */
   #leftovers: readonly number[] = [];
   #position = 0;
   #frameNumber = 1;
   #unsynced = 0;
   #spare: Promise<Spare> | undefined;
   #spareCount = 0;
-  /** Whether a write can wait for space. False before the log is open, and while it closes. */
+  /** Whether a write may wait for disk space. False while the log is opening or closing. */
   #mayWaitForSpace = false;
-  /** Wakes the writes that wait for space. */
+  /** Callbacks that wake the writes waiting for disk space. */
   readonly #waiting: Set<() => void> = new Set();
   /** Number of writes that failed on a full disk and have not succeeded yet. */
   #blockedWrites = 0;
@@ -90,7 +90,7 @@ export class SegmentStore {
     return this.#blockedWrites > 0;
   }
 
-  /** The size of all files, with the spare one and those that are being removed. */
+  /** The total size of all files, including the spare and any files that are being removed. */
   get fileBytes(): number {
     const spareBytes = this.#spare && !this.isFull ? this.#options.segmentBytes : 0;
     return this.#segments.reduce((sum, { size }) => sum + size, spareBytes + this.#removingBytes);
@@ -170,9 +170,9 @@ export class SegmentStore {
   }
 
   /**
-   * Writes a frame to the current segment. It is complete when it is durable. A deferred frame is complete when the
-   * operating system has it, often before this returns. It needs `sync` before the next synced frame or the next
-   * segment.
+   * Writes a frame to the current segment. A normal write completes once it is durable. A deferred write completes once
+   * the operating system accepts it, often synchronously. After a deferred write, call `sync` before writing a synced
+   * frame or switching segments.
    */
   write(payload: Uint8Array, maxIndex: number, isDeferred: boolean): PayloadLocation | Promise<PayloadLocation> {
     const segment = this.current;
@@ -248,7 +248,7 @@ export class SegmentStore {
           await file.close();
           await fileSystem.remove(path);
         })
-        // A file that remains only costs space, and is removed after the next start.
+        // A leftover file only wastes space, and is removed after the next restart.
         .catch((error: unknown) => logger.warn({ path, err: error }, removalFailedMessage))
         .finally(() => {
           this.#removingBytes -= size;
@@ -261,7 +261,7 @@ export class SegmentStore {
     return this.#segments[0] === segment;
   }
 
-  /** From now on, a full disk is an error, and writes do not wait for space. */
+  /** Makes writes fail on a full disk instead of waiting for space. */
   stopWaiting(): void {
     this.#mayWaitForSpace = false;
     for (const wake of this.#waiting) wake();
@@ -276,6 +276,7 @@ export class SegmentStore {
     for (const { file } of this.#segments) await file.close();
   }
 
+  /** Validates and replays one segment, then syncs it. Only the last segment may have a torn end, which is erased. */
   async #recoverSegment(
     sequence: number,
     isLast: boolean,
@@ -307,8 +308,8 @@ export class SegmentStore {
         );
         bytes.fill(0, end.position, end.position + end.tornBytes);
       }
-      // After a failed sync, the page cache contains data that is not on disk, but is marked as written. A second sync
-      // would succeed without effect. Only data that is written again is synced again.
+      // Rewrite the data before syncing. After a failed sync, the page cache can hold pages that are marked clean but
+      // never reached the disk, and a second sync alone would skip them.
       if (isLast) await file.write(bytes.subarray(0, end.position + end.tornBytes), 0);
       await syncFile(file, path);
     } catch (error) {
@@ -389,7 +390,7 @@ export class SegmentStore {
   }
 }
 
-/** The file name of a segment. Names are sorted by sequence number. */
+/** Returns a segment's file name, zero-padded so that names sort by sequence number. */
 export function segmentName(sequence: number): string {
   return `log-${String(sequence).padStart(16, '0')}.wal`;
 }

@@ -3,7 +3,7 @@ import { Copies } from '@dcache/base';
 import { RaftError, unknownFormatError } from '../errors.js';
 
 /**
- * A file of the log: a header sector, then commit frames, then zeros. The file gets its full size and header before its
+ * A log file: a header sector, then commit frames, then zeros. The file gets its full size and header before its
  * final name. So a write into it cannot run out of space and does not change its length.
  *
  * ```text
@@ -97,7 +97,7 @@ export function frameBytes(payloadBytes: number): number {
   return Math.ceil((frameHeaderBytes + payloadBytes + 1) / frameAlignment) * frameAlignment;
 }
 
-/** Encodes a frame for `position` of its segment, a multiple of 32. Pads it to the next multiple. */
+/** Encodes a frame to be written at `position`, which must be a multiple of 32. Pads the frame to a multiple of 32. */
 export function encodeCommitFrame(
   payload: Uint8Array,
   number: number,
@@ -149,7 +149,7 @@ export function scanFrames(
     const damage = damageAt(bytes, view, position, number, salt);
     if (damage === 'end') return { position, number, tornBytes: 0 };
     if (damage === 'full') return { position, number, tornBytes: 0 };
-    // A frame without a valid header counts as the same kind as the one before it.
+    // If the header is invalid, assume that the frame is deferred only if the previous frame was.
     const unsynced = unsyncedAt(bytes, view, position, salt);
     if (unsynced !== undefined) isDeferred = unsynced > 0;
     if (damage !== undefined) {
@@ -223,7 +223,7 @@ function findLaterFrame(
   return undefined;
 }
 
-/** The field `unsynced` of the frame at `at`. Undefined if a checksum of its header is wrong. */
+/** Returns the `unsynced` field of the frame at `at`, or undefined if a header checksum does not match. */
 function unsyncedAt(bytes: Uint8Array, view: DataView, at: number, salt: number): number | undefined {
   if (view.getUint32(at + 16) !== headerCrc(bytes, at, salt)) return undefined;
   if (isZero(bytes, at + 20, at + 28)) return 0;

@@ -22,11 +22,11 @@ const sectorBytes = 512;
  * operations are synchronous internally: promises resolve in the next microtask, unless `holdSyncs` delays the syncs.
  */
 export class SimulatedDisk {
-  /** Can change at any time. */
+  /** The size of the disk. Tests may change it at any time. */
   capacityBytes: number;
   /** While true, syncs wait for `releaseSyncs()`. */
   holdSyncs = false;
-  /** Number of completed syncs of files. */
+  /** Number of completed file syncs. */
   syncs = 0;
 
   readonly #random: Random;
@@ -124,7 +124,7 @@ export class SimulatedDisk {
     };
   }
 
-  /** Bytes of all files. */
+  /** The total size of all files. */
   get usedBytes(): number {
     let used = 0;
     for (const directory of this.#directories.values())
@@ -149,19 +149,19 @@ export class SimulatedDisk {
     }
   }
 
-  /** Ends the processes. The data in the page cache remains. Delayed syncs are never done. */
+  /** Simulates killing all processes. The page cache survives, and held syncs never complete. */
   endProcess(): void {
     this.#generation++;
     this.#held = [];
     this.holdSyncs = false;
   }
 
-  /** The next `count` syncs of files fail with `EIO` and lose the unsynced data. */
+  /** Makes the next `count` file syncs fail with `EIO` and lose the unsynced data. */
   failNextSync(count = 1): void {
     this.#failSyncs += count;
   }
 
-  /** Number of syncs that wait for `releaseSyncs()`. */
+  /** Number of syncs that are waiting for `releaseSyncs()`. */
   get heldSyncs(): number {
     return this.#held.length;
   }
@@ -237,6 +237,7 @@ export class SimulatedDisk {
     this.syncs++;
   }
 
+  /** Applies a power failure to one file: each unsynced sector is randomly kept or lost. */
   #tear(inode: Inode): void {
     const after = new Uint8Array(inode.bytes.length);
     after.set(inode.durable.subarray(0, after.length));
@@ -293,7 +294,7 @@ interface Directory {
 interface Inode {
   /** The content that a process reads. */
   bytes: Uint8Array;
-  /** The content that certainly survives a power failure. */
+  /** The content that is guaranteed to survive a power failure. */
   durable: Uint8Array;
   /** Sectors that were written since the last sync. */
   dirty: Set<number>;
@@ -368,7 +369,7 @@ class SimulatedFile implements DiskFile {
   }
 }
 
-/** The root directory. It always exists and contains only directories. */
+/** Whether `path` is the root directory, which always exists and contains only directories. */
 function isRoot(path: string): boolean {
   return dirname(path) === path;
 }

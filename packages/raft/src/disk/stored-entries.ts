@@ -10,7 +10,7 @@ import type { Segment, SegmentStore } from './segment-store.js';
 /** Maximum size of one read for entries that are not in memory. */
 const maxReadBytes = 2 * 1024 * 1024;
 
-/** The entries that stay in memory for followers that are slightly behind. Slower followers are served from disk. */
+/** The cache size for serving followers that are slightly behind. Slower followers are served from disk. */
 const followerCacheBytes = 8 * 1_048_576;
 /**
  * The cache size without followers, when entries are only read to be applied. Entries that stayed longer could only be
@@ -19,8 +19,8 @@ const followerCacheBytes = 8 * 1_048_576;
 const singleNodeCacheBytes = 262_144;
 
 /**
- * The entries of a log: the newest in memory, and the positions of all others in the segments. Other parts write the
- * log and report here what they wrote or recovered.
+ * Provides read access to the log's entries by caching the newest and tracking where each is stored on disk. This class
+ * does not write. Its caller reports which entries have been written or recovered.
  */
 export class StoredEntries {
   readonly #segments: SegmentStore;
@@ -133,7 +133,7 @@ export class StoredEntries {
     }
   }
 
-  /** Removes entries from memory above the limit. Call it only when no write is in progress. */
+  /** Evicts entries until the cache is within its limit. Call it only when no write is in progress. */
   shrink(): void {
     this.#evict(Number.POSITIVE_INFINITY);
   }
@@ -200,7 +200,10 @@ export class StoredEntries {
     this.#cache.append(entries);
   }
 
-  /** Removes written entries from memory above the limit. Those from `firstWritten` on are about to be applied. */
+  /**
+   * Evicts written entries to shrink the cache. Entries at or after `firstWritten` are about to be applied, so they are
+   * kept as long as they fit in `#cacheBytes`.
+   */
   #evict(firstWaiting: number, firstWritten = firstWaiting): void {
     this.#cache.archive(firstWaiting - 1);
     const usefulBytes = Math.min(this.#cacheBytes, this.isAlone ? singleNodeCacheBytes : followerCacheBytes);

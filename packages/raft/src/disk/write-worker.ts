@@ -16,7 +16,7 @@ import { detectLockLossSync, type LockMark } from './lock-mark.js';
  */
 /** The memory that both threads share. */
 interface Mailbox {
-  /** Numbers, at the positions in `Field`. */
+  /** Request and response fields, indexed by `Field`. */
   readonly fields: Int32Array<SharedArrayBuffer>;
   /** The data to write. After a failure, the error message. */
   readonly bytes: Uint8Array<SharedArrayBuffer>;
@@ -25,9 +25,7 @@ interface Mailbox {
 }
 
 const Field = {
-  /**
-   * Number of the newest requested write, and of the newest completed one. Each thread waits for a change by the other.
-   */
+  /** Sequence numbers of the latest requested and completed writes. Each thread waits for the other's to change. */
   requested: 0,
   done: 1,
   fd: 2,
@@ -68,9 +66,9 @@ const role = 'raft write worker';
 
 export interface WriteOptions {
   readonly syncs: boolean;
-  /** The write rejects if this lock is lost or the file is deleted, because the data would not be found again. */
+  /** The write is rejected if this lock is lost or the file is deleted, because the data could not be recovered. */
   readonly lock?: LockMark | undefined;
-  /** Whether the lock was checked a moment ago. It is then checked only after the write. */
+  /** Whether the lock was checked very recently, so that the check before the write can be skipped. */
   readonly isTrusted?: boolean;
 }
 
@@ -98,9 +96,8 @@ const queue: QueuedWrite[] = [];
 let isWorking = false;
 
 /**
- * Writes all of `bytes` at `position`. `bytes` must not change during the call. If the write fails,
- * rejects with the code of the system. If the sync fails, always rejects with `EIO`, because the state on disk is then
- * unknown.
+ * Writes all of `bytes` at `position`. `bytes` must not change during the call. A failed write rejects with the system
+ * error code. A failed sync always rejects with `EIO`, because it leaves the state on disk unknown.
  */
 export function writeInWorker(fd: number, bytes: Uint8Array, position: number, options: WriteOptions): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -190,7 +187,7 @@ function startWriter(): Writer {
     lock: new Uint8Array(new SharedArrayBuffer(lockBytes)),
   };
   const data: WorkerData = { role, mailbox };
-  // The worker does not need the flags of the process, and some would break it. A module of --require would run again.
+  // Do not inherit the process's flags. Some would break the worker, and `--require` modules would run again.
   const options = { name: 'raft-log', workerData: data, execArgv: [], env: { ...process.env, NODE_OPTIONS: '' } };
   const worker = new Worker(new URL('./write-worker.js', import.meta.url), options);
   worker.unref();

@@ -43,7 +43,7 @@ export class ArchivedEntry {
  * (docs/design/log.md#entries-in-memory).
  */
 export class EntryArchive {
-  /** The oldest first. */
+  /** The segments in use, oldest first. */
   readonly #used: Segment[] = [];
   readonly #spare: Segment[] = [];
 
@@ -73,8 +73,7 @@ export class EntryArchive {
       segment.lastIndex = 0;
       this.#spare.push(segment);
     }
-    // A log is compacted when it exceeds its limit by a quarter. If it has shrunk by more, the memory returns to the
-    // system.
+    // A log is compacted when it exceeds its limit by a quarter. Keep enough spares for that, and free the rest.
     this.#spare.length = Math.min(this.#spare.length, Math.ceil(this.#used.length / 3));
   }
 }

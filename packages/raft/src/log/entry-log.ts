@@ -7,7 +7,7 @@ import { LogWindow } from './log-window.js';
 /** Approximate overhead of an entry in bytes, for limits. */
 export const entryOverheadBytes = 64;
 
-/** The size of an entry with regard to the limits of a log. */
+/** Returns an entry's weight: the size that counts towards the log's limits. */
 export function entryWeight(entry: Entry): number {
   return entry.data.length + entryOverheadBytes;
 }
@@ -48,7 +48,10 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
     return entries;
   }
 
-  /** Adds entries, and replaces those with the same or higher indexes. The first leaves no gap and is not compacted. */
+  /**
+   * Adds entries, replacing any with the same or higher indexes. The first entry must not leave a gap or fall within
+   * the compacted range.
+   */
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
       this.assertFits(entry.index);
@@ -63,7 +66,7 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
     }
   }
 
-  /** Copies older entries up to `index` to the archive. `at` and `slice` then return other objects for them. */
+  /** Moves older entries up to `index` into the archive. Afterwards, `at` and `slice` return copies of them. */
   archive(index: number): void {
     while (this.#recentBytes > recentBytes && this.#archivedIndex < index) {
       const at = this.position(++this.#archivedIndex);
@@ -98,7 +101,7 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
     this.#recentBytes = 0;
   }
 
-  /** Call it before the entries from `first` to `last` are removed. */
+  /** Subtracts entries `first` to `last` from `#recentBytes`. Call it before removing them. */
   #forgetRecent(first: number, last: number): void {
     for (let index = Math.max(first, this.#archivedIndex + 1); index <= last; index++)
       this.#recentBytes -= this.weightAt(this.position(index));

@@ -24,7 +24,7 @@ export abstract class LogWindow<Item> {
 
   /** The term of the entry whose items begin at `at`. */
   protected abstract termAt(at: number): number;
-  /** The weight of the entry whose items begin at `at`. */
+  /** Returns the weight (data size plus overhead) of the entry whose items begin at `at`. */
   protected abstract weightAt(at: number): number;
 
   get firstIndex(): number {
@@ -90,7 +90,7 @@ export abstract class LogWindow<Item> {
     return this.#head + (index - this.#beforeIndex - 1) * this.#stride;
   }
 
-  /** Call after the items of a new entry were added. */
+  /** Accounts for a new entry's weight. Call it after adding the entry's items. */
   protected added(weight: number): void {
     this.#sizeBytes += weight;
   }

@@ -15,13 +15,11 @@ import { EntryLog } from './entry-log.js';
 export interface LogStorage extends LogReader {
   /** Whether the log survives a restart. */
   readonly isDurable: boolean;
-  /**
-   * Whether the disk is full. Proposals are rejected meanwhile, and reads continue. Becomes false when there is space.
-   */
+  /** Whether the disk is full. Until space is freed, proposals are rejected but reads are still served. */
   readonly isFull: boolean;
   /** The space that the log has allocated and not used yet. It can be written even if the disk is full. */
   readonly reservedBytes?: number;
-  /** Set when the storage has noticed, without a write, that it cannot be used any more. The node then stops. */
+  /** Set if the storage has become unusable, even if no write has failed. This stops the node. */
   readonly failure?: Error | undefined;
   /** Size of the entries in the log. */
   readonly sizeBytes: number;
@@ -44,7 +42,7 @@ export interface LogStorage extends LogReader {
    * `append`'s `isAlone` argument.
    */
   noteOtherMembers?(): void;
-  /** Called while this node leads without other members. */
+  /** Called while this node is the leader and the only member. */
   noteAlone?(): void;
   /**
    * Replaces the log by an empty one that begins after `metadata.index`. Resolves when this and the hard state are
@@ -90,7 +88,7 @@ export const emptyConfState: ConfState = {
   autoLeave: false,
 };
 
-/** A log in memory, for nodes that are new at each start. */
+/** An in-memory log, for nodes that get a new identity on every start. */
 export class MemoryStorage implements LogStorage {
   readonly isDurable = false;
   readonly isFull = false;

@@ -77,7 +77,7 @@ export class Applier<Reply> {
     return this.#queue.length === 0;
   }
 
-  /** The state machine was restored from a snapshot with this metadata. */
+  /** Records that the state machine was restored from the snapshot described by `metadata`. */
   restored(metadata: SnapshotMetadata): void {
     this.#index = metadata.index;
     this.#term = metadata.term;

@@ -15,8 +15,8 @@ import type { Clock } from '@dcache/base';
 import { type Message, MessageType } from '../core/message.js';
 
 /**
- * An announcement without an end lasts for this many election timeouts. Peers close a connection that is silent for
- * longer.
+ * An announcement expires after this many election timeouts if no end message arrives. Peers close a connection that is
+ * silent for longer.
  */
 export const announcementLifetimeTimeouts = 10;
 
@@ -53,7 +53,7 @@ export class LeaderWork {
     return term === this.#term && this.#clock.monotonicMs() < this.#untilMs;
   }
 
-  /** Call it for each message of the current leader. */
+  /** Records the start or end of announced work. Call it for every message from the current leader. */
   onMessage({ type, reject, rejectHint: sequence, term }: Message): void {
     if (type !== MessageType.heartbeat || (!reject && sequence === 0)) return;
     const nowMs = this.#clock.monotonicMs();

@@ -16,26 +16,25 @@ const learnerDelayMs = 10;
 /** Entries for a learner are sent immediately if there are this many messages, or this many bytes in the last one. */
 const maxDelayedLearnerMessages = 32;
 const maxDelayedLearnerBytes = 65_536;
-/** For this time after it has received entries from its source, a learner acknowledges only once a tick. */
+/** For this long after receiving entries from its source, a learner acknowledges only once per tick. */
 const sourceMs = 500;
 
 export interface OutboxOptions {
   readonly transport: Pick<Transport, 'send'>;
   readonly clock: Clock;
   readonly maxMessageBytes: number;
-  /** Whether the member is a learner that receives the entries in order. */
+  /** Whether the member is a learner that is replicating normally, without probing or a snapshot. */
   readonly isFollowingLearner: (id: NodeId) => boolean;
-  /** Requests a call of `send` soon. */
+  /** Schedules a call to `send`. */
   readonly schedule: () => void;
 }
 
 /**
- * The messages of a turn, by receiver. Sends one batch to each node, and delays what can wait for the next one:
- *
- * - an append that only carries a commit index. Under load, the next entries for the same node follow earlier, so the
- *   node is woken once instead of twice;
- * - entries for a learner;
- * - an acknowledgement that contains nothing new for the leader, or for which nothing waits.
+ * Collects a turn's outgoing messages and sends one batch to each node. These messages may wait for a later batch:
+ * - An append that only carries a commit index. Under load, more entries follow soon, so the recipient is woken once
+ *   instead of twice.
+ * - Entries for a learner.
+ * - An acknowledgement that tells the leader nothing new, or that no write is waiting for.
  */
 export class Outbox {
   /** Number of messages that were sent. */
@@ -46,9 +45,9 @@ export class Outbox {
    */
   hasCommittedChange = false;
   readonly #options: OutboxOptions;
-  /** The arrays are reused. */
+  /** Queued messages by recipient. The arrays are reused. */
   readonly #messages = new Map<NodeId, Message[]>();
-  /** Whether a commit index waits, and a timer will send it. */
+  /** Whether a timer is running to send a delayed commit index. */
   #delaysCommit = false;
   /** Whether the commit index delay has elapsed. */
   #isCommitDue = false;
@@ -65,7 +64,7 @@ export class Outbox {
     this.#options = options;
   }
 
-  /** This learner has received entries from a follower: see `core/source.ts`. */
+  /** Records that this learner has received entries from a follower. See `core/source.ts`. */
   learned(): void {
     this.#hasSourceUntilMs = this.#options.clock.monotonicMs() + sourceMs;
   }
@@ -137,7 +136,7 @@ export class Outbox {
     return false;
   }
 
-  /** Adds the delayed acknowledgement to the other messages for the same node, if there are any or `isDue`. */
+  /** Queues the delayed acknowledgement if other messages are queued for the same node, or if `isDue` is set. */
   #postDelayedAck(isDue: boolean): void {
     const message = this.#delayedAck;
     if (message === undefined) return;

@@ -2,7 +2,7 @@ import { type Message, MessageType, makeMessage, Role } from '../core/message.js
 import type { RawNode } from '../core/raw-node.js';
 import { announcementLifetimeTimeouts, gracePeriodMs, type MonotonicClock } from './busy.js';
 
-/** The leader waits for followers that take this many times as long as itself to apply an entry. */
+/** Followers may take this many times as long as the leader to apply an entry. */
 const followerSlowdownFactor = 3;
 
 interface Work {
@@ -11,7 +11,7 @@ interface Work {
   blockedSinceMs: number | undefined;
   /** The time of the last announcement. */
   readonly announcedMs: number;
-  /** The end of the log in the turn after the last announcement. Applying these entries belongs to the work. */
+  /** The last log index in the turn after the latest announcement. The work lasts until it has been applied. */
   lastIndex: number;
 }
 
@@ -26,7 +26,7 @@ export class OwnWork {
   /** The term of the latest work, and the time until which unresponsive followers are tolerated. */
   #term = 0;
   #excusedUntilMs = 0;
-  /** The number of callers of `hold` whose work continues. */
+  /** The number of `hold` calls that have not been released yet. */
   #holds = 0;
 
   /**
@@ -101,7 +101,7 @@ export class OwnWork {
     const work = this.#work;
     if (work === undefined) return;
     if (work.blockedSinceMs !== undefined) {
-      // The responses that have arrived meanwhile are still unread.
+      // Responses that arrived while the event loop was blocked have not been read yet.
       const blockedMs = this.#clock.monotonicMs() - work.blockedSinceMs;
       if (this.#isBlockedUnderAnnouncement)
         this.#excuseFor(this.#timeoutMs + gracePeriodMs(blockedMs, this.#timeoutMs));

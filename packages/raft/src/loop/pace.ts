@@ -11,21 +11,23 @@
 export const quietAfterTicks = 20;
 /** Number of further idle wake-ups after which the node slows down to `restingFraction`. */
 const restingAfter = 20;
+/** This and the next two constants are wake-up intervals, in election timeouts. */
 const quietFraction = 0.4;
 /**
- * Below one election timeout, within which a leader must hear from a quorum. Connected followers wait for two timeouts.
+ * Must be less than one election timeout, because a leader has to hear from a quorum within that time. Connected
+ * followers wait for two timeouts.
  */
 const restingFraction = 0.8;
 const aloneFraction = 2;
-/** A follower that has not heard its leader for this time counts single ticks again. */
+/** A follower resumes normal ticking if its leader has been silent for this fraction of an election timeout. */
 export const overdueFraction = 0.9;
-/** While the connection to the leader is open, a follower does not count the silence between these two times. */
+/** While the leader is connected, a follower ignores silence between these two points, in election timeouts. */
 const graceFrom = 0.5;
 const graceUntil = 1.5;
 
 export interface PaceView {
   readonly electionTicks: number;
-  /** Number of calls without activity. */
+  /** Number of consecutive wake-ups without activity. */
   readonly quietCalls: number;
   /** Whether this node leads a cluster without other members. */
   readonly isAlone: boolean;
@@ -52,6 +54,6 @@ export function countedTicks(ticks: number, silentTicks: number, electionTicks: 
   const until = graceUntil * electionTicks;
   if (ticks <= 1) return silentTicks > from && silentTicks <= until ? 0 : ticks;
   const countAt = (silent: number): number => Math.min(silent, from) + Math.max(0, silent - until);
-  // A process that was paused does not catch up: messages of the leader may be waiting.
+  // Cap the result after a process pause, because messages from the leader may be waiting to be read.
   return Math.floor(Math.min(from, countAt(silentTicks) - countAt(Math.max(0, silentTicks - ticks))));
 }

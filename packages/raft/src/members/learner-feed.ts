@@ -3,7 +3,7 @@ import type { Message, NodeId } from '../core/message.js';
 import type { RawNode } from '../core/raw-node.js';
 import type { LogPosition } from '../core/source.js';
 
-/** The entries for a learner. `none` if there are none yet, and undefined if this node cannot tell. */
+/** The entries for a learner: `none` if there are none yet, or undefined if this node cannot supply them. */
 export type FeedMessage = Message | 'none' | undefined;
 
 interface Request {

@@ -3,12 +3,14 @@ import type { ConfState, NodeId } from '../core/message.js';
 import type { PeerStatus, Status } from '../core/ready.js';
 import { RaftError } from '../errors.js';
 
-/** A change of one member. A node starts as a learner, and becomes a voter when it has caught up. (Thesis §4.2.1) */
+/** A change to one member. A node starts as a learner, and becomes a voter once it has caught up. (Thesis §4.2.1) */
 export interface MembershipChange {
   /**
-   * `add-learner`: the node receives the log, but does not vote. `promote`: a learner becomes a voter. `demote`: a
-   * voter becomes a learner. `remove`: the node is no longer a member. `update`: changes no member, only sends
-   * `context` to all nodes.
+   * - `add-learner`: the node receives the log, but does not vote.
+   * - `promote`: a learner becomes a voter.
+   * - `demote`: a voter becomes a learner.
+   * - `remove`: the node leaves the cluster.
+   * - `update`: sends `context` to all nodes without changing the membership.
    */
   readonly type: 'add-learner' | 'promote' | 'demote' | 'remove' | 'update';
   readonly id: NodeId;
@@ -34,7 +36,7 @@ export function resultsInTwoVoters({ type, id }: MembershipChange, { voters }: C
   return type !== 'update' && voters.length === 3 && voters.includes(id);
 }
 
-/** Converts the change to the type of the core. */
+/** Converts the change to the core's representation. */
 export function toConfChange(change: MembershipChange, isJoint: boolean = false): ConfChangeV2 {
   const changes = [{ type: changeTypes[change.type], nodeId: change.id }];
   return {
@@ -95,8 +97,8 @@ function lastVoterRefusal(id: NodeId, voters: readonly NodeId[], effect: string)
 }
 
 /**
- * A voter that is missing entries counts towards the quorum, but cannot help to commit. So a learner must have caught
- * up.
+ * Rejects the promotion of a lagging learner, which would count towards the quorum without being able to help commit
+ * entries.
  */
 function lagRefusal(id: NodeId, status: Status, maxLag: number): RaftError | undefined {
   const peer = status.peers.find((other) => other.id === id);

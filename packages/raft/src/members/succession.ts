@@ -1,13 +1,15 @@
 import type { NodeId } from '../core/message.js';
 
-/** Number of turns for each voter. Afterwards, all wait for their random election timeouts. */
+/** Number of turns that each voter gets before all voters fall back to random election timeouts. */
 const rounds = 2;
 
 /**
- * Decides which voter campaigns when the process of the leader has ended. All voters notice this at about the same
- * time, because their connections close. So they do not need random timeouts: one of them campaigns at each tick, in
- * the order of their ids, and they do not split the votes. A voter that cannot win, or has failed too, costs one tick.
- * `ticks` is the time since the vote promise to the lost leader expired. Returns `over` after the last turn.
+ * Decides which voter campaigns after the leader's process has exited. All voters notice this at about the same time,
+ * because their connections close, so they do not need random timeouts. Instead, one voter campaigns per tick, in ID
+ * order, which avoids split votes. A voter that cannot win, or has also failed, costs one tick.
+ *
+ * `ticks` counts from when the voters became free to vote (see `VotePromise`). Returns `stand` if this node should
+ * campaign now, `wait` if it is another node's turn, and `over` after the last turn.
  */
 export function successionTurn(
   { id, lost, voters }: { readonly id: NodeId; readonly lost: NodeId; readonly voters: readonly NodeId[] },

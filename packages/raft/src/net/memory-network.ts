@@ -32,7 +32,7 @@ export interface MemoryNetworkOptions {
  */
 export class MemoryNetwork {
   loss: number;
-  /** Called before each delivery. Returns false to lose the message. */
+  /** Called before each delivery. Return false to drop the message. */
   filter: ((from: NodeId, to: NodeId, what: Message | SnapshotPiece | SnapshotAck) => boolean) | undefined;
   readonly #random: Random;
   readonly #defer: (run: () => void) => void;
@@ -79,7 +79,7 @@ export class MemoryNetwork {
     this.#disconnect(a, b);
   }
 
-  /** Loses all messages from `from` to `to`. */
+  /** Drops all messages from `from` to `to`. */
   cutOneWay(from: NodeId, to: NodeId): void {
     this.#cuts.add(`${from}>${to}`);
   }

@@ -36,7 +36,7 @@ export class StreamTransport implements Transport {
     for (const id of this.#peers.keys()) handler.onConnect(id);
   }
 
-  /** Uses a stream to node `id`. The caller must have authenticated it. */
+  /** Adds a stream as a connection to node `id`. The caller must have authenticated the peer. */
   attach(id: NodeId, stream: Duplex): PeerConnection {
     const connection = new PeerConnection(
       stream,
@@ -67,7 +67,7 @@ export class StreamTransport implements Transport {
     return this.#peers.get(id)?.findLast((connection) => connection.isOpen);
   }
 
-  /** The nodes to which a connection exists. */
+  /** Returns the IDs of the connected nodes. */
   connected(): NodeId[] {
     return [...this.#peers.keys()].filter((id) => this.connection(id) !== undefined);
   }

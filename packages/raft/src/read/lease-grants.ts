@@ -5,9 +5,9 @@ import type { VotePromise } from './lease.js';
 
 /** The leader honors a lease for this many times its length, because the holder's clock may run at a different rate. */
 export const leaseMargin = 1.2;
-/** A voter gets no lease if it is missing an entry that a quorum has had for this time, in milliseconds. */
+/** A voter "lags", and is denied a lease, if it is missing an entry that a quorum has had for longer than this. */
 const maxLagMs = 25;
-/** The backoff after the second lag of a voter, in milliseconds. It doubles with each further lag. */
+/** How long a voter is denied leases after it lags for the second time. The backoff doubles with each further lag. */
 const minBackoffMs = 500;
 const maxBackoffMs = 5_000;
 /** A voter's lag count is reset after this long without a new lag, in milliseconds. */
@@ -41,7 +41,7 @@ interface Requester {
   cancel: () => void;
 }
 
-/** The recent lags of a voter. */
+/** How often a voter has lagged recently, and when it last did. */
 interface Lags {
   readonly count: number;
   readonly lastMs: number;
@@ -59,9 +59,7 @@ export class LeaseGrants {
   readonly #options: LeaseGrantsOptions;
   readonly #requesters = new Map<NodeId, Requester>();
   readonly #lags = new Map<NodeId, Lags>();
-  /**
-   * The term in which this node has begun a transfer of its leadership. The election of the successor ignores leases.
-   */
+  /** The last term in which this node started a leadership transfer. The successor's election ignores leases. */
   #renouncedTerm = 0;
 
   constructor(options: LeaseGrantsOptions) {

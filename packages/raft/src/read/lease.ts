@@ -30,7 +30,7 @@ export class Lease {
     this.#durationMs = durationMs;
   }
 
-  /** The current time. Pass it to `extend` when a quorum has acknowledged the messages that are sent now. */
+  /** Returns the current time. Take it before sending messages, and pass it to `extend` once a quorum has responded. */
   now(): LeaseMoment {
     return { monotonicMs: this.#clock.monotonicMs(), wallMs: this.#clock.wallMs() };
   }
@@ -43,19 +43,17 @@ export class Lease {
     this.#wallMs = sent.wallMs;
   }
 
-  /**
-   * Disables the lease for the rest of `term`. A request to campaign immediately was sent, and can arrive at any time.
-   */
+  /** Disables the lease for the rest of `term`, because a leadership transfer could trigger an election at any time. */
   renounce(term: number): void {
     this.#renouncedTerm = term;
   }
 
-  /** Whether no other leader of a later term can exist now. */
+  /** Whether the lease still guarantees that there is no leader in a later term. */
   isValid(term: number): boolean {
     return this.leftMs(term) > 0;
   }
 
-  /** How long no other leader can exist, in milliseconds. 0 if one may exist now. */
+  /** Returns the time remaining on the lease, in milliseconds, or 0 if it is not valid. */
   leftMs(term: number): number {
     if (term !== this.#term || term === this.#renouncedTerm) return 0;
     const monotonicPassedMs = this.#clock.monotonicMs() - this.#monotonicMs;
@@ -93,8 +91,8 @@ export class VotePromise {
   }
 
   /**
-   * Restarts the promise. Call it for each message from a leader. Also call it after a restart, because the node may
-   * have heard one before.
+   * Renews the promise. Call it for each message from a leader, and after a restart, because the node may have heard
+   * from a leader just before it stopped.
    */
   renew(): void {
     this.#heardMs = this.#clock.monotonicMs();
@@ -105,7 +103,7 @@ export class VotePromise {
     this.#lentUntilMs = Math.max(this.#lentUntilMs, this.#clock.monotonicMs() + ms);
   }
 
-  /** How long others still rely on this node being the only leader, in milliseconds. */
+  /** How much longer other nodes may rely on this node being the only leader, in milliseconds. */
   get lentMs(): number {
     return Math.max(0, this.#lentUntilMs - this.#clock.monotonicMs());
   }
@@ -122,7 +120,7 @@ export class VotePromise {
   }
 }
 
-/** A moment on both clocks. */
+/** A point in time, as read from both the monotonic clock and the wall clock. */
 export interface LeaseMoment {
   readonly monotonicMs: number;
   readonly wallMs: number;

@@ -28,7 +28,7 @@ export interface LeaseReader {
 export interface ReadLeaseOptions {
   readonly clock: Clock;
   readonly leaseReader: LeaseReader;
-  /** The length of the lease of a leader, and of a follower, in milliseconds. */
+  /** The lease durations for a leader and for a follower, in milliseconds. */
   readonly leaseMs: number;
   readonly followerLeaseMs: number;
   readonly core: () => RawNode;
@@ -38,12 +38,12 @@ export interface ReadLeaseOptions {
   readonly startRound: () => void;
 }
 
-/** A round that has asked for a lease. */
+/** A ReadIndex round that requested a lease. */
 interface Request {
   readonly context: number;
   readonly until: LeaseMoment;
   readonly renewMs: number;
-  /** The read index, once the lease was granted. */
+  /** The index that must be applied before the lease opens. Undefined until the lease is granted. */
   index: number | undefined;
 }
 
@@ -78,13 +78,13 @@ export class ReadLease {
   /** Oldest first. Invariant: all requests were made in `#term`, under the current membership. */
   #requests: Request[] = [];
   #term = 0;
-  /** The term in which this node has begun a transfer of its leadership. */
+  /** The last term in which this node started a leadership transfer. */
   #renouncedTerm = 0;
-  /** Entries are counted until this time, when all leases that were asked for have ended. */
+  /** Entries are counted until this time, by which all requested leases will have expired. */
   #countsUntilMs = Number.NEGATIVE_INFINITY;
-  /** The counted entries that are not applied, in the order of the log. */
+  /** The counted entries that have not been applied yet, in log order. */
   readonly #counted: { readonly index: number; readonly end: () => void }[] = [];
-  /** Entries up to this index may not be counted. A lease opens only when they are applied. */
+  /** Entries up to this index might not have been counted, so a lease cannot open until they are applied. */
   #lastUncountedIndex = 0;
 
   constructor(options: ReadLeaseOptions) {
@@ -142,7 +142,7 @@ export class ReadLease {
     const { clock, leaseReader } = this.#options;
     const counted = this.#counted;
     while (counted.length > 0 && counted.at(-1)!.index >= entries[0]!.index) counted.pop()!.end();
-    // A change of the members also changes the quorums on which the lease relies.
+    // A membership change alters the quorums that the lease relies on.
     if (entries.some(({ type }) => type !== EntryType.normal)) return this.drop();
     if (this.#isAlone()) return;
     if (clock.monotonicMs() >= this.#countsUntilMs) return this.drop();
@@ -184,8 +184,8 @@ export class ReadLease {
   }
 
   /**
-   * Closes the lease, and forgets its requests. The counts stay, because another thread may have just seen the lease
-   * open.
+   * Closes the lease and discards pending requests. Entries remain counted, because another thread may have just seen
+   * the lease as open.
    */
   drop(): void {
     this.#lastUncountedIndex = this.#options.core().lastIndex;

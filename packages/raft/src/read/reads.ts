@@ -23,7 +23,7 @@ export interface ReadBarriersOptions {
   readonly random: Random;
   readonly maxPending: number;
   readonly timeoutMs: number;
-  /** A round without response is repeated after this time, in milliseconds. */
+  /** A round is retried if it gets no response within this time, in milliseconds. */
   readonly retryMs: number;
   /** Requests a read index from the core. */
   readonly issue: (context: number) => ReadIndexResult;
@@ -31,7 +31,7 @@ export interface ReadBarriersOptions {
   readonly now: () => { readonly sent: LeaseMoment; readonly term: number };
   /** Called when a quorum has acknowledged the messages that were sent at `sent` in `term`. */
   readonly onConfirmed: (term: number, sent: LeaseMoment) => void;
-  /** Requests a call of `flush` soon. */
+  /** Schedules a call to `flush`. */
   readonly schedule: () => void;
 }
 
@@ -50,7 +50,7 @@ export class ReadBarriers {
   #currentWaiter: Waiter | undefined;
   #wantsRound = false;
   readonly #rounds = new Map<number, Round>();
-  /** Reads that wait until their index is applied. */
+  /** Reads that are waiting for their index to be applied. */
   #applying: { readonly index: number; waiters: Waiter[] }[] = [];
   #pending = 0;
   #nextContext: number;
@@ -67,7 +67,7 @@ export class ReadBarriers {
     return this.#pending;
   }
 
-  /** Number of rounds since the start. */
+  /** Number of rounds since startup. */
   get rounds(): number {
     return this.#roundCount;
   }
@@ -99,7 +99,7 @@ export class ReadBarriers {
     return waiter.promise;
   }
 
-  /** Extends the lease that the leader lends, unless a round is in progress. */
+  /** Starts a round to extend the leader's lease, unless a round is already in progress. */
   confirm(): void {
     if (this.#rounds.size === 0) this.startRound();
   }
@@ -119,7 +119,7 @@ export class ReadBarriers {
     this.#wantsRound = false;
     const context = this.#nextContext;
     this.#nextContext = context >= 2 ** 52 ? 1 : context + 1;
-    // Take the time before anything is sent, because the lease starts there.
+    // Read the clock before sending anything, because the lease is measured from that moment.
     const round = { waiters, ...this.#options.now() };
     this.#rounds.set(context, round);
     this.#roundCount++;
@@ -133,7 +133,7 @@ export class ReadBarriers {
     this.#reject(waiters, error);
   }
 
-  /** Handles the response of the core to a round. */
+  /** Handles the core's confirmation of a round. */
   onReadState(index: number, context: number): void {
     const round = this.#rounds.get(context);
     if (round === undefined) return;
@@ -143,7 +143,7 @@ export class ReadBarriers {
     if (this.#queued.length > 0) this.#options.schedule();
   }
 
-  /** All entries up to `index` are applied, so their reads can continue. */
+  /** Resolves the reads that were waiting for entries up to `index` to be applied. */
   onApplied(index: number): void {
     if (this.#applying.length === 0) return;
     const ready = this.#applying.filter((waiting) => waiting.index <= index);
@@ -157,7 +157,7 @@ export class ReadBarriers {
     }
   }
 
-  /** Repeats rounds without response under a new number, and rejects expired reads. */
+  /** Queues the reads of unanswered rounds for a new round, and rejects expired reads. */
   tick(): void {
     if (this.#pending === 0 && this.#rounds.size === 0) return;
     const nowMs = this.#options.clock.monotonicMs();
@@ -210,7 +210,7 @@ export class ReadBarriers {
   #reject(waiters: readonly Waiter[], error: RaftError): void {
     for (const waiter of waiters) {
       this.#pending -= waiter.reads;
-      // New reads must not join it: it has expired.
+      // New reads must not share a promise that has been rejected.
       if (waiter === this.#currentWaiter) this.#currentWaiter = undefined;
       waiter.reject(error);
     }

@@ -17,7 +17,7 @@ interface Follower {
   /** The value of `#totalBytes` at `index`, or slightly less. */
   atBytes: number;
   heardMs: number;
-  /** Writers wait while `#totalBytes` is higher. Undefined during the transfer. */
+  /** Writes are throttled while `#totalBytes` exceeds this value. Undefined during the transfer. */
   creditBytes: number | undefined;
   readonly slowsWriters: boolean;
 }
@@ -30,15 +30,15 @@ const horizonMs = 10_000;
  */
 const maxThrottledSnapshots = 3;
 const repeatMs = 600_000;
-/** The precision with which the backlog of a follower is known. */
+/** The granularity with which a follower's backlog is measured. */
 const markBytes = 16_384;
 
 /**
- * Lets a follower that receives a snapshot reach the end of the log under steady writes: docs/design/capacity.md#joins.
+ * Ensures that a follower that receives a snapshot can catch up under sustained writes (docs/design/capacity.md#joins).
  *
- * From the start of the transfer, the log keeps all entries after the snapshot. When they take half of the budget,
- * writers are slowed in proportion to what is left. After the transfer, writers may add half as much as the follower
- * receives, so its backlog shrinks. Invariant: no follower keeps more than twice the budget.
+ * From the start of the transfer, the log retains all entries after the snapshot. Once they use half of the budget,
+ * writes are throttled to a rate proportional to the remaining budget. After the transfer, writers may add half as much
+ * as the follower receives, so its backlog shrinks. Invariant: at most twice the budget is retained for any follower.
  */
 export class CatchUp {
   readonly #options: CatchUpOptions;
@@ -98,7 +98,7 @@ export class CatchUp {
     else this.#followers.delete(id);
   }
 
-  /** Entries of this size were applied, up to `index`. */
+  /** Records that `bytes` of entries were applied, up to `index`, and updates the throttle. */
   onApplied(index: number, bytes: number, nowMs: number): void {
     this.#totalBytes += bytes;
     if (this.#totalBytes - (this.#marks.at(-1)?.bytes ?? 0) >= markBytes)

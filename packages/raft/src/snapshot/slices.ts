@@ -1,6 +1,6 @@
 import type { Clock } from '@dcache/base';
 
-/** Maximum time for the consumer between two turns of the event loop, in milliseconds. */
+/** How long the consumer may run before yielding to the event loop, in milliseconds. */
 const sliceMs = 2;
 /** Size of a slice. It is small, so that the time is checked often. */
 const sliceBytes = 16 * 1024;

@@ -37,7 +37,7 @@ export interface SnapshotExchangeOptions {
   readonly onSent: (to: NodeId, metadata: SnapshotMetadata, stateBytes: number) => void;
   /** Tells the core whether its snapshot arrived. */
   readonly report: (to: NodeId, ok: boolean) => void;
-  /** The state machine now has the state of `metadata`. */
+  /** Called after the state machine has been restored from a snapshot. */
   readonly onRestored: (from: NodeId, metadata: SnapshotMetadata) => void;
   /** Passes a snapshot from a leader of `term` to the core. */
   readonly step: (from: NodeId, term: number, metadata: SnapshotMetadata) => void;
@@ -46,14 +46,16 @@ export interface SnapshotExchangeOptions {
 }
 
 /**
- * Transfers snapshots between nodes, independently of the core. A snapshot message of the core starts a transfer of the
- * current state, as of the last applied entry. The core of the receiver is informed when the state has arrived. A
- * transfer continues when its sender loses leadership, because only the sender has the state of this entry.
+ * Transfers snapshots between nodes, independently of the core.
  *
- * Without a disk, there is no memory for a second copy of the state, so the receiver restores the chunks as they
- * arrive. If the transfer fails, the state is incomplete, and nothing is applied or read until another snapshot has
- * arrived. The node requests it from the leader, because its core has a complete log and does not need one. With a
- * disk, the complete snapshot is written to a file before the old state is replaced.
+ * When the core emits a snapshot message, this class sends the state as of the last applied entry. The receiver's core
+ * is notified once the state has arrived. A transfer continues even if its sender loses leadership, because only the
+ * sender has the state as of that entry.
+ *
+ * An in-memory node has no room for a second copy of the state, so it restores the chunks as they arrive. If the
+ * transfer fails, the state is "lost", and nothing is applied or read until another snapshot arrives. This class
+ * requests that snapshot from the leader, because the core has a complete log and sees no need for it. A durable node
+ * writes the whole snapshot to a file before it replaces the old state.
  */
 export class SnapshotExchange {
   readonly #options: SnapshotExchangeOptions;
@@ -109,8 +111,8 @@ export class SnapshotExchange {
   send(to: NodeId, requested = false): void {
     const inProgress = this.#senders.get(to);
     if (inProgress !== undefined) {
-      // A transfer that the receiver requested does not inform its core, and is not reported here. So this core must
-      // request a snapshot again when it has ended.
+      // Neither node's core is told about a transfer that the receiver requested. Report a failure, so that this node's
+      // core tries again later.
       if (!requested && inProgress.requested) this.#options.report(to, false);
       return;
     }
@@ -186,6 +188,11 @@ export class SnapshotExchange {
     this.#receiver.abort();
   }
 
+  /**
+   * Decides whether to accept a snapshot. It must not come from an earlier term or move the state backwards. A snapshot
+   * that this node requested is needed only while the state is lost. A redundant snapshot is still reported to the
+   * core, so that the leader gets its acknowledgement.
+   */
   #decide(from: NodeId, begin: Begin): 'accept' | 'redundant' | 'refuse' {
     const { term, metadata, requested } = begin;
     if (this.#stopped || term < this.#options.term()) return 'refuse';

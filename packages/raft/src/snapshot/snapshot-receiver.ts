@@ -7,10 +7,7 @@ type Begin = Extract<SnapshotPiece, { type: 'begin' }>;
 
 export interface SnapshotReceiverOptions {
   readonly timeoutMs: number;
-  /**
-   * After this time without a piece, another sender can replace the current one, in milliseconds. Must be longer than
-   * the resend interval.
-   */
+  /** If no piece arrives for this many milliseconds, another sender may take over. Must exceed the resend interval. */
   readonly silenceMs: number;
   readonly clock: Clock;
   readonly ack: (to: NodeId, ack: SnapshotAck) => void;
@@ -20,7 +17,7 @@ export interface SnapshotReceiverOptions {
   readonly install: (from: NodeId, begin: Begin, chunks: AsyncIterable<Uint8Array>) => Promise<void>;
 }
 
-/** Maximum number of pieces that wait for the state machine. A sender's window is smaller. */
+/** Maximum number of pieces waiting for the state machine. A sender's window never exceeds it. */
 const maxHeldPieces = 1024;
 
 /**
@@ -87,7 +84,7 @@ export class SnapshotReceiver {
     return this.#options.clock.monotonicMs() - incoming.heardMs;
   }
 
-  /** Cancels a transfer without progress. */
+  /** Cancels the transfer if it has stalled. */
   tick(): void {
     const incoming = this.#incoming;
     if (incoming === undefined) return;
@@ -191,7 +188,7 @@ class IncomingTransfer implements AsyncIterable<Uint8Array> {
         throw new RaftError('corrupt', `unexpected begin piece at sequence ${piece.sequence} of the snapshot`);
       this.#stateBytes += piece.data.length;
       yield piece.data;
-      // The consumer requests the next chunk, so it has processed this one.
+      // The consumer has asked for the next chunk, so it must have processed this one.
       this.#onProcessed(this.nextUnprocessed);
     }
   }

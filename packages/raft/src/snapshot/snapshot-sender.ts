@@ -24,7 +24,7 @@ export interface SnapshotSenderOptions {
   readonly onEnd: (ok: boolean, stateBytes: number) => void;
 }
 
-/** Time for creating pieces in one turn of the event loop, in milliseconds. */
+/** Time budget for creating pieces in each event loop turn, in milliseconds. */
 const sliceMs = 2;
 
 /**
@@ -63,7 +63,7 @@ export class SnapshotSender {
     this.#schedule();
   }
 
-  /** Whether the receiver requested the snapshot, and not the core of this node. */
+  /** Whether the snapshot was requested by the receiver rather than by this node's core. */
   get requested(): boolean {
     return this.#options.requested;
   }
@@ -72,7 +72,7 @@ export class SnapshotSender {
     return this.#options.transfer;
   }
 
-  /** Handles an acknowledgement of the receiver. */
+  /** Handles an acknowledgement from the receiver. */
   onAck(ack: SnapshotAck): void {
     if (this.#hasEnded || ack.transfer !== this.#options.transfer) return;
     this.#heardMs = this.#options.clock.monotonicMs();
@@ -98,7 +98,7 @@ export class SnapshotSender {
     }
   }
 
-  /** Handles a new connection. Messages on the old one may be lost. */
+  /** Resends unacknowledged pieces after a reconnection, because they may have been lost. */
   onConnect(): void {
     this.#sent = 0;
     this.#schedule();
@@ -144,7 +144,10 @@ export class SnapshotSender {
     }
   }
 
-  /** Creates the next piece. It ends at the maximum size or at the time `endMs`. Returns false if there is none. */
+  /**
+   * Creates the next piece, filling it until it is full or the time reaches `endMs`. Returns false if the receiver has
+   * not accepted the transfer yet, or if no pieces remain.
+   */
   #producePiece(endMs: number): boolean {
     if (this.#isFullyProduced || this.#base === 0) return false;
     const { transfer, chunkBytes, clock } = this.#options;

@@ -36,7 +36,7 @@ import { RaftError } from '../errors.js';
 const version = 1;
 const maxItems = 1 << 18;
 
-// Append only: these bits are the protocol.
+// These bits are part of the protocol. Add new bits at the end, and never renumber.
 const Present = {
   term: 1 << 0,
   logTerm: 1 << 1,
@@ -231,7 +231,7 @@ export function readSnapshotMetadata(reader: ByteReader): SnapshotMetadata {
   return { index, term, confState };
 }
 
-/** Runs `decode`. Converts its errors to the `RaftError` `corrupt` with the name of the data. */
+/** Runs `decode`, and converts a `BytesError` to a `corrupt` error. `what` describes the data in the error message. */
 export function decodeOrThrow<T>(what: string, decode: () => T): T {
   try {
     return decode();

@@ -34,14 +34,16 @@ export interface SnapshotAck {
   /** The next sequence number that the receiver needs. It has processed all earlier pieces. */
   readonly next: number;
   /**
-   * `progress`: continue from `next`. `done`: the state is restored. `refused`: the receiver does not want the snapshot
-   * or cannot restore it. `unknown`: the receiver does not know this transfer; start again. `wanted`: the receiver has
-   * lost its state and needs a snapshot.
+   * - `progress`: continue from `next`.
+   * - `done`: the state has been restored.
+   * - `refused`: the receiver does not want the snapshot or cannot restore it.
+   * - `unknown`: the receiver does not recognize this transfer, so the sender must start again.
+   * - `wanted`: the receiver has lost its state and needs a snapshot.
    */
   readonly status: SnapshotAckStatus;
 }
 
-// Append only: the positions in these lists are the protocol.
+// The positions in these lists are part of the protocol. Only add values at the end.
 const pieceTypes = ['begin', 'data', 'end'] as const;
 const ackStatuses = ['progress', 'done', 'refused', 'unknown', 'wanted'] as const;
 export type SnapshotAckStatus = (typeof ackStatuses)[number];

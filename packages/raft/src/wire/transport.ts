@@ -2,10 +2,9 @@ import type { Message, NodeId } from '../core/message.js';
 import type { SnapshotAck, SnapshotPiece } from './snapshot-frame.js';
 
 /**
- * Sends messages to other nodes. No method waits, and messages can be lost: Raft repeats them if necessary. While a
- * connection exists, messages to one node arrive in order.
- *
- * The sender id that a handler receives must be authenticated, not taken from the message.
+ * Sends messages to other nodes. Sending never blocks, and messages may be lost, because Raft retries as needed.
+ * Messages on the same connection arrive in order. The sender ID passed to a handler must be authenticated, not taken
+ * from the message.
  */
 export interface Transport {
   /** Called once, before anything is sent. */
@@ -16,8 +15,8 @@ export interface Transport {
    */
   send(to: NodeId, messages: readonly Message[]): void;
   /**
-   * Sends a message before this call returns, ahead of those that wait, if there is a connection. Without this method,
-   * long work cannot be announced: see `RaftNode.announceBusy`.
+   * Sends a message synchronously, ahead of any queued messages, if there is a connection. Required for
+   * `RaftNode.announceBusy` to work.
    */
   sendAtOnce?(message: Message): void;
   /**
@@ -33,15 +32,15 @@ export interface Transport {
 
 /** Callbacks from a transport to its node. */
 export interface TransportHandler {
-  /** The node can keep the entries and their data. */
+  /** Delivers messages. The node may retain the entries and their data. */
   onMessages(from: NodeId, messages: readonly Message[]): void;
-  /** The node can keep the `data` of the piece. */
+  /** Delivers a snapshot piece. The node may retain its `data`. */
   onSnapshotPiece(from: NodeId, piece: SnapshotPiece): void;
   onSnapshotAck(from: NodeId, ack: SnapshotAck): void;
-  /** There is a new connection to the node `id`. */
+  /** Called when a connection to node `id` is established. */
   onConnect(id: NodeId): void;
-  /** Messages to the node `id` were dropped, or its connection is closed. */
+  /** Called when messages to node `id` are dropped, or its connection closes. */
   onUnreachable(id: NodeId): void;
-  /** A slow transfer to or from the node `id` makes progress, and delays its messages. */
+  /** Called while a slow transfer to or from node `id` is making progress but delaying other messages. */
   onProgress?(id: NodeId): void;
 }

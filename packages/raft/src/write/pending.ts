@@ -27,7 +27,7 @@ export interface Pending<Reply> {
 export class PendingProposals<Reply> {
   #queue: (Pending<Reply> | undefined)[] = [];
   #head = 0;
-  /** Proposals of earlier leaderships. There can be several for one index. */
+  /** Proposals from earlier terms in which this node was leader. Several can have the same index. */
   readonly #orphans = new Map<number, Pending<Reply>[]>();
   #orphanCount = 0;
   #appliedTerm = 0;
@@ -82,7 +82,8 @@ export class PendingProposals<Reply> {
   applied(index: number, term: number, reply: Reply): number | undefined {
     let proposedAtMs: number | undefined;
     if (this.#orphanCount > 0) proposedAtMs = this.#settleOrphans(index, term, reply);
-    // No entry of an earlier term can follow. An idle cluster might never reach its index.
+    // Entries from earlier terms can no longer be applied. Fail those proposals now, because an idle cluster might
+    // never reach their indexes.
     if (term > this.#appliedTerm)
       this.#failWhere(
         (pending) => pending.term < term && pending.index > index,

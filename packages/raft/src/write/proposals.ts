@@ -10,13 +10,13 @@ export interface ProposalsOptions {
   readonly maxProposalBytes: number;
   /** Time after which a pending proposal fails with `unknown-outcome`, in milliseconds. */
   readonly proposalTimeoutMs: number;
-  /** The same time, starting at the end of the leadership in which the proposal was made. */
+  /** Replaces `proposalTimeoutMs` when this node loses leadership, and is measured from that moment. */
   readonly outcomeTimeoutMs: number;
 }
 
 /** The promises for the entries that this node has proposed. Invariant: each is settled exactly once. */
 export class Proposals<Reply> {
-  /** Time from a proposal until it was applied on this node. */
+  /** Time from proposing an entry to applying it on this node. */
   readonly latency: Histogram = new Histogram();
   readonly #options: ProposalsOptions;
   readonly #pending = new PendingProposals<Reply | ConfState | undefined>();
@@ -32,7 +32,10 @@ export class Proposals<Reply> {
     return this.#pending.size;
   }
 
-  /** Why `data` exceeds a limit now, or undefined. Throws a `TypeError` if it is always invalid. */
+  /**
+   * Returns an error if proposing `data` would exceed a limit. Throws a `TypeError` unless `data` is a non-empty
+   * `Uint8Array`.
+   */
   refusal(data: Uint8Array): RaftError | undefined {
     const { maxProposalBytes, maxPendingProposals } = this.#options;
     if (!(data instanceof Uint8Array) || data.length === 0) throw new TypeError('data must be a non-empty Uint8Array');
@@ -95,9 +98,9 @@ export class Proposals<Reply> {
   }
 
   /**
-   * Called when the leadership ends. Pending proposals may still be applied, so they get a short grace period before
-   * they fail. After a transfer in the term `handedOverTerm`, this time is longer: the new leader has all their entries
-   * and only needs to commit them.
+   * Called when this node loses leadership. Pending proposals may still be applied, so they get a short grace period.
+   * Proposals from `handedOverTerm`, the term of the last leadership transfer, keep their original timeout, because the
+   * new leader has all of their entries and only needs to commit them.
    */
   leadershipEnded(handedOverTerm?: number): void {
     const { clock, outcomeTimeoutMs } = this.#options;

@@ -27,9 +27,9 @@ export function diskFullError({ id, peers }: Status): RaftError {
 }
 
 /**
- * The error for a leadership transfer to `target`, or undefined if its disk has space. If `target` was not requested by
- * name, it is the best choice, so the disks of all other responding voters are full too. Silent nodes do not matter
- * then.
+ * Returns an error if `target` should not take over leadership because its disk is full. If the caller did not choose
+ * `target` (`isNamed` is false), it is the best candidate, so all other responsive voters are full too. In that case,
+ * an unresponsive target is not reported as full.
  */
 export function successorRefusal(status: Status, target: NodeId, isNamed: boolean): RaftError | undefined {
   const { hasRoom, isSilent } = status.peers.find(({ id }) => id === target) ?? {};
