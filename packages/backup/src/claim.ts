@@ -12,12 +12,13 @@ const maxWaits = 30;
 
 export interface Claim {
   readonly cluster: string;
+  /** The failover timeout: how long the current writer may be silent before it is replaced. */
   readonly takeoverMs: number;
   /** Reads any new records. Returns the last record, or undefined if the backup is empty. */
   readonly follow: () => Promise<Head | undefined>;
-  /** Returns the first record of the new writer. Called again if another writer was first. */
+  /** Returns the first record of the new writer. Called again if another writer appends a record first. */
   readonly begin: (head: Head | undefined) => Promise<Addition>;
-  /** Called when the new writer begins to wait for this cluster. */
+  /** Called with the current writer's name when the new writer starts waiting for it. */
   readonly onWait?: (cluster: string) => void;
   /** Whether a writer that has not released the backup in time may be replaced. Default: yes. */
   readonly mayReplace?: (head: Head) => boolean;

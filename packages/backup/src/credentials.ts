@@ -14,7 +14,7 @@ const providerTimeoutMs = 10_000;
  * application's account.
  */
 export function credentialsFromEnv(env: Environment): Credentials | undefined {
-  // Files with secrets often end with a line break, which gets into the variable.
+  // Secret files often end with a newline, which ends up in the variable.
   const read = (name: string): string | undefined => env[name]?.trim() || undefined;
   const hasOwnKeys = read('DCACHE_BACKUP_ACCESS_KEY_ID') ?? read('DCACHE_BACKUP_SECRET_ACCESS_KEY');
   const prefix = hasOwnKeys ? 'DCACHE_BACKUP' : 'AWS';
@@ -32,7 +32,8 @@ export function credentialsFromEnv(env: Environment): Credentials | undefined {
 export type CredentialsCache = (rejected?: Credentials) => Promise<Credentials>;
 
 /**
- * Caches credentials, and renews them in the background before they expire, as an exiting application cannot respond.
+ * Caches credentials and renews them in the background before they expire. Renewing on demand could be too late,
+ * because the application's provider may no longer respond during shutdown.
  */
 export function cachedCredentials(provide: CredentialsProvider, clock: Clock = systemClock): CredentialsCache {
   let cached: Credentials | undefined;

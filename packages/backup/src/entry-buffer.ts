@@ -48,7 +48,7 @@ export class EntryBuffer {
     return this.#bytes;
   }
 
-  /** The buffer has the entries after this one. */
+  /** The position just before the first buffered entry. */
   get start(): EntryPosition {
     return this.#start;
   }
@@ -119,7 +119,7 @@ export class EntryBuffer {
     while (this.#blocks[0] && this.#blocks[0].lastIndex <= index) this.#dropFirst();
   }
 
-  /** Drops entries that are older than this log time. Some may stay. */
+  /** Drops entries that are older than this log time. Only whole blocks are dropped, so some may remain. */
   dropBefore(stampMs: number): void {
     while (this.#blocks.length > 1 && this.#blocks[0]!.lastStampMs < stampMs) this.#dropFirst();
   }

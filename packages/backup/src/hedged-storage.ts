@@ -17,7 +17,7 @@ export interface Hedging {
   readonly clock: Pick<Clock, 'after'>;
   /** A request counts as stalled after this time, in milliseconds. It must be far below the failover timeout. */
   readonly stalledMs: number;
-  /** Whether a bulk transfer gets a copy too, because the process may be killed or replaced soon. */
+  /** Whether to hedge bulk transfers too, because the process may be killed or replaced soon. */
   readonly isUrgent: () => boolean;
   /** Whether records are being downloaded in bulk. */
   readonly isRestoring: () => boolean;

@@ -17,7 +17,7 @@ export interface HttpResponse {
 
 /** A request fails if no data is transferred for this many milliseconds. */
 const idleMs = 15_000;
-/** No object of a backup is this large. */
+/** Maximum response size, which is larger than any backup object. */
 const maxBodyBytes = 256 * 1_048_576;
 
 const moduleOf = ({ protocol }: URL) =>
@@ -44,7 +44,7 @@ export function proxyAdvice(url: URL): string {
 }
 
 /**
- * Sends one request, and follows no redirect. It uses `node:http` instead of `fetch`, which would copy each body and
+ * Sends one request without following redirects. It uses `node:http` instead of `fetch`, which would copy each body and
  * load a second parser.
  */
 export function exchange(url: URL, { chunks = [], ...options }: HttpRequest): Promise<HttpResponse> {

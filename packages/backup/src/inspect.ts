@@ -16,13 +16,13 @@ export interface SavedState {
   readonly isReleased?: boolean;
 }
 
-/** A state of a backup, in the memory of this process. */
+/** A state restored from a backup into this process's memory. */
 export interface Rebuilt {
   readonly machine: CacheStateMachine;
-  /** The state has all writes until this time, and no later one. */
+  /** The state includes all writes up to this time, and none after it. */
   readonly timeMs: number;
   readonly entries: number;
-  /** The state as a saved snapshot. */
+  /** Streams the state in the snapshot file format. */
   file(): AsyncIterable<Uint8Array>;
 }
 

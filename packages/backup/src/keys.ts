@@ -48,7 +48,7 @@ export class BackupKeys {
     this.readsPlain = this.#keys.includes(undefined);
   }
 
-  /** Public names of the keys, the first key first. Undefined if there is only `none`. */
+  /** Short, non-secret labels for the keys, in configured order. Undefined if there is only `none`. */
   get labels(): string[] | undefined {
     return this.#keys.some(Boolean) ? this.#keys.slice(0, maxLabels).map(labelOf) : undefined;
   }
@@ -57,7 +57,7 @@ export class BackupKeys {
     return this.#keys.find((key) => key?.id === id);
   }
 
-  /** Explains how to read an object whose key is missing. Without an id, the object is plain. */
+  /** Explains how to read an object whose key is missing. An undefined `id` means that the object is unencrypted. */
   adviceFor(id: string | undefined): string {
     if (id === undefined)
       return `is not encrypted; to read it, add the word none to ${this.#option}, before the key. To encrypt, put the key first once all instances have it`;

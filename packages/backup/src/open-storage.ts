@@ -13,9 +13,9 @@ export interface StorageOptions {
   readonly name?: string;
   /** Default: `process.env`. */
   readonly env?: Environment;
-  /** Default: from the variables `AWS_*`. */
+  /** Default: taken from the environment. */
   readonly credentials?: CredentialsProvider | undefined;
-  /** Ends all requests and their retries. */
+  /** Aborts all requests and their retries. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -64,7 +64,7 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
   const renewed = credentials ?? (fixed ? undefined : roleProviderFromEnv(env, awsEndpoint('sts', region), signal));
   if (!renewed && !fixed)
     throw invalid('has no credentials', 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an ECS or EKS role');
-  // Each request in progress listens to it.
+  // Every request in flight adds an abort listener.
   if (signal) setMaxListeners(0, signal);
   const place = `s3://${[bucket, ...segments].join('/')}`;
   const provide = renewed ? cachedCredentials(renewed) : async () => fixed!;

@@ -6,7 +6,7 @@ import { type Decoded, entriesIn, type RecordHeader, type Snapshot, turn } from 
 export interface ReplayOptions {
   /** Omits all writes after this time. Default none. */
   readonly untilMs?: number | undefined;
-  /** Called often, with a text such as `read 80 of 1024 MiB of the snapshot`, and the finished share of that step. */
+  /** Called frequently with a message such as `read 80 of 1024 MiB of the snapshot` and the fraction completed. */
   readonly onProgress?: (text: string, share: number) => void;
   /** Called for a damaged snapshot, before an earlier one is tried. */
   readonly onDamage?: (error: BackupError) => void;
@@ -84,7 +84,7 @@ export class Replay {
         damage ??= error;
         this.#options.onDamage?.(error);
       }
-    // The first record has a snapshot, too. Its writer may have ended before it could announce it.
+    // The first record has a snapshot, too. Its writer may have exited before it could announce it.
     if (all.length === 0 || (await this.#archive.has(1))) {
       const first = await this.#archive.record(1);
       if (first.header.timeMs <= this.#untilMs) return this.#apply(first);
@@ -104,6 +104,7 @@ export class Replay {
     this.#verifyAndAdvance(header);
   }
 
+  /** Applies the records up to sequence `last`, prefetching those that follow the current one. */
   async #applyThrough(last: number): Promise<void> {
     const first = this.head!.sequence + 1;
     const ahead: Promise<Decoded<RecordHeader>>[] = [];
@@ -127,6 +128,7 @@ export class Replay {
     }
   }
 
+  /** Applies one record. Sets `#hasEnded` and stops if it reaches a snapshot or entry later than `untilMs`. */
   async #apply(record: Decoded<RecordHeader>): Promise<void> {
     const { sequence, previous, snapshot, timeMs } = record.header;
     if (previous !== (this.head?.hash ?? '')) throw this.#inconsistencyError(recordName(sequence));

@@ -20,7 +20,7 @@ export interface Retention {
   readonly isFull?: boolean;
   /** The ids of the snapshots that were found damaged. `prune` adds to them, and does not read them again. */
   readonly damaged?: Set<string>;
-  /** Called for a snapshot that cannot be read, so that an earlier one stays. */
+  /** Called when a snapshot cannot be read. An earlier snapshot is kept in its place. */
   readonly onDamage?: (error: BackupError, isLatest: boolean) => void;
 }
 

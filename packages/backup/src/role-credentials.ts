@@ -11,7 +11,7 @@ import { elementsOf } from './s3-client.js';
 import type { Credentials, CredentialsProvider } from './storage.js';
 
 const ecsAgent = '169.254.170.2';
-/** The agents of ECS and EKS run on the machine itself, so a token may go there without TLS. */
+/** The ECS and EKS agents run on the local machine, so a token may be sent to them without TLS. */
 const agents = [ecsAgent, '169.254.170.23', 'fd00:ec2::23'];
 
 /**

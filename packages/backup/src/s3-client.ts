@@ -20,7 +20,7 @@ export interface S3ClientOptions {
 
 export interface S3Request {
   readonly method: 'GET' | 'PUT' | 'DELETE';
-  /** The key, or the query of a list. */
+  /** The object key, or the query string of a list request. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly content?: Content;
@@ -67,7 +67,7 @@ export class S3Client {
         const advice = adviceOf({ status, code, region }, request, this.#options);
         problem = `${base.origin} returned ${summary.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
         isFull = status === 507 || /QuotaExceeded/.test(code ?? '');
-        // Outdated credentials get one more attempt, with new ones.
+        // If the credentials were rejected, retry once with fresh credentials.
         isRetryable = isTransient(status, code) || (isCredentialError(code) && !rejected);
         if (isCredentialError(code)) rejected = used;
       } catch (error) {

@@ -3,7 +3,7 @@ export interface Content {
   readonly chunks: readonly Uint8Array[];
   /** The SHA-256 of all chunks in hexadecimal. Object stores that verify it reject content corrupted in transit. */
   readonly sha256?: string;
-  /** With true, `create` returns false instead of retrying if the object store throttles the write. */
+  /** If true, `create` returns false instead of retrying if the object store throttles the write. */
   readonly mayBeThrottled?: boolean;
 }
 

@@ -13,8 +13,8 @@ export function isTestObject(name: string): boolean {
 }
 
 /**
- * Deletes the test objects of processes that have ended during a test. `earlier` is the result of the previous call, so
- * that an object is deleted only when it is seen for the second time. Returns the remaining objects.
+ * Deletes the test objects left by processes that exited during a test. `earlier` is the result of the previous call,
+ * so that an object is deleted only when it is seen for the second time. Returns the remaining objects.
  */
 export async function sweepTestObjects(storage: ObjectStorage, earlier: ReadonlySet<string>): Promise<Set<string>> {
   const remaining = new Set<string>();

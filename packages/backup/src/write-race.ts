@@ -3,7 +3,7 @@ import { BackupError } from './errors.js';
 import type { ObjectStorage } from './storage.js';
 import { testObjectName } from './test-objects.js';
 
-/** The first round also opens the connections, so its writes arrive less closely together. */
+/** Several rounds are needed, because the first also opens the connections, which spreads out its writes. */
 const rounds = 3;
 const writers = 4;
 

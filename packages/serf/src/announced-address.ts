@@ -4,17 +4,17 @@ import { networkInterfaces } from 'node:os';
 type Family = 'IPv4' | 'IPv6';
 
 export interface InterfaceAddress {
-  /** The name of its interface. */
+  /** The name of the network interface. */
   readonly name?: string;
   readonly address: string;
   readonly family: Family;
-  /** The metric of the default route through its interface. Undefined without such a route. */
+  /** The metric of the interface's default route, or undefined if it has none. */
   readonly routeMetric: number | undefined;
 }
 
 /**
- * The address that a node first announces if it listens on all interfaces. Undefined if the machine has only a
- * loopback. `preferred` is the family of a socket that cannot accept both.
+ * Chooses the address that a node initially announces if it listens on all interfaces. Undefined if the machine has
+ * only a loopback interface. Set `preferred` if the socket accepts only one address family.
  *
  * A link-local address is the last resort, because platforms use it for their metadata and do not route it. Among the
  * others, the default route distinguishes the real network from bridges and tunnels.
@@ -23,6 +23,7 @@ export function announcedAddress(
   preferred?: Family,
   addresses: readonly InterfaceAddress[] = interfaceAddresses(),
 ): string | undefined {
+  // Sort keys, most significant first. The lower value, or false, wins.
   const ranks: ((candidate: InterfaceAddress) => number | boolean)[] = [
     ({ address }) => address.startsWith('169.254.'),
     ({ family }) => family !== (preferred ?? family),
@@ -70,6 +71,7 @@ export function defaultRoutes(table: string): Map<string, number> {
   const metrics = new Map<string, number>();
   for (const line of table.split('\n')) {
     const columns = line.trim().split(/\s+/);
+    // A default route has an all-zero destination and a zero prefix length (IPv6) or mask (IPv4).
     if (/^0{32} 00 /.test(line)) metrics.set(columns[9]!, Number.parseInt(columns[5]!, 16));
     else if (columns[1] === '00000000' && columns[7] === '00000000') metrics.set(columns[0]!, Number(columns[6]));
   }

@@ -10,9 +10,9 @@ import { WireError } from './wire/msgpack.js';
 
 export interface ConflictReport {
   readonly name: string;
-  /** Whether it is the name of this member. */
+  /** Whether the contested name is this member's own. */
   readonly mine: boolean;
-  /** `host:port` of the known member, and of the other one. */
+  /** The `host:port` of the member already known by this name. `other` is that of the second claimant. */
   readonly existing: string;
   readonly other: string;
   /** The tags of the other member. */
@@ -22,7 +22,7 @@ export interface ConflictReport {
 export interface ConflictVoteSetup {
   readonly query: (name: string, payload: Uint8Array) => QueryHandle;
   readonly endpoint: () => Endpoint;
-  /** Whether this member has only just joined. It is then the second one with this name. */
+  /** Whether this member has only just joined, and so was the second to claim the name. */
   readonly isNewcomer: () => boolean;
   /** Whether a member with this name responds at this address. */
   readonly isReachable: (to: Endpoint, name: string) => Promise<boolean>;

@@ -17,7 +17,7 @@ export interface DriverSetup extends PacketOptions {
   readonly core: SerfCore;
   readonly codec: CachingCodec;
   readonly transport: Transport;
-  /** Undefined if the address of this member was given. */
+  /** Undefined if this member's address was configured explicitly. */
   readonly addressChoice: AddressChoice | undefined;
   readonly poolRule: PoolRule | undefined;
   readonly clock: Clock;
@@ -32,7 +32,7 @@ interface PushPullOptions {
   readonly checksPool?: boolean | undefined;
   readonly timeoutMs?: number | undefined;
   readonly onConnect?: (() => void) | undefined;
-  /** Default false. */
+  /** Whether to skip user events that predate the exchange. Default false. */
   readonly ignoreOldEvents?: boolean;
   readonly signal?: AbortSignal | undefined;
   /** Called with each response, before it is merged. */
@@ -200,6 +200,7 @@ export class Driver {
     );
   }
 
+  /** Encodes this member's state for a push/pull, after using the connection to correct a guessed address. */
   #stateFor(ends: ConnectionEnds, join: boolean): Uint8Array {
     const { core, addressChoice, logger } = this.#setup;
     const addr = this.#stopped ? undefined : addressChoice?.choose(ends);
@@ -285,6 +286,10 @@ export class Driver {
     return { source: { addr, port }, sourceNode: name };
   }
 
+  /**
+   * Sets the timer for the core's next deadline. To save wake-ups, it prefers the clock's shared periodic timer
+   * (`beat`).
+   */
   #arm(): void {
     const { core, clock } = this.#setup;
     const { beat } = clock;

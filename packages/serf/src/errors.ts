@@ -10,7 +10,7 @@
  * - `not-running`: the node is not started, or has stopped.
  * - `left`: the node has left and cannot be used again.
  * - `keyring`: a key is malformed or not in the keyring.
- * - `incompatible`: a member uses another protocol version.
+ * - `incompatible`: a member uses an incompatible protocol version.
  * - `io`: the socket or the snapshot file failed.
  * - `address`: an address is invalid or cannot be resolved.
  * - `conflict`: another live member has this name, and most members know it under that address.
@@ -30,7 +30,7 @@ export type SerfErrorCode =
   | 'conflict'
   | 'io';
 
-/** The most specific reason is first. */
+/** Ordered from most to least specific. */
 const joinReasons = ['same-name', 'unresolved', 'not-listening', 'label', 'key', 'no-answer', 'closed'] as const;
 
 /**
@@ -56,7 +56,7 @@ export class SerfError extends Error {
   }
 }
 
-/** One error for several failed attempts to join, with the most specific of their reasons. */
+/** Combines several failed join attempts into one error, which has the most specific of their reasons. */
 export function joinError(
   faults: readonly Error[],
   message: string = faults.map((fault) => fault.message).join('; '),

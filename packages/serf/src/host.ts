@@ -44,9 +44,9 @@ export async function resolveEndpoints(text: string, defaultPort: number): Promi
 }
 
 /**
- * The addresses on which to listen for a host. The first one is announced. A loopback name such as `localhost` gives
- * one of each family, because clients use either. Any other name gives only its first address. On a machine that has
- * only IPv6, `0.0.0.0` includes the announced address.
+ * Returns the addresses to listen on for a host. The first is the one to announce. A loopback name such as `localhost`
+ * yields one address per family, because clients may use either. Any other name yields only its first address. On an
+ * IPv6-only machine, `0.0.0.0` also yields the announced IPv6 address.
  */
 export async function listenAddresses(host: string): Promise<readonly string[]> {
   const resolved = (await resolveEndpoints(host.includes(':') ? `[${host}]` : host, 0)).map(({ addr }) => addr);

@@ -5,7 +5,7 @@ import type { KeyManager } from './keys.js';
 import type { IncomingQuery } from './query.js';
 import { encodeConflictResponse, encodeKeyResponse, type KeyResponse } from './wire/internal.js';
 
-/** Prefix of the queries between members. They are not passed to the application. */
+/** Name prefix of Serf's internal queries, which are not passed to the application. */
 const prefix = '_serf_';
 
 export function isInternal(name: string): boolean {
@@ -50,7 +50,7 @@ export function handleInternalQuery(query: IncomingQuery, context: InternalQuery
   }
 }
 
-/** Removes keys from the end of a list until the response fits, and adds a message about it. */
+/** Encodes a key response, dropping keys from the end until it fits. The response's message notes any truncation. */
 function fit(response: KeyResponse, responseBytes: number): Uint8Array {
   let kept = response.keys.length;
   for (;;) {

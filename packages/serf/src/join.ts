@@ -13,7 +13,7 @@ export interface JoinOptions {
   readonly timeoutMs?: number | undefined;
   /** Joins a node only if `poolRule` accepts it. Use it for addresses that may have been reused. Default false. */
   readonly checksPool?: boolean | undefined;
-  /** Called when a node has accepted the connection. Default: no call. */
+  /** Called when a node has accepted the connection. */
   readonly onConnect?: () => void;
 }
 

@@ -8,14 +8,17 @@ import { WireError } from './wire/msgpack.js';
 
 /** The responses of all members to a key operation. */
 export interface KeyReport {
-  /** Number of live members, of responses, and of those that reported an error. */
+  /** Number of live members. */
   readonly nodes: number;
+  /** Number of members that responded. */
   readonly answers: number;
+  /** Number of responses that were invalid or reported an error. */
   readonly errors: number;
-  /** Messages of the members, by name. */
+  /** The message returned by each member, by member name. */
   readonly messages: ReadonlyMap<string, string>;
-  /** For a list: the number of members that have each key (in base64), and that use it for sending. */
+  /** For `list`: the number of members that have each base64 key. */
   readonly keys: ReadonlyMap<string, number>;
+  /** For `list`: the number of members that encrypt with each key. */
   readonly primaryKeys: ReadonlyMap<string, number>;
 }
 
@@ -32,7 +35,7 @@ export interface KeyManagerSetup {
  */
 export class KeyManager {
   readonly #setup: KeyManagerSetup;
-  /** The last write of the file. Writes run one after the other. */
+  /** The most recent write to the keyring file. Writes are serialized. */
   #saving: Promise<void> = Promise.resolve();
 
   constructor(setup: KeyManagerSetup) {
@@ -121,7 +124,7 @@ export class KeyManager {
   }
 }
 
-/** Loads the keys from the file. If it does not exist, creates it with the keys of the option. */
+/** Loads the keys from the file. If it does not exist, creates it with the keys in `option`. */
 export async function loadKeyring(option: Keyring | undefined, file: string | undefined): Promise<Keyring | undefined> {
   if (file === undefined) return option;
   let text: string;

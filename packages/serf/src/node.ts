@@ -31,7 +31,7 @@ export interface SerfEvents {
   'member-reap': [member: Member];
   user: [event: UserEvent];
   query: [query: IncomingQuery];
-  /** Two live members use one name. */
+  /** Two live members are using the same name. */
   conflict: [report: ConflictReport];
   /** The node stopped by itself. So far the only reason is that it lost its name (`SerfError` code `conflict`). */
   shutdown: [reason: SerfError];
@@ -80,8 +80,8 @@ export class Serf extends EventEmitter<SerfEvents> {
   }
 
   /**
-   * Binds UDP and TCP on one port and starts as a pool of one member. With a snapshot it then tries to rejoin in the
-   * background. Throws `SerfError` `address-in-use`, `address`, `io` or `keyring`.
+   * Binds UDP and TCP on one port and starts as a pool of one member. If there is a snapshot, it then tries to rejoin
+   * in the background. Throws `SerfError` `address-in-use`, `address`, `io` or `keyring`.
    */
   async start(): Promise<void> {
     if (this.#state !== 'new')
@@ -114,9 +114,9 @@ export class Serf extends EventEmitter<SerfEvents> {
   }
 
   /**
-   * Searches for the members at the addresses until it has reached all of them. `start()` of the returned object tries
-   * all addresses concurrently and returns the result. Afterwards the search continues, with pauses from one to fifteen
-   * seconds, until it or this member is stopped. `join` tries only once.
+   * Searches for the members at the addresses until it has reached all of them. The returned object's `start()` tries
+   * all addresses concurrently and returns the result. Afterwards the search continues, with pauses of one to fifteen
+   * seconds, until it or this member is stopped. By contrast, `join` tries only once.
    */
   seek(addresses: readonly string[], options: SeekOptions = {}): Seeker {
     const { core, endpoint } = this.#requireRunning();
@@ -269,7 +269,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     const { driver, core } = node;
     const onResponse = (): void => {
       // Called before the response is merged, because the response may contain a conflict over this member's name. A
-      // member that already knows others does not count as new: it has found a lost member, or extends its pool.
+      // member that already knows others does not count as new: it has found a lost member, or is extending its pool.
       if (core.roster.size === 1) this.#joinedMs = this.#options.clock.monotonicMs();
     };
     const faults = await Promise.all(addresses.map((address) => joinAddress(address, node, options, onResponse)));

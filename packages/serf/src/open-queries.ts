@@ -7,7 +7,7 @@ import type { RunningNode } from './running-node.js';
 /** An event for a query's handle: an ack, a response, or the end of the query. */
 type QueryEvent = Extract<SerfEvent, { type: 'query-ack' | 'query-response' | 'query-done' }>;
 
-/** The queries of this member that still wait for responses. */
+/** Tracks the queries that this member has sent and that are still awaiting responses. */
 export class OpenQueries {
   readonly #maxBytes: number;
   readonly #handles = new Map<string, QueryHandle>();

@@ -33,13 +33,13 @@ export interface SerfOptions extends Partial<Timing> {
   /** Tags that all members see. At most 512 bytes encoded. Default none. */
   readonly tags?: Readonly<Record<string, string>> | ReadonlyMap<string, string>;
   /**
-   * Encrypts all messages. All members need a common key. Either a `Keyring`, or keys in base64 with the one for
-   * sending first.
+   * Encrypts all messages. All members need a common key. Either a `Keyring`, or a list of base64 keys, of which the
+   * first is used to encrypt.
    */
   readonly keyring?: Keyring | readonly string[];
   /**
-   * JSON file with keys in base64. Read at the start, and written when the keys change. If it does not exist, it is
-   * created from `keyring`.
+   * JSON file of base64 keys. Read at startup, and written when the keys change. If it does not exist, it is created
+   * from `keyring`.
    */
   readonly keyringFile?: string;
   /** File in which the members are stored, to find the pool again after a restart. Default none. */
@@ -48,14 +48,14 @@ export interface SerfOptions extends Partial<Timing> {
   readonly rejoinAfterLeave?: boolean;
   /**
    * Called when another live member uses this member's name, and again before this member gives up. Returns true to
-   * keep the name, regardless of the vote. Then both members continue, and each remains known to those that knew it
-   * first. Default: the vote decides.
+   * keep the name, regardless of the vote. In that case, both members keep running, and each remains known to those
+   * that knew it first. Default: the vote decides.
    */
   readonly keepsName?: (conflict: ConflictReport) => boolean;
   /**
-   * Returns a number from a member's tags that increases with each start of a member of this name. If two live members
-   * have one name, the later instance then replaces the earlier one immediately, because the process has restarted at
-   * another address. Default: a vote decides which one keeps the name.
+   * Returns a number from a member's tags that increases each time the member starts. If two live members share a name,
+   * the later instance then replaces the earlier one immediately, because the process has restarted at another address.
+   * Default: a vote decides which one keeps the name.
    */
   readonly startOf?: (tags: ReadonlyMap<string, string>) => number | undefined;
   /**
@@ -63,18 +63,18 @@ export interface SerfOptions extends Partial<Timing> {
    * automatic reconnection, but not to explicit joins. By default, all nodes with the same label and key can merge.
    */
   readonly poolRule?: PoolRule;
-  /** Members ignore messages with another label (memberlist 0.3 and later). At most 255 bytes. Default none. */
+  /** Members ignore messages with a different label (memberlist 0.3 and later). At most 255 bytes. Default none. */
   readonly label?: string;
   /**
-   * Also adds the label to responses on a stream. Older releases of this package, without this option, need it.
-   * memberlist agents reject it. Default false.
+   * Also adds the label to responses on a stream. Releases of this package that predate this option require the label,
+   * whereas memberlist agents reject it. Default false.
    */
   readonly labelsAnswers?: boolean;
   /** Compresses messages that become shorter. Default true. */
   readonly compress?: boolean;
   /** Estimates round-trip times (Vivaldi). Default true. */
   readonly coordinates?: boolean;
-  /** Another protocol that uses the TCP port, too. Default none. */
+  /** Another protocol that shares the TCP port. Default none. */
   readonly guest?: GuestProtocol;
   /** Default: no logging. */
   readonly logger?: Logger;
@@ -140,8 +140,8 @@ const names: Known<Omit<SerfOptions, keyof Timing>> = {
 const minimum: Partial<Record<keyof Timing, number>> = { indirectChecks: 0, gossipToTheDeadMs: 0, packetBytes: 512 };
 
 /**
- * Returns a checked copy. For an invalid option, throws a `TypeError` with its name, its value and the valid values.
- * Warns about unknown options.
+ * Validates the options and fills in defaults. For an invalid option, throws a `TypeError` with its name, its value and
+ * the valid values. Warns about unknown options.
  */
 export function resolveOptions(options: SerfOptions): ResolvedOptions {
   const timing = Object.fromEntries(Object.keys(lan()).map((name): [string, true] => [name, true]));

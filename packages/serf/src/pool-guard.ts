@@ -16,7 +16,7 @@ export interface PoolRule {
   /** Whether the name and tags alone prove that a member belongs to this pool. */
   isOwnMember(member: ListedMember): boolean;
   /**
-   * Whether to merge with the node at `address`, although none of the `members` that it lists is known to belong to
+   * Whether to merge with the node at `address`, even though none of the `members` that it lists is known to belong to
    * this pool.
    */
   mayAdopt(address: string, members: readonly ListedMember[]): boolean;

@@ -31,7 +31,7 @@ export interface QueryAnswer {
 
 /**
  * The acks and responses to a query, at most one of each per member. Can be iterated once. Ends at the timeout, after
- * `close()`, or when the loop is left. Unread items are buffered; the number of members limits them.
+ * `close()`, or when the loop exits. Unread items are buffered; the buffer is bounded by the number of members.
  */
 export class QueryHandle implements AsyncIterableIterator<QueryAck | QueryAnswer> {
   readonly #waiting: (QueryAck | QueryAnswer)[] = [];
@@ -92,11 +92,11 @@ export interface IncomingQuery {
   /** The name of the sender. */
   readonly from: string;
   readonly lTime: number;
-  /** How long the sender waits, in milliseconds from the receipt. */
+  /** How long the sender waits, in milliseconds from when the query was received. */
   readonly timeoutMs: number;
   /**
    * Sends the response. Can be called once. Throws a `SerfError`: `too-large` above `queryResponseSizeBytes`, `timeout`
-   * if the sender no longer waits or has already been answered.
+   * if the sender is no longer waiting or has already been answered.
    */
   respond(payload: Uint8Array): void;
 }

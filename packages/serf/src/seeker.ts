@@ -22,14 +22,11 @@ export interface SeekOptions {
    * member is retried at this interval, because there may be two pools behind it. By default, neither is retried.
    */
   readonly repeatMs?: number;
-  /** Called when the first attempt has ended for every address. Default: no call. */
+  /** Called when the first attempt has ended for every address. */
   readonly onAllTried?: () => void;
-  /** Called when an address does not respond, once for each new error. Default: no call. */
+  /** Called when an address does not respond, once for each new error. */
   readonly onFault?: (address: string, fault: string, reason?: JoinReason) => void;
-  /**
-   * Called after each successful attempt: a member responded, is already known as alive, or is this member itself.
-   * Default: no call.
-   */
+  /** Called after each successful attempt: a member responded, is already known as alive, or is this member itself. */
   readonly onFound?: (address: string, who: 'other' | 'self') => void;
 }
 
@@ -39,8 +36,8 @@ export interface SeekerOptions extends SeekOptions {
   /** Resolves an address to at least one endpoint `ip:port`, or rejects. */
   readonly resolve: (address: string) => Promise<readonly string[]>;
   /**
-   * Exchanges the members with the node at an endpoint. Resolves with `'self'` if this member knows no other one
-   * afterwards: then the endpoint leads to itself. Rejects if no node responds.
+   * Exchanges member lists with the node at an endpoint. Resolves with `'self'` if this member is still alone
+   * afterwards, which means that the endpoint leads back to it. Rejects if no node responds.
    */
   readonly join: (endpoint: string, signal: AbortSignal, onConnect: () => void) => Promise<unknown>;
   readonly isSelf: (endpoint: string) => boolean;
@@ -52,10 +49,12 @@ export interface SeekerOptions extends SeekOptions {
   readonly random: Random;
 }
 
+/** The search state of one configured address. */
 interface Target {
   readonly address: string;
   endpoints: readonly string[];
   state: 'trying' | 'waiting' | 'reached';
+  /** The backoff delay before the next retry. */
   waitMs: number;
   /** Endpoints whose member is gone. A response from a leaving member does not count. */
   readonly lost: Set<string>;
@@ -174,11 +173,12 @@ export class Seeker {
 
   /**
    * Aborts an attempt at its time limit. `connected` contains the endpoints that accepted the connection but have not
-   * replied. Returns a function that cancels.
+   * replied. Returns a function that cancels the timeout.
    */
   #startTimeout({ address }: Target, abort: AbortController, connected: ReadonlySet<string>): () => void {
     const { clock, tryMs, slowMs } = this.#options;
     const wait = (totalMs: number): (() => void) => {
+      // A timer that fires more than 10% late indicates that this process stalled.
       const lateMs = clock.monotonicMs() + tryMs * 1.1;
       return clock.after(tryMs, () => {
         const isSlow = connected.size > 0 || clock.monotonicMs() > lateMs;
@@ -215,13 +215,14 @@ export class Seeker {
     if (this.#isStopped) return;
     const { clock, random, lastWaitMs, repeatMs } = this.#options;
     target.state = 'waiting';
-    // Nodes often have their own address in the list.
+    // Back off as far as `repeatMs` if the address led to this member, because nodes often list their own address.
     const maxMs = target.isSelf && repeatMs !== Number.POSITIVE_INFINITY ? repeatMs : lastWaitMs;
     const waitMs = Math.min(maxMs, target.waitMs);
     target.cancel = clock.after(waitMs * (0.5 + random.next() / 2), () => void this.#try(target));
     target.waitMs = waitMs * 2;
   }
 
+  /** Resolves a target and joins each endpoint that is not yet a member. Returns the error if it was not reached. */
   async #reach(target: Target, signal: AbortSignal, connected: Set<string>): Promise<SerfError | undefined> {
     const { resolve, join, isSelf, isMember, onFound, repeatMs } = this.#options;
     try {
@@ -256,8 +257,8 @@ export class Seeker {
 }
 
 /**
- * A name can belong to many nodes, which must all be reached, or to one node with IPv4 and IPv6, for which one is
- * sufficient. So all endpoints of one address family must respond.
+ * Whether all endpoints of at least one address family responded. A name may resolve to many nodes, which must all be
+ * reached, or to one node's IPv4 and IPv6 addresses, either of which is enough.
  */
 function isReached(endpoints: readonly string[], faults: readonly (Error | undefined)[]): boolean {
   const isV6 = (endpoint: string): boolean => endpoint.startsWith('[');

@@ -18,7 +18,7 @@ const flushMs = 1_000;
 const clockCheckMs = 1_000;
 const minCompactBytes = 128 * 1024;
 const compactBytesPerMember = 256;
-/** Maximum number of lines that wait for a slow disk. With more, the whole file is written again instead. */
+/** Maximum number of lines waiting to be written. Beyond this, they are dropped and the whole file is rewritten. */
 const maxPendingLines = 65_536;
 
 export interface SnapshotHost {
@@ -47,7 +47,7 @@ export class Snapshot {
   #cancel: (() => void)[] = [];
   #last: ClockTimes = { member: 0, event: 0, query: 0 };
   #hasLeft = false;
-  /** Live members of the last run: name and `host:port`. */
+  /** The `host:port` of each member that was alive in the previous run, by name. */
   readonly #known: ReadonlyMap<string, string>;
   readonly clocks: ClockTimes;
 
@@ -76,7 +76,7 @@ export class Snapshot {
     }
   }
 
-  /** Starts to write. Contacts the members of the last run one after the other, until a join succeeds. */
+  /** Starts recording, and contacts the members from the previous run in turn until a join succeeds. */
   start(host: SnapshotHost): void {
     this.#host = host;
     this.#cancel = [

@@ -11,7 +11,7 @@ import type { PacketOptions } from './wire/packet.js';
 import { encodeRejection, encodeStream, type StreamMessage, type StreamPart, StreamReader } from './wire/stream.js';
 
 export interface TransportSetup extends PacketOptions {
-  /** The format of responses: normal, or with the label of a request. */
+  /** How responses are framed. `request` prefixes them with the label, as requests are. */
   readonly responsePart: StreamPart;
   readonly compress: boolean;
   readonly streamTimeoutMs: number;
@@ -191,6 +191,7 @@ export class Transport {
     });
   }
 
+  /** Serves one request on an inbound stream, or hands the socket to the guest protocol if its first byte matches. */
   #accept(socket: Socket): void {
     if (this.#inboundStreams >= maxStreams) {
       socket.destroy();

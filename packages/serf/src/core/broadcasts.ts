@@ -5,10 +5,11 @@ export interface Broadcast {
   readonly message: SwimMessage;
   /** Size of the message in a packet. */
   readonly sizeBytes: number;
-  /** A claim replaces earlier ones with the same subject. Messages with `undefined` are never replaced. */
+  /** The member that the message is about. A newer message with the same subject replaces this one, if it is set. */
   readonly subject: string | undefined;
   /** Called once, when the message is removed from the queue. */
   readonly done: (() => void) | undefined;
+  /** Sequence number. Higher is newer. */
   readonly order: number;
   transmits: number;
 }
@@ -24,10 +25,12 @@ export function transmitLimit(retransmitMult: number, nodeCount: number): number
 }
 
 /**
- * Messages that wait for space in a packet. `take` prefers those with the fewest transmissions, then the longest that
- * fits, then the newest. The queue has a sorted list for each number of transmissions, so `take` reads little more than
- * what it returns. `prune` limits the queue of the upper layer. The queue of the lower layer has at most one claim for
- * each member.
+ * Messages waiting for space in a packet. `take` prefers those with the fewest transmissions, then the longest that
+ * fits, then the newest. There is one sorted list (tier) per transmission count, so `take` scans little more than it
+ * returns.
+ *
+ * Serf's queues are bounded by `prune`. SWIM's queue needs no pruning, because it holds at most one claim (an alive,
+ * suspect or dead message) per member.
  */
 export class BroadcastQueue {
   /** Invariant: `#tiers[t]` contains the broadcasts with `transmits === t`, longest first, then newest first. */
@@ -57,8 +60,8 @@ export class BroadcastQueue {
   }
 
   /**
-   * Appends messages to `into` that fit into `budgetBytes`, with `overheadBytes` for each. Returns the used bytes.
-   * Counts one transmission for each message, and removes it after `limit`.
+   * Appends as many messages to `into` as fit in `budgetBytes`, allowing `overheadBytes` per message, and returns the
+   * number of bytes used. A message is removed from the queue once it has been taken `limit` times.
    */
   take(into: SwimMessage[], budgetBytes: number, overheadBytes: number, limit: number, maxMessages: number): number {
     let used = 0;

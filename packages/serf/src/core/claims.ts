@@ -11,9 +11,9 @@ const maxIncarnation = 0xffff_ffff;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /**
- * Processes alive, suspect and dead messages (SWIM §4.2). A claim about an incarnation older than the known one is
- * ignored. Only the member itself increases its incarnation, and thereby refutes false claims. Claims that change
- * something are gossiped to others.
+ * Processes claims, that is, alive, suspect and dead messages (SWIM §4.2). A claim about an incarnation older than the
+ * known one is ignored. Only the member itself increases its incarnation, and thereby refutes false claims. Claims that
+ * change something are gossiped to others.
  */
 export class Claims {
   readonly #context: SwimContext;
@@ -32,7 +32,7 @@ export class Claims {
     this.#broadcastSelf(done);
   }
 
-  /** Announces that this member leaves. `done` is called when the message has reached its retransmit limit. */
+  /** Announces that this member is leaving. `done` is called when the message has reached its retransmit limit. */
   announceLeave(done: () => void): Dead {
     const { self } = this.#context;
     this.#context.leaving = true;
@@ -43,6 +43,10 @@ export class Claims {
     return claim;
   }
 
+  /**
+   * Applies a claim that a member is alive, which may add the member, revive it, or change its tags or address. A claim
+   * about this member is never applied. It is refuted if it is current but does not match the local record.
+   */
   alive(claim: Alive): void {
     const { table, self, leaving, delegate, timing } = this.#context;
     const isSelf = claim.node === self.name;
@@ -63,8 +67,8 @@ export class Claims {
       record.port = claim.port;
       table.add(record);
     } else if (!sameEndpoint(record, claim)) {
-      // Serf keeps the name of a dead member for another 30 seconds. A server that restarts elsewhere cannot wait for
-      // that.
+      // Serf reserves the name of a dead member for another 30 seconds. A server that restarts elsewhere cannot wait
+      // that long.
       const isFree = record.state === NodeState.left || record.state === NodeState.dead;
       if (!isFree && !this.#replaces(claim, record)) return;
       addressChanges = true;
@@ -119,6 +123,7 @@ export class Claims {
     return undefined;
   }
 
+  /** Starts a suspicion, or confirms an existing one. If this member is the suspect, it refutes the claim instead. */
   suspect(claim: Suspect): void {
     const { table, self, timing } = this.#context;
     const record = this.#findSubject(claim);
@@ -153,6 +158,10 @@ export class Claims {
     this.#armSuspicion(record);
   }
 
+  /**
+   * Marks a member as dead, or as left if it sent the claim itself. If another address has recently claimed the same
+   * name, that claim now takes effect.
+   */
   dead(claim: Dead): void {
     const { self, leaving, delegate } = this.#context;
     const record = this.#findSubject(claim);
@@ -174,8 +183,7 @@ export class Claims {
   }
 
   /**
-   * Merges another member's table. Its "dead" only counts as a suspicion here, because the member may have refuted it
-   * since.
+   * Merges another member's table. A member listed as dead is only suspected, because it may since have refuted that.
    */
   mergeRows(rows: readonly NodeRow[]): void {
     const { self } = this.#context;
@@ -200,7 +208,7 @@ export class Claims {
     else this.dead(claim);
   }
 
-  /** Extends all suspicions by a time in which this process did not run and could not receive refutations. */
+  /** Extends all suspicions by the length of a process pause, during which no refutation could be received. */
   postponeSuspicions(durationMs: number): void {
     for (const record of this.#context.suspects) {
       record.suspicion!.postpone(durationMs);

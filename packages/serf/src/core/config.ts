@@ -1,6 +1,7 @@
 /**
- * Timing and limits of both layers. The defaults are those of `lan()`; `wan()` and `local()` change some. All members
- * of a pool should use the same profile, because it is not part of the protocol.
+ * Timing and limits of the lower layer (SWIM membership) and the upper layer (Serf). The defaults are those of `lan()`;
+ * `wan()` and `local()` override some of them. In the formulas, n is the number of members. All members of a pool
+ * should use the same profile, because it is not part of the protocol.
  */
 export interface Timing {
   /** Timeout for connecting, sending and receiving on a stream. Default 10 000 ms. */
@@ -28,10 +29,7 @@ export interface Timing {
   readonly gossipIntervalMs: number;
   /** Number of members that receive gossip in each round. Default 3. */
   readonly gossipNodes: number;
-  /**
-   * How long a dead member still receives gossip, so that it can refute its death. Then it is removed. Default 30 000
-   * ms.
-   */
+  /** How long a dead member is retained and sent gossip, so that it can refute its death. Default 30 000 ms. */
   readonly gossipToTheDeadMs: number;
   /** Maximum size of a packet. Default 1400 bytes. */
   readonly packetBytes: number;
@@ -47,7 +45,7 @@ export interface Timing {
   readonly reconnectTimeoutMs: number;
   /** Time after which a member that left is removed. Default 24 h. */
   readonly tombstoneTimeoutMs: number;
-  /** How long an intent about an unknown member is kept. Default 5 min. */
+  /** How long a join or leave intent for an unknown member is kept. Default 5 min. */
   readonly recentIntentTimeoutMs: number;
   /** Interval at which the queues of the upper layer are pruned to `maxQueueDepth`. Default 30 000 ms. */
   readonly queueCheckIntervalMs: number;
@@ -64,8 +62,8 @@ export interface Timing {
   /** Maximum size of an encoded response. Default 1024 bytes. */
   readonly queryResponseSizeBytes: number;
   /**
-   * Maximum size of a user event, for both the name with the payload and the encoded message. Default 512, at most 9216
-   * bytes.
+   * Maximum size of a user event. The limit applies both to the name plus payload and to the encoded message. Default
+   * 512, at most 9216 bytes.
    */
   readonly userEventSizeBytes: number;
   /** Maximum number of members. Claims about further ones are ignored. Default 65 536. */
@@ -137,7 +135,7 @@ export function local(): Timing {
   };
 }
 
-/** Maximum size of encoded tags, which are the meta data of an alive message. */
+/** Maximum size of encoded tags, which are the metadata of an alive message. */
 export const maxMetaBytes = 512;
 
 /** Upper limit for `userEventSizeBytes`. */

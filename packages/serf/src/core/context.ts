@@ -24,14 +24,14 @@ export interface SwimDelegate {
   onConflict(existing: NodeRecord, other: Alive): void;
   /** Positive if `other` is a later instance of the same member, negative for an earlier one, 0 if this is unknown. */
   compareStarts(other: Alive, existing: NodeRecord): number;
-  /** A later instance of this member uses its name now. */
+  /** A later instance of this member has taken over its name. */
   onReplaced(other: Alive): void;
   onUser(body: SerfMessage, raw: Uint8Array | undefined): void;
   /** A direct probe was acknowledged in time. */
   onRoundTrip(record: NodeRecord, rttMs: number, coordinate: Coordinate): void;
   /** The coordinate that is sent with this member's acks. */
   ownCoordinate(): Coordinate | undefined;
-  /** Adds messages of the upper layer to the rest of a packet. */
+  /** Fills the remaining space in a packet with upper-layer messages. */
   takeBroadcasts(into: SwimMessage[], budgetBytes: number, overheadBytes: number, maxMessages: number): void;
   readonly hasBroadcasts: boolean;
 }
@@ -47,17 +47,19 @@ export interface SwimCounters {
   refutes: number;
   /** Indirect probes for other members that got no ack. */
   nacks: number;
+  /** Number of process pauses detected. */
   stalls: number;
+  /** Claims ignored because they were invalid or the member table was full. */
   claimsRefused: number;
 }
 
-/** State that the parts of the lower layer share. */
+/** State shared by the components of the lower layer. */
 export interface SwimContext {
   /** The current time. */
   readonly nowMs: number;
   readonly self: NodeRecord;
   readonly timing: Timing;
-  /** Size that encryption and a label add to a packet. */
+  /** Number of bytes that encryption and the label add to a packet. */
   readonly packetOverheadBytes: () => number;
   readonly random: Random;
   readonly timers: Timers;
@@ -78,9 +80,9 @@ export interface SwimContext {
 
 /** Overhead for each message in a compound packet. */
 export const compoundPartBytes = 2;
-/** Size of a checksum with its type. */
+/** Size of a checksum, including its type byte. */
 export const checksumBytes = 5;
 /** Size of the header of a compound packet. */
 export const compoundHeaderBytes = 2;
-/** Serf 0.9.4 computes the size of the length table with eight bits, and fails with more messages. */
+/** Maximum number of messages per compound packet. More would overflow an 8-bit size calculation in Serf 0.9.4. */
 export const maxCompoundParts = 127;

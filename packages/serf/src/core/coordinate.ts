@@ -1,6 +1,7 @@
 import type { Random } from '@dcache/base';
 import type { Coordinate } from './message.js';
 
+// The tuning parameters are Serf's defaults. Distances and heights are in seconds.
 const dimensions = 8;
 const maxError = 1.5;
 const minHeight = 1e-5;
@@ -58,6 +59,7 @@ export class CoordinateClient {
     this.#samples.delete(name);
   }
 
+  /** Records a sample and returns the median of the member's recent samples, which filters out spikes. */
   #median(name: string, rtt: number): number {
     let samples = this.#samples.get(name);
     if (samples === undefined) {
@@ -70,6 +72,7 @@ export class CoordinateClient {
     return samples.toSorted((a, b) => a - b)[samples.length >> 1]!;
   }
 
+  /** The Vivaldi step: reduces the gap between the estimate and `rtt`. The less certain `own` is, the more it moves. */
   #pull(own: Coordinate, other: Coordinate, rtt: number): Coordinate {
     const estimate = estimateRttSeconds(own, other);
     const relativeError = Math.abs(estimate - rtt) / rtt;
@@ -90,6 +93,7 @@ export class CoordinateClient {
     return { ...own, vec, height };
   }
 
+  /** Returns the unit vector and length of `from - to`. If the points coincide, the direction is random. */
   #direction(from: readonly number[], to: readonly number[]): { unit: number[]; magnitude: number } {
     const difference = from.map((component, i) => component - to[i]!);
     const magnitude = length(difference);
@@ -100,6 +104,7 @@ export class CoordinateClient {
     return { unit: difference.map((_, i) => (i === 0 ? 1 : 0)), magnitude: 0 };
   }
 
+  /** Updates the adjustment term, which compensates for the average error of recent distance estimates. */
   #adjust(own: Coordinate, other: Coordinate, rtt: number): Coordinate {
     this.#adjustments[this.#adjustmentIndex] = rtt - rawDistance(own, other);
     this.#adjustmentIndex = (this.#adjustmentIndex + 1) % adjustmentWindow;

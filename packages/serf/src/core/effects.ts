@@ -56,13 +56,13 @@ export type SerfEvent =
       /** The tags of the other member. */
       readonly tags: ReadonlyMap<string, string>;
     }
-  /** A later instance of this member uses its name now. */
+  /** A later instance of this member has taken over its name. */
   | { readonly type: 'replaced'; readonly by: Endpoint }
   | { readonly type: 'coordinate'; readonly node: string; readonly coordinate: Coordinate }
   /** This member has finished leaving and can be closed. */
   | { readonly type: 'left' };
 
-/** All effects of one call of the core. Each list is in order. */
+/** The I/O and events that the core asks its caller to carry out. Each list is in order. */
 export interface Effects {
   readonly sends: readonly Send[];
   readonly streamPings: readonly StreamPing[];
@@ -70,7 +70,7 @@ export interface Effects {
   readonly events: readonly SerfEvent[];
 }
 
-/** Collects the effects of the parts of the core. */
+/** Collects the effects produced by the core's components. */
 export class EffectSink {
   readonly #sends: Send[] = [];
   readonly #streamPings: StreamPing[] = [];

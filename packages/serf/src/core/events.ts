@@ -2,8 +2,8 @@ import { equalBytes } from '@dcache/base';
 import type { EventSlot, UserEventMessage } from './message.js';
 
 /**
- * Maximum number and total size of the remembered events with one Lamport time. Further ones are dropped, because they
- * can come from a hostile peer.
+ * Limits on the number and total size of the events remembered per Lamport time. Further events are dropped, so that a
+ * hostile peer cannot exhaust memory.
  */
 const maxEventsPerSlot = 256;
 const maxBytesPerSlot = 32_768;
@@ -38,6 +38,7 @@ export class EventBuffer {
   add(event: UserEventMessage, clockTime: number): boolean {
     const size = this.#slots.length;
     if (event.lTime < this.#minTime) return false;
+    // The event is older than anything the buffer covers, so it cannot be told from a duplicate.
     if (clockTime > size && event.lTime < clockTime - size) return false;
     const index = event.lTime % size;
     const { name, payload } = event;

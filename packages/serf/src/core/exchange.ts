@@ -24,7 +24,7 @@ export function makeSerfState({ roster, intents, events, queries }: UpperLayer):
   };
 }
 
-/** Merges the state of the other member. With `ignoreOldEvents`, events from before a join are not delivered. */
+/** Merges another member's state. If `ignoreOldEvents` is set, events that predate the join are not delivered. */
 export function mergeSerfState(state: SerfState, layer: UpperLayer, ignoreOldEvents: boolean): void {
   const { intents, events, queries } = layer;
   // The other member's clock shows its next time, so the last time it has seen is one less.

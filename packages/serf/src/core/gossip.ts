@@ -27,8 +27,8 @@ export class Gossip {
     this.#context = context;
     const { self, timing, nowMs, random } = context;
     this.#nextMs = nowMs + random.next() * timing.gossipIntervalMs;
-    // If all members leave at the same time, each must still send its leave. Then only members that have just left can
-    // receive it.
+    // If all members leave at the same time, each must still send its leave. In that case, only members that have just
+    // left can receive it.
     const mayStillReceive = ({ state }: NodeRecord): boolean =>
       state === NodeState.dead || (state === NodeState.left && context.isDeparting);
     this.#gossipTo = (record) =>
@@ -36,7 +36,9 @@ export class Gossip {
       (isUp(record) || (mayStillReceive(record) && context.nowMs - record.stateChangeMs < timing.gossipToTheDeadMs));
   }
 
-  /** Starts after a random part of the interval, so that members that start together do not send at the same time. */
+  /**
+   * Starts after a random fraction of the interval, so that members that start together do not send at the same time.
+   */
   start(): void {
     const { timers, random, timing, nowMs } = this.#context;
     timers.at(nowMs + random.next() * timing.pushPullIntervalMs, () => this.#pushPull());
@@ -57,7 +59,7 @@ export class Gossip {
     effects.send(to, messages, false);
   }
 
-  /** Sends only this message to all other members that are up, or to a random part of a large pool. */
+  /** Sends only this message to all other members that are up, or to a random subset of a large pool. */
   sendToPeers(message: SwimMessage): void {
     const { self, table, effects } = this.#context;
     for (const record of table.draw(maxDirectReceivers, (other) => other !== self && isUp(other)))
@@ -82,7 +84,7 @@ export class Gossip {
     if (this.#isScheduled || this.#stopped || !this.#hasQueued || this.#context.table.size === 1) return;
     this.#isScheduled = true;
     const { timers, timing, nowMs } = this.#context;
-    // The times are multiples of the interval after the first one.
+    // Skip the rounds that passed while the queue was empty, keeping to the original schedule.
     const passed = Math.ceil(Math.max(0, nowMs - this.#nextMs) / timing.gossipIntervalMs);
     this.#nextMs += passed * timing.gossipIntervalMs;
     timers.at(this.#nextMs, () => this.#gossip());

@@ -15,8 +15,8 @@ export interface IntentsSetup {
 }
 
 /**
- * Processes intents: messages that a member joins or leaves. They have Lamport times and are gossiped to all members.
- * For each member, the newest intent counts, in whichever order they arrive.
+ * Processes intents: announcements that a member is joining or leaving. They have Lamport times and are gossiped to all
+ * members. For each member, the newest intent wins, regardless of arrival order.
  */
 export class Intents {
   readonly clock: LamportClock = new LamportClock();
@@ -38,7 +38,7 @@ export class Intents {
     this.clock.witness(intent.lTime);
     if (intent.type === 'join') return roster.join(intent, timers.nowMs);
     if (intent.node === name && !isLeaving()) {
-      // Another member claims that this member leaves. Refute this with a newer join. This is also necessary if the
+      // Another member claims that this member is leaving. Refute this with a newer join. This is also necessary if the
       // times are equal: a member that received the leave before our join of the same time ignores the join.
       if (intent.lTime >= roster.statusLTime(intent.node)) this.#announceJoin(this.clock.time);
       return false;
@@ -56,7 +56,7 @@ export class Intents {
     this.#announceJoin(this.clock.next());
   }
 
-  /** Announces that this member leaves. `done` is called when the message has reached its retransmit limit. */
+  /** Announces that this member is leaving. `done` is called when the message has reached its retransmit limit. */
   announceLeave(done: () => void): LeaveIntent {
     return this.#announceLeave(this.#setup.name, false, done);
   }

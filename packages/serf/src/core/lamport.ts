@@ -20,5 +20,5 @@ export class LamportClock {
   }
 }
 
-/** Highest Lamport time that is accepted from a peer, so that the clock never exceeds exact integers. */
+/** Highest Lamport time that is accepted from a peer, so that the clock always remains a safe integer. */
 export const maxLamportTime: number = 2 ** 52;

@@ -57,7 +57,7 @@ export class Leaving {
     }
     timers.at(timers.nowMs + timing.broadcastTimeoutMs, afterIntent);
     const earliestMs = timers.nowMs + timing.gossipIntervalMs;
-    // The callback runs while the last packet with the intent is built. The timer lets that packet go first.
+    // The callback runs while the last packet with the intent is being built. The timer lets that packet go first.
     const intent = announceIntent(() => timers.at(Math.max(timers.nowMs, earliestMs), afterIntent));
     swim.sendToPeers({ type: 'user', body: intent });
   }

@@ -95,8 +95,8 @@ export class Suspicion {
   }
 
   /**
-   * The suspected member responded, so the timeout starts again. Returns true if it has responded for at least
-   * `minRespondingMs` without a refutation: then the refutation must be fetched.
+   * Restarts the timeout because the suspect has responded. Returns true if it has been responding for at least
+   * `minRespondingMs` and no refutation has arrived. In that case, the caller must fetch the refutation.
    */
   restart(nowMs: number, minRespondingMs: number): boolean {
     this.#startMs = nowMs;
@@ -106,7 +106,7 @@ export class Suspicion {
     return true;
   }
 
-  /** Extends the suspicion by a time in which this process did not run and could not receive a refutation. */
+  /** Extends the suspicion by the length of a process pause, during which no refutation could be received. */
   postpone(durationMs: number): void {
     this.#startMs += durationMs;
   }

@@ -3,14 +3,16 @@ import type { Suspicion } from './lifeguard.js';
 import { type Alive, type Endpoint, type NodeRow, NodeState } from './message.js';
 import type { Timer } from './timers.js';
 
-/** What this member knows about a member. There is also a record for itself. */
+/** The local view of one pool member. The local member has a record too. */
 export interface NodeRecord extends Endpoint {
   readonly name: string;
   addr: Uint8Array;
   port: number;
+  /** Encoded tags. */
   meta: Uint8Array;
+  /** Encoded protocol versions. See `readVersions`. */
   vsn: Uint8Array;
-  /** Only the member itself increases it. Claims with a lower one are outdated. */
+  /** The version of the member's state. Only the member itself increments it. Claims with a lower value are stale. */
   incarnation: number;
   state: NodeState;
   stateChangeMs: number;
@@ -18,7 +20,7 @@ export interface NodeRecord extends Endpoint {
   suspicion: Suspicion | undefined;
   /** Declares the member dead when the suspicion expires. */
   suspicionTimer: Timer | undefined;
-  /** A member at another address that also uses this name. It gets the name if this one is declared dead soon. */
+  /** A rival claim to this name from another address. It takes effect if this member is declared dead soon. */
   pendingClaim: PendingClaim | undefined;
 }
 
@@ -27,7 +29,7 @@ export interface PendingClaim {
   readonly heardMs: number;
 }
 
-/** The protocol versions that a member announces (six bytes on the wire). */
+/** The versions that a member announces: `protocol*` for the membership layer, `delegate*` for Serf. */
 export interface Versions {
   readonly protocolMin: number;
   readonly protocolMax: number;
@@ -48,9 +50,7 @@ export function readVersions(vsn: Uint8Array): Versions {
   };
 }
 
-/**
- * Highest protocol version of the membership layer that a member supports: 3 has stream pings, 4 nacks, 5 checksums.
- */
+/** The highest membership protocol version that a member supports. 3 adds stream pings, 4 nacks, and 5 checksums. */
 export function protocolMax(record: { readonly vsn: Uint8Array }): number {
   return record.vsn[1] ?? 0;
 }
@@ -65,8 +65,8 @@ export function sameEndpoint(a: Endpoint, b: Endpoint): boolean {
 }
 
 /**
- * All known members, with three orders: by name, for probing (round robin over a shuffled list, SWIM §4.3), and for
- * random selections.
+ * All known members. Supports lookup by name, probing (round robin over a shuffled list, SWIM §4.3) and random
+ * sampling.
  */
 export class MemberTable {
   readonly #byName = new Map<string, NodeRecord>();

@@ -1,6 +1,7 @@
 /**
- * The messages between members. The names are those of memberlist and Serf. The codec converts them to bytes. Messages
- * are immutable, because queues and packets share them.
+ * The messages exchanged by members, in the lower layer (SWIM) and the upper layer (Serf). `lTime` fields are Lamport
+ * times. The names are those of memberlist and Serf. The codec converts them to bytes. Messages are immutable, because
+ * queues and packets share them.
  */
 
 /** The address of a member. */
@@ -23,6 +24,7 @@ export interface Ping {
   readonly sourceNode?: string;
 }
 
+/** Asks the receiver to ping `target` on the sender's behalf. */
 export interface IndirectPing {
   readonly type: 'indirect-ping';
   readonly seqNo: number;
@@ -41,6 +43,7 @@ export interface Ack {
   readonly coordinate?: Coordinate;
 }
 
+/** Reports that the target of an indirect ping did not respond. */
 export interface Nack {
   readonly type: 'nack';
   readonly seqNo: number;
@@ -75,7 +78,7 @@ export interface Dead {
 export interface User {
   readonly type: 'user';
   readonly body: SerfMessage;
-  /** The received bytes without the leading type 8. They are passed on unchanged. */
+  /** The received bytes, without the leading type byte. They are forwarded unchanged. */
   readonly raw?: Uint8Array;
 }
 
@@ -91,7 +94,7 @@ export interface Coordinate {
   readonly height: number;
 }
 
-/** Append only: these numbers are the protocol. */
+/** These numbers are part of the wire protocol and must not change. */
 export const NodeState = { alive: 0, suspect: 1, dead: 2, left: 3 } as const;
 export type NodeState = (typeof NodeState)[keyof typeof NodeState];
 
@@ -108,6 +111,7 @@ export interface LeaveIntent {
   readonly type: 'leave';
   readonly lTime: number;
   readonly node: string;
+  /** Whether to remove the member from the list entirely, instead of listing it as left. */
   readonly prune: boolean;
 }
 
@@ -143,6 +147,7 @@ export interface QueryMessage {
   readonly filters: readonly QueryFilter[];
   /** Bits of `QueryFlag`. */
   readonly flags: number;
+  /** Number of other members through which each response is also relayed. */
   readonly relayFactor: number;
   readonly timeoutMs: number;
   readonly name: string;
@@ -191,7 +196,7 @@ export interface SerfState {
 export interface PushPullState {
   readonly join: boolean;
   readonly nodes: readonly NodeRow[];
-  /** Missing if the peer sent none. Then the upper layer merges nothing. */
+  /** Absent if the peer sent no Serf state, in which case the upper layer merges nothing. */
   readonly serf?: SerfState;
 }
 

@@ -36,6 +36,7 @@ export function parsePattern(expression: string): Pattern {
   return new Parser(expression).parse();
 }
 
+/** Whether the code point matches `\w`: an ASCII letter, digit or underscore. */
 export function isWord(code: number | undefined): boolean {
   if (code === undefined) return false;
   return (code >= 48 && code <= 57) || (code >= 65 && code <= 90) || code === 95 || (code >= 97 && code <= 122);
@@ -65,6 +66,7 @@ const classes: Readonly<Record<string, CharacterTest>> = {
   S: not(isSpace),
 };
 
+/** POSIX character classes. Each pair of characters is an inclusive range. */
 const posix: Readonly<Record<string, string>> = {
   alnum: '09AZaz',
   alpha: 'AZaz',
@@ -167,6 +169,7 @@ class Parser {
     }
   }
 
+  /** Parses a group after its `(`. Returns undefined if the group only sets flags, as `(?i)` does. */
   #parseGroup(): Pattern | undefined {
     const outer = this.#flags;
     if (this.#consume('?')) {
@@ -254,6 +257,7 @@ class Parser {
     return isNegated ? not(folded) : folded;
   }
 
+  /** Parses one element of a `[...]` set: a POSIX class, an escaped class, a character or a range. */
   #setMember(): CharacterTest {
     const character = this.#next();
     if (character === '[' && this.#peek() === ':') {
@@ -314,10 +318,7 @@ class Parser {
   }
 }
 
-/**
- * Tests whether a code point has a Unicode property. Uses the regular expressions of the engine, one character at a
- * time.
- */
+/** Tests whether a code point has a Unicode property. Uses the built-in `RegExp`, one character at a time. */
 function propertyTest(name: string): CharacterTest {
   if (!/^[A-Za-z_]{1,32}$/.test(name)) throw new PatternError(`unknown Unicode property ${name}`);
   for (const property of [`\\p{${name}}`, `\\p{Script=${name}}`]) {

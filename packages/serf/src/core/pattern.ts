@@ -15,8 +15,8 @@ type Step =
 /**
  * Whether the expression matches a part of the value. Supports the syntax of Go (RE2). An invalid expression matches
  * nothing. Any peer can send expressions, so all states are followed at the same time: the cost is at most steps times
- * characters. A backtracking engine could be blocked for years. The library re2js has no limit for the steps, so one
- * expression can take it 200 ms, and it would add 150 KB to each bundle with gossip.
+ * characters. A backtracking engine could run for years. The re2js library has no step limit, so one expression can
+ * take it 200 ms, and it would add 150 KB to every bundle that includes gossip.
  */
 export function matchesPattern(expression: string, value: string): boolean {
   try {

@@ -17,11 +17,11 @@ interface Probe {
   /** Number of helpers that send a nack if the target does not respond. */
   nacksExpected: number;
   nacks: number;
-  /** Whether indirect probes were sent. The ack then does not show the round-trip time. */
+  /** Whether indirect probes were sent. If so, the ack cannot be used to measure the round-trip time. */
   indirect: boolean;
 }
 
-/** An indirect probe for another member. */
+/** An indirect probe that this member is running on behalf of another. */
 interface RelayedProbe {
   readonly seqNo: number;
   readonly replyTo: Endpoint;

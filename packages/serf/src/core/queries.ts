@@ -1,7 +1,7 @@
 import type { QueryFilter, QueryMessage, QueryResponse, Tags } from './message.js';
 import { matchesPattern } from './pattern.js';
 
-/** Maximum number of remembered queries with one Lamport time. */
+/** Maximum number of queries remembered per Lamport time. */
 const maxIdsPerSlot = 1024;
 
 /** Remembers the queries of the latest Lamport times, like `EventBuffer` for events. */
@@ -24,6 +24,7 @@ export class QueryBuffer {
   add(query: QueryMessage, clockTime: number): boolean {
     const size = this.#slots.length;
     if (query.lTime < this.#minTime) return false;
+    // The query is older than anything the buffer covers, so it cannot be told from a duplicate.
     if (clockTime > size && query.lTime < clockTime - size) return false;
     const index = query.lTime % size;
     const slot = this.#slots[index];
@@ -38,8 +39,8 @@ export class QueryBuffer {
 }
 
 /**
- * A query with more tag filters matches no member. Each filter costs time in proportion to its length and that of the
- * tag.
+ * Limits the cost of matching: a query with more tag filters than this matches no member. Each filter takes time
+ * proportional to its length times that of the tag value.
  */
 const maxTagFilters = 16;
 

@@ -107,6 +107,7 @@ export class QueryHandler {
     this.#pending.close(lTime);
   }
 
+  /** Rebroadcasts a query that has not been seen before, and delivers it if its filters match this member. */
   receive(query: QueryMessage, raw: Uint8Array | undefined): void {
     const { queues, swim, timers, effects, tags } = this.#setup;
     const { lTime, id, flags } = query;
@@ -151,6 +152,10 @@ export class QueryHandler {
     if (relayFactor > 0) this.#relay(response, origin, sourceNode, relayFactor);
   }
 
+  /**
+   * Also sends a response through `relayFactor` random members, in case the direct datagram is lost. Does nothing if
+   * the pool is too small or the wrapped response is too large. Relaying requires protocol version 5.
+   */
   #relay(response: QueryResponse, destination: Endpoint, destinationName: string, relayFactor: number): void {
     const { swim, effects, codec, timing } = this.#setup;
     if (swim.table.size < relayFactor + 1) return;

@@ -30,7 +30,7 @@ interface Row {
   endpoint: Endpoint;
   /** Lamport time of the newest intent for this member. */
   statusLTime: number;
-  /** The time at which it left or failed. */
+  /** When the member left or failed. */
   goneMs: number;
 }
 
@@ -44,9 +44,9 @@ interface Intent {
 const maxIntents = 8192;
 
 /**
- * The members as the upper layer sees them. The lower layer reports which members are up, and intents indicate which
- * ones want to leave. Together they distinguish a leave from a failure. An intent counts only if its Lamport time is
- * newer than that of the last one. So the order, number and path of intents do not matter.
+ * The members as the upper layer (Serf) sees them. The lower layer (SWIM) reports which members are up, and intents
+ * indicate which ones want to leave. Together they distinguish a leave from a failure. An intent counts only if its
+ * Lamport time is newer than that of the previous intent, so reordered and duplicated intents are harmless.
  */
 export class Roster {
   readonly #rows = new Map<string, Row>();
@@ -87,14 +87,15 @@ export class Roster {
   }
 
   /**
-   * The times for a push/pull. The receiver uses each of them as the time of a join. Leaving members are left out:
-   * their time is that of the leave intent, which the receiver would then ignore.
+   * Returns each member's Lamport time for a push/pull. The receiver uses each of them as the time of a join. Leaving
+   * members are left out: their time is that of the leave intent, which the receiver would then ignore.
    */
   statusLTimes(): Map<string, number> {
     const rows = Array.from(this.#rows).filter(([, { member }]) => member.status !== 'leaving');
     return new Map(rows.map(([name, row]) => [name, row.statusLTime]));
   }
 
+  /** Adds or revives a member that SWIM reports as alive. Applies any intent that arrived before it was known. */
   alive(record: NodeRecord, tags: Tags, nowMs: number): void {
     const row = this.#rows.get(record.name);
     let status: MemberStatus = 'alive';
@@ -120,7 +121,7 @@ export class Roster {
     this.#emit({ type: 'member-update', member: row.member });
   }
 
-  /** The lower layer declared the member dead, or received its own death message. */
+  /** Called when the lower layer declares a member dead, or the member announces its own departure. */
   gone(name: string, nowMs: number): void {
     const row = this.#rows.get(name);
     if (row === undefined) return;
@@ -178,10 +179,7 @@ export class Roster {
       if (nowMs - intent.heardMs > recentIntentTimeoutMs) this.#intents.delete(name);
   }
 
-  /**
-   * Removes the quarter of the members that left or failed first, because new names can arrive faster than old ones
-   * expire.
-   */
+  /** Removes the oldest quarter of the departed members, because new names can arrive faster than old ones expire. */
   #evictDeparted(): void {
     const gone = Array.from(this.#rows).filter(
       ([, { member }]) => member.status === 'failed' || member.status === 'left',
@@ -196,6 +194,7 @@ export class Roster {
     this.#emit({ type: 'member-leave', member: row.member });
   }
 
+  /** Stores an intent for a member that is not known yet. Returns false if it is stale or the buffer is full. */
   #buffer(name: string, intent: Intent): boolean {
     const known = this.#intents.get(name);
     if (known === undefined ? this.#intents.size >= maxIntents : intent.lTime <= known.lTime) return false;

@@ -166,8 +166,8 @@ export class SerfCore {
   }
 
   /**
-   * Runs all timers that are due. If a tick is much too late, the process did not run, and this time does not count
-   * against other members. Process received messages before the tick.
+   * Runs all timers that are due. A very late tick means that the process was paused, and the pause is not held against
+   * other members. Process received messages before the tick.
    */
   tick(nowMs: number): void {
     const lateMs = nowMs - this.#timers.nextMs;
@@ -208,17 +208,14 @@ export class SerfCore {
     return this.#swim.incompatible(state.nodes);
   }
 
-  /**
-   * Merges the state of another member. With `ignoreOldEvents`, which is used for a join, events from before the join
-   * are not delivered.
-   */
+  /** Merges the state of another member. If `ignoreOldEvents` is set, events from before the join are not delivered. */
   merge(nowMs: number, state: PushPullState, ignoreOldEvents: boolean): void {
     this.#setTime(nowMs);
     this.#swim.merge(state.nodes);
     if (state.serf !== undefined) mergeSerfState(state.serf, this.#exchange, ignoreOldEvents);
   }
 
-  /** Announces the join to the pool. The time is higher than all known ones for this name. */
+  /** Announces the join to the pool, with a Lamport time higher than any known for this name. */
   announceJoin(nowMs: number): void {
     this.#setTime(nowMs);
     this.#intents.announceJoin();
@@ -279,7 +276,7 @@ export class SerfCore {
     return this.#queries.respond(lTime, id, payload);
   }
 
-  /** Declares that a failed member has left. With `prune`, also removes it. */
+  /** Declares that a failed member has left. Also removes it if `prune` is set. */
   forceLeave(nowMs: number, node: string, prune: boolean, done: () => void): void {
     this.#setTime(nowMs);
     this.#intents.forceLeave(node, prune, this.#swim.hasPeers, done);

@@ -23,13 +23,13 @@ export interface SwimSetup {
   readonly delegate: SwimDelegate;
   readonly effects: EffectSink;
   readonly timers: Timers;
-  /** Size that encryption and a label add to a packet. */
+  /** Number of bytes that encryption and the label add to a packet. */
   readonly packetOverheadBytes: () => number;
 }
 
 /**
  * The membership protocol (Das, Gupta, Motivala: SWIM, 2002; with Lifeguard, 2018). It maintains the list of members
- * and detects failures. It uses the time of the last call, and returns its results as effects.
+ * and detects failures. It does no I/O: the caller supplies the time and carries out the resulting effects.
  */
 export class Swim {
   readonly #context: SwimContext;
@@ -139,8 +139,8 @@ export class Swim {
   }
 
   /**
-   * This process did not run for `durationMs` and received nothing. Missing responses in this time say nothing about
-   * other members. So the current probe is cancelled, suspicions are extended, and the local health decreases.
+   * Handles a process pause of `durationMs`. Responses missed during the pause say nothing about other members, so this
+   * cancels the current probe, extends suspicions and lowers the local health.
    */
   stalled(durationMs: number): void {
     this.#context.counters.stalls++;
@@ -167,7 +167,7 @@ export class Swim {
     this.#gossip.sendToPeers(message);
   }
 
-  /** Announces that this member leaves. `done` is called when the message has reached its retransmit limit. */
+  /** Announces that this member is leaving. `done` is called when the message has reached its retransmit limit. */
   leave(done: () => void): void {
     this.#prober.stop();
     // Gossip alone could spend all transmissions on members that have just left.

@@ -1,4 +1,4 @@
-/** A scheduled call. Keep it to cancel it. */
+/** A handle to a scheduled call, which can be passed to `cancel`. */
 export interface Timer {
   readonly atMs: number;
 }
@@ -9,7 +9,7 @@ interface Entry extends Timer {
   run: (() => void) | undefined;
 }
 
-/** Cancelled entries are removed when there are more than this, and more than half of all entries. */
+/** Cancelled entries are purged once they exceed this number and make up more than half of the heap. */
 const sweepAbove = 256;
 
 /**

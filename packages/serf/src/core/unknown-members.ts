@@ -3,13 +3,13 @@ import type { Ping } from './message.js';
 import type { Timer } from './timers.js';
 
 /**
- * Contacts unknown members that ping this one. They know this member from an earlier run. After a quick restart without
- * a join, it responds to their probes, so they do not notice the restart. But it knows no members until the next
- * push/pull, which can take half a minute or more.
+ * Contacts unknown members that ping this one. This happens after a quick restart without a join: this member responds
+ * to their probes, so they never notice the restart. It would otherwise know no members until the next push/pull, which
+ * can take half a minute or more.
  *
  * If the unknown member has only just joined, gossip about it will arrive soon, so wait for that first. Only one member
- * is contacted at a time, because it knows all others. This also limits the cost of forged pings to one push/pull for
- * each `probeTimeoutMs`.
+ * is contacted at a time, because it knows all the others. This also limits the cost of forged pings to one push/pull
+ * for each `probeTimeoutMs`.
  */
 export class UnknownMembers {
   readonly #context: SwimContext;

@@ -17,7 +17,7 @@ export interface UpkeepSetup {
   readonly isLeaving: () => boolean;
 }
 
-/** Starts the periodic tasks of the upper layer: it removes expired members, and contacts failed ones. */
+/** Starts Serf's periodic tasks: removing expired members, contacting failed members and pruning the queues. */
 export function startUpkeep(setup: UpkeepSetup): void {
   const { timing, timers, queues } = setup;
   timers.every(timing.reapIntervalMs, () => reap(setup));

@@ -1,7 +1,7 @@
 import { QueueMap } from '@dcache/base';
 import type { IncomingQuery } from '../query.js';
 
-/** Received queries that were passed to clients, by the number that they use to respond. */
+/** Assigns IDs to the queries forwarded to RPC clients, so that a client can say which query it is responding to. */
 export class QueryRegistry {
   static readonly #maxQueries = 4096;
   readonly #byId = new QueueMap<number, IncomingQuery>();

@@ -25,8 +25,8 @@ const defaultPort = 7373;
 const maxClients = 256;
 
 /**
- * Starts the RPC of the Serf agent, so that the `serf` command line can control this node: `serf members`, `event`,
- * `query`, `monitor`, `keys`, `leave` and others. Throws the `SerfError` `address-in-use` or `io`.
+ * Starts a server for the Serf agent's RPC protocol, so that the `serf` command line can control this node: `serf
+ * members`, `event`, `query`, `monitor`, `keys`, `leave` and others. Throws the `SerfError` `address-in-use` or `io`.
  */
 export async function startAgentRpc(serf: Serf, options: AgentRpcOptions = {}): Promise<AgentRpc> {
   const text = options.bind ?? `127.0.0.1:${defaultPort}`;

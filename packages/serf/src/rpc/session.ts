@@ -166,8 +166,8 @@ export class RpcSession {
   }
 
   /**
-   * Runs a query for the client. The first response confirms the query. Acks and responses follow with the same number,
-   * then `done`.
+   * Runs a query for the client. The first response confirms the query. Acks and responses follow with the same
+   * sequence number, then `done`.
    */
   async #query(seq: number, body: RpcRequest['body']): Promise<void> {
     if (body.name.startsWith('_serf_') && body.name !== '_serf_ping')

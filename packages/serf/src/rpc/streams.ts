@@ -47,7 +47,7 @@ export class EventStream implements RpcStream {
   }
 }
 
-/** Sends a log line for each event of the pool, like an agent. */
+/** Sends a log line for each pool event, as a Serf agent does. */
 export class LogStream implements RpcStream {
   readonly #subscriptions: Subscriptions;
 

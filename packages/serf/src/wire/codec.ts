@@ -39,8 +39,8 @@ export function encodeTags(tags: Tags): Uint8Array {
 }
 
 /**
- * Decodes the tags of an alive message. Without the first byte `ff`, the bytes are a role in the old format. Invalid
- * bytes give no tags.
+ * Decodes the tags of an alive message. Data that does not start with `ff` is a role in the legacy format. Decoding
+ * stops at the first malformed tag.
  */
 export function decodeTags(meta: Uint8Array): Tags {
   const tags = new Map<string, string>();

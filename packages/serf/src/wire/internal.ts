@@ -5,13 +5,13 @@ import { MsgpackReader, MsgpackWriter, WireError } from './msgpack.js';
 import { SerfType } from './serf-message.js';
 import { statusNumbers } from './status.js';
 
-/** The payloads of queries between members. */
+/** The payloads of Serf's internal queries. */
 
 /** The response of a member to a key query. */
 export interface KeyResponse {
   readonly ok: boolean;
   readonly message: string;
-  /** The keys in base64. Only for a list. */
+  /** The base64 keys. Empty unless the query asked for the list. */
   readonly keys: readonly string[];
   readonly primary: string;
 }
@@ -81,7 +81,7 @@ export function encodeConflictResponse(member: Member | undefined, endpoint: End
   return out.copy();
 }
 
-/** The address at which the responding member knows the name. Undefined if it does not know the name. */
+/** Decodes the address that the responder has for the contested name. Returns undefined if it has none. */
 export function decodeConflictResponse(payload: Uint8Array): Endpoint | undefined {
   if (payload[0] !== SerfType.conflictResponse)
     throw new WireError(`expected a conflict response, got message type ${payload[0]}`);

@@ -55,7 +55,7 @@ export class Keyring {
     return this.#keys.some((known) => equalBytes(known, key));
   }
 
-  /** Adds a key at the end. Has no effect if it is installed. */
+  /** Adds a key at the end. Has no effect if it is already installed. */
   install(key: Uint8Array): void {
     if (!isKeyLength(key.length)) throw new SerfError('keyring', `key must be 16, 24 or 32 bytes, got ${key.length}`);
     if (this.has(key)) return;

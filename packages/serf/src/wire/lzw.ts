@@ -12,17 +12,19 @@ const endCode = 257;
 const maxWidth = 12;
 const maxCode = (1 << maxWidth) - 1;
 
-/** Compresses. The output equals that of Go's encoder, which starts with a clear code. */
+/** Compresses `input`. The output is identical to that of Go's encoder, including the leading clear code. */
 export function lzwEncode(input: Uint8Array): Uint8Array {
   const out = new ByteWriter(input.length + 16);
   const bits = new BitWriter(out);
   // The key is (code << 8) | next byte.
   const dictionary = new Map<number, number>();
+  // `high` is the highest code in use. When it reaches `overflow`, codes become one bit wider.
   let high = endCode;
   let width = 9;
   let overflow = 512;
   /**
-   * Counts the entry that the decoder adds now. Returns false if the table was full, so that both sides start again.
+   * Allocates the next code, in step with the decoder. If the table is full, emits a clear code, resets the table and
+   * returns false.
    */
   const advance = (): boolean => {
     high++;
@@ -63,9 +65,10 @@ export function lzwEncode(input: Uint8Array): Uint8Array {
   return bits.finish();
 }
 
-/** Decompresses at most `maxBytes`. Throws if there is more, whatever the size of the input. */
+/** Decompresses `input`. Throws if the output would exceed `maxBytes`. */
 export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
   const out = new ByteWriter(Math.min(maxBytes, 4 * input.length + 64));
+  // Each table entry is an earlier code (`prefix`) followed by one byte (`suffix`).
   const prefix = new Uint16Array(maxCode + 1);
   const suffix = new Uint8Array(maxCode + 1);
   const expanded = new Uint8Array(maxCode + 1);
@@ -98,6 +101,7 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
     // Writes the string backwards from its end.
     let start = expanded.length;
     let walk = code;
+    // A code may refer to the entry still being defined, which is the previous string plus its own first byte.
     const usesNextEntry = code === high && last >= 0;
     if (usesNextEntry) walk = last;
     while (walk > endCode) {

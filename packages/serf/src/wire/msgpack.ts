@@ -1,16 +1,12 @@
 import { ByteWriter } from '@dcache/base';
 import { decodeText, encodeText } from './text.js';
 
-/**
- * msgpack as Serf's old Go codec writes it: strings and bytes in the "raw" format (`a0..bf da db`), maps with sorted
- * keys, integers with the fewest bytes. The reader also accepts the formats of newer peers: `d9`, `c4..c6`, and signed
- * formats of positive numbers. Numbers are JavaScript numbers. Values beyond 2^53 are rejected.
- */
+/** Thrown for data that is not valid in the wire format. */
 export class WireError extends Error {
   override readonly name: string = 'WireError';
 }
 
-/** The peer has another label, or its encryption does not match the keyring. */
+/** The peer has a different label, or its encryption does not match the keyring. */
 export class MismatchError extends WireError {
   readonly reason: 'label' | 'key';
 
@@ -39,6 +35,10 @@ const maxDepth = 32;
 const maxKeys = 256;
 const maxSkipped = 16_384;
 
+/**
+ * Writes msgpack as Serf's old Go codec does: strings and bytes in the "raw" format (`a0..bf da db`), and integers in
+ * the fewest bytes. Callers write struct keys in sorted order.
+ */
 export class MsgpackWriter {
   readonly #out: ByteWriter;
 
@@ -107,7 +107,7 @@ export class MsgpackWriter {
     return this;
   }
 
-  /** Writes a Go byte slice. An empty one is written as nil, like in Go. */
+  /** Writes a Go byte slice. An empty one is written as nil, as in Go. */
   bytes(bytes: Uint8Array): this {
     return bytes.length === 0 ? this.nil() : this.raw(bytes);
   }
@@ -132,7 +132,9 @@ export class MsgpackWriter {
 }
 
 /**
- * Reads msgpack values sequentially. Returned byte arrays are views of the input, so copy them before retaining them.
+ * Reads msgpack values sequentially. Also accepts the formats that newer peers use: `d9`, `c4..c6`, and signed
+ * encodings of positive numbers. Integers beyond 2^53 are rejected. Returned byte arrays are views of the input, so
+ * copy them before retaining them.
  */
 export class MsgpackReader {
   // jscpd:ignore-start  Starts like `ByteReader`, but cannot share its private fields.

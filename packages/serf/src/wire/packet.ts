@@ -19,7 +19,7 @@ import { MessageType } from './swim-message.js';
  */
 export interface PacketOptions {
   readonly keyring: Keyring | undefined;
-  /** Empty without a label. */
+  /** Empty if no label is configured. */
   readonly label: Uint8Array;
 }
 
@@ -32,7 +32,7 @@ const maxDepth = 8;
 const maxParts = 127;
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** The messages of a datagram, and the errors in its other parts. */
+/** The messages decoded from a datagram, and an error for each part that could not be decoded. */
 export interface DecodedPacket {
   readonly messages: readonly SwimMessage[];
   readonly faults: readonly WireError[];
@@ -58,8 +58,8 @@ export function encodePacket(
 }
 
 /**
- * Decodes the messages in a datagram and collects the errors of invalid parts. Throws a `WireError` if no part is
- * valid.
+ * Decodes the messages in a datagram and collects the errors of invalid parts. Throws a `WireError` if the label,
+ * encryption or checksum is wrong.
  */
 export function decodePacket(datagram: Uint8Array, options: PacketOptions): DecodedPacket {
   const { keyring, label } = options;

@@ -24,8 +24,9 @@ export function encodePushPull(state: PushPullState): Uint8Array {
 }
 
 /**
- * Reads a push/pull that arrives in several pieces. Each call gets all bytes so far. What was read is kept, so the
- * total work is proportional to the number of bytes. Returns undefined until the message is complete.
+ * Reads a push/pull that arrives in several pieces. Each call is passed all bytes received so far. Progress is kept
+ * between calls, so the total work is proportional to the number of bytes. Returns undefined until the message is
+ * complete.
  */
 export class PushPullReader {
   #at = 1;

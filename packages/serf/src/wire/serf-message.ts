@@ -4,7 +4,7 @@ import type { Endpoint, QueryFilter, QueryMessage, QueryResponse, Relay, SerfMes
 import { MsgpackReader, MsgpackWriter, WireError } from './msgpack.js';
 import { maxNameBytes } from './swim-message.js';
 
-// Append only: these numbers are the protocol.
+// Append only: these numbers are part of the wire protocol.
 export const SerfType = {
   leave: 0,
   join: 1,

@@ -27,7 +27,7 @@ const maxDecompressedBytes = 40 * 1024 * 1024;
 const maxSmallBytes = 64 * 1024;
 const maxUserBytes = 20 * 1024 * 1024;
 
-/** The message of the dialing side, or the response. */
+/** The direction of a message. The side that opened the connection sends the request. */
 export type StreamPart = 'request' | 'response';
 
 /** Encodes a message for a stream. */
@@ -41,6 +41,7 @@ export function encodeStream(
   const out = new ByteWriter(plain.length + 64);
   if (part === 'request') out.raw(encodeLabel(label));
   if (keyring === undefined) return out.raw(plain).finish();
+  // Encryption adds a version byte, a 12-byte nonce and a 16-byte tag.
   const sealedBytes = plain.length + 29;
   const head = new ByteWriter(5).u8(MessageType.encrypt).u32(sealedBytes).finish();
   return out
@@ -67,7 +68,7 @@ export class StreamReader {
   #buffer: Uint8Array = new Uint8Array(2048);
   #length = 0;
   #pushPull: PushPullReader | undefined;
-  /** Nothing can be decoded with fewer bytes, so small chunks cost little. */
+  /** Decoding is not retried until this many bytes have arrived, which keeps small chunks cheap. */
   #neededBytes = 0;
 
   constructor(options: PacketOptions, maxBytes: number, part: StreamPart = 'request') {
@@ -95,6 +96,7 @@ export class StreamReader {
     return this.#length < this.#neededBytes ? undefined : this.#read();
   }
 
+  /** Tries to decode the buffered bytes. Returns undefined if more are needed. */
   #read(): StreamMessage | undefined {
     const { keyring, label } = this.#options;
     const all = this.#buffer.subarray(0, this.#length);

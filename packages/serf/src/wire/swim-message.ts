@@ -3,7 +3,7 @@ import type { Claim, Endpoint, NodeRow, NodeState, SwimMessage } from '../core/m
 import { decodeCoordinate, encodeCoordinate } from './coordinate.js';
 import { MsgpackReader, type MsgpackWriter, WireError } from './msgpack.js';
 
-// Append only: these numbers are the protocol.
+// Append only: these numbers are part of the wire protocol.
 export const MessageType = {
   ping: 0,
   indirectPing: 1,
@@ -106,7 +106,7 @@ export function decodeSwim(bytes: Uint8Array): MembershipMessage {
   }
 }
 
-/** Reads a row of a push/pull, or an alive message, in which the name has another key. */
+/** Reads a push/pull row or an alive message. The member's name is under `Name` in a row and `Node` in a message. */
 export function decodeRow(reader: MsgpackReader): NodeRow {
   let name = '';
   let addr = noBytes;
@@ -205,10 +205,7 @@ function checkName(name: string): void {
     throw new WireError(`member name must be 1 to ${maxNameBytes} characters, got ${name.length}`);
 }
 
-/**
- * Reads `SourceAddr`, `SourceNode` and `SourcePort`. They are omitted if empty, and used only if address and port are
- * there.
- */
+/** Reads the optional `SourceAddr`, `SourceNode` and `SourcePort` fields. The address is used only if it has a port. */
 class SourceReader {
   readonly #reader: MsgpackReader;
   #addr = noBytes;

@@ -40,7 +40,7 @@ export class ValueReader {
     return keys.map(limited((key) => asValue(find(key))));
   }
 
-  /** The size of a value or collection, or 0 for a missing key. */
+  /** Estimates the response size for a key, or 0 if it is missing. A collection counts double, to allow for JSON. */
   sizeOf(key: Uint8Array): number {
     const { store } = this.#state;
     const meta = store.peekMeta(key);

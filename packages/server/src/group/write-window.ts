@@ -37,6 +37,7 @@ export class WriteWindow<Write extends { readonly bytes: number }> {
     } finally {
       this.#isStarting = false;
     }
+    // Compact the queue once at least half of its slots have been consumed.
     if (2 * this.#next < this.#waiting.length) return;
     this.#waiting = this.#waiting.slice(this.#next);
     this.#next = 0;

@@ -46,4 +46,5 @@ export interface ApplicationStart {
   readonly frequencies: SharedArrayBuffer;
 }
 
+/** A message from the node to the application. `start` shares the store, and `report` requests a report. */
 export type ToApplication = ApplicationStart | { readonly kind: 'report' };

@@ -37,6 +37,7 @@ export class LeaseTable implements LeaseReader {
     };
   }
 
+  /** Starts or extends the lease. Reads after the monotonic time `renewMs` request a renewal. */
   open(until: LeaseMoment, renewMs: number): void {
     if (this.#state === 'ended') return;
     this.#until = until;
@@ -77,6 +78,7 @@ export class LeaseTable implements LeaseReader {
     this.#times.store(Time.untilWall, Math.min(this.#until.wallMs, this.#limit.wallMs));
   }
 
+  /** Returns the counters to increment for an entry, and records its timestamp in `Time.stamp`. */
   #counterIndexesOf(data: Uint8Array): number[] {
     if (data.length === 0) return [];
     if (data.length > maxDecodedBytes) return [Count.blocking];

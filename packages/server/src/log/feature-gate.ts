@@ -18,8 +18,9 @@ export interface MemberFeatures {
 }
 
 /**
- * Keeps commands that some member cannot read out of the log, because that member would have to stop. During an
- * upgrade, they are rejected until every member runs this version. A level that the log has used once stays allowed.
+ * Each command requires a feature level, and each release supports all levels up to its own. This gate keeps commands
+ * that some member cannot read out of the log, because that member would have to stop. During an upgrade, they are
+ * rejected until every member runs this version. A level that the log has used once stays allowed.
  */
 export class FeatureGate {
   readonly #members: MemberFeatures;

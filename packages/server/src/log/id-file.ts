@@ -34,6 +34,7 @@ export class IdFile {
     this.#file = file;
   }
 
+  /** Reads the saved IDs. A file that is missing, unreadable or from another cluster counts as empty. */
   async load(): Promise<void> {
     const { dataDir, cluster } = this.#log();
     if (dataDir !== '')
@@ -47,6 +48,7 @@ export class IdFile {
     this.#written = ids.length > 0 ? undefined : '';
   }
 
+  /** Saves the IDs in the background if they have changed. Await `saved` for the write to finish. */
   update(ids: readonly number[]): void {
     const { cluster } = this.#log();
     const file = this.#file;

@@ -1,6 +1,6 @@
 import type { TimeSource } from './waking-clock.js';
 
-/** To approach the wall clock, log time can run faster or slower than real time by these factors. */
+/** To approach the wall clock, log time may gain or lose at most these fractions of the elapsed time. */
 const slewFaster = 1;
 const slewSlower = 0.5;
 /** If a stamp is at most this old according to the voters' clocks, its leader is still running. */
@@ -106,6 +106,7 @@ export class LogTime {
     return Math.min(this.#lastMs + monotonicMs - this.#atMonotonicMs, this.#slewedMs(monotonicMs));
   }
 
+  /** Estimates log time. Until this process knows it, the time agreed by the voters' clocks is a lower bound. */
   #estimate(monotonicMs: number): number {
     const slewedMs = this.#slewedMs(monotonicMs);
     return this.#isKnown ? slewedMs : Math.max(slewedMs, this.#adjustForTransit(this.#agreedMs() ?? 0));

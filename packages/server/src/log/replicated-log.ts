@@ -153,9 +153,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
   settled(): Promise<void> | undefined {
     if (this.#isSettled || this.#leader !== this.id) return undefined;
     if (this.#settling) return this.#settling;
-    // A new leader's log ends with an entry from its own term (Raft
-    // 8).
-    // 8)
+    // A new leader's log ends with an entry from its own term (Raft §8).
     const settling = this.node.applyBarrier().then(
       () => {
         if (this.#settling !== settling) return;

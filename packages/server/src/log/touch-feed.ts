@@ -40,8 +40,8 @@ export interface TouchSource {
  * older ones in the sample, and nothing is queued. A lost batch only reduces the hit ratio slightly, so it is not
  * retried.
  *
- * A batch also reports this node's missed bytes, which determine the size of S3-FIFO's small queue. Only the leader
- * includes misses caused by writes, because every node applies them.
+ * A batch also reports this node's missed bytes, a measure of its cache misses that determines the size of S3-FIFO's
+ * small queue. Only the leader includes misses caused by writes, because every node applies them.
  */
 export class TouchFeed {
   readonly #source: TouchSource;

@@ -14,6 +14,7 @@ const minFreeBytes = 1_024;
 export class VolumeGate {
   /** The largest state for which a majority of the voters has disk space. */
   maxBytes: number = Number.POSITIVE_INFINITY;
+  /** Number of writes rejected so far. */
   refusals = 0;
   /** Whether a client has tried to add data since the last `update`. */
   hasDemand = false;

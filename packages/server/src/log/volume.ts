@@ -17,6 +17,7 @@ export interface VolumeSpace {
 type ReadAvailable = () => Promise<number | undefined>;
 type Storage = Pick<DiskStorage, 'fileBytes' | 'reclaimableBytes'>;
 
+/** Tracks the space available to the log on its disk volume. */
 export class Volume {
   /** The size of a new log file. */
   readonly segmentBytes: number;
@@ -50,7 +51,7 @@ export class Volume {
   }
 }
 
-/** The size of a log file, given the unused space at startup. */
+/** Chooses the log file size: 1/64 of the space free at startup, in whole MiB, from 1 MiB up to the host's limit. */
 export function segmentBytesFor(availableBytes: number = Number.POSITIVE_INFINITY): number {
   return mib * Math.max(1, Math.floor(Math.min(availableBytes / 64, hostLimits().buffers.segmentBytes) / mib));
 }

@@ -274,6 +274,7 @@ export class ServerNode {
     return this.#isCaughtUp() && (capacity.hasTried || !this.#nodeContext.settings.followsOptions);
   }
 
+  /** Passes an availability change on to the Redis server, and holds clients while a failover is in progress. */
   #onAvailability(availability: Availability): void {
     this.member.outage?.update();
     if (!this.#respApi) return;
@@ -289,6 +290,8 @@ export class ServerNode {
     await member.localNode.setAddress(await this.#bind(), this.apiServer.redisPorts);
     lifecycle.checkStarting();
     this.#readiness.start();
+    // If the node must wait for peers or for promotion, it enters the cluster in the background so that startup can
+    // finish.
     if (!member.localNode.expectsOthers && !member.isStandby) return this.#enterCluster();
     this.#enteringCluster = this.#enterCluster().catch((error: Error) => {
       if (!lifecycle.isLeaving && !this.#isReplaced) this.#onFatal(error);
@@ -312,6 +315,7 @@ export class ServerNode {
     );
   }
 
+  /** Handles a fatal error. An in-memory node first tries to save its data to disk. */
   #fail(error: Error): void {
     const { inMemory, dataDir } = this.#nodeContext.settings;
     if (error instanceof SupersededError || error instanceof AbandonedError) void this.#yieldToOtherCluster(error);

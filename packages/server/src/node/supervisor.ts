@@ -129,6 +129,7 @@ export class Supervisor {
     });
   }
 
+  /** Stops the current node, moves its log aside if it has one on disk, and starts an empty node in its place. */
   async #replaceNode(restart: Restart): Promise<void> {
     const { settings, clock, logger } = this.#nodeContext;
     await this.#starting;
@@ -150,6 +151,7 @@ export class Supervisor {
     this.#reportingNode = this.#node;
   }
 
+  /** Frees the old node's memory, and reports that service has resumed once the replacement is ready. */
   async #reportResumed({ diagnostics, lifecycle, member }: ServerNode, restart: Restart): Promise<void> {
     const { clock, logger } = this.#nodeContext;
     // The old store is off-heap, so V8 would not collect it before the new store grows.

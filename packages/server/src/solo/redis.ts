@@ -87,6 +87,7 @@ class SoloRedis implements TestRedis {
     cache.reset();
   }
 
+  /** Waits until the server has run the commands that clients in this process have already sent. */
   #settle(): Promise<void> {
     const { nodes, cache } = this.#context;
     return settle(() => nodes.reduce((sum, node) => sum + node.traffic, cache.index));

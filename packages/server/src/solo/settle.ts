@@ -1,4 +1,7 @@
-/** A client may write in its next event loop turn, and the server may take two more to run the command. */
+/**
+ * Number of idle event loop turns to wait for. A client may write in its next turn, and the server may take two more to
+ * run the command.
+ */
 const quietTurns = 5;
 /** Maximum number of turns to wait, in case a client never goes quiet. */
 const maxTurns = 500;

@@ -72,7 +72,7 @@ export class ChangeFeed {
       }
   }
 
-  /** The state machine calls this when the entry with the functions and the settings may have changed. */
+  /** The state machine calls this when the entry that stores functions and settings may have changed. */
   readonly recordLibraries: LibrariesListener = (value) => {
     for (const listener of this.#librariesListeners) listener(value);
   };

@@ -211,6 +211,7 @@ export class OpenWatch {
   }
 }
 
+/** Estimates a watch's memory use, allowing 200 bytes of overhead per key. */
 function bytesOf(filter: WatchFilter): number {
   if ('prefix' in filter) return filter.prefix.length + watchOverheadBytes;
   return filter.keys.reduce((sum, key) => sum + key.length + 200, watchOverheadBytes);
