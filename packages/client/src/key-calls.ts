@@ -119,8 +119,8 @@ export class KeyCalls {
   }
 
   /**
-   * Deletes keys for `deletePrefix`. A single key uses `Delete`, which can share a batch with the call that waits for
-   * it.
+   * Deletes keys for `deletePrefix`. A single key is sent as `Delete`, because unlike `DeleteMany` it can be batched
+   * with the call that is waiting for it.
    */
   async #remove(names: readonly string[], options: TracedOptions): Promise<number> {
     const keys = names.map((name) => Buffer.from(name, 'latin1'));
@@ -142,7 +142,8 @@ export class KeyCalls {
     level: ReadLevel | undefined,
     limit: CallLimit,
   ): Promise<Response> {
-    // The leader's lease delays no write, and a learner has no lease.
+    // Send `lease` reads to the leader. A lease held by a follower can delay writes, whereas the leader's own lease
+    // does not, and learners cannot hold a lease at all.
     const target = level === 'lease' ? 'leader' : 'any';
     return this.#reads.run(limit, () => this.#caller.call(method, request, target, 'read', limit)) as Promise<Response>;
   }

@@ -1,6 +1,4 @@
-/**
- * Parts of the client for the simulation in this repository, which uses virtual time. They can change in any version.
- */
+/** Client internals exported for this repository's virtual-time simulator. They can change in any version. */
 
 export { watchNews } from './calls/watch.js';
 export { faultOf } from './cli/health.js';

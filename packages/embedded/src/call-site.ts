@@ -1,20 +1,19 @@
 import { fileURLToPath } from 'node:url';
 
-/** The place in an application that calls a function. */
+/** The source location from which an application called a function. */
 export interface CallSite {
   readonly file: string;
-  /** Differs after an edit of the file, and if it is imported again with another query. */
+  /** Changes when the file is edited or is imported again with a different query string. */
   readonly version: string;
   /** The lines and columns of the calls within the file. */
   readonly position: string;
   /**
-   * Whether a development server has loaded the file. It also runs an unchanged file again, if one of its imports
-   * changes.
+   * Whether a development server loaded the file. Such a server reruns even an unchanged file if its imports change.
    */
   readonly isHot: boolean;
 }
 
-/** The methods that are missing in some runtimes, or in the types of Node.js. */
+/** A stack frame, including methods that are missing from some runtimes or from Node.js's type definitions. */
 type Frame = NodeJS.CallSite & { getScriptNameOrSourceURL?(): string | null; getScriptHash?(): string };
 
 /** Where `callee` is being called. Undefined if the runtime does not expose it. */
@@ -37,7 +36,7 @@ function nameOf(frame: Frame): string | null | undefined {
   return frame.getScriptNameOrSourceURL?.() ?? frame.getFileName();
 }
 
-/** Turbopack names a file by its path at first, and by a URL with a query after an edit. */
+/** Normalizes a script name. Turbopack initially uses a path, but switches to a URL with a query after an edit. */
 function pathOf(name: string): string {
   try {
     return fileURLToPath(name);

@@ -5,7 +5,7 @@ import { formatAddress, type Logger, pause, StartError, settingName, systemClock
 import { ClientTls, isFromThisMachine } from 'dcache/embedding/worker';
 import type { TlsOptions } from './tls-options.js';
 
-/** Limit for connections that wait for a node. */
+/** The maximum number of connections that can be waiting for a node to become available. */
 const maxWaiting = 1_024;
 /**
  * At this limit, remote connections are rejected, so that a leaking worker cannot exhaust this process's descriptors.
@@ -17,7 +17,7 @@ const portRetryMs = 2_000;
 /** Idle time before TCP keepalive probes start. */
 const keepAliveMs = 30_000;
 const loopback = '127.0.0.1';
-/** These addresses include the loopback. */
+/** Listening on one of these addresses also covers the loopback interface. */
 const wildcards = ['0.0.0.0', '::'];
 
 /**
@@ -31,7 +31,7 @@ export class ClientListener {
   readonly #sockets = new Set<Socket>();
   readonly #waiting = new Set<Socket>();
   #serve: ((socket: Socket) => void) | undefined;
-  /** Tried once in place of port 0. */
+  /** The port to try first when port 0 is requested. If it is unavailable, the system assigns one. */
   preferredPort = 0;
   #ownPort: number | undefined;
   /** Aborted by `close`, so that a port that is still being opened does not stay open. */
@@ -58,8 +58,8 @@ export class ClientListener {
   }
 
   /**
-   * Listens on the loopback, and on `host`. Returns the port, even if it is open already. With 0, the system chooses
-   * it. The first call must be for the port of this process.
+   * Listens on `host` and on the loopback interface, unless already listening, and returns the port. If `port` is 0,
+   * the system assigns one. The first call must be for this process's own port.
    */
   async open(port: number, host: string = loopback): Promise<number> {
     const { signal } = this.#closing;
@@ -141,7 +141,7 @@ export class ClientListener {
     this.#servers.delete(address);
   }
 
-  /** Passes waiting and new connections to `serve`. With undefined, new connections wait. */
+  /** Passes waiting and new connections to `serve`. If `serve` is undefined, new connections are queued. */
   routeTo(serve: ((socket: Socket) => void) | undefined): void {
     this.#serve = serve;
     if (!serve) return;
@@ -150,8 +150,8 @@ export class ClientListener {
   }
 
   /**
-   * Resolves when no client of this process is connected, or after this time. Other clients have no reason to
-   * disconnect.
+   * Resolves once this process's clients have disconnected, or after `withinMs`. Clients of other processes are
+   * ignored, because they have no reason to disconnect.
    */
   async drain(withinMs: number): Promise<void> {
     const untilMs = systemClock.monotonicMs() + withinMs;

@@ -1,7 +1,7 @@
 import { ArgumentError, settingName, show } from '@dcache/base';
 import type { EmbeddedOptions } from './options.js';
 
-/** Returns the option `discovery`. Throws an `ArgumentError` if it conflicts with the other options. */
+/** Validates and returns the `discovery` option. Throws an `ArgumentError` if it conflicts with other options. */
 export function discoveryOf({ discovery, backup, expect }: EmbeddedOptions, hasSecret: boolean): 'backup' | undefined {
   if (((discovery as unknown) ?? '') === '') return undefined;
   const name = settingName('discovery');

@@ -5,7 +5,7 @@ import { embedWith } from './embed.js';
 import type { EmbeddedOptions, EmbeddedRedis } from './options.js';
 
 /**
- * Starts a Redis-compatible node in a worker thread, and resolves once it is ready. With `expect`, that includes
+ * Starts a Redis-compatible node in a worker thread, and resolves once it is ready. If you set `expect`, that includes
  * waiting for the instances to discover each other. Rejects if an option is invalid; the error says which option.
  *
  * The node keeps the process alive until you call `stop`. If a development server reloads the calling module, the call

@@ -26,7 +26,7 @@ import { threadEnvironment } from './thread-environment.js';
 
 const resourceLimits = { maxYoungGenerationSizeMb: hostLimits().youngHeapBytes / 1_048_576 };
 
-/** Timeout for the status and the metrics, in milliseconds. */
+/** Timeout for status and metrics queries. */
 const responseTimeoutMs = 2_000;
 
 const emptyKeyWarning =
@@ -73,7 +73,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     // Unlike the worker's own port, this channel can be read while the event loop is blocked.
     const { port1: fromNode, port2: reports } = new MessageChannel();
     const nextReport = (): FromWorker | undefined => receiveMessageOnPort(fromNode)?.message;
-    // The thread does not need the flags of the process, and some would break it.
+    // Do not inherit the process's Node.js flags. The thread does not need them, and some would break it.
     const thread = startThread({
       name: 'dcache',
       workerData: { config, application, reports },
@@ -208,7 +208,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     let timer: NodeJS.Timeout | undefined;
     const text = await new Promise<string | undefined>((resolve) => {
       this.#pendingRequests.set(id, resolve);
-      // Wait one more turn, because after the application has blocked, the timer fires before the response is read.
+      // Wait one more turn, because if the event loop was blocked, the timer fires before the response is read.
       timer = setTimeout(() => setImmediate(resolve, undefined), responseTimeoutMs);
       this.#thread.postMessage({ kind: 'query', id, query } satisfies ToWorker);
     });
@@ -233,7 +233,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     const hasEnded = this.#thread.threadId === -1;
     this.#thread.postMessage({ kind: 'stop' } satisfies ToWorker);
     const error = await this.#ended;
-    // An earlier error was reported by its event.
+    // If the thread had already exited, its error was reported through the `error` event.
     if (error && !hasEnded) throw error;
   }
 
@@ -242,14 +242,14 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   }
 }
 
-/** PM2 sets `pm_id` in both of its modes. */
+/** Whether this is a `node:cluster` or PM2 worker. PM2 sets `pm_id` in both fork mode and cluster mode. */
 function isWorkerProcess(): boolean {
   return process.env['pm_id'] !== undefined || cluster.isWorker;
 }
 
 /**
- * Starts a node for either entry point. Without `site`, the caller is never reloaded. The accelerator is an argument,
- * so that `dcache run` does not load the Redis commands in its main thread.
+ * Starts a node for `embedRedis` or `dcache run`. If `site` is omitted, hot reloads are not detected. The accelerator
+ * class is passed in so that `dcache run` does not load the Redis commands in its main thread.
  */
 export async function embedWith(
   options: EmbeddedOptions,

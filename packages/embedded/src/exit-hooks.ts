@@ -18,7 +18,7 @@ import { repeatedSignalMs } from 'dcache/embedding/application';
 const signals: readonly NodeJS.Signals[] =
   process.platform === 'win32' ? ['SIGINT'] : ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGUSR2'];
 
-/** Timeout for all hooks, in milliseconds. It covers the departure from a cluster and the last upload. */
+/** The total timeout for all hooks, which must allow for leaving a cluster and for the final backup upload. */
 const limitMs = 20_000;
 const pollMs = 100;
 
@@ -29,9 +29,9 @@ export interface ExitHook {
   prepare(): void;
   /** Starts the work in another thread. */
   begin(): void;
-  /** Blocks until the work is done, or for this long. Returns whether it is done. */
+  /** Blocks until the work is done or `ms` has elapsed. Returns whether it is done. */
   wait(ms: number): boolean;
-  /** Called when the process exits although the work is still unfinished after `ms`. */
+  /** Called if the work is still unfinished after `ms` and the process is about to exit anyway. */
   giveUp(ms: number): void;
 }
 
@@ -41,10 +41,7 @@ const emitter: NodeJS.EventEmitter = process;
 const mark = Symbol.for('dcache.embedded.signals');
 Object.assign(onSignal, { [mark]: true });
 
-/**
- * Runs `hook` at `process.exit`, after an uncaught exception, and at a signal that ends the process. The result cancels
- * it.
- */
+/** Runs `hook` on `process.exit`, an uncaught exception or a fatal signal. Returns a function that removes the hook. */
 export function addExitHook(hook: ExitHook): () => void {
   // Prepend `onRemoved`, or Node.js's own listener would restore the default signal action before ours is re-added.
   if (hooks.add(hook).size === 1)

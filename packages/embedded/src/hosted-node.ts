@@ -37,7 +37,7 @@ export class HostedNode {
   readonly #ports: LocalPort[] = [];
   #uiPort: Promise<LocalPort> | undefined;
   #servesHttp = false;
-  /** The file by which `dcache-client` finds the node. */
+  /** The registry file that lets `dcache-client` find the node. */
   #entryPath: string | undefined;
 
   constructor(server: Server, listener: ClientListener, events: EventFeed) {
@@ -64,7 +64,7 @@ export class HostedNode {
     return ports;
   }
 
-  /** Accepts no more connections. */
+  /** Stops accepting connections. */
   close(): void {
     for (const port of this.#ports) port.close();
   }
@@ -74,7 +74,7 @@ export class HostedNode {
     try {
       if (this.#entryPath) rmSync(this.#entryPath);
     } catch {
-      // Clients ignore the entry of a node that does not reply.
+      // A leftover file is harmless, because clients ignore nodes that do not respond.
     }
   }
 

@@ -5,9 +5,9 @@ import { unpackError, withError } from './packed-error.js';
 import type { FromWorker, LogLevel, ResolvedOptions } from './resolved-options.js';
 
 export interface LeavingNode {
-  /** Makes the node upload its writes immediately from now on. */
+  /** Makes the node upload each write to the backup immediately, in case the process is killed. */
   expectKill(): void;
-  /** Lets the node stop without waiting for clients. */
+  /** Stops the node without waiting for clients to disconnect. */
   abandon(): void;
   nextReport(): FromWorker | undefined;
   logger(): Logger;

@@ -1,13 +1,13 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 
-/** A free port of the loopback interface. */
+/** A listener on an automatically assigned loopback port. */
 export interface LocalPort {
   readonly port: number;
   readonly address: string;
-  /** Accepts no more connections. */
+  /** Stops accepting connections. */
   close(): void;
-  /** Also ends the open connections. */
+  /** Stops accepting connections and destroys the open ones. */
   destroy(): void;
 }
 
@@ -21,7 +21,7 @@ export async function openLocalPort(accept: (socket: Socket) => void): Promise<L
   });
   server.maxConnections = 10_000;
   await once(server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
-  // A connection that cannot be accepted must not end the node.
+  // A failure to accept a connection must not crash the node.
   server.on('error', () => {});
   const { port } = server.address() as AddressInfo;
   return {

@@ -3,10 +3,10 @@ import { createInterface } from 'node:readline';
 import type { QuestionPort } from '@dcache/base/data-directory';
 import type { NodeEvent } from './resolved-options.js';
 
-/** A subscriber with this many unread bytes misses the periodic `backup` events. The other events are rare. */
+/** Periodic `backup` events are dropped for a subscriber with this backlog. Other events are rare and always sent. */
 const maxUnreadBytes = 65_536;
 
-/** Sends the events of a node to the other processes of its data directory, one line of JSON each. */
+/** Streams a node's events, as JSON lines, to the other processes that share its data directory. */
 export class EventFeed {
   /** The latest event of each kind, oldest first, for processes that were still connecting. */
   readonly #latest = new Map<NodeEvent['kind'], { readonly atMs: number; readonly line: string }>();
@@ -27,7 +27,7 @@ export class EventFeed {
   }
 }
 
-/** Receives the events that the owner's node has had since `sinceMs`, until that node stops. */
+/** Subscribes to the hosting process's node events, starting from `sinceMs` and continuing until that node stops. */
 export function followEvents({ port, key }: QuestionPort, sinceMs: number, onEvent: (event: NodeEvent) => void): void {
   const socket = connect(port, '127.0.0.1').on('error', () => {});
   socket.write(`${key} events ${sinceMs}\n`);
@@ -37,7 +37,7 @@ export function followEvents({ port, key }: QuestionPort, sinceMs: number, onEve
       try {
         onEvent(JSON.parse(line) as NodeEvent);
       } catch {
-        // The owner has died in the middle of a line.
+        // The hosting process died partway through a line.
       }
     });
 }

@@ -5,12 +5,15 @@ import { parseSetting, settingNamed } from 'dcache/embedding/worker';
 import { known, type ResolvedOptions } from './resolved-options.js';
 import { settingIdOf } from './setting-names.js';
 
-/** Options that concern one process, that are merged, or that have their own check. Every other option is compared. */
+/**
+ * Processes that share a data directory should use the same options. These are exempt from the comparison, because they
+ * are per-process, merged, or checked separately.
+ */
 const notCompared = new Set(
   'dataDir drainMs logger signal backupCredentials port host tlsNames tlsOnly http listen secret backup'.split(' '),
 );
 
-/** The defaults that differ from those of a server. */
+/** Embedded defaults that differ from the standalone server's defaults. */
 const ownDefaults: Readonly<Record<string, string>> = { eviction: 'none', expect: '1', streamPort: '0' };
 
 /** Returns the options that the hosting process determines, keyed by setting ID and normalized for comparison. */
@@ -45,7 +48,7 @@ function hashOf(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 
-/** The names of the options in which this process differs from the owner. */
+/** Returns the names of the options that differ between this process and the one hosting the node. */
 export function differingOptions({ backupId, options = {} }: Owner, config: ResolvedOptions): string[] {
   const ids = Object.entries(nodeOptionsOf(config))
     .filter(([id, own]) => (options[id] ?? own) !== own)

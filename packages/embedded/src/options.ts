@@ -38,7 +38,7 @@ export interface EmbeddedOptions {
   /** Provides S3 credentials, and is called again every five minutes. Defaults to the `AWS_*` environment variables. */
   readonly backupCredentials?: CredentialsProvider | undefined;
   /**
-   * With `'backup'`, instances discover each other through the backup, so a new instance joins the running cluster
+   * If set to `'backup'`, instances discover each other through the backup, so a new instance joins the running cluster
    * instead of replacing it. Requires `backup` and `secret`. `listen` then defaults to a free port on all interfaces.
    * Default none.
    */
@@ -72,8 +72,8 @@ export interface EmbeddedOptions {
    */
   readonly peers?: string | readonly string[] | undefined;
   /**
-   * Number of instances that must discover each other before they bootstrap a cluster. Required with `peers`. With 0,
-   * the instance only joins an existing cluster.
+   * Number of instances that must discover each other before they bootstrap a cluster. Required if you set `peers`. Use
+   * 0 to only join an existing cluster.
    */
   readonly expect?: number | undefined;
   /**

@@ -5,7 +5,7 @@ import { differingOptions } from './node-options.js';
 import { ownerQueryHandler } from './queries.js';
 import type { ResolvedOptions } from './resolved-options.js';
 
-/** A link to the node that another process on this machine hosts. */
+/** A link to the node hosted by the owner, which is the process that holds the shared data directory's lock. */
 export interface OwnerLink {
   /** Resolves when that node stops or its process dies. */
   readonly closed: Promise<void>;
@@ -27,7 +27,7 @@ export async function connectToOwner(owner: Owner, secret: string | undefined): 
   monitor.setTimeout(responseTimeoutMs, () => monitor.destroy());
   const reply = await Promise.race([closed, new Promise<Buffer>((resolve) => monitor.on('data', resolve))]);
   monitor.setTimeout(0);
-  // A node without a leader is still the node of this host.
+  // Accept CLUSTERDOWN too: the node has no leader, but it is running and this process must still use it.
   if (/^(\+|-CLUSTERDOWN)/.test(String(reply)))
     return { closed, relay: (client) => relay(client, dial(true)), close: () => void monitor.destroy() };
   monitor.destroy();
@@ -40,8 +40,8 @@ export async function connectToOwner(owner: Owner, secret: string | undefined): 
 }
 
 /**
- * Returns the owner's local address. Before 0.6.0, its advertised address may lead to another machine. Such an owner is
- * contacted only to reject it.
+ * Returns the owner's local address. An owner older than 0.6.0 may advertise an address that reaches another machine,
+ * so its bind address is used. Such an owner is contacted only to report that it is incompatible.
  */
 function localAddressOf({ address, listen = '', options }: Owner): Address {
   const { port } = parseAddress(address)!;
@@ -50,8 +50,8 @@ function localAddressOf({ address, listen = '', options }: Owner): Address {
 }
 
 /**
- * Checks that the node of `owner` can serve this process, and asks it to open this process's fixed port. Returns false
- * if the owner has gone meanwhile. Throws if their options conflict.
+ * Checks that the owner's node can serve this process, and asks it to open this process's fixed port. Returns false if
+ * the owner has exited in the meantime. Throws if their options conflict.
  */
 export async function negotiateWith(
   owner: Owner,
@@ -81,7 +81,7 @@ export async function negotiateWith(
         'process can become the host, so use the same options in all of them',
     );
   if (config.http && (await queryOwner('http').catch(() => undefined)) === undefined) return false;
-  // This process opens its fixed port itself, also with TLS.
+  // An owner in another container cannot open ports here, so this process handles its own fixed port and TLS.
   if (isInOtherContainer(owner)) return true;
   if (config.tlsNames.length > 0) {
     const query = `tls ${config.tlsOnly} ${config.tlsNames.join(' ')}` as const;

@@ -1,6 +1,6 @@
 import { ArgumentError } from '@dcache/base';
 
-/** An error on its way to another thread. Structured cloning would drop its class and properties such as `code`. */
+/** An error serialized for another thread. Structured cloning would drop its class and properties such as `code`. */
 export interface PackedError {
   readonly className: string;
   /** The index of its nearest ancestor in `sharedClasses`. */
@@ -12,7 +12,7 @@ export interface PackedError {
   readonly cause: PackedError | undefined;
 }
 
-/** The classes that both threads have, the most specific first. */
+/** The error classes available in both threads, most specific first. */
 const sharedClasses: readonly (new (message: string, options?: ErrorOptions) => Error)[] = [
   ArgumentError,
   TypeError,
@@ -40,7 +40,7 @@ export function packError(thrown: unknown, depth = 0): PackedError {
   };
 }
 
-/** A class that only the worker thread has loaded, such as `RaftError`, becomes a subclass with the same name. */
+/** Rebuilds an error. A class that only the worker has, such as `RaftError`, becomes a subclass with the same name. */
 export function unpackError({ className, ancestor, name, message, stack, properties, cause }: PackedError): Error {
   const Ancestor = sharedClasses[ancestor]!;
   const Class =
@@ -53,7 +53,7 @@ export function unpackError({ className, ancestor, name, message, stack, propert
   return error;
 }
 
-/** The fields of a log line, with its error as `err`. */
+/** Returns a log line's fields, with the unpacked error added as `err`. */
 export function withError(fields: object, error: PackedError | undefined): object {
   return error ? { ...fields, err: unpackError(error) } : fields;
 }

@@ -19,7 +19,7 @@ interface Started<Node> {
   site: CallSite;
 }
 
-/** Global, because a development server may load this module again, too. */
+/** The key of the registry of running nodes. It is global, because a development server may also reload this module. */
 const registry = Symbol.for('dcache.embedded.nodes');
 
 /**

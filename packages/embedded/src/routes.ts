@@ -92,7 +92,7 @@ export class Routes {
       headers: Object.fromEntries(given),
     };
     return new Promise((resolve, reject) => {
-      // An import would also load the WebSocket client of Node.js, which costs each application 15 MB.
+      // Importing `node:http` would also load Node.js's WebSocket client, which costs every application 15 MB.
       const http = process.getBuiltinModule('node:http');
       const request = http
         .request(target, (body) => {
@@ -110,7 +110,7 @@ export class Routes {
   }
 }
 
-/** Resolves the segments `.` and `..`, so that a request stays below its route. */
+/** Parses a request URL and resolves `.` and `..` segments, so that a request cannot escape its route. */
 function parse(url: string): URL | undefined {
   const absolute = url.startsWith('/') ? `http://localhost${url}` : url;
   return URL.canParse(absolute) ? new URL(absolute) : undefined;

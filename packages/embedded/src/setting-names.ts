@@ -2,7 +2,7 @@ import type { SettingNames } from '@dcache/base';
 import { embeddedNames } from 'dcache/embedding/application';
 import { type EntryPoint, known } from './resolved-options.js';
 
-/** `backup-interval` for `backupIntervalMs`. */
+/** Converts an option name to its setting ID, such as `backupIntervalMs` to `backup-interval`. */
 export function settingIdOf(option: string): string {
   return option.replace(/Ms$/, '').replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }

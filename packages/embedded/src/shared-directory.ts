@@ -23,7 +23,7 @@ import { workerDirectory } from './worker-directory.js';
 /** Remembers the port for clients. It is not JSON, because nodemon restarts an application when such a file changes. */
 const portFile = 'dcache.port';
 
-/** A node writes these only after `dcache.json`. Without that file, they belong to the user. */
+/** A node creates these files only after `dcache.json`. If that is missing, files with these names are the user's. */
 const reservedNames = ['bootstrapping', 'superseded', 'replaced', 'serf.snapshot'];
 
 /** The file names that a node creates in its directory. */
@@ -36,7 +36,7 @@ const ownNames = /^(raft|lost\+found|bootstrapping|superseded|\.DS_Store|(lock|o
 export class SharedDirectory {
   readonly path: string;
   readonly isTemporary: boolean;
-  /** Whether its data is never used after the machine has stopped. Valid after `lock`. */
+  /** Whether the data is discarded after a reboot. Valid only after `lock` succeeds. */
   isForOneBoot = false;
   #stopSharing: (() => void) | undefined;
 
@@ -58,7 +58,7 @@ export class SharedDirectory {
     return new SharedDirectory(path, dataDir === undefined);
   }
 
-  /** Returns the function that releases the lock, or undefined if a running process has it. */
+  /** Acquires the directory's lock. Returns a release function, or undefined if another process holds the lock. */
   async lock(): Promise<(() => Promise<void>) | undefined> {
     const owner = await this.owner();
     if (owner && !owner.hasSocketLock && (await isReachable(owner.address))) return undefined;
@@ -105,14 +105,14 @@ export class SharedDirectory {
     return ownerOf(this.path);
   }
 
-  /** The port that the system chose at the first start, or 0. Some applications store it during their setup. */
+  /** Returns the port assigned on first start, or 0. It is reused because some applications save it during setup. */
   async rememberedPort(): Promise<number> {
     const port = Number(await readFile(join(this.path, portFile), 'utf8').catch(() => ''));
     return Number.isInteger(port) && port > 0 && port <= 65_535 ? port : 0;
   }
 
   /**
-   * Stores the port, unless one is already stored, even if that is currently in use. The file is optional, so errors
+   * Stores the port. An existing record is kept even if its port is currently taken. The file is optional, so errors
    * are ignored.
    */
   async rememberPort(port: number): Promise<void> {

@@ -11,7 +11,7 @@ export function threadEnvironment(): NodeJS.ProcessEnv {
   return {
     ...process.env,
     NODE_OPTIONS: flags.match(networkFlags)?.join(' ') ?? '',
-    // Some versions reject this flag for a thread, so it is passed as a variable.
+    // Some Node.js versions reject these flags in a worker thread, so pass them as environment variables.
     ...(flags.includes('--use-system-ca') && { NODE_USE_SYSTEM_CA: '1' }),
     ...(flags.includes('--use-env-proxy') && { NODE_USE_ENV_PROXY: '1' }),
   };

@@ -64,5 +64,5 @@ process.on('unhandledRejection', (err) => logger.error({ err }, 'an operation fa
 instance
   .run()
   .catch((error) => report({ kind: 'ended', error: packError(error) }))
-  // Ends only this thread.
+  // In a worker, `process.exit` stops only this thread.
   .finally(() => process.exit());

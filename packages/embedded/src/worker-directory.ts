@@ -7,14 +7,20 @@ import { isRunning } from '@dcache/base/local-nodes';
 import { nodeFileSystem } from '@dcache/raft';
 
 /**
- * Names the PID namespace of the primary. Containers can share a temporary directory without seeing each other's
- * processes.
+ * A file that records the primary process's PID namespace. Containers can share a temporary directory without seeing
+ * each other's processes.
  */
 const namespaceFile = 'dcache.namespace';
-/** How long to keep an unchanged directory from another or unknown namespace. Its lock is also free during a reload. */
+/**
+ * How long to keep an unmodified directory from a different or unknown namespace. A free lock does not prove that it is
+ * abandoned, because the lock is also free during a reload.
+ */
 const abandonedMs = 3_600_000;
 
-/** A directory for the workers of one primary process and application. Removes those whose primary has ended. */
+/**
+ * Returns the temporary directory shared by one application's workers under one primary process. Also removes
+ * directories whose primary has exited.
+ */
 export async function workerDirectory(listen: string | undefined): Promise<string> {
   const uid = process.getuid?.();
   const parent = join(tmpdir(), `dcache-workers-${uid ?? 'user'}`);
@@ -32,14 +38,16 @@ export async function workerDirectory(listen: string | undefined): Promise<strin
   // One PM2 daemon runs several applications.
   const application = JSON.stringify([process.cwd(), process.env['pm_id'] && process.env['name'], listen]);
   const path = join(parent, `${process.ppid}-${createHash('sha256').update(application).digest('hex').slice(0, 16)}`);
-  // The caller reports a directory that cannot be written.
+  // Ignore errors here, because the caller reports an unwritable directory.
   await mkdir(path, { recursive: true, mode: 0o700 })
     .then(() => writeFile(join(path, namespaceFile), namespace, { mode: 0o600 }))
     .catch(() => {});
   return path;
 }
 
-/** Rejects if a node has the lock, or if another worker removes the directory at the same time. */
+/**
+ * Removes an abandoned directory. Rejects if a node holds its lock, or if another worker is removing it concurrently.
+ */
 async function removeUnused(path: string, ownNamespace: string): Promise<void> {
   const namespace = await readFile(join(path, namespaceFile), 'utf8').catch(() => undefined);
   if (namespace !== ownNamespace && Date.now() - (await lstat(path)).mtimeMs < abandonedMs) return;

@@ -49,7 +49,7 @@ export interface RestoreOptions extends CallOptions {
 const saveOptionNames: Known<SaveOptions> = { signal: true, level: true, address: true, onMoment: true };
 const restoreOptionNames: Known<RestoreOptions> = { ...callOptions, replace: true };
 
-/** Size of a message to the server. */
+/** Maximum number of snapshot bytes in one upload message. */
 const pieceBytes = 256 * 1024;
 
 /** Cluster administration. Like other client methods, these methods reject with a `ClientError`. */
@@ -91,7 +91,8 @@ export class Admin {
     if (to !== undefined) checkText('to', to, 'the name of a voter');
     const response = await this.#calls.run('admin.transferLeadership', options, async (call) => {
       const limit = this.#caller.limit(call, true);
-      // Start with a read: if the address is wrong, a failed transfer would have an unknown outcome.
+      // Verify the connection with a read first. Otherwise, a wrong address would be reported as a transfer with an
+      // unknown outcome.
       if (!this.#caller.hasReachedServer) await this.#caller.servers(call);
       return this.#caller.call(
         adminService.transferLeadership,
@@ -201,7 +202,7 @@ export class Admin {
     } catch (error) {
       if (!(error instanceof AttemptError)) throw error;
       const { kind, error: cause } = error.failure;
-      // The server writes nothing before it has the end of the file.
+      // The server writes nothing until it has received the whole file.
       if (isComplete && isOutcomeUncertain(error.failure))
         throw new ClientError('unknown-outcome', `${cause.message}; part of the snapshot may have been restored`, {
           cause,
@@ -239,7 +240,7 @@ async function* toRequests(
 ): AsyncGenerator<ReturnType<typeof v1SnapshotRestoreRequest>> {
   yield v1SnapshotRestoreRequest(new Uint8Array(), replace);
   for await (const chunk of file) {
-    // A stream with an encoding returns strings, which may have lost bytes.
+    // A stream with an encoding set yields strings, and decoding may have corrupted the data.
     checkBytes('a chunk of file', chunk);
     for (let at = 0; at < chunk.length; at += pieceBytes)
       yield v1SnapshotRestoreRequest(chunk.subarray(at, at + pieceBytes), replace);

@@ -27,7 +27,8 @@ export class RunningCalls {
   }
 
   /**
-   * Runs a stream, which fails with `closed` as soon as the client begins to close. Without `operation` it has no span.
+   * Runs a stream, which fails with `closed` as soon as the client begins to close. No span is created if `operation`
+   * is undefined.
    */
   async *stream<Item>(
     operation: string | undefined,
@@ -43,7 +44,8 @@ export class RunningCalls {
     if (signal?.aborted) abort();
     signal?.addEventListener('abort', abort);
     try {
-      // The stream is registered only while it waits, because the application may drop it without ending it.
+      // Register the stream only while it is waiting for an item, because the application may abandon it without
+      // closing it.
       this.#streams.add(controller);
       for await (const item of open({ ...options, signal: controller.signal, span })) {
         this.#streams.delete(controller);

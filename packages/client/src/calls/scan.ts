@@ -13,8 +13,9 @@ export interface ScannedKey {
 }
 
 /**
- * Reads the pages of a scan. Up to 0.3.0, a cursor is only valid on its own server, so one server returns all pages. If
- * it fails, the scan starts again on another one. Keys may then be returned twice, but none is missing.
+ * Reads the pages of a scan. All pages come from one server, because in versions up to 0.3.0 a cursor is valid only on
+ * the server that issued it. If that server fails, the scan restarts on another, so keys may be repeated but are never
+ * missed.
  */
 export async function* scanPages(
   caller: Caller,

@@ -95,8 +95,8 @@ async function* changes(
 }
 
 /**
- * Streams changes, failing over between servers without gaps or duplicates. After the first message, it waits while no
- * server responds, and ends only with `signal` or `close`.
+ * Streams changes, failing over between servers without gaps or duplicates. Once the first message has arrived, the
+ * stream waits out any outage until `signal` is aborted or the client is closed.
  */
 export async function* watchNews(
   caller: Servers,
@@ -119,7 +119,7 @@ export async function* watchNews(
         position = news.position;
         hasStarted = true;
         waitMs = initialWaitMs;
-        // What the caller has read before this position may be outdated.
+        // Report a new cluster as a compaction, because anything the caller read earlier may be stale.
         yield isNewCluster ? { ...news, isCompacted: true } : news;
         isNewCluster = false;
       }
@@ -149,7 +149,7 @@ export async function* watchNews(
   }
 }
 
-/** Returns the changes from one server. Rejects with an `AttemptError`, even if the server is silent for too long. */
+/** Streams the changes from one server. Throws an `AttemptError` if the server fails or stays silent for too long. */
 async function* watchServer(
   link: ServerLink,
   filter: WatchFilter,

@@ -27,7 +27,7 @@ const byCode: Partial<Readonly<Record<ClientErrorCode, string>>> = {
   forbidden: 'pass a token with this permission as --token-file FILE, --token TOKEN or DCACHE_TOKEN',
 };
 
-/** With a shorter timeout in milliseconds, a call may end before a healthy server has responded. */
+/** Timeouts below this value can expire before even a healthy server responds. */
 const shortMs = 1_000;
 
 /**

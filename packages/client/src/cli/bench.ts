@@ -28,19 +28,19 @@ export interface BenchResult {
   readonly seconds: number;
   readonly reads: BenchStats;
   readonly writes: BenchStats;
-  /** Number of reads without a value. */
+  /** Number of reads that found no value. */
   readonly misses: number;
   /** Number of failed operations by error code. */
   readonly errors: Readonly<Record<string, number>>;
-  /** Maximum number of keys that remain. */
+  /** Upper bound on the number of keys that the benchmark leaves behind. */
   readonly keys: number;
-  /** Their time to live, starting at their last write. */
+  /** The TTL of those keys, measured from their last write. */
   readonly ttlMs: number;
 }
 
 /**
- * Runs a benchmark with a closed loop: each of `clients` workers waits for a response before its next request. Writes
- * every key once before the measurement. The keys expire `ttlMs` after their last write.
+ * Runs a closed-loop benchmark: each of the `clients` workers waits for a response before sending its next request.
+ * Every key is written once before measurement starts, and expires `ttlMs` after its last write.
  */
 export async function bench(
   client: Client,

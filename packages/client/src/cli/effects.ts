@@ -2,8 +2,8 @@ import type { Action } from '../command-line/command-line.js';
 import { listOf, textOf, type Wire } from '../redis/wire.js';
 
 /**
- * What a command does to the data. `bulk` changes or copies many keys. With `unknown`, only the node can tell: see
- * `onlyReads`.
+ * A command's effect on the data. `bulk` means that it changes or copies many keys. `unknown` means that the node must
+ * be asked; see `onlyReads`.
  */
 export type Effect = 'read' | 'write' | 'bulk' | 'unknown';
 
@@ -33,7 +33,7 @@ const effects: Readonly<Record<Action['kind'], Effect>> = {
   redis: 'unknown',
 };
 
-/** These commands read no key, so they lack the flag `readonly`. */
+/** Harmless commands that `COMMAND INFO` does not flag as `readonly`. */
 const informationalCommands =
   /^(ping|echo|info|time|role|lastsave|command|monitor|pubsub|xinfo|object|[ps]?subscribe|(config|slowlog|client|function|memory|latency|cluster) (get|len|list|info|stats|usage|latest|nodes))( |$)/i;
 

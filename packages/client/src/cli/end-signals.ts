@@ -1,10 +1,10 @@
-/** The signals that end a process, with their numbers. */
+/** The termination signals and their numbers. */
 const signalNumbers = { SIGINT: 2, SIGTERM: 15 } as const;
 type SignalName = keyof typeof signalNumbers;
 
 /**
- * Converts the first SIGINT or SIGTERM to an abort, so that an incomplete operation can clean up. The second signal
- * ends the process as usual.
+ * Converts the first SIGINT or SIGTERM to an abort, so that the operation in progress can clean up. A second signal
+ * terminates the process as usual.
  */
 export class EndSignals {
   readonly #controller = new AbortController();

@@ -1,13 +1,13 @@
 import type { NodeStatus, ServerInfo } from '@dcache/protocol';
 import { escapeLine } from '../output/format.js';
 
-/** The roles of nodes that accept writes: the leader of a cluster, and every node with an engine. */
+/** The roles that accept writes: a cluster's leader, and any node that runs a storage engine instead of Raft. */
 const writableRoles: ReadonlySet<string> = new Set(['leader', 'engine']);
 
-/** Before version 0.11.0, a leader's assessment covers neither full disks nor lost connections. */
+/** Matches versions before 0.11.0, whose `faultTolerance` report ignores full disks and lost connections. */
 const partialAssessmentVersions = /^0\.(\d|10)\./;
 
-/** The status of a server, or the reason why it is missing. */
+/** A server's status, or the error that occurred while querying it. */
 export type View =
   | (Pick<NodeStatus, 'id' | 'raftId' | 'cluster' | 'role' | 'appliedIndex' | 'servers' | 'faultTolerance'> & {
       readonly isDiskFull?: boolean;
@@ -16,7 +16,7 @@ export type View =
   | { readonly id: string; readonly error: string };
 type StatusReply = Exclude<View, { readonly error: string }>;
 
-/** Why a cluster accepts no writes. */
+/** The reason that a cluster cannot accept writes. */
 export interface ClusterFault {
   readonly code: 'unavailable' | 'disk-full';
   readonly reason: 'no-leader' | undefined;
@@ -24,15 +24,15 @@ export interface ClusterFault {
 }
 
 /**
- * Why the cluster accepts no writes. Undefined if it does. The leader's assessment decides, and the status of the other
- * servers explains why there is no leader.
+ * Returns the reason that the cluster cannot accept writes, or undefined if it can. The leader's `faultTolerance`
+ * report is authoritative. If that report is missing or incomplete, the reason is derived from all servers' statuses.
  */
 export function faultOf(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
   views: readonly View[],
 ): ClusterFault | undefined {
   const responses = views.filter((view): view is StatusReply => !('error' in view));
-  // An isolated leader may not know of its successor yet.
+  // Prefer the most up-to-date leader, because an isolated leader may not know that it has been replaced.
   const [leader] = responses.filter(({ role }) => role === 'leader').sort((a, b) => b.appliedIndex - a.appliedIndex);
   if (!leader?.faultTolerance || partialAssessmentVersions.test(leader.version ?? ''))
     return checkQuorum(servers, responses) ?? checkDiskSpace(servers, responses) ?? outageOf(leader ?? {});
@@ -62,7 +62,7 @@ function checkQuorum(
       `only ${present.length} of ${voters.length} voters responded, which is not a majority; the cluster cannot accept writes${restartNote}`,
     );
   }
-  // Do not use the leader that a follower names, because it may be down.
+  // Require a response from the leader itself, because a follower may still report a leader that is down.
   if (!voters.some((id) => writableRoles.has(responding.get(id)?.role ?? '')))
     return noLeader(
       `${present.length} of ${voters.length} voters responded, but there is no leader; the cluster cannot accept writes until one is elected`,
@@ -102,8 +102,9 @@ export function faultSeenBy(view: Pick<NodeStatus, 'id' | 'leader' | 'faultToler
 }
 
 /**
- * Nodes that respond under the name of a voter but have another Raft id. The node with the highest applied index knows
- * the correct ids. Older servers report no ids; then no node counts as restarted.
+ * Finds voters that restarted without their data, which respond under the same name but with a new Raft id. Maps each
+ * name to its former cluster. The expected ids come from the node with the highest applied index. Older servers do not
+ * report ids, in which case the result is empty.
  */
 function findRestarted(responses: readonly StatusReply[]): ReadonlyMap<string, string | undefined> {
   const withMembers = responses.filter((view) => view.servers.length > 0);

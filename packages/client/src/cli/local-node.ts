@@ -15,16 +15,17 @@ import { parseSourceUrl } from '../redis/source-url.js';
 import { effectOf } from './effects.js';
 import { evidenceFor, isSameDirectory, type Shell } from './node-evidence.js';
 
+/** The connection that a command will use, with details of the embedded node if one was selected. */
 export interface Destination extends Connection {
-  /** Where an embedded node has its data, for messages. */
+  /** Describes the embedded node in messages to the user. */
   readonly description?: string;
   /** Set if the node may belong to another application. Writes then fail with this error. */
   readonly ownershipError?: ClientError | undefined;
 }
 
 /**
- * Returns the connection to the embedded node that the flags or environment select, or else `given`.
- * (docs/design/embedded.md#local-access)
+ * Returns a connection to the embedded node selected by the flags or environment, or `given` if there is none. Throws
+ * if `action` would write to a node that may belong to another application. (docs/design/embedded.md#local-access)
  */
 export async function withLocalNode(given: Connection, action: Action): Promise<Destination> {
   const effect = effectOf(action);
@@ -37,6 +38,13 @@ export async function withLocalNode(given: Connection, action: Action): Promise<
   return destination;
 }
 
+/**
+ * Decides where to connect. An explicit `--data-dir` or `--addr` always wins. Otherwise, the order of preference is the
+ * node of an enclosing `dcache run`, a server at the default address, and a discovered embedded node.
+ *
+ * If `purpose` is `ui`, only embedded nodes qualify, and the result has the web UI's address. `isBulk` marks a command
+ * that affects many keys, which fails if the choice between a server and an embedded node is ambiguous.
+ */
 async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBulk: boolean): Promise<Destination> {
   const { dataDir, isDefaultAddress } = given;
   const connectionTo = (address: string, secret = secretFromEnv()): Connection => ({
@@ -81,13 +89,16 @@ async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBul
       "no embedded node found; run ui with the application's DCACHE_SECRET, in its working directory, or with " +
         '--data-dir. A server with --http has its web UI at /-/',
     );
-  // The secret must not cross a network as plain text.
+  // Use the secret as a token only over TLS or loopback, so that it never crosses a network in plain text.
   const isPrivate =
     given.isTls || given.addresses.every((address) => /^(localhost|127(\.\d+){3}|\[::1\]):/.test(address));
   return isPrivate && !isDefaultAddress ? { ...given, token: given.token ?? secretFromEnv() } : given;
 }
 
-/** The backup location of the application in whose environment this command runs. Throws a `TypeError` without one. */
+/**
+ * Returns the local application's backup location, from `DCACHE_BACKUP` or from its running node. Throws an
+ * `ArgumentError` if the location cannot be determined.
+ */
 export async function localBackup(given: Connection, action: Action): Promise<string> {
   const { backup } = shellOf(given);
   if (backup) return backup;
@@ -97,10 +108,12 @@ export async function localBackup(given: Connection, action: Action): Promise<st
   throw new ArgumentError('the backup location is missing; pass its URL as an argument, or set DCACHE_BACKUP');
 }
 
+/** Collects the flags and environment variables that identify the user's application. */
 function shellOf({ token, dataDir = process.env['DCACHE_DATA_DIR'] }: Connection): Shell {
   return { dataDir, backup: process.env['DCACHE_BACKUP'], secret: token ?? secretFromEnv() };
 }
 
+/** Returns the error that blocks writes to `node`, or undefined if it is known to belong to the user's application. */
 function ownershipErrorOf(node: LocalNodeEntry, given: Connection): ClientError | undefined {
   if (evidenceFor(node, shellOf(given)) === 'proven') return undefined;
   return new ClientError(
@@ -132,8 +145,9 @@ function secretFromEnv(): string | undefined {
 type RunningNode = LocalNodeEntry & { readonly status: NodeStatus };
 
 /**
- * Returns the running nodes that best match this shell. A node that has nothing in common with it belongs to another
- * application.
+ * Returns the running nodes that best match the command's environment. Nodes are ranked by data directory, then secret,
+ * backup location and working directory. Unless `--addr` selects it, a node that matches none of these is assumed to
+ * belong to another application.
  */
 async function matchingNodes(given: Connection): Promise<RunningNode[]> {
   const shell = shellOf(given);
@@ -163,6 +177,7 @@ async function matchingNodes(given: Connection): Promise<RunningNode[]> {
   return nodes;
 }
 
+/** Picks a ready leader if possible, then any ready node. Throws if the nodes hold different data sets. */
 function chooseNode(nodes: readonly RunningNode[]): RunningNode | undefined {
   if (new Set(nodes.map(({ status, backup }) => backup ?? status.cluster)).size > 1) {
     const choices = nodes.map(({ address, pid }) => `--addr ${address} (process ${pid})`).join(', ');
@@ -175,6 +190,7 @@ function chooseNode(nodes: readonly RunningNode[]): RunningNode | undefined {
   return ready.find(({ status }) => status.role === 'leader') ?? ready[0] ?? nodes[0];
 }
 
+/** Returns the running node that owns a data directory. Throws if there is none, or if it is too old to be queried. */
 async function findNodeIn(directory: string): Promise<RunningNode> {
   const owner = await ownerOf(directory);
   if (owner && (!owner.options || !owner.questions))

@@ -32,11 +32,11 @@ const exitCodes: Partial<Record<ClientErrorCode, ExitCode>> = {
  * a single line.
  */
 export async function main(args: readonly string[]): Promise<number> {
-  // The reader of the output may stop early, such as `head`. This is not an error.
+  // A consumer such as `head` may close the pipe early. This is not an error.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => process.exit(error.code === 'EPIPE' ? 0 : 1));
   using signals = new EndSignals();
   let isJson = false;
-  /** The commands that speak Redis have their own advice for errors. */
+  /** Whether the command uses the Redis protocol, in which case its errors already include advice. */
   let speaksRedis = false;
   let timeoutMs = Number.POSITIVE_INFINITY;
   const fail = (code: string, error: Error, exitCode: ExitCode, text = error.message): ExitCode => {
@@ -75,7 +75,7 @@ export async function main(args: readonly string[]): Promise<number> {
       reportError(isJson, message, { code: error.code, message });
       return signals.received.exitCode;
     }
-    // Commander has printed its message. It also throws for the help, with exit code 0.
+    // Commander has already printed its message. It also throws after `--help`, with exit code 0.
     if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.ok : ExitCode.usage;
     if (error instanceof ArgumentError) return fail('bad-argument', error, ExitCode.usage);
     if (error instanceof ClientError)
@@ -91,8 +91,8 @@ export async function main(args: readonly string[]): Promise<number> {
 }
 
 /**
- * Throws if an argument is not UTF-8. Node replaces invalid bytes by U+FFFD, so different keys would become the same
- * one. If the system does not provide the bytes, any argument with this character is rejected.
+ * Throws if an argument is not valid UTF-8. Node.js replaces invalid bytes with U+FFFD, so distinct keys could collide.
+ * If the raw command line is unavailable, any argument that contains U+FFFD is rejected.
  */
 async function checkEncoding(args: readonly string[]): Promise<void> {
   const invalidArgument = args.find((arg) => arg.includes('\ufffd'));
@@ -158,7 +158,7 @@ function readText(flag: string, file: string, expected: string): string {
   }
 }
 
-/** Replaces the option names of the library in the errors of `use` by flags and file names. */
+/** Calls `use`, and rewrites any `ArgumentError` to mention flags and file names instead of library options. */
 function withFlagNames<Result>({ caFile, certFile, keyFile }: TlsFiles, side: string, use: () => Result): Result {
   try {
     return use();

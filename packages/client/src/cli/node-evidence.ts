@@ -10,15 +10,15 @@ export interface Shell {
 }
 
 /**
- * Whether a node belongs to the application of the shell. Staging and production can share a secret, a working
- * directory or a relative path, so the location of the data decides. Only a shell that names no location is judged by
- * its working directory.
+ * Assesses whether a node belongs to the application that the shell is configured for: certainly (`proven`), perhaps
+ * (`possible`) or not (`other`). Staging and production can share a secret, a working directory or a relative path, so
+ * the data directory and backup location take precedence. The working directory is used only if neither is set.
  */
 export function evidenceFor(node: LocalNodeEntry, { dataDir, backup, secret }: Shell): 'proven' | 'possible' | 'other' {
   const hasOtherBackup = !!backup && !!node.backup && node.backup !== backup;
   if (isSameDirectory(node.dataDir, dataDir)) return hasOtherBackup ? 'possible' : 'proven';
   if (hasOtherBackup) return 'other';
-  // A shell in a container has the variables of the application, but may have another working directory.
+  // A shell in a container inherits the application's variables, but may have a different working directory.
   if (dataDir && (existsSync(dataDir) || node.dataDir !== resolve(node.cwd ?? '', dataDir))) return 'other';
   if (dataDir || backup) return backup && node.backup === backup ? 'proven' : 'possible';
   return isSameDirectory(node.cwd, '.') && (secret === undefined || hasSecret(node, secret)) ? 'proven' : 'possible';

@@ -35,7 +35,7 @@ const exitCodes: Partial<Record<BackupErrorCode, ExitCode>> = {
   storage: ExitCode.unavailable,
 };
 
-/** Runs a backup command and prints backup errors. Rejects with cluster errors. */
+/** Runs a backup command. Backup errors are printed and mapped to an exit code; all other errors are rethrown. */
 export async function runBackup(action: BackupAction, environment: BackupEnvironment): Promise<ExitCode> {
   const run = new BackupRun(action.url ?? (await environment.localBackup()), environment);
   try {
@@ -56,7 +56,7 @@ export async function runBackup(action: BackupAction, environment: BackupEnviron
 class BackupRun {
   readonly damage = new Set<string>();
   readonly progress: Progress;
-  /** The errors of intact objects whose keys were not given. */
+  /** Errors for objects that are intact but were encrypted with a key that the user did not supply. */
   readonly #unknownKeyErrors: BackupError[] = [];
   readonly #keys = new BackupKeys([process.env['DCACHE_BACKUP_KEY']], 'DCACHE_BACKUP_KEY');
   readonly #archive: Archive;

@@ -17,7 +17,7 @@ export async function runKeys(
     case 'increment': {
       const { key, amount, ttlMs } = action;
       const value = await client.increment(key, amount, { ttlMs, signal });
-      // As a string, because many JSON parsers lose bits of large integers.
+      // Print the value as a string, because many JSON parsers lose precision on large integers.
       if (isJson) printJson({ key, value: String(value) });
       else printLine(String(value));
       return ExitCode.ok;

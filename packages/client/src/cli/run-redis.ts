@@ -19,8 +19,8 @@ const streaming = /^([ps]?subscribe|monitor)$/i;
 const blocking = /^(b[lrz]m?pop\w*|blmove|xread(group)?|wait(aof)?)$/i;
 
 /**
- * Runs `redis`, and commands with `--db`, because gRPC can only access database 0. If `ownershipError` is set, a write
- * fails with that error.
+ * Runs a command over the Redis protocol. Used for `redis` and for `--db`, because gRPC can access only database 0. If
+ * `ownershipError` is set, writes fail with that error.
  */
 export async function runRedis(
   action: Action,
@@ -94,7 +94,7 @@ function send(wire: Wire, words: readonly string[], { isJson, timeoutMs }: Clust
   });
 }
 
-/** One line for each item. A file or a pipe receives the bytes unchanged. */
+/** Formats a reply with one item per line. Bytes are escaped only if standard output is a terminal. */
 function linesOf(reply: ServerReply): Uint8Array[] {
   if (Array.isArray(reply)) return reply.flatMap(linesOf);
   const { isTTY } = process.stdout;
@@ -108,7 +108,7 @@ function toJson(reply: ServerReply): unknown {
   if (reply instanceof Uint8Array)
     return isUtf8(reply) ? Buffer.from(reply).toString() : { base64: Buffer.from(reply).toString('base64') };
   if (reply instanceof ServerError) return reply.message;
-  // Many JSON parsers lose bits of large integers.
+  // Many JSON parsers lose precision on large integers.
   if (typeof reply === 'bigint') return String(reply);
   return typeof reply === 'object' ? inspect(reply) : reply;
 }

@@ -27,15 +27,15 @@ export interface RunEnvironment {
   readonly isJson: boolean;
   /** Aborts when the user interrupts the program. */
   readonly signal: AbortSignal;
-  /** The stream for the progress, if it is a terminal. */
+  /** Where to show progress. Nothing is shown unless the stream is a terminal. */
   readonly progress: NodeJS.WriteStream;
-  /** The backup location for a command that names none. */
+  /** Returns the backup location to use if the command does not specify one. */
   readonly localBackup: () => Promise<string>;
 }
 
 type ActionOf<Kind extends Action['kind']> = Action & { readonly kind: Kind };
 
-/** Runs an action of the command line. Resolves with the exit code, and rejects with a `ClientError`. */
+/** Runs a parsed command and resolves with its exit code. Rejects with a `ClientError` if a request fails. */
 export async function run(
   client: Client,
   action: Exclude<Action, { readonly kind: 'import' | 'export' | 'redis' }>,
@@ -153,7 +153,7 @@ async function set(client: Client, action: ActionOf<'set'>, { isJson, signal }: 
   return ExitCode.ok;
 }
 
-/** Prints the status of every server, and why the cluster accepts no writes, if that is the case. */
+/** Prints the status of every server. If the cluster cannot accept writes, also prints the reason. */
 async function status(client: Client, { addresses, isJson, signal }: RunEnvironment): Promise<ExitCode> {
   const { views, unqueried, fault } = await statusOf(client, addresses, signal);
   if (isJson) printJson(views.map((view) => ('error' in view ? view : { ...view, servers: undefined })));
@@ -202,7 +202,7 @@ async function save(client: Client, action: ActionOf<'snapshot-save'>, environme
   } finally {
     progress.clear();
   }
-  // Standard output may contain the snapshot.
+  // If the snapshot went to standard output, the summary must go to standard error.
   const text = environment.isJson
     ? JSON.stringify({ file, bytes, level, ...moment })
     : formatSaved(bytes, level, moment!);

@@ -3,7 +3,7 @@ import type { Client } from '../client.js';
 import type { ClientError } from '../errors/errors.js';
 import { type ClusterFault, faultOf, faultSeenBy } from './health.js';
 
-/** The status of a server, or why there is none. */
+/** A server's status, or the error that occurred while querying it. */
 type ReportedView = (NodeStatus & { readonly version: string }) | UnresponsiveServer;
 interface UnresponsiveServer {
   readonly id: string;
@@ -20,11 +20,11 @@ export interface ClusterStatus {
   readonly views: readonly ReportedView[];
   /** The members that were not queried, because the node does not report their addresses. */
   readonly unqueried?: readonly string[];
-  /** Why the cluster accepts no writes. Undefined if it does. */
+  /** The reason that the cluster cannot accept writes, or undefined if it can. */
   readonly fault: ClusterFault | undefined;
 }
 
-/** Collects the status of every server. Servers without a response are listed separately. */
+/** Collects the status of every server. A server that does not respond is listed with its error. */
 export async function statusOf(
   client: Client,
   addresses: readonly string[],
@@ -40,7 +40,7 @@ export async function statusOf(
   }
   let seedViews: readonly ReportedView[] | undefined;
   if (servers.length === 0) {
-    // The server that responded knows no members. Another of the given addresses may know them.
+    // The responding server has no member list, so try all of the given addresses.
     seedViews = await viewsOf(
       client,
       addresses.map((rpcAddr) => ({ id: unknownName, rpcAddr })),
@@ -54,7 +54,7 @@ export async function statusOf(
   const views = servers.length === 0 && seedViews ? seedViews : await viewsOf(client, servers, signal);
   const fault = faultOf(servers, views);
   const responses = views.flatMap((view) => ('error' in view ? [] : view));
-  // A node without gRPC votes and can lead, but reports no status, so only the others know whether there is a leader.
+  // A node with gRPC disabled cannot be queried, but it may be the leader. Rely on what the other nodes report.
   const isIncomplete = views.some((view) => 'isGrpcDisabled' in view);
   const viewWithLeader = isIncomplete && responses.find(({ leader }) => leader !== undefined);
   return { views, fault: viewWithLeader && fault?.reason === 'no-leader' ? faultSeenBy(viewWithLeader) : fault };

@@ -7,7 +7,7 @@ import { openFor, unlessAborted } from '../output/files.js';
 /** Maximum value size that a server can be configured for. */
 const maxValueBytes = 32 * 1_048_576;
 
-/** The default source of values. */
+/** The subset of standard input that `readValue` uses. */
 export type Input = AsyncIterable<Buffer> & { readonly isTTY?: boolean };
 
 /**
@@ -26,7 +26,7 @@ export async function readValue(
   // Reading a directory as standard input returns nothing, or fails on Windows.
   if (!isFile && input === process.stdin && isDirectory(0))
     throw new ArgumentError('standard input is a directory; it must be a file or a pipe');
-  // Tell the user that the program waits for input.
+  // Tell the user that the program is waiting for input.
   if (!isFile && input.isTTY)
     notify('dcache-client: reading the value from standard input; press Ctrl-D on an empty line to finish\n');
   const parts: Buffer[] = [];

@@ -2,8 +2,8 @@ import { durationMs } from '@dcache/base';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 
 /**
- * Operations on the continuous backup at `url`, by default that of the local application. Only a restore without `to`
- * needs a server.
+ * Operations on the continuous backup at `url`, which defaults to the local application's backup. A server is required
+ * only for a restore where `to` is undefined.
  */
 export type BackupAction =
   | { readonly kind: 'backup-list'; readonly url: string | undefined }

@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import { isUrl, parseSourceUrl, type SourceUrl } from '../redis/source-url.js';
 
-/** The TLS files for one side. */
+/** The TLS settings given on the command line, either for the cluster or for a Redis server. */
 export interface TlsFiles {
   readonly caFile: string | undefined;
   readonly certFile: string | undefined;
@@ -11,24 +11,24 @@ export interface TlsFiles {
 
 export interface ImportAction {
   readonly kind: 'import';
-  /** Empty if there is a `url`. */
+  /** The files to import. Empty if `url` is set. */
   readonly files: readonly string[];
   readonly url: SourceUrl | undefined;
   readonly urlTls: TlsFiles;
   readonly isDryRun: boolean;
   readonly isFollowing: boolean;
   readonly maySync: boolean;
-  /** What happens if the cluster has keys. */
+  /** What to do if the target already contains keys. */
   readonly existing: 'refuse' | 'replace' | 'merge';
 }
 
-/** An import in the other direction: `url` is the target. */
+/** Copies the cluster's data to the Redis server at `url`. */
 export interface ExportAction extends Pick<ImportAction, 'urlTls' | 'isFollowing' | 'existing'> {
   readonly kind: 'export';
   readonly url: SourceUrl;
 }
 
-/** The role of the server that the URL names. */
+/** The Redis server's role: the source of an import, or the target of an export. */
 type Side = 'source' | 'target';
 
 type Flags = Partial<Record<'dryRun' | 'follow' | 'sync' | 'replace' | 'merge', boolean>> &

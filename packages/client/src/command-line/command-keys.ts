@@ -2,7 +2,7 @@ import type { ReadLevel } from '@dcache/protocol';
 import type { Command } from 'commander';
 import { integer, levelOption, timeToLive } from './command-values.js';
 
-/** Operations on keys, other than reading, writing and deleting a single one. */
+/** The key commands other than `get`, `set` and `delete`. */
 export type KeyAction =
   | {
       readonly kind: 'increment';

@@ -24,10 +24,10 @@ import { count, durationOption, levelOption, revision, size, timeToLive } from '
 import { epilogue } from './help.js';
 import { normalizeArguments } from './raw-arguments.js';
 
-/** The options of every command. */
+/** The options that all commands share. */
 export interface Connection extends TlsFiles {
   readonly addresses: readonly string[];
-  /** The data directory of an embedded node on this machine. It replaces `addresses`. */
+  /** The data directory of an embedded node on this machine. Overrides `addresses`. */
   readonly dataDir?: string;
   /** Whether no address was given, in which case the client may look for an embedded node. */
   readonly isDefaultAddress?: true;
@@ -39,7 +39,7 @@ export interface Connection extends TlsFiles {
   readonly isTls: boolean;
 }
 
-/** The requested action of `dcache-client`. */
+/** A parsed `dcache-client` command and its arguments. */
 export type Action =
   | { readonly kind: 'get'; readonly key: string; readonly level: ReadLevel | undefined }
   | {
@@ -47,7 +47,7 @@ export type Action =
       readonly key: string;
       /** If this and `file` are undefined, the value is read from standard input, which must not be empty. */
       readonly value: string | undefined;
-      /** `-` is standard input. It may be empty. */
+      /** The file that contains the value, or `-` for standard input. Empty contents are allowed. */
       readonly file: string | undefined;
       readonly ttlMs: number | undefined;
       readonly conditions: ConditionOptions;
@@ -90,7 +90,7 @@ export const ExitCode = {
   usage: 2,
   /** The key or member does not exist. */
   notFound: 3,
-  /** The condition of a write was false. */
+  /** A write's condition was not met. */
   preconditionFailed: 4,
   /** No server was reachable or responded in time. Nothing was done. */
   unavailable: 5,
@@ -101,7 +101,7 @@ export const ExitCode = {
 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
-/** In a shorter time, a benchmark would mostly measure its own start. */
+/** Minimum benchmark duration. A shorter run would mostly measure warm-up. */
 const minBenchMs = 100;
 
 type AddCommand = (name: string, description: string) => Command;

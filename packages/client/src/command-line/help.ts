@@ -1,4 +1,4 @@
-/** The end of `--help`. Its lines fit into 80 columns. */
+/** The text at the end of `--help`. Keep its lines within 80 columns. */
 export const epilogue = `
 Two flags work without a command: --get-servers lists the servers, and --key K
 writes standard input to the key K. Long flags also work with a single dash, as

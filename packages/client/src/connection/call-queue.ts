@@ -2,10 +2,10 @@ import type { CallLimit } from './call-limit.js';
 import { WaitingCalls } from './waiting-calls.js';
 
 /**
- * Limits the number of concurrent calls. Further calls wait in order, within their timeouts. Ten thousand calls at the
- * same time would take so long that all of them time out and are sent again.
+ * Limits the number of concurrent calls. Excess calls are queued until a slot is free or they time out. Without a
+ * limit, a burst of ten thousand calls would take so long that all of them would time out and be retried.
  *
- * Reads and writes have separate queues, because writes may wait for a leader while reads are served.
+ * Reads and writes have separate queues, so that reads can proceed while writes are waiting for a leader.
  */
 export class CallQueue {
   readonly #maxRunning: number;

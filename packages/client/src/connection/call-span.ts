@@ -6,7 +6,7 @@ const scope = 'dcache/client';
 const clientKind = 2;
 const errorStatus = 2;
 
-/** The span of a call with all its attempts (OpenTelemetry, "Semantic conventions for database client spans"). */
+/** A span that covers a call and its retries (OpenTelemetry, "Semantic conventions for database client spans"). */
 export interface CallSpan {
   /** The trace context for the server: alternating names and values. */
   readonly metadata: readonly string[];
@@ -49,9 +49,10 @@ function toCallSpan(span: TraceSpan, operation: string, metadata: readonly strin
     },
     fail(error) {
       const code = String((error as { code?: unknown } | undefined)?.code ?? '_OTHER');
-      // A false condition, such as a lock that is taken, is a normal result. An increment has no condition.
+      // An unmet condition, such as a lock that is already held, is a normal result. Increments have no condition, so
+      // for them this code is a real error.
       if (code === 'precondition-failed' && operation !== 'increment') return;
-      // The message may contain a key.
+      // Record only the code, because the message may contain a key.
       span.setAttribute('error.type', code);
       span.setStatus({ code: errorStatus });
     },

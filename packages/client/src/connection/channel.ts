@@ -19,7 +19,7 @@ import { Resolver } from './resolver.js';
 const initialBackoffMs = 100;
 const maxBackoffMs = 2_000;
 const backoffFactor = 1.6;
-/** Timeout for the test connection to an address. */
+/** Timeout for a probe, which is an extra connection that diagnoses a TLS mismatch. */
 const probeMs = 1_000;
 
 /** The connections to one server: one for new calls, and earlier ones whose calls are still running. */
@@ -27,15 +27,15 @@ export class Channel {
   readonly #route: Route;
   readonly #closing = new AbortController();
   readonly #sessions = new Set<ClientSession>();
-  /** The callbacks of the calls that wait for the current connection attempt. */
+  /** Callbacks that wake the calls waiting for the current connection attempt. */
   readonly #waiting = new Set<() => void>();
   #current: ClientSession | undefined;
   #isDialing = false;
-  /** Why the last attempt has failed. Undefined after a connection. */
+  /** The error from the last connection attempt, or undefined if it succeeded. */
   #error: ConnectError | undefined;
   #backoffMs = 0;
   #retryAtMs = 0;
-  /** The result of the test connection, after a connection was closed without a response. */
+  /** The cached probe result. A probe runs when the server closes a connection without responding. */
   #probing: Promise<ConnectFault | undefined> | undefined;
 
   /** Creates the channel without connecting. Throws OpenSSL's error for an invalid certificate or key. */
@@ -56,32 +56,32 @@ export class Channel {
     return this.#closing.signal.aborted;
   }
 
-  /** The connection that accepts calls now, if there is one. */
+  /** The connection for new calls, or undefined if none is usable. */
   get session(): ClientSession | undefined {
     return this.#current?.isUsable ? this.#current : undefined;
   }
 
   /**
-   * Waits for a connection until `byMs` on the clock of `performance.now()`. Rejects with a `ConnectError`, immediately
-   * during the pause after a failure. If the deadline passes or `signal` aborts, the attempt continues for a later
-   * call.
+   * Waits for a connection until `byMs`, a `performance.now()` timestamp. Rejects with a `ConnectError`, and does so
+   * immediately while backing off after a failure. If the deadline passes or `signal` is aborted, the connection
+   * attempt continues in the background so that a later call can use it.
    */
   async connect(byMs: number, signal: AbortSignal | undefined): Promise<ClientSession> {
     if (!this.isClosed && !signal?.aborted) {
       if (!this.#isDialing && performance.now() >= this.#retryAtMs) this.#dial();
       if (this.#isDialing) await this.#waitForDial(byMs, signal);
     }
-    // A server may reject calls as soon as it has accepted the connection. The session then reports that.
+    // Return the session even if the server is already rejecting calls on it. The session reports that error itself.
     if (this.#current) return this.#current;
     const { fault, cause } = this.#error ?? new ConnectError(noAnswer);
     const { proxy } = this.#route;
-    // A test connection would bypass the proxy.
+    // Do not probe, because the probe would bypass the proxy.
     if (proxy) throw new ConnectError(throughProxy(fault, proxy), cause);
     const probed = fault.isGuess && !this.isClosed && !signal?.aborted ? await this.#probe(byMs, signal) : undefined;
     throw new ConnectError(probed ?? fault, cause);
   }
 
-  /** Ends all calls, connections and connection attempts. */
+  /** Cancels all calls and connection attempts, and closes all connections. */
   close(): void {
     this.#closing.abort();
     for (const session of this.#sessions) session.close();
@@ -101,7 +101,7 @@ export class Channel {
     const onFailed = (error: ConnectError): void => {
       this.#error = error;
       this.#backoffMs = Math.min(maxBackoffMs, Math.max(initialBackoffMs, this.#backoffMs * backoffFactor));
-      // The jitter separates clients that have lost their server at the same time.
+      // Add jitter so that clients that lost their server at the same time do not all reconnect together.
       this.#retryAtMs = performance.now() + this.#backoffMs * (0.8 + 0.4 * Math.random());
     };
     const dialer: Dialer = {
@@ -134,7 +134,7 @@ export class Channel {
   async #probe(byMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
     const { target, tls } = this.#route;
     const ms = Math.min(probeMs, byMs - performance.now());
-    // A probe without any time would fail, and later calls would reuse that result.
+    // With no time left, a probe would fail, and that failure would be cached for later calls.
     if (ms <= 0) return this.#probing;
     const combinedSignal = signal ? AbortSignal.any([signal, this.#closing.signal]) : this.#closing.signal;
     this.#probing ??= tls

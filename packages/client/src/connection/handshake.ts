@@ -27,7 +27,7 @@ export interface Route {
 
 /** The owner of a connection attempt. */
 export interface Dialer {
-  /** Whether a call waits for the connection. */
+  /** Whether any call is waiting for the connection. */
   isAwaited(): boolean;
   onClose(session: ClientSession): void;
 }
@@ -40,14 +40,15 @@ interface RouteTls {
   readonly hasCertificate: boolean;
 }
 
-/** Far above the largest response of a server, which has 32 MiB of values. */
+/** The response size limit. It is well above the largest valid response, which holds 32 MiB of values. */
 const maxMessageBytes = 256 * 1_048_576;
-/** Interval of the check whether a pending TCP connection is still needed, in milliseconds. It allows one lost SYN. */
+/** How often to check whether a pending TCP connection is still needed. Long enough to survive one lost SYN. */
 const awaitedCheckMs = 1_500;
 
 /**
- * Connects to one IP address of the server, or of its proxy: TCP, the tunnel, TLS, and the server's HTTP/2 settings. No
- * call is sent before these. Rejects with a `ConnectError`. `signal` ends the attempt, but not the resulting session.
+ * Connects to one IP address of the server or its proxy. Opens the TCP connection, sets up the proxy tunnel and TLS if
+ * needed, and waits for the server's HTTP/2 settings, all before any call is sent. Rejects with a `ConnectError`.
+ * `signal` cancels the attempt, but does not affect an established session.
  */
 export async function handshake(
   ip: string,
@@ -55,7 +56,7 @@ export async function handshake(
   signal: AbortSignal,
   { isAwaited, onClose }: Dialer,
 ): Promise<ClientSession> {
-  // The timers of the waiting calls keep the process alive.
+  // It is safe to unref the socket, because each waiting call has a timer that keeps the process alive.
   const plain = openSocket({ host: ip, port: (proxy ?? target).port }, tls === undefined).unref();
   let socket = plain;
   const destroy = (): void => {
@@ -85,7 +86,7 @@ export async function handshake(
  */
 let readBuffer: Buffer | undefined;
 
-/** Opens a TCP connection. With `sharesBuffer`, the bytes of a `data` event are valid only during that event. */
+/** Opens a TCP connection. If `sharesBuffer` is set, a `data` event's bytes are valid only during that event. */
 function openSocket(address: Address, sharesBuffer: boolean): Socket {
   if (!sharesBuffer) return connect({ ...address, noDelay: true });
   readBuffer ??= Buffer.allocUnsafeSlow(262_144);
@@ -100,7 +101,7 @@ function openSocket(address: Address, sharesBuffer: boolean): Socket {
 
 /**
  * Waits for the socket to connect. A pending TCP connection keeps the process alive despite `unref`, so it is abandoned
- * if no call waits for it.
+ * once no call is waiting for it.
  */
 function waitForConnect(socket: Socket, isAwaited: () => boolean): Promise<void> {
   let timer: NodeJS.Timeout;

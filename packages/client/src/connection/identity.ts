@@ -1,7 +1,7 @@
 import { adminService, grpcIdentity, v1IdentifyRequest, v1StatusRequest } from '@dcache/protocol';
 import { AttemptError, type Link } from './link.js';
 
-/** The server at the end of a connection. After a reconnection, the address may lead to another server. */
+/** Identifies the server behind one connection. After reconnecting, the same address may reach a different server. */
 export interface Identity {
   /** Empty if the node belongs to no cluster. */
   readonly cluster: string;
@@ -15,8 +15,8 @@ const connectMs = 2_000;
 const timeoutMs = 4_000;
 
 /**
- * Asks a server for its identity, without the token. Resolves with undefined if it rejects, as servers up to 0.6.0 and
- * other gRPC servers do. Rejects with an `AttemptError`.
+ * Asks a server for its identity without sending the token. Resolves with undefined if the server does not support
+ * this, as with dcache 0.6.0 or earlier and unrelated gRPC servers. Other failures reject with an `AttemptError`.
  */
 export async function identify(link: Link): Promise<Identity | undefined> {
   try {
@@ -29,7 +29,7 @@ export async function identify(link: Link): Promise<Identity | undefined> {
   }
 }
 
-/** Reads the identity from the status of a server, which gets the token. Rejects with an `AttemptError`. */
+/** Identifies a server through a status request, which reveals the token to it. Rejects with an `AttemptError`. */
 export async function identifyWithToken(link: Link): Promise<Identity> {
   const { cluster, node } = grpcIdentity(await link.call(adminService.status, v1StatusRequest(), newLimit()));
   return { cluster, node, connection: link.connection, isFromStatus: true };

@@ -7,17 +7,17 @@ import type { Topology } from './topology.js';
 
 /** Timeout for a probe, in milliseconds. */
 const probeMs = 2_000;
-/** An address may be a load balancer that still sends some requests to a dead server. */
+/** Each address is probed several times, because a load balancer may still route some requests to a dead server. */
 const probesPerAddress = 4;
 /** Average pause between two rounds of probes, in milliseconds. New connections have their own backoff. */
 const intervalMs = 250;
-/** Probes also begin if no attempt ends for this many milliseconds. */
+/** Probing also starts if attempts are in flight but none finishes within this time. */
 const silenceMs = 500;
 
 /**
- * Detects that no server can be reached, for calls with `waitForReady: false`. After a failure or a silence it asks
- * every address for the list of servers, until one replies. That request needs no leader, so an election is not an
- * outage.
+ * Detects an outage, meaning that no server is reachable, so that calls with `waitForReady: false` can fail fast. After
+ * a failure or a period of silence, it probes every address by requesting the server list until one replies. That
+ * request does not need a leader, so an election does not count as an outage.
  */
 export class OutageDetector {
   readonly #topology: Topology;
@@ -36,7 +36,7 @@ export class OutageDetector {
     this.#closing = closing;
   }
 
-  /** Aborts when an outage begins, and is already aborted during one. Its reason is a `ClientError`. */
+  /** Returns a signal that is aborted with a `ClientError` when an outage begins, or already aborted during one. */
   signal(): AbortSignal {
     this.#outage ??= sharedController();
     return this.#outage.signal;
@@ -52,8 +52,8 @@ export class OutageDetector {
   }
 
   /**
-   * Returns the result of a sent attempt, or rejects if all servers are silent. A frozen server keeps its connections
-   * open.
+   * Waits for an in-flight attempt, but rejects early if all servers stop responding. A frozen server keeps its
+   * connections open, so the attempt would otherwise hang until its deadline.
    */
   watch<Response>(attempt: Promise<Response>): Promise<Response> {
     return new Promise((resolve, reject) => {
@@ -100,7 +100,7 @@ export class OutageDetector {
     this.#isProbing = false;
   }
 
-  /** Rejects unless a server replies. An error from a running server is a reply. */
+  /** Rejects unless a server replies. An error response counts as a reply. */
   async #probe(address: string): Promise<void> {
     const fault = await this.#topology.check(address);
     if (fault) throw fault;
@@ -115,7 +115,7 @@ export class OutageDetector {
   }
 }
 
-/** A controller to whose signal any number of calls may listen. */
+/** Creates an `AbortController` whose signal accepts any number of listeners without a leak warning. */
 export function sharedController(): AbortController {
   const controller = new AbortController();
   setMaxListeners(0, controller.signal);

@@ -4,22 +4,22 @@ import { ConnectError, proxyFault } from '../errors/connect-fault.js';
 
 /** An HTTP proxy from the environment. */
 export interface HttpProxy extends Address {
-  /** The environment variable that names it. */
+  /** The environment variable that configured this proxy. */
   readonly variable: string;
-  /** `user:password`, if its URL has them. */
+  /** The `user:password` from the proxy URL, if any. */
   readonly credentials: string | undefined;
 }
 
-/** The variables of gRPC libraries. The first one that is set applies. */
+/** The proxy variables that gRPC libraries recognize, in order of precedence. */
 const proxyVariables = ['grpc_proxy', 'https_proxy', 'http_proxy'];
 
 /** Maximum size of the proxy's response to CONNECT. */
 const maxHeadBytes = 16_384;
 
-/** The variables whose invalid value was reported. */
+/** The variables that have already triggered a warning about an invalid value. */
 const reported = new Set<string>();
 
-/** The proxy for connections to `host`, if there is one. A proxy cannot reach the loopback of this machine. */
+/** Returns the proxy to use for `host`, if any. Loopback addresses are exempt, because a proxy cannot reach them. */
 export function proxyFor(host: string, env: NodeJS.ProcessEnv = process.env): HttpProxy | undefined {
   const variable = proxyVariables.find((name) => env[name]);
   if (variable === undefined || isThisMachine(host.toLowerCase())) return undefined;
@@ -27,7 +27,7 @@ export function proxyFor(host: string, env: NodeJS.ProcessEnv = process.env): Ht
   if (exceptions?.split(',').some((entry) => host.endsWith(entry) || isInSubnet(host, entry))) return undefined;
   const url = URL.canParse(env[variable]!) ? new URL(env[variable]!) : undefined;
   if (url?.protocol !== 'http:') {
-    // The value may contain a password.
+    // Do not print the value, because it may contain a password.
     if (!reported.has(variable))
       process.emitWarning(
         `the dcache client ignores ${variable} and connects directly; the value must be http://host:port`,
@@ -62,7 +62,7 @@ export function openTunnel(socket: Socket, { credentials }: HttpProxy, target: A
       const status = /^HTTP\/1\.[01] (\d{3})\b/.exec(received.toString('latin1', 0, 16))?.[1];
       if (end === -1 || status === undefined) return fail('did not send an HTTP response');
       if (!status.startsWith('2')) return fail(`returned HTTP status ${status}`);
-      // A server may send its settings first.
+      // Put back any extra bytes, because the server's HTTP/2 settings may arrive with the proxy's response.
       if (end + 4 < received.length) socket.unshift(received.subarray(end + 4));
       resolve();
     };

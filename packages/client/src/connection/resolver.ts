@@ -1,12 +1,12 @@
 import dns from 'node:dns';
 import { isIP } from 'node:net';
 
-/** How long a connection waits for a lookup before it tries the last addresses, in milliseconds. */
+/** How long to wait for a DNS lookup before trying the previously resolved addresses. */
 const slowLookupMs = 50;
 
 type Listener = (addresses: readonly string[], error?: Error) => void;
 
-/** Resolves one name. If the lookup fails or is slow, the server is probably still at its last addresses. */
+/** Resolves one host name. If a lookup fails or is slow, falls back to the last result, which is likely still valid. */
 export class Resolver {
   readonly #host: string;
   #last: readonly string[] = [];

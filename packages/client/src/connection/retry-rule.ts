@@ -1,11 +1,12 @@
 import type { Failure } from '../errors/errors.js';
 import { isChange, type Repeat } from '../errors/final-error.js';
 
-/** If no server has ever replied, a call fails after this time instead of its timeout, in milliseconds. */
+/** If no server has ever replied to this client, calls fail after this time instead of waiting for their timeout. */
 export const firstContactMs = 1_000;
 /**
- * With less time left than this, in milliseconds, a call is not sent again. The outcome of a write would probably be
- * unknown, while now it is certain that nothing was done. Timers can be early by less than a millisecond.
+ * The minimum time that must remain for a retry, by kind of call. A write retried with less would probably time out
+ * with an unknown outcome, whereas failing now guarantees that nothing changed. Reads need only 1 ms, which allows for
+ * timers that fire slightly early.
  */
 const minMs: Readonly<Record<Repeat, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
 
@@ -15,31 +16,37 @@ export interface RetryFacts {
   readonly failure: Failure;
   /** Whether this attempt or an earlier one may have been processed. */
   readonly mayBeApplied: boolean;
-  /** Whether the call was aborted, the client was closed, or the call does not wait during an outage. */
+  /** Whether the call was aborted, the client was closed, or there is an outage and `waitForReady` is false. */
   readonly isStopped: boolean;
   /** Time until the deadline. */
   readonly leftMs: number;
-  /** How long the server took to fail this attempt. */
+  /** The duration of the failed attempt. */
   readonly attemptMs: number;
-  /** Set while no server has ever replied to this client. */
+  /** Set until the client receives its first reply from any server. */
   readonly firstContact?: FirstContact | undefined;
 }
 
+/** A call's progress while the client is still trying to reach its first server. */
 export interface FirstContact {
   readonly elapsedMs: number;
   readonly hasTriedAll: boolean;
-  /** Whether every address has a fault that only a change of the configuration can fix. */
+  /** Whether every address failed in a way that only a configuration change can fix. */
   readonly isMisconfigured: boolean;
 }
 
 /**
+ * What to do after a failed attempt:
  * - `retry`: send the same request again
- * - `new-session`: the write was not applied and never will be with its stamp
- * - `no-server`: fail, because the addresses are probably wrong
+ * - `new-session`: resend the write in a new session, because the old one expired before the write was applied
+ * - `no-server`: fail early, because the addresses are probably wrong
  * - `fail`: report the failure
  */
 export type RetryAction = 'retry' | 'new-session' | 'no-server' | 'fail';
 
+/**
+ * Decides what to do after a failed attempt. A write is "in doubt" if any attempt may have applied it. Such a write can
+ * be retried only within its original session, which lets the cluster detect the duplicate.
+ */
 export function decideRetry(facts: RetryFacts): RetryAction {
   const { repeat, failure, mayBeApplied, leftMs, firstContact } = facts;
   const isInDoubt = mayBeApplied && isChange(repeat);
@@ -49,9 +56,10 @@ export function decideRetry(facts: RetryFacts): RetryAction {
     const { isMisconfigured, hasTriedAll, elapsedMs } = firstContact;
     if (isMisconfigured || (hasTriedAll && elapsedMs >= firstContactMs)) return 'no-server';
   }
+  // A `once` call is not deduplicated, so retry only if it had no effect and another attempt should finish in time.
   if (repeat === 'once' && (isInDoubt || leftMs < facts.attemptMs * 1.5)) return 'fail';
-  // A server that is no longer overloaded, or one that is already upgraded, can report the outcome of the earlier
-  // attempt.
+  // Keep retrying an in-doubt write if the server is overloaded or not yet upgraded, because a later attempt may reveal
+  // the outcome.
   const isTransient = failure.error.code === 'busy' || (failure.error.code === 'unsupported' && !failure.isForeign);
   if (failure.kind === 'final' && !(isInDoubt && isTransient)) return 'fail';
   return leftMs < (mayBeApplied ? 1 : minMs[repeat]) ? 'fail' : 'retry';

@@ -9,20 +9,20 @@ const minAttemptMs = 250;
 const earlyMs = 60;
 
 /**
- * The limits of a request that carries several calls.
+ * Combines the limits of several calls that are batched into one request.
  *
- * Normally, the request continues for as long as any call waits, because cancelling it would waste its work. While the
- * cluster is unavailable, it ends with its most urgent call, unless an attempt may have been applied. That call can
- * then report that nothing was written, and the others are sent without it.
+ * Normally, the request continues as long as any call is waiting, because cancelling it would waste work. While the
+ * cluster is unavailable, the request instead stops at the earliest deadline, unless an attempt may have been applied.
+ * The expired call can then report that nothing was written, and the other calls are resent without it.
  */
 export class SharedLimit {
-  /** The limit until `extend` is called. */
+  /** The limit that applies until `extend` is called. */
   readonly first: CallLimit;
-  /** The server of the latest attempt. */
+  /** The address used by the most recent attempt. */
   address = '';
   readonly #limits: readonly CallLimit[];
   readonly #last: CallLimit;
-  /** The time from which a queue or a retry may give up on the first limit. */
+  /** The earliest time at which queueing or retrying may be abandoned because the `first` deadline is near. */
   readonly #giveUpAtMs: number;
   readonly #onStop: (at: number, error: ClientError) => void;
   readonly #cleanups: (() => void)[] = [];
@@ -54,12 +54,12 @@ export class SharedLimit {
     }
   }
 
-  /** Whether the first limit has ended the request. */
+  /** Whether the request has reached its `first` limit, through an outage or by running out of time. */
   get isOver(): boolean {
     return this.first.outage?.aborted || performance.now() > this.#giveUpAtMs;
   }
 
-  /** Whether a call can still wait for another request. */
+  /** Whether a call with this limit can still be resent in another request. */
   outlasts({ deadlineMs, timeoutMs, outage }: CallLimit): boolean {
     return !outage?.aborted && deadlineMs - performance.now() > Math.max(earlyMs, timeoutMs * (1 - waitingShare));
   }

@@ -3,20 +3,20 @@ import { ClientError } from '../errors/errors.js';
 import { type Identity, identify, identifyWithToken } from './identity.js';
 import { AttemptError, type Link } from './link.js';
 
-/** The server for a call: the leader, or any server. */
+/** Where to send a call: to the leader, or to any server. */
 export type Target = 'leader' | 'any';
 
 export interface TopologyOptions {
-  /** The addresses that the user has given. */
+  /** The addresses that the user configured. */
   readonly seeds: readonly string[];
-  /** Whether `pick` may return other addresses. */
+  /** Whether `pick` may also return servers that are not seeds. */
   readonly discover: boolean;
   readonly makeLink: (address: string) => Link;
-  /** The position of the first server for reads. It is random, so that clients use different servers. */
+  /** The initial round-robin index. It is random, so that clients spread their reads across servers. */
   readonly start: number;
 }
 
-/** An announced address that is not a seed. */
+/** The verification state of an address that a server announced and that is not a seed. */
 interface Discovered {
   /** Set after a successful check. */
   identity?: Identity;
@@ -24,7 +24,7 @@ interface Discovered {
   retryAtMs: number;
 }
 
-/** Pause after a failed check of an address. */
+/** How long to wait before checking an address again after verification fails. */
 const retryMs = 1_000;
 
 /**
@@ -40,7 +40,7 @@ export class Topology {
   readonly #discovered = new Map<string, Discovered>();
   #servers: readonly ServerInfo[] = [];
   #leader: ServerInfo | undefined;
-  /** The last seed that has sent a list of servers. */
+  /** The identity of the seed that most recently returned a server list. */
   #seed: (Identity & { readonly address: string }) | undefined;
   #identifying: Promise<void> | undefined;
   #next: number;
@@ -58,14 +58,14 @@ export class Topology {
     return this.#leader;
   }
 
-  /** The seeds, and the announced addresses that calls may use after their check. */
+  /** The seeds plus, if discovery is enabled, all announced addresses, including those not yet verified. */
   get addresses(): string[] {
     return [...this.#options.seeds, ...(this.#options.discover ? this.#discovered.keys() : [])];
   }
 
   /**
-   * Adopts the list of servers that `source` has sent. Connections to removed servers close when their calls have
-   * ended. Resolves when the cluster of the source is known.
+   * Adopts the server list returned by `source`. Connections to removed servers close once their calls finish. If
+   * `source` is a seed, resolves after the attempt to identify its cluster.
    */
   async learn(servers: readonly ServerInfo[], source: Link): Promise<void> {
     const { seeds } = this.#options;
@@ -83,8 +83,8 @@ export class Topology {
   }
 
   /**
-   * Selects the next server. Avoids those in `tried` if there are others. Prefers the leader for `leader`. Otherwise
-   * uses round robin, trying recently failed servers last.
+   * Selects the next server, avoiding those in `tried` if possible. Prefers the leader if `target` asks for it.
+   * Otherwise uses round robin, trying recently failed servers last.
    */
   pick(target: Target, tried: ReadonlySet<Link>): Link {
     const { seeds } = this.#options;
@@ -126,7 +126,7 @@ export class Topology {
     return member && identityDigest(member.id) === this.#seed?.node ? this.#seed.address : undefined;
   }
 
-  /** Checks an announced address. Resolves with the reason if it must not be used. */
+  /** Verifies an announced address. Resolves with an error if it must not be used, or with undefined if it is safe. */
   async check(address: string): Promise<ClientError | undefined> {
     const discovered = this.#discovered.get(address);
     if (!discovered || this.mayUse(address)) return undefined;

@@ -2,12 +2,12 @@ import { QueueMap } from '@dcache/base';
 import { ClientError } from '../errors/errors.js';
 import { type CallLimit, stopReason } from './call-limit.js';
 
-/** Maximum number of waiting calls. Limits the memory if a program does not await its calls. */
+/** Limits on waiting calls, which bound memory use if an application does not await its calls. */
 const maxWaiting = 100_000;
 const maxWaitingBytes = 256 * 1_048_576;
 /**
- * The part of its timeout that a call may wait here. The rest is sufficient for a response, so that the outcome of a
- * write is known.
+ * The fraction of its remaining time that a call may spend waiting. The rest is reserved for the response, so that a
+ * write does not time out with an unknown outcome.
  */
 export const waitingShare = 0.75;
 
@@ -16,7 +16,7 @@ interface Waiting {
   settle(error?: ClientError): void;
 }
 
-/** Calls that wait for other calls of their client, within their limits. */
+/** Holds calls that are waiting for the client's other calls, and rejects them if they time out or are aborted. */
 export class WaitingCalls {
   readonly #closing: AbortSignal;
   readonly #timeoutMessage: string;
@@ -29,7 +29,7 @@ export class WaitingCalls {
     closing.addEventListener('abort', this.#stopAll);
   }
 
-  /** Resolves after `wake(ticket)`. Rejects with a `ClientError` if the call ends first. */
+  /** Resolves when `wake(ticket)` is called. Rejects with a `ClientError` on a timeout, an abort or a full queue. */
   wait(ticket: object, limit: CallLimit, bytes = 0): Promise<void> {
     const { deadlineMs, signal, outage } = limit;
     return new Promise((resolve, reject) => {
@@ -54,7 +54,7 @@ export class WaitingCalls {
         Math.max(0, deadlineMs - performance.now()) * waitingShare,
       );
       signal?.addEventListener('abort', abort, { once: true });
-      // All calls share this listener, because adding one takes time in proportion to their number.
+      // All calls share one listener, because adding a listener takes time linear in the number already registered.
       outage?.addEventListener('abort', this.#stopAll);
       this.#bytes += bytes;
       this.#waiting.set(ticket, { limit, settle });

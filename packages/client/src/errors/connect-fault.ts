@@ -42,7 +42,7 @@ export type ClientErrorReason =
 /** Why a connection to a server failed. */
 export interface ConnectFault {
   readonly reason: ClientErrorReason;
-  /** What the server does, as a phrase after its address, such as `refused the connection`. */
+  /** A phrase that follows the server's address in messages, such as `refused the connection`. */
   readonly text: string;
   /** Whether the fault persists until the configuration changes, so that retrying is pointless. */
   readonly isPermanent: boolean;
@@ -50,11 +50,11 @@ export interface ConnectFault {
   readonly isGuess?: boolean;
 }
 
-/** There is no connection to a server, so nothing was sent. */
+/** Thrown when connecting to a server fails, which means that nothing was sent. */
 export class ConnectError extends Error {
   override readonly name = 'ConnectError';
   readonly fault: ConnectFault;
-  // Programs read the `cause` of a `ClientError` as a gRPC error.
+  // These fields mimic a gRPC error, which applications expect as the `cause` of a `ClientError`.
   readonly code: number = Status.unavailable;
   readonly details: string = this.message;
   readonly metadata: CallMetadata = new CallMetadata([]);
@@ -65,7 +65,7 @@ export class ConnectError extends Error {
   }
 }
 
-/** Converts an error of `net.connect`. */
+/** Classifies an error from `net.connect`. */
 export function socketFault({ code, message }: NodeJS.ErrnoException): ConnectFault {
   if (code === 'ECONNREFUSED') return temporary('refused', `refused the connection: ${code}`);
   return temporary('unreachable', `cannot be reached: ${code ?? message}`);
@@ -81,16 +81,16 @@ export function grpcDisabled(details: string): ConnectFault {
   return permanent('grpc-disabled', details.replace(/^this node /, ''));
 }
 
-/** Adds the proxy to a fault, because few users know that an environment variable applies here. */
+/** Mentions the proxy in a fault's text, because users may not realize that an environment variable enabled it. */
 export function throughProxy(fault: ConnectFault, proxy: Address & { readonly variable: string }): ConnectFault {
   const where = `the proxy ${formatAddress(proxy.host, proxy.port)} from the environment variable ${proxy.variable}`;
-  // Only the proxy is resolved and connected to.
+  // The client resolves and dials only the proxy, so these two faults cannot come from the server.
   const isProxyFault = fault.reason === 'unknown-host' || fault.reason === 'refused';
   const what = isProxyFault ? proxyFault(fault.text).text : fault.text;
   return { ...fault, text: `${what}; the client uses ${where}, unless no_proxy lists the host` };
 }
 
-/** Converts an error of `node:tls`. `name` is the expected name in the certificate. */
+/** Classifies an error from `node:tls`. `name` is the name that the server's certificate should contain. */
 export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertificate: boolean): ConnectFault {
   const code = error.code ?? '';
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
@@ -120,8 +120,8 @@ export const closedSilently: ConnectFault = {
 };
 
 /**
- * A server that requires a certificate may close the connection without a TLS alert. But it may also be full, so the
- * reason is not certain.
+ * A server that rejects the client certificate may close the connection without a TLS alert. A server at its connection
+ * limit behaves the same way, so the cause is uncertain.
  */
 export const closedAfterHandshake: ConnectFault = {
   ...closedSilently,

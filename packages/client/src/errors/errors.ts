@@ -51,21 +51,24 @@ export class ClientError extends Error {
 }
 
 /**
- * The result of a failed attempt. `final`: the server has decided, and trying again changes nothing. `undone`: the call
- * was certainly not applied, so another server can be tried. `unknown`: it may have been applied.
+ * Describes a failed attempt. `kind` determines whether it can be retried:
+ * - `final`: the server rejected the call, and retrying would not help
+ * - `undone`: the call was definitely not applied, so another server can be tried
+ * - `unknown`: the call may have been applied
+ * - `session-expired`: the write's session no longer exists
  */
 export interface Failure {
   readonly kind: 'final' | 'undone' | 'unknown' | 'session-expired';
   readonly error: ClientError;
-  /** The server cannot be reached or does not respond. Prefer other servers for some time. */
+  /** Whether the server is unreachable or unresponsive, and should be avoided for a while. */
   readonly isLinkDown: boolean;
-  /** The status is not from a dcache server. A proxy may have sent it after forwarding the call. */
+  /** Whether the status came from something other than dcache, such as a proxy that may have forwarded the call. */
   readonly isForeign?: boolean;
-  /** Whether there was no connection at all. */
+  /** Whether the attempt failed to connect. */
   readonly isUnreached?: boolean;
-  /** Why there was no connection, if it is known. */
+  /** Why the connection failed, if known. */
   readonly fault?: ConnectFault | undefined;
-  /** The outcome that the message of the server already states. */
+  /** Set if the server's message already states the outcome, so that the client does not repeat it. */
   readonly stated?: 'undone' | 'unknown' | undefined;
 }
 
@@ -90,7 +93,7 @@ const statuses: Partial<Record<number, ClientErrorCode>> = {
   [Status.permissionDenied]: 'forbidden',
 };
 
-/** Converts the error of a call to `address`. */
+/** Classifies the gRPC error from a call to `address`. */
 export function toFailure(error: CallFailure, address: string): Failure {
   if (error.metadata?.get(reasonMetadata)[0] === ('grpc-disabled' satisfies FailureReason))
     return noConnection(address, error, grpcDisabled(error.details));
@@ -107,7 +110,7 @@ export function toFailure(error: CallFailure, address: string): Failure {
   });
   switch (error.code) {
     case Status.unavailable:
-      // A working server or proxy also rejects calls, when it replaces a connection.
+      // Even a healthy server or proxy rejects calls while recycling a connection, so that does not mark it as down.
       return isUnprocessed ? fail('undone', 'unavailable', false) : fail('unknown', 'unavailable', !error.isRefused);
     case Status.deadlineExceeded:
       return fail(isUnprocessed ? 'undone' : 'unknown', 'timeout', true, 'no response in time');
@@ -142,7 +145,7 @@ export function toBatchFailure(failure: Failure, address: string): Failure {
   return error.code === 'unsupported' ? { ...failure, isForeign: false } : failure;
 }
 
-/** Whether a server or proxy has rejected a request for its size, before decoding it. */
+/** Whether a server or proxy rejected the request as too large before decoding it. */
 export function isTransportLimit(error: ClientError): boolean {
   const cause = error.cause as CallFailure | undefined;
   return cause?.http?.status === 413 || (error.code === 'too-large' && cause?.code === Status.resourceExhausted);
@@ -169,7 +172,7 @@ function nonGrpcFault({ status }: NonNullable<CallFailure['http']>): ConnectFaul
   return status === 200 ? notGrpc : undefined;
 }
 
-/** The failure if there was no connection. Nothing was sent, unless `kind` says otherwise. */
+/** Builds the failure for a connection error. By default, `kind` states that nothing was sent. */
 export function noConnection(
   address: string,
   cause: unknown,
@@ -201,7 +204,7 @@ function fromServer(code: ErrorCode, error: CallFailure, address: string): Failu
   const fail = (kind: Failure['kind'], clientCode: ClientErrorCode): Failure => ({
     kind,
     stated,
-    // A server that stops or has no leader may soon work again. Keep its connection, but try others first.
+    // A server that is shutting down may be back soon. Keep its connection, but try other servers first.
     isLinkDown: code === 'stopping',
     error: new ClientError(clientCode, isSameOnAllServers(code) ? error.details : `${address}: ${error.details}`, {
       cause: error,
@@ -214,14 +217,14 @@ function fromServer(code: ErrorCode, error: CallFailure, address: string): Failu
   if (code === 'unknown-outcome') return fail('unknown', 'unknown-outcome');
   if (code === 'session-expired') return fail('session-expired', 'unknown-outcome');
   if (code === 'out-of-order') return fail('final', 'unavailable');
-  // Redis clients can give a key another type.
+  // A Redis client may have stored a non-string value under this key.
   if (code === 'wrong-type') return fail('final', 'precondition-failed');
   // Only HTTP has idempotency keys.
   if (code === 'key-reused') return fail('final', 'bad-argument');
   if (code === 'method-not-allowed')
     return { ...fail('final', 'unsupported'), error: unsupported(unknownMethod(error.details), error, address) };
   if (code === 'overloaded') return fail('final', 'busy');
-  // A message far above the limit is rejected before it is read, with another code.
+  // A message far above the size limit is rejected before it is read, and has a different gRPC status.
   if (code === 'too-large' && error.code === Status.resourceExhausted) return tooLarge(error, address);
   return fail('final', code);
 }
@@ -235,7 +238,7 @@ function tooLarge(cause: CallFailure, address: string): Failure {
   return { kind: 'final', isLinkDown: false, error: new ClientError('too-large', message, { cause }) };
 }
 
-/** Whether all servers of the cluster would give this error. Then the address of the server does not matter. */
+/** Whether every server would return this error, in which case the message omits the server's address. */
 function isSameOnAllServers(code: ErrorCode): boolean {
   return ['bad-argument', 'not-found', 'precondition-failed', 'wrong-type', 'too-large', 'key-reused', 'full'].includes(
     code,

@@ -1,16 +1,18 @@
 import { ClientError, type ClientErrorCode, type Failure } from './errors.js';
 
 /**
- * What to do if the outcome of an attempt is unknown. `read`: repeat it, because it changes nothing. `prepare`: the
- * same, for a call that a write needs first. `stamped`: repeat it, because its session applies it only once. `once`:
- * return the error.
+ * The kind of call, which determines whether an attempt with an unknown outcome may be retried:
+ * - `read`: retried, because it changes nothing
+ * - `prepare`: a prerequisite for a write, such as opening a session; retried like a read
+ * - `stamped`: a write within a session; retried, because the session prevents duplicates
+ * - `once`: any other change; not retried
  */
 export type Repeat = 'read' | 'prepare' | 'stamped' | 'once';
 
-/** Errors that can only result from applying a write. They are final, however often the write was sent. */
+/** Errors that arise only when a write is applied. They are definitive, no matter how often the write was sent. */
 const appliedCodes: ReadonlySet<ClientErrorCode> = new Set(['precondition-failed', 'full'] as const);
 
-/** Codes that concern a single attempt and do not tell whether the write was applied. */
+/** Codes that describe a single attempt and do not reveal whether the write was applied. */
 const inconclusiveCodes: ReadonlySet<ClientErrorCode> = new Set(['timeout', 'unknown-outcome', 'internal'] as const);
 
 const unknownOutcomeTexts = {
@@ -27,19 +29,19 @@ function isOutcome({ kind, isForeign, error }: Failure): boolean {
   return kind === 'final' && !isForeign && appliedCodes.has(error.code);
 }
 
-/** Whether an attempt may have changed something. A handler may have done so before an internal error. */
+/** Whether an attempt may have changed data. This includes internal errors, which can occur partway through. */
 export function isOutcomeUncertain({ kind, isForeign, error }: Failure): boolean {
   return kind === 'unknown' || (kind === 'final' && (isForeign || error.code === 'internal'));
 }
 
-/** The error of a call that ends with `cause` after an attempt that may have been applied. */
+/** Builds the error for a call that failed with `cause` but may have been applied. */
 export function unknownOutcome(cause: Error, repeat: 'stamped' | 'once'): ClientError {
   return new ClientError('unknown-outcome', `${cause.message}; ${unknownOutcomeTexts[repeat]}`, { cause });
 }
 
 /**
- * The error of a call after its last attempt. `mayBeApplied`: this attempt or an earlier one may have changed
- * something. `address` is the server of the last attempt.
+ * Builds the error to report after a call's last attempt, which was sent to `address`. `mayBeApplied` is true if that
+ * attempt or an earlier one may have changed data.
  */
 export function finalError(failure: Failure, repeat: Repeat, mayBeApplied: boolean, address: string): ClientError {
   const { kind, error, stated } = failure;

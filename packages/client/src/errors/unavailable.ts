@@ -1,7 +1,7 @@
 import type { ServerInfo } from '@dcache/protocol';
 import { ClientError, type Failure } from './errors.js';
 
-/** The error if no server can be reached. Fails early, because the address is probably wrong or no server runs. */
+/** Builds the error for a client that has never reached a server: the address is wrong, or no server is running. */
 export function noServer(addresses: readonly string[], unreached: readonly Failure[], last: Failure): ClientError {
   // Prefer an error that persists until the configuration is changed.
   const mostUseful = unreached.find((failure) => failure.fault?.isPermanent) ?? last;

@@ -37,19 +37,19 @@ export interface ClusterSettings {
 }
 
 interface CopySettings extends ClusterSettings {
-  /** For the server that the URL names. */
+  /** The TLS options for the Redis server given by the URL. */
   readonly urlTls: TlsOptions | undefined;
 }
 
 interface Endpoint {
   readonly addresses: readonly string[];
   readonly access: Access;
-  /** The database that its URL names. */
+  /** The database specified in the URL, if any. */
   readonly database?: number | undefined;
 }
 
 interface CopyPlan extends Omit<ImportAction, 'kind' | 'url' | 'urlTls'> {
-  /** Undefined for files. */
+  /** Undefined when importing from files. */
   readonly source: Endpoint | undefined;
   readonly target: Endpoint;
 }
@@ -70,7 +70,7 @@ export async function runCopy(action: ImportAction | ExportAction, settings: Cop
     using display = new Display(process.stderr, isJson);
     using target = await openTarget(plan, report, display);
     await new Copy(plan, settings, report, display, target).run().catch(async (error: unknown) => {
-      // Report only the first error. If the fence remains, the next import removes it.
+      // Report only the first error. If the import's fence key is left behind, the next import removes it.
       await target?.release(false).catch(() => {});
       throw error;
     });
@@ -159,7 +159,7 @@ class Copy {
     this.#display = display;
     this.#target = target;
     this.#writer = new KeyWriter(report, target, !plan.isDryRun);
-    // With --follow, the signal asks for the comparison, which needs the cluster.
+    // In --follow mode, an interrupt starts the final comparison, so it must not abort requests to the target.
     if (target && !plan.isFollowing) target.signal = settings.signal;
   }
 

@@ -23,13 +23,13 @@ const silenceMs = 2_000;
 const idleMs = 10_000;
 
 /**
- * Ensures that a near cache has no data older than an acknowledged write: before the leader writes a key, it makes the
- * cache drop it.
+ * Keeps a near cache consistent through a lease from the leader. The leader makes the cache drop a key before writing
+ * it, so the cache never serves a value older than an acknowledged write.
  */
 export class NearLease {
   readonly #caller: Servers;
   readonly #clock: Clock;
-  /** The id of this cache on the leader, or 0. */
+  /** The id that the leader assigned to this cache, or 0 while disconnected. */
   #cacheId = 0;
 
   constructor(caller: Servers, clock: Clock = systemClock) {
@@ -37,7 +37,7 @@ export class NearLease {
     this.#clock = clock;
   }
 
-  /** Connects to the leader. Rejects when the leader is lost or does not support this. */
+  /** Receives leases and invalidations from the leader. Rejects if the leader is lost or does not support leases. */
   async follow(near: Near, signal: AbortSignal): Promise<void> {
     const leader = await this.#caller.reachLeader({ signal });
     const silence = new AbortController();
@@ -62,7 +62,9 @@ export class NearLease {
     }
   }
 
-  /** Reads a key from the leader. Undefined if there is no leader with leases. */
+  /**
+   * Reads a key from the leader. Returns undefined if this cache is not registered with a leader that grants leases.
+   */
   async read(key: Uint8Array, limit: CallLimit): Promise<Read | undefined> {
     const cache = this.#cacheId;
     if (cache === 0) return undefined;
@@ -80,7 +82,7 @@ export class NearLease {
   }
 }
 
-/** The messages between a near cache and the leader. */
+/** The client side of the lease protocol: requests leases, and applies and acknowledges invalidations. */
 export class LeaseRequests {
   readonly #near: Near;
   readonly #send: (ask: number, forgotten: number) => void;
@@ -93,13 +95,13 @@ export class LeaseRequests {
     this.#send = send;
   }
 
-  /** Requests a lease if the cache is in use. Returns false if there was no response for too long. */
+  /** Requests a lease if the cache is in use. Returns false if the leader has stopped responding. */
   ask(): boolean {
     const now = this.#near.now();
     const [oldest] = this.#pending.values();
     if (oldest && now.monotonicMs - oldest.monotonicMs > silenceMs) return false;
     if (now.monotonicMs - this.#near.usedMs > idleMs) return true;
-    // Take the time before sending the request, because the lease starts there.
+    // Record the time before sending, because the lease is measured from the moment of the request.
     this.#pending.set(++this.#lastRequestId, now);
     this.#send(this.#lastRequestId, 0);
     return true;

@@ -24,8 +24,8 @@ export class NearReads {
   }
 
   /**
-   * Returns the cached entry. Otherwise reads from a server, with `read` if the leader grants no leases. Such a read is
-   * linearizable.
+   * Returns the cached entry, or fetches it on a miss. If leases are not in use, it is fetched with `read`, which must
+   * be linearizable.
    */
   async entry(
     key: Bytes,

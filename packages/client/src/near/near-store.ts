@@ -5,33 +5,31 @@ import { QueueMap } from '@dcache/base';
 export interface NearEntry {
   readonly value: Uint8Array;
   readonly revision: number;
-  /** According to `performance.now()`. Infinity means no limit. */
+  /** The expiry time on the `performance.now()` clock, or Infinity if the entry never expires. */
   readonly expiresAtMs: number;
-  /** Whether it was read since the last eviction check. Only some reads set this. */
+  /** Whether the entry was read since the last eviction check. Reads are sampled, so not every read sets this. */
   isUsed: boolean;
 }
 
-/** Approximate size of an entry in addition to its value and twice the length of its name. */
+/** Approximate memory overhead per entry, excluding its name and value. */
 const overheadBytes = 700;
-/**
- * The width of an expiry span in milliseconds. Entries in the same span are removed together when the first expires.
- */
+/** Expiry times are grouped into spans of this width. All entries in a span are removed together when it begins. */
 const spanMs = 50;
 
 /**
- * Entries with a total size limit. Evicts the oldest one that was not read since the last check (CLOCK; Corbató, 1968).
- * A hit never moves an entry, and only every fourth hit sets a flag.
+ * A size-limited store that evicts the oldest entry not read since the last check (CLOCK; Corbató, 1968). A hit never
+ * moves an entry, and only every fourth hit marks it as used.
  *
- * The cost of a hit is mostly that of memory accesses outside of the CPU cache. So a hit needs a single lookup, which
- * returns an existing promise. Expired entries are removed separately, and need no check.
+ * CPU cache misses dominate the cost of a hit, so a hit is a single lookup that returns an existing promise. It does
+ * not check for expiry, because `expire` removes expired entries separately.
  */
 export class NearStore {
   readonly #maxBytes: number;
   readonly #entries = new QueueMap<string, NearEntry>();
   readonly #promises = new Map<string, Promise<Uint8Array>>();
-  /** The names by the time span in which they expire. */
+  /** Entry names, grouped by the span in which they expire. */
   readonly #expiring = new Map<number, Set<string>>();
-  /** All earlier spans are empty. */
+  /** The earliest span that may still contain entries. */
   #span = 0;
   #hits = 0;
   #bytes = 0;

@@ -8,8 +8,8 @@ import { type NearEntry, NearStore, nameOf } from './near-store.js';
 const retryMs = 500;
 
 /**
- * A moment on both clocks. On some systems, the monotonic clock stops while the machine is suspended, and the wall
- * clock can jump.
+ * A timestamp from both clocks. Neither is reliable alone: the monotonic clock may stop while the machine is suspended,
+ * and the wall clock can jump.
  */
 export interface ClockReading {
   readonly monotonicMs: number;
@@ -33,8 +33,8 @@ interface Fill {
 }
 
 /**
- * Caches read values in this process. `follow` reports changes, and how long the cache is known to be up to date. After
- * that time, and before the first report, there are no hits.
+ * The near cache, which keeps recently read values in this process. The `follow` callback reports changes and extends
+ * the period for which the cache is known to be up to date. Outside that period, every read is a miss.
  */
 export class Near {
   readonly #prefix: string;
@@ -60,7 +60,7 @@ export class Near {
   /** Approximate time of the last read, on the monotonic clock. */
   #usedMs = Number.NEGATIVE_INFINITY;
 
-  /** `follow` reports the changes of keys with this prefix until it fails. Then it is called again. */
+  /** `follow` reports changes to the keys under `prefix`. It is restarted whenever it returns or fails. */
   constructor(
     { maxBytes, prefix = '', level = 'local' }: NearOptions,
     follow: (near: Near, signal: AbortSignal) => Promise<void>,
@@ -73,10 +73,10 @@ export class Near {
     this.#follow = follow;
   }
 
-  /** Returns the cached value if it may be used now. Callers share it and must copy it. */
+  /** Returns the cached value if the cache is up to date. The buffer is shared, so copy it before modifying it. */
   answer(key: Bytes): Promise<Buffer> | undefined {
     if (!this.#mayUse()) return undefined;
-    // `toNearEntry` creates all values of the store.
+    // The cast is safe, because `toNearEntry` stores every value as a `Buffer`.
     return this.#store.answer(typeof key === 'string' ? key : nameOf(key)) as Promise<Buffer> | undefined;
   }
 
@@ -97,7 +97,7 @@ export class Near {
     return { value: value as Buffer, revision, ttlMs: neverExpires ? undefined : Math.max(1, Math.floor(leftMs)) };
   }
 
-  /** Whether values of this key are cached. */
+  /** Whether this key is eligible for caching. */
   keeps(key: Bytes): boolean {
     return nameOf(key).startsWith(this.#prefix);
   }
@@ -109,7 +109,7 @@ export class Near {
     try {
       const { entry, keep } = await read();
       if (!keep || !entry || entry.revision < fill.minRevision) return entry;
-      // The time to live starts before the request, so that the entry never expires later here than on the server.
+      // Measure the TTL from when the request was sent, so that the cached entry never outlives the server's.
       const cached = toNearEntry(entry, sentMs);
       this.#store.put(fill.name, cached);
       // Return the cached bytes, so that later hits return the same ones.
@@ -173,8 +173,8 @@ export class Near {
   }
 
   /**
-   * Removes values that are older than a revision, also from reads in progress. Values that were read after the change
-   * remain.
+   * Drops a key's cached value if it is older than `minRevision`, and keeps reads in progress from caching such a
+   * value. Newer values are kept.
    */
   forget(name: string, minRevision: number = Number.POSITIVE_INFINITY): void {
     const cached = this.#store.find(name);
@@ -188,9 +188,9 @@ export class Near {
   }
 
   /**
-   * Whether cached values may be used now. The process may have been paused at any point, so this reads the clock each
-   * time, which costs as much as the rest of a hit. At the level `local`, only one in 64 hits in the same turn of the
-   * event loop reads it.
+   * Whether cached values may be used now. The process can be paused at any point, so this reads the clock on every
+   * call, which doubles the cost of a hit. If the level is `local`, it reads the clock only once per 64 hits within an
+   * event loop turn.
    */
   #mayUse(): boolean {
     if (this.#uncheckedHits > 0) {
@@ -227,7 +227,7 @@ export class Near {
     this.#usedMs = this.#clock.monotonicMs();
     if (!this.#hasStarted) void this.#run();
     const name = nameOf(key);
-    // Before all changes are reported, a value may change without notice.
+    // Do not cache the result if changes are not being reported yet, or if this client is writing the key.
     const isUncacheable = !this.#isFollowing || this.#writing.has(name);
     const fill = { name, minRevision: isUncacheable ? Number.POSITIVE_INFINITY : 0 };
     const fills = this.#fills.get(name) ?? new Set();
@@ -242,7 +242,7 @@ export class Near {
       try {
         await this.#follow(this, signal);
       } catch {
-        // Reads report the error. Until the next report, all of them go to a server.
+        // Ignore the error. Reads go to a server until `follow` recovers, and report any failures themselves.
       }
       this.#invalidate();
       if (signal.aborted) return;
@@ -260,8 +260,8 @@ export class Near {
 }
 
 /**
- * The system's `Date.now`, or undefined if it was replaced before this file was loaded. A test that replaces it may
- * make it stand still. Then an unchanged wall clock does not show that no time has passed.
+ * The native `Date.now`, or undefined if it was replaced before this file was loaded. Fake timers can freeze
+ * `Date.now`, in which case an unchanged reading does not prove that no time has passed.
  */
 const systemNow: typeof Date.now | undefined = /\[native code\]/.test(Function.prototype.toString.call(Date.now))
   ? Date.now

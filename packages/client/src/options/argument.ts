@@ -5,19 +5,19 @@ import { maxManyKeys, ReadLevel } from '@dcache/protocol';
 /** A key or a value. Strings are encoded as UTF-8. */
 export type Bytes = Uint8Array | string;
 
-/** The options of every call. */
+/** The options that every call accepts. */
 export const callOptions = { signal: true, timeoutMs: true, waitForReady: true } as const;
 export const readOptions = { signal: true, timeoutMs: true, waitForReady: true, level: true } as const;
 
-/** Maximum of `timeoutMs` and other durations of this client: one day. */
+/** The upper limit for `timeoutMs` and the client's other durations: one day. */
 export const maxTimeoutMs = 86_400_000;
 
-/** Common wrong names of options, from other libraries and from this project's command lines. */
+/** Maps commonly mistaken option names, such as those from other libraries or the CLI, to the correct names. */
 const aliases: Readonly<Record<string, string>> = { consistency: 'level', adress: 'address', revision: 'ifRevision' };
 
 /**
- * Throws unless `options` is an object whose members are all in `known`. An unknown option would have no effect. The
- * message starts with `subject`, such as `set` or `new Client`.
+ * Throws unless `options` is an object whose properties are all in `known`, so that a typo is not silently ignored.
+ * `subject` identifies the call in the error message, such as `set` or `new Client`.
  */
 export function checkKnown(subject: string, options: unknown, known: Readonly<Record<string, true>>): void {
   if (options === null || typeof options !== 'object' || Array.isArray(options))
@@ -26,7 +26,7 @@ export function checkKnown(subject: string, options: unknown, known: Readonly<Re
   if (fault !== undefined) throw new ArgumentError(fault);
 }
 
-/** Checks the options of every call. `known` must include them. */
+/** Validates the options that all calls share. `known` lists every option allowed for this call. */
 export function checkCall(
   subject: string,
   options: {
@@ -89,8 +89,7 @@ export function checkBytes(name: string, value: unknown): void {
 /** Converts a key or a value to bytes. `undefined` and `null` are rejected, and do not count as empty. */
 export function toBytes(name: string, value: unknown): Uint8Array {
   if (typeof value === 'string') {
-    // Encoding would replace each lone surrogate with U+FFFD. Different keys would become the same one, and a value
-    // would change.
+    // Encoding would replace lone surrogates with U+FFFD, which would corrupt values and make distinct keys collide.
     if (!value.isWellFormed())
       throw new ArgumentError(
         `${name} contains a lone surrogate at index ${value.search(/\p{Surrogate}/u)}; ` +

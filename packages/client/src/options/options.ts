@@ -41,7 +41,10 @@ export interface ClientOptions {
    * `close` for the process to exit. Disabled by default.
    */
   readonly near?: NearOptions<number | string> | undefined;
-  /** How long the cluster remembers the last write of this client, in milliseconds of log time. Default 300,000. */
+  /**
+   * How long the cluster keeps this client's session, which deduplicates retried writes, after its last write. In
+   * milliseconds on the cluster's clock. Default 300,000.
+   */
   readonly sessionTtlMs?: number;
 }
 
@@ -93,10 +96,7 @@ const optionNames: Known<ClientOptions> = {
 
 const nearOptionNames: Known<NearOptions> = { maxBytes: true, prefix: true, level: true };
 
-/**
- * Returns all options with defaults. Throws an `ArgumentError` with the name, the value and the valid values of an
- * invalid option.
- */
+/** Validates the options and applies defaults. Throws an `ArgumentError` that describes any invalid option. */
 export function resolveOptions(options: ClientOptions): ResolvedOptions {
   checkKnown('new Client', options, optionNames);
   const addresses = resolveAddresses(options.address);

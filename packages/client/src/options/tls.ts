@@ -32,7 +32,7 @@ export function checkTls(tls: TlsOptions): void {
   if (serverName !== undefined) checkText('tls.serverName', serverName, "a name in the server's certificate");
   if ((cert === undefined) !== (key === undefined))
     throw new ArgumentError('tls has only one of cert and key; set both or neither');
-  // OpenSSL ignores unknown content in the list of authorities.
+  // Check for a certificate explicitly, because OpenSSL silently ignores unrecognized content in a CA list.
   if (ca !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(pemText(ca)))
     throw new ArgumentError(
       'tls.ca contains no certificate; it must be PEM text with a -----BEGIN CERTIFICATE----- line',

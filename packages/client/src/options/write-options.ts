@@ -80,7 +80,7 @@ export function toCondition({ ifAbsent, ifPresent, ifRevision }: ConditionOption
   return { type: ConditionType.revision, revision: ifRevision };
 }
 
-/** Converts to the value of the protocol: 0 for the server's default, `noTtl` for no limit. */
+/** Converts TTL options to the wire value: milliseconds, 0 for the server's default, or `noTtl` for no expiry. */
 export function toTtl({ ttl, ttlMs }: TtlOptions, prefix = ''): number {
   if (ttl !== undefined && ttlMs !== undefined)
     throw new ArgumentError(`${prefix}ttl and ${prefix}ttlMs cannot be used together`);

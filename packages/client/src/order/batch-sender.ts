@@ -7,10 +7,10 @@ import { unknownOutcome } from '../errors/final-error.js';
 import type { QueuedCall } from './call.js';
 import type { Writer } from './writer.js';
 
-/** How long calls are sent singly after a server has rejected a batch as unsupported, in milliseconds. */
+/** How long to stop batching after a server rejects a batch as unsupported. */
 const unsupportedMs = 5_000;
 const maxBatchBytes = 4_000_000;
-/** After a rejection for its size, batches stay below nginx's default limit of 1 MiB for this many milliseconds. */
+/** After a batch is rejected as too large, batches stay below nginx's default limit of 1 MiB for this long. */
 const reducedMs = 60_000;
 const reducedBytes = 1_000_000;
 
@@ -91,7 +91,10 @@ export class BatchSender {
     throw unknownOutcome(new Error(`${shared.address}: the response does not match the batch`), 'stamped');
   }
 
-  /** Decides about one call of a batch that had no effect. The error may have been caused by a different call. */
+  /**
+   * Returns whether to requeue a call after its batch failed without effect. Another call may have caused the error, so
+   * the call's batch size limit is usually reduced as well.
+   */
   #mayRequeue(member: QueuedCall, count: number, { code }: ClientError, shared: SharedLimit): boolean {
     if (code === 'unsupported') this.#unsupportedUntilMs = performance.now() + unsupportedMs;
     if (code === 'unavailable' && shared.isOver) return shared.outlasts(member.call.limit);
@@ -100,7 +103,9 @@ export class BatchSender {
   }
 }
 
-/** Returns the reads without a result that cannot be repeated, because they could see a later write of their batch. */
+/**
+ * Finds reads that got no result but cannot be retried, because they could observe a later write from the same batch.
+ */
 function overtakenReads(members: readonly QueuedCall[], outcomes: readonly BatchOutcome[]): QueuedCall[] {
   const changed = new Set<string>();
   const touched = new Set<string>();
@@ -108,7 +113,7 @@ function overtakenReads(members: readonly QueuedCall[], outcomes: readonly Batch
     const outcome = outcomes.at(-1 - fromEnd);
     const isOvertaken = (name: string) => changed.has(name) || (touched.has(name) && !call.isValueOnly);
     if (!call.isWrite) return !outcome?.case && call.names.some(isOvertaken);
-    // A missing key has the revision 0.
+    // Skip writes that changed nothing. Revision 0 means that the key did not exist.
     if (outcome?.case === 'error' || (outcome?.value as { revision?: bigint })?.revision === 0n) return false;
     // A touch does not change the value, unless the key can expire before a repeated read has finished.
     const { ttlMs, noTtl } = call.toRequest() as { ttlMs: bigint; noTtl: boolean };

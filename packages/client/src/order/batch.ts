@@ -2,14 +2,14 @@ import { maxBatchCalls, maxBatchKeys } from '@dcache/protocol';
 import type { QueuedCall } from './call.js';
 import type { Entry, Position } from './key-order.js';
 
-/** A larger batch accepts no unrelated keys, because it would delay them. */
+/** Above this size, a batch accepts no calls on unrelated keys, because it would delay them. */
 const maxSharedBytes = 65_536;
 
 /** Selects the calls for one request. A call may join if all the calls that block it have joined. */
 export class Batch {
-  /** In the order in which they must run. */
+  /** The selected calls, in the order in which they must run. */
   readonly calls: Map<Position, QueuedCall> = new Map();
-  /** The entries that are in this batch, together with all earlier entries of their keys. */
+  /** The entries in this batch whose predecessors on the same key are all in the batch too. */
   readonly #covered = new Set<Entry>();
   #maxCalls = maxBatchCalls;
   #keys = 0;

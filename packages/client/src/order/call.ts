@@ -14,23 +14,26 @@ export interface Call<Result = unknown> {
   toRequest(stamp?: SessionStamp): unknown;
   /** Sends the call in its own request. Must not throw. */
   send(): Promise<Result>;
-  /** Converts the response from a batch, if `send` returns something other than the response. */
+  /** Converts a batched response to the type that `send` returns. Omit it if no conversion is needed. */
   readonly toResult?: ((response: never) => Result) | undefined;
 }
 
 /** A call that could not be sent immediately. */
 export interface QueuedCall {
   readonly call: Call;
-  /** An upper bound for its size in a batch. */
+  /** An upper bound on the call's encoded size in a batch. */
   readonly bytes: number;
-  /** The largest batch that it may join. It shrinks when a server rejects a batch. */
+  /** The maximum number of calls in any batch that this call joins. Reduced when a server rejects a batch. */
   maxCalls: number;
   hasAwaitedFences?: boolean;
   resolve(result: unknown): void;
   reject(error: unknown): void;
 }
 
-/** A string with one character for each byte of a key. `given` is the key before its encoding. */
+/**
+ * Returns a key's bytes as a Latin-1 string, for use as a map key. `given` is the application's original key, which is
+ * reused if it is an ASCII string.
+ */
 export function keyName(bytes: Uint8Array, given?: unknown): string {
   if (typeof given === 'string' && given.length === bytes.length) return given;
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');

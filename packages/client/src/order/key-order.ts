@@ -1,25 +1,25 @@
-/** A call in the queue of one key. */
+/** A call's place in the queue for one key. */
 export interface Entry {
   readonly name: string;
   readonly position: Position;
   previous: Entry | undefined;
   next: Entry | undefined;
-  /** Whether it is the first entry, or a read with only reads before it. */
+  /** Whether the entry is first in its queue, or is a read preceded only by reads. */
   isUnblocked: boolean;
 }
 
-/** The position of one call among the calls on its keys. */
+/** A call's places in the queues of all its keys. */
 export interface Position {
   readonly isWrite: boolean;
   entries: Entry[];
-  /** The number of blocked entries. At 0, all conflicting earlier calls have ended. */
+  /** The number of blocked entries. The call can run once this reaches 0. */
   blocked: number;
   onLeave: (() => void)[] | undefined;
 }
 
 /**
- * The order of a client's unfinished calls: a linked list for each key in use. A call joins all its lists when it is
- * made, so calls cannot wait for each other in a cycle.
+ * Orders a client's pending calls, using one linked list per key. A call joins all of its lists at the moment it is
+ * made, so calls cannot deadlock.
  */
 export class KeyOrder {
   readonly #wake: (position: Position) => void;
@@ -50,7 +50,7 @@ export class KeyOrder {
   leave(position: Position): void {
     for (const entry of position.entries) {
       const { name, previous, next } = entry;
-      // An entry in the old generation of the heap would keep all later entries alive.
+      // Clear the link, or a dead entry in V8's old generation would keep all later entries alive.
       entry.next = undefined;
       if (previous) previous.next = next;
       if (next) next.previous = previous;

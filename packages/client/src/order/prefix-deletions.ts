@@ -37,7 +37,7 @@ export class PrefixDeletions {
       for await (const page of pages) {
         if (deletion.error) break;
         let names = page.filter((name) => covers(deletion, name));
-        // If deletions overlap, a key counts for the oldest, whichever scan finds it first.
+        // If prefixes overlap, credit each key to the oldest deletion, regardless of which scan finds it first.
         const requests = [...this.#running].map((owner) => {
           const owned = names.filter((name) => covers(owner, name));
           names = names.filter((name) => !covers(owner, name));
@@ -54,7 +54,9 @@ export class PrefixDeletions {
     return deletion.count;
   }
 
-  /** Immediately deletes those keys that a running scan would delete. Call this before queueing a call on them. */
+  /**
+   * Immediately deletes any of these keys that a running scan would delete. Call this before queueing a call on them.
+   */
   claim(names: readonly string[]): void {
     for (const deletion of this.#running)
       for (const name of names) {
@@ -67,7 +69,7 @@ export class PrefixDeletions {
       }
   }
 
-  /** Returns a test for the keys that a scan must omit if it starts now, because they are about to be deleted. */
+  /** Returns a predicate for keys that are about to be deleted, which a scan starting now must omit. */
   pendingDeletionFilter(): (name: string) => boolean {
     const earlier = [...this.#running].map((deletion) => ({ deletion, claimed: new Set(deletion.claimed) }));
     return (name) => earlier.some(({ deletion, claimed }) => covers(deletion, name, claimed));

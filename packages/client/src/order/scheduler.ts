@@ -7,12 +7,12 @@ import type { Call, QueuedCall } from './call.js';
 import { KeyOrder, type Position } from './key-order.js';
 import type { Writer } from './writer.js';
 
-/** An upper bound for the encoding around a key or a header, in bytes. */
+/** An upper bound on the encoding overhead per key or header. */
 const framingBytes = 48;
 
 /**
- * Keeps a client's calls in order. A key has either concurrent reads or one other request in flight. The calls that are
- * made meanwhile are then sent as one batch, so each waits for about one round trip, whatever the call rate.
+ * Keeps a client's calls in order. For each key, either any number of reads or one write request can be in flight.
+ * Calls made in the meantime are queued and sent as one batch, so each waits about one round trip at any call rate.
  */
 export class Scheduler {
   readonly #order = new KeyOrder((position) => this.#wake(position));
@@ -22,7 +22,7 @@ export class Scheduler {
   readonly #queue = new Map<Position, QueuedCall>();
   /** Queued calls that are no longer blocked. */
   readonly #ready: Position[] = [];
-  /** Batched calls keep their positions until the next flush, so that their callers' next calls share a batch again. */
+  /** Completed batched calls. They keep their keys blocked until the next flush, so that follow-up calls batch too. */
   readonly #finished: Position[] = [];
   #flushing: NodeJS.Immediate | undefined;
 
@@ -36,8 +36,8 @@ export class Scheduler {
   }
 
   /**
-   * Runs a call after the earlier calls on its keys. With `isFollowed`, even a call on an idle key is queued, so that
-   * it shares a request with the next call.
+   * Runs a call after the earlier calls on its keys. Set `isFollowed` if another call is about to follow. The call is
+   * then queued even if its keys are idle, so that the two can share a request.
    */
   run<Result>(call: Call<Result>, isFollowed = false): Promise<Result> {
     const position = this.#order.enter(call.names, call.isWrite);
@@ -91,9 +91,9 @@ export class Scheduler {
   };
 
   /**
-   * Returns whether a call must wait for fences. After an unknown outcome, writes may be stalled while reads still
-   * work. A write therefore stays in the queue until its fences have finished. If it times out there, nothing was
-   * written, and the reads behind it are sent on their own.
+   * Returns whether a call must wait for fences, which are no-op writes that keep an earlier write with an unknown
+   * outcome from being applied late. The cluster may still be serving only reads, so a write stays queued until its
+   * fences finish. If it times out in the queue, nothing was written, and the reads behind it are sent on their own.
    */
   #awaitsFences(position: Position, queued: QueuedCall): boolean {
     const fences = !queued.hasAwaitedFences && this.#writer.startFences(queued.call.names);

@@ -1,4 +1,4 @@
-/** An error with a file that the user named, with the reason as text. */
+/** A failure to read or write a file that the user specified. */
 export class FileError extends Error {
   override readonly name = 'FileError';
 

@@ -8,16 +8,19 @@ import { syncFile } from '@dcache/base/sync-file';
 import { stopped } from '../connection/link.js';
 import { FileError, isSystemError } from './file-error.js';
 
-/** Mode of a new file. Only its owner may read it, because it contains all values. */
+/** The permissions for a new snapshot file. Only its owner may read it, because it contains all cached values. */
 const privateMode = 0o600;
 
 /** Writes data by calling `put` for each chunk. */
 export type Fill = (put: (chunk: Uint8Array) => Promise<unknown>) => Promise<void>;
 
 /**
- * The kind of a target for a snapshot. `file`: a regular file, which need not exist. `stream`: a pipe or a device.
- * `stdout`: standard output, also as `-` or `/dev/stdout`. Rejects with a `FileError` for anything else, and for a
- * terminal, because some of the bytes would control it.
+ * Classifies a snapshot destination:
+ * - `file`: a regular file, which need not exist yet
+ * - `stream`: a pipe or a device
+ * - `stdout`: standard output, given as `-` or by a path such as `/dev/stdout`
+ *
+ * Rejects with a `FileError` for anything else, or if standard output is a terminal, which binary data could garble.
  */
 export async function targetKind(file: string): Promise<'file' | 'stream' | 'stdout'> {
   if (file === '-') return checkedStdout();
@@ -95,14 +98,14 @@ export async function replaceFile(file: string, fill: Fill): Promise<void> {
 
 /** Separates a file name from the suffix that identifies its writer: `backup.part-HOST-PID`. */
 const partialMark = '.part-';
-/** An incomplete file of another machine counts as abandoned if it was not changed for this many milliseconds. */
+/** A partial file written by another machine counts as abandoned once it has been unmodified for this long. */
 const abandonedMs = 24 * 3_600_000;
 
-/** Removes incomplete files for `target` that killed processes have left. They may be as large as the cache. */
+/** Removes partial files for `target` left behind by killed processes. Each can be as large as the cache. */
 async function removeAbandoned(target: string): Promise<void> {
   const directory = dirname(target);
   const start = `${basename(target)}${partialMark}`;
-  // The directory may be writable but not readable. Then the incomplete files remain.
+  // The directory may be writable but not readable, in which case cleanup is skipped.
   const names = await readdir(directory).catch(() => []);
   for (const name of names) {
     if (!name.startsWith(start)) continue;
@@ -130,8 +133,8 @@ async function isOld(path: string): Promise<boolean> {
 }
 
 /**
- * Opens `path`. Messages use the name `file`. Waits for the other side of a pipe until `signal` aborts. Rejects with a
- * `FileError`.
+ * Opens `path`, which error messages refer to as `file`. Opening a pipe waits until its other end is opened or `signal`
+ * is aborted. File system errors reject with a `FileError`.
  */
 export async function openFor(
   purpose: 'read' | 'written',
@@ -143,7 +146,7 @@ export async function openFor(
     const opening = open(path, flags, mode);
     if (!signal) return await opening;
     return await unlessAborted(opening, signal).catch((error) => {
-      // The caller no longer waits, so close the file if it still opens.
+      // The caller has stopped waiting, so close the file if it opens later.
       void opening.then((handle) => handle.close()).catch(() => {});
       throw error;
     });
@@ -152,12 +155,15 @@ export async function openFor(
   }
 }
 
-/** Like `untilAborted`. A thread may continue to wait for a pipe, so the process must then be ended by a signal. */
+/**
+ * Waits for `promise` unless `signal` is aborted first. A libuv thread may remain blocked on a pipe after the abort, in
+ * which case the process must be terminated with a signal.
+ */
 export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return untilAborted(promise, signal, stopped);
 }
 
-/** The real path of a file, with its current or future mode. */
+/** Resolves symbolic links, and returns the file's mode, or the default mode if it does not exist yet. */
 async function targetOf(file: string): Promise<{ readonly target: string; readonly mode: number }> {
   try {
     const target = await realpath(file);

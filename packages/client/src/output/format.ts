@@ -50,7 +50,7 @@ export function formatStatus(
   ].map(escapeLine);
 }
 
-/** The fault tolerance, the memory and the backup of a cluster, as its leader sees them, or else the first node. */
+/** Summarizes fault tolerance, memory and backup state as reported by the leader, or else by the first node. */
 export function formatSummary(views: readonly NodeStatus[]): string[] {
   const {
     liveBytes = 0,
@@ -58,13 +58,13 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
     backup,
     faultTolerance,
   } = views.find(({ role }) => role === 'leader') ?? views[0] ?? {};
-  // The news of a lost node may not have reached the leader yet.
+  // Merge the reports of all nodes, because the leader may not know about a lost node yet.
   const lost = new Set(views.flatMap((view) => view.faultTolerance?.lostNodes ?? []));
   const lines = [...lost].map(
     (name) =>
       `${name} failed and was removed; restart it with an empty data directory, add another node, or forget it with: dcache-client leave ${name}`,
   );
-  // The error of the backup has its own line, and so does a full disk that a node reports itself.
+  // Skip warnings that are printed elsewhere: the backup error, and any full disk that a node reports itself.
   const isShown = (text: string): boolean =>
     Boolean(backup?.error && text.endsWith(backup.error)) ||
     views.some(({ id, isDiskFull }) => isDiskFull && text.startsWith(`the disk of ${id} is full`));
@@ -90,8 +90,8 @@ export function escapeLine(line: string): string {
 }
 
 /**
- * Formats a value for a terminal, with one line break at the end. Control characters and bytes that are not text are
- * shown as `\\xNN`. `escaped` is their number.
+ * Formats a value for a terminal, ending with a newline. Control characters and non-text bytes are shown as `\\xNN`,
+ * and `escaped` counts the bytes shown that way.
  */
 export function formatValue(value: Uint8Array): { readonly text: string; readonly escaped: number } {
   let escaped = 0;
@@ -101,8 +101,8 @@ export function formatValue(value: Uint8Array): { readonly text: string; readonl
   };
   let text: string;
   try {
-    // Control characters other than tab and line feed: C0, DEL and C1. Some of them start terminal commands. The others
-    // change the direction of the text that follows.
+    // Escape control characters (C0, DEL and C1) other than tab and line feed, because they can start terminal
+    // commands. Also escape bidirectional controls, which reorder the text that follows.
     text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
       .decode(value)
       .replaceAll(/[^\P{Cc}\t\n]|[\u202a-\u202e\u2066-\u2069]/gu, (control) => toHex(Buffer.from(control)));
@@ -120,9 +120,8 @@ export function formatValue(value: Uint8Array): { readonly text: string; readonl
 }
 
 /**
- * Formats a key for one line. A key with control characters, or with a quote at the start, is quoted and escaped, so
- * that no two keys look alike. `isForDisplay` also escapes bytes that are not text, and characters that change its
- * direction.
+ * Formats a key on a single line. A key that contains control characters or starts with a quote is quoted and escaped,
+ * so that no two keys look alike. If `isForDisplay` is set, invalid UTF-8 and bidirectional controls are escaped too.
  */
 export function formatKey(key: Uint8Array, isForDisplay: boolean): string | Uint8Array {
   const text = isUtf8(key) ? Buffer.from(key).toString() : undefined;

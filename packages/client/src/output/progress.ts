@@ -1,4 +1,4 @@
-/** Interval of updates in milliseconds. */
+/** Minimum interval between redraws. */
 const drawMs = 100;
 
 /** Shows the progress in one line on a terminal. Does nothing if the output is not a terminal. */

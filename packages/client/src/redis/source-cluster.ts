@@ -15,11 +15,11 @@ interface Member {
   readonly host: string;
   readonly port: string;
   readonly hostname: string;
-  /** Ranges, and moving slots such as `[5->-id]`. */
+  /** The node's slot ranges, and any migrating slots such as `[5->-id]`. */
   readonly slots: readonly string[];
 }
 
-/** The address of a server in the reply of `from` to `CLUSTER SLOTS`. */
+/** Returns the address of a server listed in a `CLUSTER SLOTS` reply. `from` is the server that sent the reply. */
 export function addressInSlots(server: readonly ServerReply[], from: string): string {
   const host = hostInSlots(server);
   if (host === undefined)
@@ -38,7 +38,7 @@ export function addressOf(host: string, port: string, from: string): string {
   return formatAddress(host === '' || host === '?' ? splitAddress(from).host : host, Number(port));
 }
 
-/** The addresses of all primaries, from the replies of `from` to `CLUSTER SLOTS` and `CLUSTER NODES`. */
+/** Returns the addresses of all primaries, given the `CLUSTER SLOTS` and `CLUSTER NODES` replies from server `from`. */
 export function parsePrimaries(slots: ServerReply, nodes: ServerReply, from: string): string[] {
   const owners = listOf(slots).map((range) => listOf(listOf(range)[2]));
   if (owners.length === 0) throw new ConnectionLostError(`${from} reports no slots for its cluster`);
@@ -53,7 +53,7 @@ export function parsePrimaries(slots: ServerReply, nodes: ServerReply, from: str
   return [...new Set(all)].sort();
 }
 
-/** Describes which keys in a primary's slots may be on a node that is not read. `info` is its `CLUSTER INFO` reply. */
+/** Returns a warning if keys in a primary's slots may be on an unreadable node. `info` is its `CLUSTER INFO` reply. */
 export function unreadKeys(
   address: string,
   nodes: ServerReply,

@@ -1,6 +1,6 @@
 import { ArgumentError, formatAddress, parseAddress } from '@dcache/base';
 
-/** A running Redis or Valkey. */
+/** The parsed URL of a Redis or Valkey server. */
 export interface SourceUrl {
   readonly address: string;
   readonly isTls: boolean;

@@ -1,4 +1,4 @@
-/** How a user sets up the TLS of one side. */
+/** Phrases for error messages that tell the user how to configure TLS for a source or target. */
 export interface TlsFlags {
   /** The prefix of the flags, such as `--source`. */
   readonly prefix: string;

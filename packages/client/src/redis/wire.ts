@@ -7,18 +7,18 @@ import { splitAddress } from '../options/address.js';
 import { secureContext, type TlsOptions } from '../options/tls.js';
 import { type Stage, type TlsFlags, tlsAdvice } from './tls-advice.js';
 
-/** How to connect to the servers of one side. */
+/** The connection settings for a source or target. */
 export interface Access {
   readonly tls: TlsOptions | undefined;
   readonly tlsFlags: TlsFlags;
   /** The arguments of `AUTH`. Empty if there is no password. */
   readonly credentials: readonly string[];
-  /** Tells the user how to give a password. */
+  /** Advice on how to supply a password, appended to authentication errors. */
   readonly passwordAdvice: string;
   readonly timeoutMs: number;
 }
 
-/** The connection has failed, or the server cannot serve now. Another attempt may succeed. */
+/** The connection failed, or the server is temporarily unavailable. A retry may succeed. */
 export class ConnectionLostError extends ClientError {
   constructor(message: string) {
     super('unavailable', message);
@@ -27,7 +27,7 @@ export class ConnectionLostError extends ClientError {
 
 /** Errors after which an idempotent command may be retried. */
 const transient = /^(UNKNOWN|CLUSTERDOWN|LOADING|BUSY|TRYAGAIN|MASTERDOWN) /;
-/** A server may be silent for this long, because a large value blocks it. */
+/** The minimum reply timeout. It is generous because a large value can block the server. */
 const minSilenceMs = 30_000;
 
 /** A connection that speaks RESP2. */
@@ -56,7 +56,7 @@ export class Wire {
       const { credentials, passwordAdvice, timeoutMs } = access;
       const [reply] = await wire.send([credentials.length > 0 ? ['AUTH', ...credentials] : ['PING']]);
       if (reply instanceof ServerError && !/^NOPERM|without any password|no password is set/.test(reply.message)) {
-        // The reply of an unknown command repeats its arguments.
+        // Strip the arguments that an unknown-command error echoes, because they include the password.
         const text = reply.message.replace(/, with args.*/s, '');
         throw new ClientError('unauthenticated', `${address} replied "${text}"; ${passwordAdvice}`);
       }
@@ -131,7 +131,7 @@ export class Wire {
     return reply!;
   }
 
-  /** Sends a command whose reply `onBytes` reads, or that has none. */
+  /** Sends a command without waiting for a reply. Any reply must be consumed by `onBytes` or `interceptReply`. */
   post(...args: RequestArguments): void {
     this.#socket.write(requestBytes(args));
   }
@@ -162,7 +162,7 @@ export function rejectionError(address: string, command: string, { message }: Se
   return new ClientError(codes[message.split(' ')[0]!] ?? 'unsupported', `${address} rejected ${command}: ${message}`);
 }
 
-/** A string or number of a reply, with one character for each byte. */
+/** Converts a string or number reply to text, decoding bytes as Latin-1. */
 export function textOf(reply: ServerReply | undefined): string {
   return reply instanceof Uint8Array ? fromLatin1(reply) : String(reply);
 }
@@ -193,7 +193,7 @@ export function infoOf(reply: ServerReply | undefined): Info {
   return new Map(Array.from(textOf(reply).matchAll(/^(\w+):(.*?)\r?$/gm), ([, name, value]) => [name!, value!]));
 }
 
-/** The number of keys in each database that has some, or of those with an expiry time. */
+/** Returns the key count of each non-empty database. If `kind` is `expires`, counts only keys with a TTL. */
 export function keyCounts(info: Info, kind: 'keys' | 'expires' = 'keys'): Map<number, number> {
   const rows = [...info].filter(([name]) => /^db\d+$/.test(name));
   return new Map(
@@ -201,7 +201,7 @@ export function keyCounts(info: Info, kind: 'keys' | 'expires' = 'keys'): Map<nu
   );
 }
 
-/** All keys of a database, in pages. `scan` sends a command to it. */
+/** Yields all keys in a database, one page at a time. `scan` must send the given command to that database. */
 export async function* scanKeyPages(
   scan: (args: RequestArguments) => Promise<ServerReply>,
 ): AsyncGenerator<readonly Uint8Array[]> {

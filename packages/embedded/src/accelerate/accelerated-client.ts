@@ -4,9 +4,9 @@ import { type ApplicationCache, needsNode } from './application-cache.js';
 import { LocalReplies } from './local-replies.js';
 import { type ReplyShape, toClientReply } from './reply-shape.js';
 
-/** What all accelerated clients of a node share. */
+/** The state shared by all of a node's accelerated clients. */
 export interface Acceleration {
-  /** Undefined while this process has no node. */
+  /** Undefined unless this process is hosting the node. */
   readonly cache: ApplicationCache | undefined;
   readonly reads: ReadonlyMap<string, ApplicationRead>;
   /** The host and port of `EmbeddedRedis.url`. */
@@ -19,21 +19,21 @@ export interface Acceleration {
 
 /** The adapter for a specific client library. */
 export interface Library {
-  /** Its name in `CLIENT INFO`, and the newest major version whose replies are tested. */
+  /** The library's name in `CLIENT INFO`, and the newest major version whose reply decoding is tested. */
   readonly name: string;
   readonly newestMajor: number;
-  /** Whether no command of the client waits for its reply. */
+  /** Whether the client has no commands awaiting a reply. */
   isIdle(): boolean;
   /** Sends a command to the node. Resolves with the reply as the library decodes it by default. */
   query(args: readonly string[]): Promise<unknown>;
 }
 
-/** What a read needs to know about the connection. */
+/** The connection state needed to serve a read locally. */
 export interface Connection extends Pick<ReplyShape, 'nestsPairs' | 'mapPrototype'> {
   readonly database: number;
 }
 
-/** After these commands, the node is asked for the state of the connection again. */
+/** Commands that can change the connection's state, which must then be queried again. */
 const stateCommands = /^(select|client|hello|auth|reset|monitor|[ps]?(un)?subscribe|quit)$/i;
 const transactionEndCommands = /^(exec|discard|reset)$/i;
 /** A state query can fail transiently, for example on a client timeout. It is retried after this many reads. */
@@ -68,8 +68,8 @@ export class AcceleratedClient {
   }
 
   /**
-   * Returns the reply as the library would decode it, or `needsNode` if the command must go to the node. The client
-   * must be ready to send. The arguments are in `given` from the position `from` on.
+   * Tries to serve a read locally. Returns the reply as the library would decode it, or `needsNode` if the command must
+   * go to the node. The client must be connected and ready. The command's arguments start at `given[from]`.
    */
   tryRead(
     name: string,
@@ -82,7 +82,7 @@ export class AcceleratedClient {
     if (!read || !cache || this.#isInTransaction) return needsNode;
     const state = this.#state;
     if (state === 'unknown' || (state === 'failed' && ++this.#readsSinceQuery > readsUntilRetry)) this.#queryState();
-    // A read must see the earlier writes of its client, and nothing older than its earlier reads.
+    // Serve locally only while the client is idle, so that a read cannot overtake its earlier reads or writes.
     if (typeof state !== 'string' && !(state instanceof Promise) && this.#library.isIdle())
       try {
         const reply = cache.read(read, given, from, state.database);

@@ -23,7 +23,8 @@ export class Accelerator implements Acceleration {
   readonly #warned = new Set<string>();
 
   /**
-   * `node` connects to the `ApplicationLink`. If another process hosts the node, the link exists only after a takeover.
+   * `node` is the port to the worker thread's `ApplicationLink`. If another process is hosting the node, the port stays
+   * silent until this process takes over.
    */
   constructor(node: MessagePort, address: string, warn: (message: string) => void) {
     this.#node = node;

@@ -34,7 +34,7 @@ export class ApplicationCache {
   readonly #frequencies: KeyFrequencies;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly #notify: (kind: 'renew' | 'active') => void;
-  /** A message of the store that the port has delivered as an event. */
+  /** A store update that arrived as a `message` event and has not been passed to the reader yet. */
   #arrived: SharingMessage | undefined;
   /** The keys that the current command has read. `isComplete` is false if the node must read any of them. */
   #access = { keys: [] as Uint8Array[], hits: 0, bytes: 0, isComplete: true };
@@ -60,8 +60,7 @@ export class ApplicationCache {
       return message;
     });
     const memory = new MemoryReturn();
-    // Process updates even without reads, because the store's dropped memory is freed only when this thread drops it
-    // too.
+    // Process updates even when idle, because shared memory is freed only once this thread has released it too.
     this.#onMessage = (message) => {
       this.#arrived = message;
       this.#reader.update();
@@ -80,7 +79,7 @@ export class ApplicationCache {
     this.#storePort.once('close', freeUnused).close();
   }
 
-  /** Runs a read whose arguments are in `given` from the position `from` on. The caller counts it. */
+  /** Runs a read whose arguments start at `given[from]`. The caller must then call `countServed` or `countSent`. */
   read(read: ApplicationRead, given: readonly unknown[], from: number, database: number): RespReply | typeof needsNode {
     if (this.#numbers.load(Shared.needsAll) === 1) return needsNode;
     const access = { keys: [], hits: 0, bytes: 0, isComplete: true };

@@ -14,12 +14,12 @@ interface Command {
   setReplyContext?(context: unknown): void;
 }
 
-/** The internals of a `Redis` of ioredis 5 and 6 on which acceleration depends. */
+/** The internals of the ioredis 5 and 6 `Redis` class that acceleration relies on. */
 interface Ioredis extends EventEmitter {
   readonly status: string;
   readonly stream?: { readonly writable: boolean };
   readonly condition: unknown;
-  /** The commands that wait for their replies, also those that have timed out. */
+  /** The commands awaiting replies, including those that have timed out. */
   readonly commandQueue: { readonly length: number };
   readonly options: {
     readonly stringNumbers?: boolean;

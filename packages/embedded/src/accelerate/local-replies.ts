@@ -10,7 +10,7 @@ const sliceMs = 1;
  */
 export class LocalReplies {
   readonly #nowMs: () => number;
-  /** The time of the first reply of this turn. */
+  /** When the first reply in the current event loop turn was delivered. */
   #sinceMs: number | undefined;
   #waiting: (() => void)[] = [];
 

@@ -7,7 +7,7 @@ interface CommandOptions {
   /** Keyed by the RESP type byte. */
   readonly typeMapping?: Readonly<Record<string, unknown>>;
   readonly abortSignal?: AbortSignal;
-  /** These three tie a command to others. */
+  /** These three options affect a command's ordering relative to others, so they rule out acceleration. */
   readonly asap?: unknown;
   readonly chainId?: unknown;
   readonly prelude?: unknown;
@@ -15,7 +15,7 @@ interface CommandOptions {
 
 type Batch = readonly { readonly args: readonly unknown[] }[];
 
-/** The internals of a client of node-redis 5 and 6 on which acceleration depends. */
+/** The internals of a node-redis 5 or 6 client that acceleration relies on. */
 interface NodeRedis extends EventEmitter {
   /** The object from which the client and the results of methods such as `withTypeMapping` inherit. */
   readonly _self: NodeRedis;
@@ -29,7 +29,7 @@ interface NodeRedis extends EventEmitter {
   duplicate(...args: unknown[]): object;
 }
 
-/** The methods that use the connection without `sendCommand`, and the commands that they stand for. */
+/** Maps each method that bypasses `sendCommand` to the equivalent command. */
 const bypassingMethods: Readonly<Record<string, string>> = {
   SUBSCRIBE: 'subscribe',
   subscribe: 'subscribe',
@@ -137,7 +137,7 @@ function returnsBuffers(
 ): boolean | undefined {
   if (preventsAcceleration(own) || defaults.some(preventsAcceleration)) return undefined;
   const mapping = own?.typeMapping;
-  // The versions differ in which defaults apply to a command without options.
+  // Do not accelerate if there is a default mapping, because node-redis versions differ in which defaults they apply.
   if (!mapping) return defaults.some((options) => options?.typeMapping) ? undefined : false;
   const types = Object.keys(mapping);
   if (types.length === 0) return false;

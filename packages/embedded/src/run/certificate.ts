@@ -42,7 +42,7 @@ export async function certificate(args: readonly string[]): Promise<number> {
     return 0;
   } catch (error) {
     const { exitCode, message } = error as Error & { readonly exitCode?: number };
-    // Commander has printed its message. It also throws for the help, with exit code 0.
+    // Commander has already printed its own errors. It also throws after `--help`, with exit code 0.
     if (exitCode === undefined) process.stderr.write(`dcache certificate: ${message}\n`);
     return exitCode === 0 ? 0 : 2;
   }

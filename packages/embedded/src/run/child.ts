@@ -7,7 +7,7 @@ import { GroupWatcher } from './group-watcher.js';
 import { printNotice } from './output.js';
 import { namesOf, ProcessTree } from './process-tree.js';
 
-/** An exit code, or the signal that has ended a process. */
+/** An exit code, or the signal that terminated the process. */
 export type ExitStatus = number | NodeJS.Signals;
 
 const forwardedSignals: readonly NodeJS.Signals[] =
@@ -15,10 +15,10 @@ const forwardedSignals: readonly NodeJS.Signals[] =
     ? ['SIGINT', 'SIGBREAK', 'SIGHUP']
     : ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGWINCH'];
 
-/** After the node fails, the command is killed if it outlasts this time. It might otherwise wait for Redis forever. */
+/** How long the command has to exit after the node fails. It is then killed, or it might wait for Redis forever. */
 const graceMs = 10_000;
 
-/** The command cannot be started. `status` is the exit code of a shell for this case. */
+/** Thrown if the command cannot be started. `status` is the exit code that a shell would use. */
 export class CommandError extends Error {
   readonly status: 126 | 127;
 

@@ -19,9 +19,9 @@ export interface RunCommandLine {
   readonly options: EmbeddedOptions;
   /** The program and its arguments. */
   readonly command: readonly [string, ...string[]];
-  /** The variables for the command, with placeholders. */
+  /** The environment variables to set for the command, before placeholders such as `{url}` are expanded. */
   readonly variables: Readonly<Record<string, string>>;
-  /** The variables of `--dotenv` and `--env-file`. */
+  /** The variables loaded from `--dotenv` and `--env-file`. */
   readonly loaded: Readonly<Record<string, string>>;
   readonly isQuiet: boolean;
   readonly warnings: readonly string[];
@@ -117,7 +117,10 @@ function parseFlags(args: readonly string[]) {
   return { given: flagValues(program, flags), command: [file, ...rest] as const };
 }
 
-/** The command begins after `--`, which PowerShell removes, or at the first word that belongs to no flag. */
+/**
+ * Separates this program's flags from the command. The command starts after `--` or, because PowerShell strips `--`, at
+ * the first word that is neither a flag nor a flag's value.
+ */
 function splitArguments(args: readonly string[]): { own: string[]; command: string[] } {
   const own: string[] = [];
   const command = [...args];

@@ -1,4 +1,4 @@
-/** The dotenv files of `dcache run`. The server's readers parse them, and replace their placeholders. */
+/** Loads dotenv files for `dcache run`, reusing the server's parser and placeholder expansion. */
 import { statSync } from 'node:fs';
 import { tokenMistake } from '@dcache/base';
 import { readTextFile } from '@dcache/base/text-file';
@@ -17,13 +17,13 @@ type FileFlag = 'env-file' | 'dotenv';
 
 interface Assignment {
   readonly text: string;
-  /** The file and the line. */
+  /** The file name and line number, for messages. */
   readonly place: string;
   readonly flag: FileFlag;
   readonly isQuoted: boolean;
 }
 
-/** Variables for which a deployment may depend on earlier versions not expanding placeholders in `--env-file`. */
+/** Before 0.7.0, `--env-file` did not expand placeholders. Expanding one of these variables triggers a warning. */
 const formerlyLiteralVariables = ['DCACHE_SECRET', 'DCACHE_DATA_DIR', 'DCACHE_BACKUP'];
 
 export interface Expanded {
@@ -32,12 +32,13 @@ export interface Expanded {
    * and the `DCACHE_` variables from `--dotenv`.
    */
   readonly loaded: Record<string, string>;
-  /** The settings of flags and of the environment. */
+  /** The settings given directly, as flags or environment variables. */
   readonly direct: ReadonlyMap<string, string | readonly string[]>;
 }
 
 /**
- * Loads the files, of which later ones win, and checks the placeholders of all sources together. Throws a `TypeError`.
+ * Loads the dotenv files, with later files taking precedence, and checks placeholders across files, flags and the
+ * environment. Throws a `TypeError` for invalid input.
  */
 export function expandSettings(
   given: ReadonlyMap<string, string | readonly string[]>,
@@ -90,7 +91,7 @@ function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string,
   const { variables, lines, quoted, warnings } = parseDotenv(readTextFile(file, `--${flag} ${file}`), file);
   const places = new Map<string | undefined, string>();
   const rejectedLines: string[] = [];
-  // Only warn for `--env-file`, which must keep accepting such files.
+  // For backward compatibility, an invalid line in an `--env-file` only causes a warning.
   const reject = (message: string): void => {
     if (flag === 'dotenv') throw new TypeError(message);
     warn(message);

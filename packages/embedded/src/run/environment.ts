@@ -34,7 +34,7 @@ export function parseVariables(list: string): [name: string, text: string][] {
   return variables;
 }
 
-/** The variables that point to another Redis, and that the command does not inherit. */
+/** Returns the inherited Redis variables that are replaced or removed in the command's environment. */
 export function overriddenVariables(environment: NodeJS.ProcessEnv): string[] {
   return [...Object.keys(defaultVariables), ...conflicting].filter((name) => environment[name]);
 }
@@ -49,7 +49,7 @@ export function commandEnvironment(
   return Object.fromEntries([
     ...Object.entries(process.env).filter(([name]) => !conflicting.includes(name)),
     ...Object.entries(variables).map(([name, text]) => [name, text.replace(placeholders, part)]),
-    // For a `dcache-client` under this command.
+    // Lets a `dcache-client` started by the command find this node.
     ['DCACHE_RUN_NODE', redis.url],
     ...(options.backup ? [['DCACHE_RUN_BACKUP', backupMark(options).join(' ')]] : []),
   ]);
@@ -59,7 +59,7 @@ export function commandEnvironment(
 export function checkNotNested(options: EmbeddedOptions, environment: NodeJS.ProcessEnv): void {
   const [outerBackup, outerDirectory, outerDiscovery] = environment['DCACHE_RUN_BACKUP']?.split(' ') ?? [];
   const [backup, directory] = backupMark(options);
-  // With discovery on both, this node joins the outer node instead.
+  // If both nodes use discovery, this node joins the outer node instead of taking over.
   if (options.discovery && outerDiscovery) return;
   if (backup !== outerBackup || (options.dataDir && directory === outerDirectory)) return;
   throw new TypeError(

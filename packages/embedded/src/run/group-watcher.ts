@@ -5,10 +5,11 @@ import { inTime, pause, systemClock } from '@dcache/base';
 import { hasOwnProc } from './process-table.js';
 
 /**
- * Signals within this time belong together: systemd and Heroku signal processes one by one, and npm repeats signals.
+ * Signals this close together count as one, because systemd and Heroku signal each process in turn and npm repeats
+ * signals.
  */
 const spreadMs = 100;
-/** Timeout for a response of the shell, in milliseconds. */
+/** How long to wait for the watcher shell to respond. */
 const responseTimeoutMs = 1_000;
 
 /**

@@ -26,7 +26,10 @@ export function scriptsAbove({ parent }: ProcessInfo, all: readonly ProcessInfo[
   return [...scriptsAbove(above, all), ...(mayContinue ? [above] : [])];
 }
 
-/** The first processes at or below `root` that are not launchers. A launcher without children counts as one of them. */
+/**
+ * Finds the applications at or below `root` by descending through launchers (package managers and plain shells). A
+ * launcher without children counts as an application.
+ */
 export function applicationsBelow(
   root: ProcessInfo,
   all: readonly ProcessInfo[],
@@ -39,7 +42,7 @@ export function applicationsBelow(
 
 export interface OuterLauncher {
   readonly name: string;
-  /** Whether the parent waits for this process, so that its early exit implies a signal. */
+  /** Whether the parent normally waits for this process, so that an early exit means it was killed by a signal. */
   readonly waitsForUs: boolean;
 }
 

@@ -11,9 +11,9 @@ export interface ProcessInfo {
   readonly group: number;
   /** The program and its arguments, or the title that the process has given itself. */
   readonly command: string;
-  /** Whether its environment has the mark that was asked for. */
+  /** Whether the process's environment contains the `mark` passed to `listProcesses`. */
   readonly isMarked: boolean;
-  /** Signal masks. Undefined if the system does not expose them. */
+  /** Bit masks of the signals that the process catches and ignores. Undefined if the system does not expose them. */
   readonly caught?: number;
   readonly ignored?: number;
 }
@@ -51,7 +51,7 @@ function readProcess(pid: number, mark?: string): ProcessInfo | undefined {
       return '';
     }
   };
-  // The fields of proc(5) from the third on. The second is a name, which can contain any character.
+  // Parse from the third field onward (see proc(5)). The second is the process name, which can contain any character.
   const fields = read('stat').split(') ').at(-1)!.split(' ');
   const [state, parent, group] = fields;
   if (!state || 'ZX'.includes(state)) return undefined;

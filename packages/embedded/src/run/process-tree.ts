@@ -6,9 +6,9 @@ import { printNotice } from './output.js';
 import { hasSignal, listProcesses, type ProcessInfo } from './process-table.js';
 
 const pollMs = 100;
-/** Time in which launchers and helper processes end by themselves after their application, in milliseconds. */
+/** How long launchers and helper processes are given to exit on their own after their application exits. */
 const settleMs = 1_000;
-/** A longer wait for remaining processes is reported. In milliseconds. */
+/** How long to wait for remaining processes before printing a notice. */
 const reportAfterMs = 5_000;
 
 const shutdownSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUIT'];
@@ -19,9 +19,9 @@ const shutdownSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUI
  */
 export class ProcessTree {
   readonly mark: string = randomUUID();
-  /** The process of the command, while it runs. */
+  /** The command's PID, or undefined if it is not running. */
   root: number | undefined;
-  /** The processes at the last poll, and its time. Ids are reused, so they are only trusted for a moment. */
+  /** The PIDs seen in the last poll, and when it ran. PIDs are reused, so they are trusted only briefly. */
   #seen = new Set<number>();
   #seenAtMs = 0;
   /** The processes that have received a forwarded shutdown signal. */
@@ -30,13 +30,13 @@ export class ProcessTree {
   readonly #groups = new Set<number>();
   #shutdown: { readonly signal: NodeJS.Signals; readonly isForwarded: boolean } | undefined;
 
-  /** Delivers a signal of the wrapper, unless it was sent to the whole process group. */
+  /** Forwards a signal that `dcache run` received, unless the command already got it through the process group. */
   deliver(signal: NodeJS.Signals, wasSentToGroup: boolean): void {
     const all = this.#list();
     const root = all.find(({ pid }) => pid === this.root);
     // Programs such as `timeout` leave the group.
     const isForwarded = !wasSentToGroup || (root !== undefined && root.group === root.pid);
-    // SIGHUP is also a request to reload, so it counts only if it has ended the command.
+    // SIGHUP can also mean "reload", so treat it as a shutdown only if the command has exited.
     const isShutdown = shutdownSignals.includes(signal) || (signal === 'SIGHUP' && this.root === undefined);
     if (isShutdown) this.#shutdown = { signal, isForwarded };
     if (!isForwarded) return;
@@ -79,7 +79,7 @@ export class ProcessTree {
   #stopOrphans(all: readonly ProcessInfo[]): ProcessInfo[] {
     if (!this.#shutdown) return [];
     const { signal, isForwarded } = this.#shutdown;
-    // The background jobs of a script ignore Ctrl-C, and would never end.
+    // Do not wait for processes that ignore the signal, as a script's background jobs ignore Ctrl-C.
     const orphans = this.#orphans(all).filter(({ ignored = 0 }) => signal === 'SIGTERM' || !hasSignal(ignored, signal));
     if (isForwarded)
       this.#signalOnce(

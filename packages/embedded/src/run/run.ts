@@ -15,7 +15,7 @@ import { checkNotNested, commandEnvironment } from './environment.js';
 import { outerLauncher } from './launchers.js';
 import { printNotice, startupLine } from './output.js';
 
-/** The exit code for a fault of the wrapper, as with `env`, `timeout` and `docker run`. */
+/** The exit code if the wrapper itself fails, following `env`, `timeout` and `docker run`. */
 const wrapperFailureCode = 125;
 const parentCheckMs = 200;
 const terminationSignals = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
@@ -26,7 +26,7 @@ const reraisedSignals = new Set<string>([...terminationSignals, 'SIGKILL', 'SIGU
 
 /** Runs `dcache run` with the arguments after `run`. Returns the exit code, or re-raises the command's fatal signal. */
 export async function run(args: readonly string[]): Promise<number> {
-  // A log collector that has closed its pipe must not end the node.
+  // Do not crash the node if a log collector closes its pipe.
   process.stderr.on('error', () => {});
   try {
     const line = parseRunCommandLine(args, process.env);
@@ -44,7 +44,7 @@ export async function run(args: readonly string[]): Promise<number> {
     return 128 + constants.signals[exitStatus];
   } catch (error) {
     const { exitCode, message } = error as Error & { readonly exitCode?: number };
-    // Commander has printed its message. It also throws for the help, with exit code 0.
+    // Commander has already printed its message. It also throws after `--help`, with exit code 0.
     if (exitCode !== undefined) return exitCode === 0 ? 0 : wrapperFailureCode;
     printNotice(message);
     return error instanceof CommandError ? error.status : wrapperFailureCode;
@@ -105,13 +105,13 @@ function stopWithParent(): void {
   const parent = process.ppid;
   let missedChecks = 0;
   const timer = setInterval(() => {
-    // The second check leaves time for a signal that was sent to this process, too.
+    // Wait for a second check, in case this process is about to receive the signal too.
     if (process.ppid !== parent && ++missedChecks === 2) process.kill(process.pid, 'SIGTERM');
   }, parentCheckMs).unref();
   for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => clearInterval(timer));
 }
 
-/** For the health check of the image: whether the node of a `dcache run` with these arguments responds. */
+/** Whether the node started by `dcache run` with these arguments is responding. Used by the container health check. */
 export async function isLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   const { dataDir } = parseRunCommandLine(args, environment).options;
   // Without a data directory, the node cannot be found. Assume that it is live, as `dcache run` exits if it fails.

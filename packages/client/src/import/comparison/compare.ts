@@ -5,13 +5,13 @@ import type { Target } from '../target/target.js';
 import { Digest } from './digest.js';
 import { type LargeValue, readLarge } from './large-values.js';
 
-/** Times that differ by less than this count as equal, and a key that expires within it may be missing. */
+/** Expiry times this close together count as equal. A key that expires this soon is allowed to be missing. */
 export const toleranceMs = 2_000;
 /**
  * Fields that expire within this time are not compared, because they could expire between the reads of the two sides.
  */
 const fieldHorizonMs = 60_000;
-/** A larger collection is read in pages. Smaller values share a request up to this size. */
+/** Collections above this size are read in pages. Smaller values are batched into requests of about this size. */
 const largeBytes = 1_048_576;
 const maxRequestKeys = 1_000;
 
@@ -57,7 +57,7 @@ export async function compareLibraries(
         );
 }
 
-/** Whether a key exists until it is deleted. */
+/** Whether a key can never expire, either through its own TTL or through the TTLs of all its fields. */
 export function isPermanent({ expiresAtMs, digest }: Expected): boolean {
   return expiresAtMs === 0 && digest.isPermanent;
 }

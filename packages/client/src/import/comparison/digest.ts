@@ -7,9 +7,9 @@ const scoreWords = new Int32Array(score.buffer);
 const itemBytes = 32;
 
 /**
- * A 64-bit checksum that is the same for equal values in any encoding. It is the sum of the hashes of the items, so
- * they may arrive in any order and in pieces. It omits the times of a stream's consumers and deliveries, and fields
- * that expire by `horizonMs`.
+ * A 64-bit checksum of a value that is independent of its encoding. It sums the hashes of the items, so items can be
+ * added incrementally and, except for lists, in any order. It ignores stream consumer and delivery timestamps, and hash
+ * fields that expire by `horizonMs`.
  */
 export class Digest {
   readonly horizonMs: number;
@@ -21,7 +21,7 @@ export class Digest {
   /** The earliest expiry time among the included fields. */
   firstExpiryMs: number = Number.POSITIVE_INFINITY;
   hasTimedFields = false;
-  /** Whether it has an item that never expires. */
+  /** Whether the value has an item that never expires. */
   isPermanent = false;
   #sumHigh = 0;
   #sumLow = 0;

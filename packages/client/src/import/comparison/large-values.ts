@@ -23,7 +23,7 @@ export interface LargeValue {
   readonly bytes: number;
   /** False if no field can have an expiry time. */
   readonly hasTimedFields: boolean;
-  /** Sends a command to the server and the database of the key. */
+  /** Sends a command to the server and database that hold the key. */
   readonly send: (args: RequestArguments) => Promise<ServerReply>;
   readonly nowMs: () => number;
 }
@@ -31,8 +31,8 @@ export interface LargeValue {
 type Row = readonly ServerReply[];
 
 /**
- * Reads a collection in pages, because `DUMP` would block its server, or exceed its memory. After an error reply, the
- * last part is a fault.
+ * Reads a collection in pages, because `DUMP` could block the server or exhaust its memory. If the server returns an
+ * error, the last part yielded is a `fault`.
  */
 export async function* readLarge(value: LargeValue): AsyncGenerator<ValuePart> {
   const pager = new Pager(value);
@@ -59,9 +59,7 @@ class Pager {
     return listOf(reply);
   }
 
-  /**
-   * Reads one page. Some items can be far larger than the average, so a rejected page is requested again with fewer.
-   */
+  /** Reads one page. Items can be far larger than average, so a rejected request is retried with a smaller count. */
   async page(request: (count: number) => RequestArguments): Promise<Row> {
     for (; this.count > 1; this.count = Math.ceil(this.count / 8)) {
       const reply = await this.#send(request(this.count));
@@ -70,7 +68,7 @@ class Pager {
     return this.call(...request(1));
   }
 
-  /** The pages of a range whose rows begin with their id. */
+  /** Pages through a range command such as `XRANGE`, where each row starts with its id. */
   async *range(request: (from: string, count: string) => RequestArguments): AsyncGenerator<readonly Row[]> {
     for (let from = '-'; ; ) {
       const rows = (await this.page((count) => request(from, String(count)))).map(listOf);

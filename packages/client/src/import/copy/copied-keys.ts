@@ -2,19 +2,19 @@ import { randomInt } from 'node:crypto';
 import type { KeyName } from '../report/report.js';
 
 /**
- * The words of a slot: two for the hash of the key, the checksum of its value, its expiry time, and the pass that last
- * saw it.
+ * The layout of a hash table slot, in 32-bit words: the key's hash (two words), the value's checksum, the expiry time,
+ * and the number of the last pass that saw the key. A pass is one full scan of the source.
  */
 const Word = { high: 0, low: 1, sum: 2, expiry: 3, pass: 4 } as const;
 const slotWords = 5;
-/** Values of `Word.pass`. */
+/** Reserved values of `Word.pass` that mark an empty slot and a tombstone. */
 const free = 0;
 const removed = 1;
 const maxLoad = 0.7;
 
 /**
- * Remembers in which state each key was copied, so that a key is written only if it has changed in the source. A hash
- * table with open addressing outside of the heap. It stores a 64-bit hash instead of the key, and uses 30 to 60 bytes
+ * Records each key's state when it was copied, so that it is rewritten only if it changes in the source. The data lives
+ * in an off-heap, open-addressing hash table that stores a 64-bit hash in place of each key, and uses 30 to 60 bytes
  * per key.
  */
 export class CopiedKeys {
@@ -32,7 +32,7 @@ export class CopiedKeys {
     return this.#size;
   }
 
-  /** Whether there are keys that were not noted since `beginPass`. */
+  /** Whether any known key has not been passed to `note` since `beginPass`. */
   get hasUnseen(): boolean {
     return this.#seen < this.#size;
   }
@@ -78,7 +78,7 @@ export class CopiedKeys {
     return this.#words[this.#find(name) + Word.pass]! > removed;
   }
 
-  /** Whether the key is known, but was not noted since `beginPass`. */
+  /** Whether the key is known but has not been passed to `note` since `beginPass`. */
   isUnseen(name: KeyName): boolean {
     return this.#isUnseenAt(this.#find(name));
   }

@@ -30,10 +30,10 @@ import { visitShifted } from '../time/shifted-times.js';
 import type { CopiedKeys } from './copied-keys.js';
 import { MemoryEstimate } from './memory-estimate.js';
 
-/** A collection is written in pieces of about this size. Each item counts `itemBytes` more than its content. */
+/** Collections are written in pieces of about this size, counting `itemBytes` of overhead per item. */
 const pieceBytes = 262_144;
 const itemBytes = 64;
-/** A stream up to this size is sent as one `RESTORE`, which also keeps the times of its consumers. */
+/** A stream up to this size is sent as a single `RESTORE`, which also preserves its consumers' timestamps. */
 const wholeStreamBytes = 2 * 1_048_576;
 
 /**
@@ -47,7 +47,7 @@ interface CurrentKey extends Outgoing {
   /** Whether the rest of the key is ignored, because it has expired or cannot be imported. */
   isDropped: boolean;
   hasWrites: boolean;
-  /** A stream that must not be sent with `RESTORE`. */
+  /** Whether a stream must be rebuilt with individual commands instead of `RESTORE`. */
   needsCommands: boolean;
   readonly memory: MemoryEstimate;
   type: CollectionType | undefined;
@@ -55,7 +55,7 @@ interface CurrentKey extends Outgoing {
   written: number;
   firstId: StreamId | undefined;
   topId: StreamId | undefined;
-  /** The items that are not written yet, and their size. */
+  /** The buffered data that has not been written yet, and its size. */
   items: Item[];
   entries: DumpedEntry[];
   nodes: Uint8Array[];
@@ -63,7 +63,8 @@ interface CurrentKey extends Outgoing {
 }
 
 /**
- * Turns the content of a source into writes, and reports what cannot be imported. Without `isWriting`, it only reports.
+ * Converts source data into writes, and reports anything that cannot be imported. If `isWriting` is false, it fills in
+ * the report without writing.
  */
 export class KeyWriter implements FileVisitor {
   readonly #report: Report;
@@ -300,7 +301,7 @@ export class KeyWriter implements FileVisitor {
     if (end.groups.some(({ consumers }) => consumers.length > 0))
       this.#report.notes.add('in large streams, the idle times of consumers are reset');
     if (this.#batches) return;
-    // The ids of the entries are not kept, so a dry run cannot find all that are missing.
+    // Entry ids are not retained, so a dry run detects only some pending entries whose stream entry was deleted.
     const { firstId } = current;
     const { highestDeletedId } = end.about;
     const ids = end.groups.flatMap(({ pending }) => pending.map(({ id }) => id));

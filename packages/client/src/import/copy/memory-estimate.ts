@@ -49,7 +49,7 @@ export class MemoryEstimate {
     for (const { name, consumers, pending } of groups) {
       this.#add(name.length + 48);
       for (const consumer of consumers) this.#add(consumer.name.length + 16);
-      // A pending entry is also in the index of its consumer.
+      // A pending entry is stored twice: in its group, and in its consumer's index.
       for (const { consumer } of pending) for (const bytes of [33, 24]) this.#add(consumer.length + bytes);
     }
   }

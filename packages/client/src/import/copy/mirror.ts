@@ -33,20 +33,21 @@ export interface PassOptions {
 }
 
 /**
- * Copies keys of a running server. It writes or deletes a key only if the key has changed in the source since its last
- * copy. Every step is therefore idempotent. (docs/design/commands.md#import-and-export)
+ * Copies keys from a running server. A key is written or deleted only if it has changed in the source since it was last
+ * copied, so every step is idempotent. A pass is one full scan of the source.
+ * (docs/design/commands.md#import-and-export)
  */
 export class Mirror {
   readonly #options: MirrorOptions;
   readonly #copied = new CopiedKeys();
-  /** The databases that have had keys. */
+  /** The source databases discovered so far, including any that have since been emptied. */
   readonly #databases = new Set<number>();
   #libraries = new Map<string, Uint8Array>();
   /** How many data losses in the target have been repaired. */
   #losses = 0;
   /** The running total during `countChanges`. */
   #changes: number | undefined;
-  /** The number of values written, and of keys that were deleted. */
+  /** The number of values written and keys deleted so far. */
   writes = 0;
   deletions = 0;
 
@@ -54,7 +55,7 @@ export class Mirror {
     this.#options = options;
   }
 
-  /** The number of keys that the source has, as far as it is known. */
+  /** The number of keys known to exist in the source. */
   get size(): number {
     return this.#copied.size;
   }
@@ -63,7 +64,7 @@ export class Mirror {
     return this.#options.database === undefined;
   }
 
-  /** Returns whether the cluster has lost keys since the last call. The next pass then writes all of them again. */
+  /** Returns whether the target has lost keys since the last call. If so, the next pass rewrites every key. */
   async checkTarget(): Promise<boolean> {
     const { target, writer } = this.#options;
     await writer.flush();
@@ -90,7 +91,7 @@ export class Mirror {
     }
   }
 
-  /** Reads all keys, and deletes those that are gone. */
+  /** Scans the whole source, copies changed keys, and deletes copied keys that the source no longer has. */
   async pass(source: Source, { onProgress, isComparing = false }: PassOptions): Promise<void> {
     const { report, writer } = this.#options;
     const parts: { address: string; database: number }[] = [];
@@ -162,7 +163,7 @@ export class Mirror {
     return compareLibraries(target!, writer.loaded, report);
   }
 
-  /** Reports the keys that only the cluster has. */
+  /** Reports keys that exist only in the target. */
   async reportOwnKeys(): Promise<void> {
     for await (const { database, page } of this.#options.target!.pages())
       for (const key of page)
@@ -194,7 +195,7 @@ export class Mirror {
     );
   }
 
-  /** The number of keys without a TTL that the source counts in the databases that are copied. */
+  /** Returns the number of keys without a TTL in the databases being copied, according to the source's `INFO`. */
   async #countPermanent(source: Source): Promise<number> {
     const counts: number[] = [];
     for (const address of source.primaries) {
@@ -256,7 +257,7 @@ export class Mirror {
     const mismatched = results.filter(([, fault]) => fault).map(([{ key }]) => key);
     report.permanentKeys += results.filter(([entry, fault]) => !fault && isPermanent(entry)).length;
     report.compared! += keys.filter((entry) => entry.payload && !report.skipped.has(entry)).length;
-    // A key can have changed between the reads of the two sides.
+    // Copy and compare mismatched keys again, because they may have changed between the two reads.
     for await (const reread of source.read(address, keys[0]?.database ?? 0, mismatched)) {
       await this.#copy(reread, toleranceMs / 2);
       for (const [entry, fault] of await this.#findDifferences(reread))
@@ -301,7 +302,7 @@ function expectedOf({ database, key, expiresAtMs, payload, shiftMs }: SourceKey,
   try {
     if (payload instanceof Uint8Array) visitShifted(payload, shiftMs, (part) => digest.add(part));
   } catch (error) {
-    // The writer reports it.
+    // Ignore a corrupt payload here, because `KeyWriter` reports it.
     if (!(error instanceof PayloadError)) throw error;
   }
   return { database, key, expiresAtMs, digest };

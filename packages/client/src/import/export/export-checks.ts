@@ -14,7 +14,7 @@ import { type Capability, findMissingCapabilities } from './target-probe.js';
 export interface ExportCheck extends Pick<ExportAction, 'existing'> {
   readonly source: Source;
   readonly target: RedisTarget;
-  /** The database in the URL of the target. */
+  /** The database specified in the target's URL. */
   readonly database: number | undefined;
   readonly report: Report;
   readonly signal: AbortSignal;
@@ -27,7 +27,7 @@ const capabilityOf: Readonly<Record<CollectionType, Capability>> = {
   [CollectionType.hash]: 'hashes',
   [CollectionType.stream]: 'streams',
 };
-/** Redis may store a string up to this length as a smaller integer. */
+/** Strings up to this length are left out of the memory estimate, because Redis may store them as integers. */
 const maxIntegerDigits = 20;
 
 /**
@@ -116,7 +116,7 @@ function capabilitiesFor(part: ValuePart): Capability[] {
   return hasTimes ? ['hashes', 'expiring fields'] : [capabilityOf[part.collection]];
 }
 
-/** The strings that Redis must store. Redis can share field names between items. */
+/** Returns the strings that Redis must store. Field names are excluded, because Redis can share them between items. */
 function contentOf(part: ValuePart): Uint8Array[] {
   if ('value' in part) return [part.value];
   if ('entries' in part) return part.entries.flatMap(({ fields }) => fields.filter((_, at) => at % 2 === 1));

@@ -16,12 +16,13 @@ import { directions } from '../report/direction.js';
 import { Target, type TargetPage, type TargetWrite } from '../target/target.js';
 import { isInClusterMode, Shards } from './shards.js';
 
-/** The number of random keys that is enough to reach every shard of a large cluster. */
+/** How many random keys to generate so that every shard of a large cluster gets at least one. */
 const sampledKeys = 1_000;
 
 /**
- * The Redis that receives an export. Each command has one key, and there are no transactions, so any sharding works.
- * Other applications may use the databases that the export does not write. (docs/design/commands.md#import-and-export)
+ * The Redis deployment that receives an export. It is written with single-key commands and no transactions, so any
+ * sharding scheme works. Other applications may keep using the databases that the export does not touch.
+ * (docs/design/commands.md#import-and-export)
  */
 export class RedisTarget extends Target {
   readonly #shards: Shards;
@@ -51,7 +52,7 @@ export class RedisTarget extends Target {
   private constructor(shards: Shards, notify: (text: string) => void) {
     super(directions.export, notify);
     this.#shards = shards;
-    // Managed services hide CONFIG. A value that they reject is listed in the report.
+    // Managed services disable CONFIG, so assume no limit. Any values that the target rejects are reported.
     this.limits = { ...maxLimits, maxValueBytes: Number.MAX_SAFE_INTEGER };
   }
 
@@ -82,7 +83,7 @@ export class RedisTarget extends Target {
   async clear(): Promise<void> {
     for (const database of this.databases)
       if ((await this.sizeOf(database)) > 0) await this.#call(['FLUSHDB'], database);
-    // The keys are gone, so a rejection must not end the export. A library that conflicts is reported later.
+    // The keys are already deleted, so an error here must not abort the export. Library conflicts are reported later.
     if ((await this.otherDatabases()).length === 0) await this.sendToShards(['FUNCTION', 'FLUSH']);
   }
 
@@ -100,7 +101,7 @@ export class RedisTarget extends Target {
     for (const database of this.databases)
       for (const address of this.#shards.primaries) {
         const scan = async (args: RequestArguments): Promise<ServerReply> => {
-          // The shard has failed over, which counts as a loss.
+          // The shard has failed over. Stop scanning it; the failover is already counted in `losses`.
           if (!this.#shards.primaries.includes(address)) return ['0', []];
           return throwOnError(args, await this.#shards.send(address, database, [args]))[0]!;
         };
@@ -122,7 +123,7 @@ export class RedisTarget extends Target {
     return sumOf((await this.#call(['DBSIZE'], database)).map(Number));
   }
 
-  /** The databases that have keys, and that the export does not write. */
+  /** Returns the non-empty databases that are not part of the export. */
   async otherDatabases(): Promise<number[]> {
     const counts = (await this.#infos()).flatMap((info) => [...keyCounts(info)]);
     return [...new Map(counts.filter(([database, keys]) => keys > 0 && !this.databases.has(database))).keys()];
@@ -132,7 +133,7 @@ export class RedisTarget extends Target {
     return (await this.sendToShards(['FUNCTION', 'LIST'])).some((reply) => listOf(reply).length > 0);
   }
 
-  /** An unused key for each shard. Rejects if the target redirects to shards that it has not named. */
+  /** Returns an unused key for each shard. Rejects if the target redirects commands without listing its shards. */
   async probeKeys(): Promise<Uint8Array[]> {
     const keys = Array.from({ length: sampledKeys }, () => Buffer.from(`dcache-export-${randomUUID()}`));
     await this.read(
@@ -175,7 +176,7 @@ export class RedisTarget extends Target {
     });
   }
 
-  /** Connects to all primaries. One that has restarted or was replaced counts as a loss of acknowledged writes. */
+  /** Connects to all primaries. If any has restarted or been replaced, assumes that acknowledged writes were lost. */
   async #connect(check?: (info: Info) => void): Promise<void> {
     const shards = this.#shards;
     await shards.discover(check);

@@ -10,9 +10,9 @@ const maxRedirections = 5;
 interface Connection {
   readonly wire: Wire;
   database: number;
-  /** The filter of `CLIENT KILL` that matches only this connection. */
+  /** The `CLIENT KILL` filter that matches only this connection. */
   readonly identity: readonly string[] | undefined;
-  /** Whether it has sent a pipeline whose replies are missing. */
+  /** Whether a pipeline on this connection is still awaiting replies. */
   isBusy: boolean;
 }
 
@@ -24,8 +24,8 @@ interface Route {
 }
 
 /**
- * The connections to the target of an export: to one endpoint, or to each primary of a Redis Cluster. Methods reject
- * with a `ConnectionLostError` if one fails. Calls must not overlap.
+ * Manages the connections to an export's target, which is either a single endpoint or the primaries of a Redis Cluster.
+ * Methods reject with a `ConnectionLostError` if a connection fails. Calls must not overlap.
  */
 export class Shards {
   readonly #seed: string;
@@ -40,7 +40,9 @@ export class Shards {
     this.#access = access;
   }
 
-  /** Learns the primaries from the first known server that responds. `check` sees its `INFO` first. */
+  /**
+   * Discovers the primaries from the first known server that responds, after passing that server's `INFO` to `check`.
+   */
   async discover(check?: (info: Info) => void): Promise<void> {
     const known = [...new Set([this.#seed, ...this.primaries])];
     for (const address of known)
@@ -62,7 +64,7 @@ export class Shards {
     return (await this.#connect(address)).wire;
   }
 
-  /** Sends a pipeline to one server. Errors are among the replies. */
+  /** Sends a pipeline to one server. Error replies are returned rather than thrown. */
   async send(address: string, database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     const connection = await this.#connect(address);
     // Send SELECT separately. If it failed in a pipeline, the commands would change the wrong database.
@@ -82,8 +84,8 @@ export class Shards {
   }
 
   /**
-   * Sends commands with one key each. After a redirection, it repeats all commands of that key, which keeps their
-   * order.
+   * Sends single-key commands to the shards that own their keys. After a redirect, all commands for that key are
+   * resent, to preserve their order.
    */
   async route(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     const byKey = new Map<string, Route>();
@@ -148,7 +150,7 @@ export class Shards {
     if (owners.includes(''))
       throw new ConnectionLostError(`no server in the cluster at ${address} owns slot ${owners.indexOf('')}`);
     const primaries = parsePrimaries(slots, nodes!, address);
-    // Behind a tunnel, the address that the only primary announces is unreachable.
+    // If there is only one primary, keep the current address. The announced address may be unreachable via a tunnel.
     const isAlone = primaries.length === 1 && info.get('role') !== 'slave';
     this.#owners = isAlone ? owners.fill(address) : owners;
     this.primaries = isAlone ? [address] : primaries;
@@ -159,7 +161,7 @@ export class Shards {
     if (last && !last.wire.failure) return last;
     const wire = await Wire.open(address, this.#accessTo(address));
     try {
-      // An abandoned pipeline must not overwrite later writes.
+      // Kill the previous connection, so that its unfinished pipeline cannot overwrite later writes.
       if (last?.isBusy && last.identity) await wire.send([['CLIENT', 'KILL', ...last.identity]]);
       const [, id, from] = /^id=(\d+) addr=(\S+)/.exec(textOf((await wire.send([['CLIENT', 'INFO']]))[0])) ?? [];
       const connection = { wire, database: 0, identity: id ? ['ID', id, 'ADDR', from!] : undefined, isBusy: false };

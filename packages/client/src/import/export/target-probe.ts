@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { type RequestArguments, ServerError, type ServerReply, sealed, streamTypes } from '@dcache/protocol';
 import type { RedisTarget } from './redis-target.js';
 
-/** The commands that write and compare each kind of data. `KEY`, `SOON` and `PAYLOAD` are replaced. */
+/** The commands needed to write and compare each kind of data. `KEY`, `SOON` and `PAYLOAD` are placeholders. */
 const probes = {
   keys: ['SET KEY v PXAT SOON', 'PEXPIREAT KEY SOON', 'PEXPIRETIME KEY', 'PTTL KEY', 'EXISTS KEY', 'DUMP KEY'],
   lists: ['RPUSH KEY v', 'LTRIM KEY 0 0', 'LRANGE KEY 0 0'],
@@ -29,14 +29,14 @@ const probes = {
 export type Capability = keyof typeof probes | 'functions';
 
 /**
- * Errors to ignore: a full target supports the command, and `--replace` frees memory. The other errors are consequences
- * of that failure.
+ * Errors that do not indicate a missing capability. `OOM` only means that the target is full, which `--replace` may
+ * fix. The other errors follow from an earlier `OOM`.
  */
 const outOfMemoryErrors = /^(OOM|NOGROUP) |no such key|requires the key to exist/;
-/** If the target rejects `DEL`, the key expires after this time. */
+/** The probe key's TTL, which cleans it up even if the target rejects `DEL`. */
 const probeTtlMs = 60_000;
 
-/** Tries the commands of an export on each shard. Returns what the target cannot do, with its errors. */
+/** Tests the commands that an export needs on each shard. Returns each missing capability with the target's error. */
 export async function findMissingCapabilities(
   target: RedisTarget,
   needsFunctions: boolean,

@@ -9,7 +9,7 @@ const compressionAdvice = (name: string, command: string): string =>
 const archiveAdvice = (name: string, command: string): string =>
   `it is a ${name} archive; unpack it with "${command}", and import the RDB files in it`;
 
-/** The format, by its first bytes in hexadecimal. */
+/** Patterns that recognize archive and compression formats from a file's first bytes, in hexadecimal. */
 const signatures: readonly (readonly [signature: RegExp, advice: string])[] = [
   [/^504b0[35]0[46]/, archiveAdvice('zip', 'unzip')],
   [/^377abcaf271c/, archiveAdvice('7z', '7z x')],

@@ -21,7 +21,7 @@ export interface FileImport {
   readonly signal: AbortSignal;
 }
 
-/** If the cluster's clock is further ahead of this machine than this, keys may expire too early. */
+/** How far the cluster's clock may run ahead of the local clock before the report warns of prematurely expired keys. */
 const maxAheadMs = 60_000;
 
 /** Reads each file three times: to check it, to write its keys, and to compare them. A pipe can be read only once. */

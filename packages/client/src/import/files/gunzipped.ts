@@ -1,8 +1,8 @@
 import { createGunzip, type Gunzip } from 'node:zlib';
 
 /**
- * The content of all members of a gzip file. Tapes and block devices pad a member with zeros. A `Gunzip` ends there
- * without an error, and drops whatever follows. A new `Gunzip` therefore continues after the zeros.
+ * Decompresses all members of a gzip file. Tapes and block devices pad members with zeros, where `Gunzip` silently
+ * stops and drops the remaining input. A new `Gunzip` is therefore started after each run of padding.
  */
 export async function* gunzipped(chunks: AsyncIterable<Buffer>, chunkSize: number): AsyncGenerator<Buffer> {
   let gunzip: Gunzip | undefined;

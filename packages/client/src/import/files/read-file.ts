@@ -56,7 +56,7 @@ export async function readFile(
   }
 }
 
-/** The bytes of the RDB file. Throws a `PayloadError` for another known format. */
+/** Yields the RDB data, decompressing it if needed. Throws a `PayloadError` if it recognizes a different format. */
 async function* contentOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let [head, chunks] = await withHead(stream);
   if (isGzip(head)) [head, chunks] = await withHead(gunzipped(chunks, chunkBytes));
@@ -69,7 +69,7 @@ async function* contentOf(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer>
 async function withHead(stream: AsyncIterable<Buffer>): Promise<[head: Buffer, all: AsyncIterable<Buffer>]> {
   const rest = stream[Symbol.asyncIterator]();
   let head = Buffer.alloc(0);
-  // A short RDB file in a pipe that stays open is not held back.
+  // Stop at an RDB signature, so that a short file in a pipe that stays open does not block forever.
   while (head.length < headBytes && !/^(REDIS|VALKEY)\d{3}/.test(head.toString('latin1'))) {
     const { done, value } = await rest.next();
     if (done) break;

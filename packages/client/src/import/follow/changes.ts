@@ -9,7 +9,7 @@ export class Changes {
   /** Keyed by the address of the server that reported them. */
   #keys = new Map<string, Set<string>>();
   #bytes = 0;
-  /** Whether any key may have changed. */
+  /** Whether changes may have been missed, so that a full pass over the source is required. */
   needsPass = true;
   needsLibraries = false;
 
@@ -50,7 +50,7 @@ export class Changes {
 
 /** Reports the changes of one server. */
 export interface Feed {
-  /** Resolves when all changes up to now were reported. Rejects with a `ConnectionLostError`. */
+  /** Resolves once all changes made so far have been reported. Rejects with a `ConnectionLostError`. */
   catchUp(): Promise<void>;
   close(): void;
 }

@@ -13,22 +13,22 @@ export interface FinalComparison {
   readonly mirror: Mirror;
   readonly report: Report;
   readonly display: Display;
-  /** Whether the cluster has keys of its own. */
+  /** Whether the target is allowed to contain keys that are not in the source. */
   readonly isMerging: boolean;
-  /** Copies the changes that the feeds have reported. Returns false if there may be others. */
+  /** Copies the changes that the source has reported. Returns false if there may also be unreported changes. */
   readonly copyChanges: () => Promise<boolean>;
-  /** Ends the comparison. */
+  /** Cancels the comparison. */
   readonly signal: AbortSignal | undefined;
 }
 
-/** The maximum number of passes that search for a write that the source has counted. */
+/** How many times to recheck the source if its write counter advances but no changed key is found. */
 const maxPasses = 3;
 const stillWriting =
   'so clients are still writing to it; stop them before the comparison (with --follow, before you press Ctrl-C)';
 
 /**
- * Compares every key. Then it makes sure that neither side has changed meanwhile, because a key that was equal early in
- * the comparison may differ by the end. (docs/design/commands.md#import-and-export)
+ * Compares every key, and then verifies that neither side changed in the meantime. A key that matched early in the
+ * comparison could otherwise differ by the end. (docs/design/commands.md#import-and-export)
  */
 export async function compareSides(options: FinalComparison): Promise<void> {
   const { source, target, mirror, report, isMerging, copyChanges } = options;
@@ -50,7 +50,7 @@ async function confirmSource(options: FinalComparison): Promise<void> {
   const { source, mirror, report, copyChanges } = options;
   for (let passes = 1; ; passes++) {
     const before = await source.counters();
-    // Only the counters show the writes that a replica gets after the pass.
+    // Without counters, writes that reach a replica after the pass would go unnoticed, so let it catch up first.
     if (!before) for (const address of source.primaries) await awaitPrimary(source, address, report);
     let hasSeenAll = false;
     const changes = await mirror.countChanges(async () => {
@@ -60,7 +60,7 @@ async function confirmSource(options: FinalComparison): Promise<void> {
     if (changes > 0) report.problems.add(`the source changed during the comparison, ${stillWriting}`);
     for (const address of source.primaries) await awaitPrimary(source, address, report);
     if (changes > 0) return;
-    // A pass misses the change of a key that it has read already.
+    // Check the counters too, because a pass misses changes to keys that it has already read.
     const after = await source.counters();
     if (!hasSeenAll && !after)
       report.notes.add('the source does not report a write count, so writes during the last pass may be missing');

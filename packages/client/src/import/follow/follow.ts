@@ -21,30 +21,30 @@ export interface FollowOptions {
   readonly clocks: Clocks;
   readonly report: Report;
   readonly display: Display;
-  /** Connects again. It may also try these addresses. */
+  /** Reconnects to the source, falling back to the `known` addresses. */
   readonly reconnect: (known: readonly string[]) => Promise<Source>;
   /** If false, the comparison starts after the first copy. */
   readonly isFollowing: boolean;
   readonly maySync: boolean;
-  /** Whether the cluster has keys of its own. */
+  /** Whether the target is allowed to contain keys that are not in the source. */
   readonly isMerging: boolean;
   /**
-   * Aborts when the user wants the comparison. Before the first copy is complete, and without `isFollowing`, it ends
-   * the import.
+   * Aborted when the user interrupts the program, which starts the final comparison. If the initial copy is still
+   * running or `isFollowing` is false, it cancels the import instead.
    */
   readonly signal: AbortSignal;
 }
 
 /**
- * The pause after a round is as long as the round, within these limits. This keeps a large, frequently changed key from
- * starving the source's clients.
+ * After each round of copying, the follower pauses for as long as the round took, within these limits. This keeps a
+ * large, frequently changed key from starving the source's clients.
  */
 const minPauseMs = 50;
 const maxPauseMs = 1_000;
 const reconnectMs = 500;
 /** The maximum number of connection attempts while the import is not following changes. */
 const maxReconnects = 20;
-/** Interval of the checks of both sides. */
+/** Interval between health checks of the source and target. */
 const checkMs = 2_000;
 
 const replicaNotice =
@@ -56,22 +56,22 @@ const blindSpots = {
   scan: 'following with SCAN only. Changes are detected in the next pass over all keys, so short-lived keys may be missed',
 } as const;
 
-/** Copies a running server and then its changes, until the user ends it. Then compares both sides. */
+/** Copies a running server's data, follows its changes until the user interrupts, and then compares both sides. */
 export class Follower {
   readonly #options: FollowOptions;
   readonly #changes = new Changes();
   readonly #positions = new Map<string, Position>();
   #feeds: Feed[] = [];
-  /** Whether every server has a feed. */
+  /** Whether every source server has a feed, which is a connection that reports changed keys. */
   #seesChanges = false;
   /** Whether the feeds report every kind of change. */
   #seesAll = false;
-  /** Whether the source is a replica that may lack writes of its primary. */
+  /** Whether the source is a replica that may be missing writes from its primary. */
   #isStale = false;
   #clockChanges = 0;
   /** The number of keys that the source had at the start. */
   #initialKeyCount = 0;
-  /** The cluster has all changes before this time. Undefined until the first copy is complete. */
+  /** All changes made before this time have been copied. Undefined until the initial copy is complete. */
   #syncedUntilMs: number | undefined;
   #changedAtMs = 0;
   #changeCount = 0;

@@ -6,7 +6,7 @@ export function needsGoodReplicas(info: Info): boolean {
   return info.has('min_slaves_good_slaves');
 }
 
-/** Explains how a replica that stores nothing would mislead this server. Undefined if there is no known risk. */
+/** Explains why connecting as a replica that stores nothing could harm this server. Undefined if no risk is known. */
 export async function describeReplicaRisk(source: Source, address: string): Promise<string | undefined> {
   if (needsGoodReplicas(await source.infoOf(address, 'replication')))
     return 'the import would count toward min-replicas-to-write';

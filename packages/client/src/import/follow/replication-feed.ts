@@ -15,7 +15,7 @@ export interface Position {
 type KeyPositions = readonly [first: number, last: number, step: number];
 
 const acknowledgeMs = 250;
-/** A server sends something to a replica every ten seconds by default. */
+/** Timeout for a silent replication stream. By default, a primary pings its replicas every ten seconds. */
 const maxSilenceMs = 90_000;
 const pollMs = 5;
 const markBytes = 40;
@@ -23,9 +23,9 @@ const keylessCommands = new Set(['select', 'ping', 'multi', 'exec', 'publish', '
 const globalCommands = new Set(['flushall', 'flushdb', 'swapdb', 'sflush', 'trimslots', 'cluster']);
 
 /**
- * Connects as a replica, and reports the keys of the commands that it gets. It requests a partial resync from the
- * current offset, which costs the server nothing. A server that never had a replica sends a file first, which is
- * discarded, because `Source` reads all keys.
+ * Connects as a replica and reports the keys of the replicated commands. It requests a partial resync from the current
+ * offset, which costs the server nothing. A server that has never had a replica sends an RDB file first. The file is
+ * discarded, because `Source` reads all keys anyway.
  */
 export class ReplicationFeed implements Feed {
   readonly #wire: Wire;
@@ -38,7 +38,7 @@ export class ReplicationFeed implements Feed {
   readonly position: Position;
   #state: 'reply' | 'size' | 'file' | 'commands' = 'reply';
   #buffered: Buffer = Buffer.alloc(0);
-  /** The end of the file: its remaining length, or the bytes that follow it. */
+  /** How to detect the end of the RDB file: either the number of bytes remaining, or the end marker. */
   #fileEnd: number | Buffer = 0;
   #rejection: ServerError | undefined;
   /** Whether the server has asked for an acknowledgement. It does so for `WAIT`, and before it shuts down. */
@@ -65,7 +65,7 @@ export class ReplicationFeed implements Feed {
     const [reply] = await wire.send([['REPLCONF', 'capa', 'eof', 'capa', 'psync2']]);
     const feed = new ReplicationFeed(wire, source, changes, keyPositions, position);
     try {
-      // Without REPLCONF, the server would disconnect a replica as silent.
+      // If REPLCONF is rejected, acknowledgements cannot be sent, and the server would time this replica out.
       if (reply instanceof ServerError) feed.#rejection = reply;
       else wire.post('PSYNC', position.id, String(position.offset + 1));
       await feed.#until(() => feed.#state === 'commands' || feed.#rejection !== undefined || signal?.aborted === true);
@@ -116,7 +116,7 @@ export class ReplicationFeed implements Feed {
     if (this.#isAckRequested) this.#leaveAtShutdown().catch(() => {});
     this.#isAckRequested = false;
     if (performance.now() - this.#lastDataMs > maxSilenceMs) this.#wire.close('its replication stream timed out');
-    // With the offset 0, WAIT never counts this connection as a copy of a write.
+    // Always acknowledge offset 0, so that WAIT never counts this connection as holding a copy of a write.
     else if (this.#state === 'commands') this.#wire.post('REPLCONF', 'ACK', '0');
   }
 
@@ -201,7 +201,7 @@ function isShuttingDown(info: Info): boolean {
   return info.has('shutdown_in_milliseconds');
 }
 
-/** The commands whose keys have fixed positions. */
+/** Returns the key positions of each command that has its keys at fixed positions. */
 async function keyPositionsOf(source: Source, address: string): Promise<ReadonlyMap<string, KeyPositions>> {
   const keyPositions = new Map<string, KeyPositions>([['xgroup', [2, 2, 1]]]);
   for (const row of listOf((await source.send(address, 0, [['COMMAND']]))[0])) {

@@ -29,9 +29,9 @@ export async function openTrackingFeed(source: Source, address: string, changes:
     wire.close();
     return reply;
   }
-  // The source does not report keys that have changed while there was no connection.
+  // Changes made before this connection was opened are not reported, so a full pass is needed.
   changes.needsPass = true;
-  // Proxies close a connection that is idle. `catchUp` reports a failure.
+  // Ping regularly, because proxies close idle connections. Failures are ignored here and surface in `catchUp`.
   const timer = setInterval(() => wire.send([['PING']]).catch(() => {}), pingMs);
   return {
     catchUp: async () => {

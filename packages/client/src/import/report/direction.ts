@@ -1,11 +1,11 @@
 /**
- * An export is an import whose source is dcache, and whose target is Redis. This holds the message fragments that
- * depend on the direction.
+ * The message fragments that differ between import and export. Both share one implementation: an export is an import
+ * from dcache into Redis.
  */
 export interface Direction {
   readonly verb: 'import' | 'export';
   readonly target: string;
-  /** The program that the target runs. */
+  /** The target's product name. */
   readonly product: string;
   readonly memoryAdvice: string;
   readonly accessAdvice: string;

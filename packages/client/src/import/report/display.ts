@@ -2,7 +2,7 @@ import { Progress } from '../../output/progress.js';
 import { formatCount } from './report.js';
 
 export interface Lag {
-  /** The cluster has all changes that are older than this. */
+  /** All changes older than this have been copied to the target. */
   readonly lagMs: number;
   readonly keys: number;
   /** The time since the last change that was copied. */
@@ -13,7 +13,7 @@ const barWidth = 24;
 /** The interval between lag reports if the output is not a terminal. */
 const lineMs = 2_000;
 
-/** What an import prints while it runs. With `isJson`, each line is an object. */
+/** Prints an import's progress and messages. If `isJson` is set, each line is a JSON object. */
 export class Display {
   readonly #output: NodeJS.WriteStream;
   readonly #isJson: boolean;

@@ -8,7 +8,7 @@ export interface KeyName {
   readonly key: Uint8Array;
 }
 
-/** Limits a list's memory. Further keys are only counted. */
+/** The maximum number of keys in a list, to bound memory use. Additional keys are counted but not listed. */
 const maxListed = 200_000;
 const maxNameBytes = 1_024;
 
@@ -74,9 +74,9 @@ export class Report {
   keys = 0;
   expired = 0;
   libraries = 0;
-  /** The estimate for `--max-bytes`. */
+  /** The estimated memory that the data needs, as counted by `--max-bytes`. */
   neededBytes = 0;
-  /** The number of keys that were compared. Undefined without a comparison. */
+  /** The number of keys compared, or undefined if no comparison was run. */
   compared: number | undefined;
   /** The number of compared keys that have no TTL. */
   permanentKeys = 0;
@@ -84,9 +84,9 @@ export class Report {
   /** Keys that were only partly imported. */
   readonly partial: KeyList = new KeyList();
   readonly different: KeyList = new KeyList();
-  /** Missing data that does not belong to a single key. */
+  /** Problems that make the copy incomplete but are not tied to a single key. */
   readonly problems: Set<string> = new Set();
-  /** What the user should know, although no data is missing. */
+  /** Informational messages that do not make the copy incomplete. */
   readonly notes: Set<string> = new Set();
 
   constructor(direction: Direction, isDryRun: boolean) {

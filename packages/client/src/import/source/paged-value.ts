@@ -6,7 +6,7 @@ import { Digest } from '../comparison/digest.js';
 import { type LargeValue, readLarge } from '../comparison/large-values.js';
 import { shiftPart } from '../time/shifted-times.js';
 
-/** For each reply of `TYPE`, the command that counts the items. */
+/** Maps each `TYPE` reply to its collection type and the command that counts its items. */
 const collections = new Map<string, readonly [CollectionType, string]>([
   ['list', [CollectionType.list, 'LLEN']],
   ['set', [CollectionType.set, 'SCARD']],
@@ -16,8 +16,9 @@ const collections = new Map<string, readonly [CollectionType, string]>([
 ]);
 
 /**
- * A large source collection that is read in pages instead of with `DUMP`, so that it is never buffered in full. A
- * change between two pages gives a mixed copy, but the next read then has a different checksum and copies it again.
+ * A large source collection that is read in pages instead of with `DUMP`, so that it is never buffered in full. If the
+ * collection changes between pages, the copy is inconsistent, but the next read detects a different checksum and copies
+ * it again.
  */
 export class PagedValue {
   readonly #value: LargeValue;

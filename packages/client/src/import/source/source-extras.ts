@@ -33,7 +33,7 @@ export async function readLibraries(source: Source): Promise<SourceLibraries> {
 /** Describes the source's current data that an import does not copy. */
 export async function describeOmissions(source: Source): Promise<string[]> {
   const texts = [...(await source.unreadKeys()), ...(await readLibraries(source)).faults];
-  // A node would log the next command as unknown.
+  // Do not send FT._LIST to a dcache node, which would log it as an unknown command.
   if (source.info.has('dcache_version')) return texts;
   for (const address of source.primaries) {
     // The search module's indexes are not keys.

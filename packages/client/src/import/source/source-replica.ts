@@ -5,11 +5,9 @@ import { type Info, infoOf } from '../../redis/wire.js';
 import type { Report } from '../report/report.js';
 import type { Source } from './source.js';
 
-/*
- * A source that is a replica has the data of its primary only while their link works.
- */
+/* Checks for importing from a replica, which is up to date only while the link to its primary is working. */
 
-/** A primary sends something to its replicas every ten seconds by default. */
+/** A link that is silent for this long counts as broken. By default, a primary pings its replicas every ten seconds. */
 const maxSilenceMs = 15_000;
 const pollMs = 50;
 const maxChain = 5;
@@ -43,7 +41,7 @@ export async function awaitPrimary(source: Source, address: string, report: Repo
   const isDcache = source.info.has('dcache_version');
   const primaryOffset =
     isReplica(info) && !isDcache && !linkFault(address, info) ? await topOffset(source, info) : undefined;
-  // Without the offset of the primary, anything that it sends from now on shows that the link works.
+  // If the primary's offset is unknown, wait for any new data, which at least proves that the link is working.
   const targetOffset = primaryOffset ?? offsetOf(info) + 1;
   for (const startMs = performance.now(); isReplica(info); await delay(pollMs)) {
     const isLate = performance.now() - startMs > maxSilenceMs;

@@ -3,7 +3,7 @@ import { formatKey } from '../../output/format.js';
 import { listOf, textOf } from '../../redis/wire.js';
 import type { Source } from './source.js';
 
-/** ACL rules that restrict nothing, and passwords. */
+/** Matches password rules and other ACL rules that do not restrict access. */
 const neutral = /^(on|nopass|[#>].*|(skip-)?sanitize-payload|~\*|%RW~\*|&\*|all(keys|channels|dbs)|resetchannels)$/;
 
 /** Lists the source's users who would gain permissions with a token, because tokens apply to all keys. */

@@ -24,7 +24,7 @@ export interface SourceOptions {
   readonly signal: AbortSignal;
 }
 
-/** The counters of the source's servers. The strings are only compared for equality. */
+/** A snapshot of the source servers' counters, used to detect writes. The strings are only compared for equality. */
 export interface Counters {
   readonly writes: string;
   readonly expiredFields: string;
@@ -35,20 +35,20 @@ export interface Counters {
 /** The target size of a reply, which determines how many keys one request reads. */
 const replyBytes = 4 * 1_048_576;
 const maxRequestKeys = 1_000;
-/** A dcache node returns a larger collection in pages. */
+/** When the source is a dcache node, collections above this size are read in pages. */
 const pagedBytes = 2 * 1_048_576;
 const maxRedirections = 5;
-/** The number of attempts, and the pause between them, while two nodes disagree about the primaries. */
+/** How many times to retry, and how long to wait in between, when two nodes disagree about the primaries. */
 const agreementAttempts = 60;
 const agreementPauseMs = 250;
 
 /**
- * The connections to a Redis or Valkey, or to all primaries of a cluster. Methods reject with a `ConnectionLostError`
- * if one fails.
+ * Manages the connections to the source, which is a single Redis-compatible server or all primaries of a cluster.
+ * Methods reject with a `ConnectionLostError` if a connection fails.
  */
 export class Source {
   readonly #options: SourceOptions;
-  /** The `run_id` of each server at the first connection. */
+  /** Each server's `run_id` when it was first contacted, used to detect restarts. */
   readonly #runIds = new Map<string, string | undefined>();
   readonly #wires = new Map<string, Wire>();
   readonly #selected = new WeakMap<Wire, number>();
@@ -88,12 +88,12 @@ export class Source {
     );
   }
 
-  /** Opens another connection, which the caller closes. */
+  /** Opens a separate connection, which the caller must close. */
   connect(address: string): Promise<Wire> {
     return Wire.open(address, this.#options.access, this.#options.signal);
   }
 
-  /** Sends a pipeline of reads. Errors are among the replies. */
+  /** Sends a pipeline of reads. Error replies are returned rather than thrown. */
   send(address: string, database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     return this.#withConnection(address, async (wire) => {
       if ((this.#selected.get(wire) ?? 0) !== database) await wire.call('SELECT', String(database));
@@ -115,7 +115,7 @@ export class Source {
     return this.#hasExactTimes && this.#options.clocks.shiftOf(address) !== undefined;
   }
 
-  /** Reads the clocks again. Rejects with a `ConnectionLostError` if the cluster has other primaries now. */
+  /** Measures the clock offsets again. Rejects with a `ConnectionLostError` if the source's primaries have changed. */
   async check(): Promise<void> {
     const current = await this.#primariesOf(this.primaries[0]!);
     if (current.join() !== this.primaries.join()) throw new ConnectionLostError("the source's primaries have changed");
@@ -132,7 +132,7 @@ export class Source {
     const isDcache = infos.some((info) => info.has('dcache_version'));
     const valuesOf = (...names: string[]): string => infos.map((info) => names.map((name) => info.get(name))).join();
     return {
-      // Saving a file resets the first number.
+      // An RDB save resets `rdb_changes_since_last_save`, so include the save counters too.
       writes: isDcache
         ? valuesOf('dcache_revision')
         : valuesOf('rdb_changes_since_last_save', 'rdb_last_save_time', 'rdb_saves'),
@@ -141,7 +141,7 @@ export class Source {
     };
   }
 
-  /** Describes which keys may be on cluster nodes that are not read. */
+  /** Returns warnings about keys that may be on cluster nodes that the import does not read. */
   async unreadKeys(): Promise<string[]> {
     const texts: (string | undefined)[] = [];
     for (const address of this.#isCluster ? this.primaries : []) {
@@ -163,7 +163,7 @@ export class Source {
     });
   }
 
-  /** Reads keys, in batches of bounded size. They need not be on this server. */
+  /** Reads keys in batches of bounded size, following redirects for keys that are on another server. */
   async *read(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
     if (this.info.has('dcache_version')) return yield* this.#readBySize(address, database, keys);
     for (let at = 0; at < keys.length; ) {
@@ -314,7 +314,7 @@ export class Source {
       if (error && /unknown command|to run the/.test(error.message))
         throw rejectionError(address, names.join(' or '), error);
       const redirection = error && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(error.message)?.slice(1).join(' ');
-      // This server is not receiving the slot, so its owner was right.
+      // A redirect despite ASKING means that this server is not importing the slot, so the key really is missing.
       if (redirection && needsAsking && redirections === 0)
         results.push({ database, key, shiftMs, expiresAtMs: 0, payload: null });
       else if (redirection) redirected.get(redirection)?.push(key) ?? redirected.set(redirection, [key]);
@@ -336,7 +336,7 @@ export class Source {
         kind === 'ASK',
         redirections + 1,
       );
-      // The owner of a slot may not know that this server has taken some of its keys.
+      // A migration may have moved keys here without the slot's owner knowing, so look for missing keys here too.
       const shouldRetryHere = kind === 'MOVED' && redirections === 0 && !needsAsking;
       const missing = shouldRetryHere ? atOwner.filter(({ payload }) => payload === null).map(({ key }) => key) : [];
       results.push(...atOwner.filter(({ payload }) => payload !== null || !shouldRetryHere));

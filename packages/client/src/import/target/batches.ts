@@ -17,7 +17,7 @@ export interface Write {
   readonly expects?: number;
   /** Matches the error that the write returns if an earlier attempt was applied. */
   readonly repeated?: RegExp;
-  /** The part of the key that is lost if the reply is an empty list. */
+  /** The data loss to report if the reply is an empty list. */
   readonly lossIfEmpty?: string;
 }
 
@@ -40,7 +40,7 @@ export class Batches {
     this.#report = report;
   }
 
-  /** Adds writes that must be repeated together. */
+  /** Adds writes to the same batch, so that they are always retried together. */
   add(owner: Outgoing, writes: readonly Write[]): void {
     for (const write of writes) {
       this.#current.push({ owner, write });
@@ -54,7 +54,7 @@ export class Batches {
     for (const batch of this.#fullBatches.splice(0)) {
       await this.#sending;
       this.#sending = this.#send(batch);
-      // The next call reports its failure.
+      // Avoid an unhandled rejection. The next `advance` or `flush` reports the failure.
       this.#sending.catch(() => {});
     }
   }

@@ -2,23 +2,26 @@ import { randomUUID } from 'node:crypto';
 import { databaseCount, nullArray, type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
 import { rejectionError, type Wire } from '../../redis/wire.js';
 
-/** A hash with one field for each running import. It is deleted when the last one ends. */
+/** The fence key: a hash with one field per running import. It disappears when the last import finishes. */
 export const fenceKey = 'dcache-import-fence';
 
 /**
- * Ensures that an abandoned batch cannot take effect later. Each batch is a transaction that watches one key, and is
- * sent only after the reply to its `WATCH`. Each new connection changes that key, and so does the end of the import.
- * (docs/design/commands.md#import-and-export)
+ * Ensures that an abandoned batch cannot take effect later. Each batch is a transaction that watches the fence key, and
+ * is sent only after its `WATCH` is acknowledged. Reconnecting or finishing the import modifies that key, which aborts
+ * any transaction still in flight. (docs/design/commands.md#import-and-export)
  */
 export class Fence {
   readonly #id = randomUUID();
-  /** The connection that watches the key. */
+  /** The connection that is currently watching the fence key. */
   #watcher: Wire | undefined;
   #changes = 0;
   #wasWritten = false;
-  /** The last database, where the key does not disturb `DBSIZE`. A Redis Cluster port supports only database 0. */
+  /**
+   * The database that holds the fence key. The last one is used, to keep the key out of the application's `DBSIZE`. On
+   * a Redis Cluster port, only database 0 is available.
+   */
   readonly database: number;
-  /** How often the key was missing. The cluster has then lost other keys, too. */
+  /** How many times the fence key has disappeared, which indicates that the cluster lost other keys too. */
   losses = 0;
 
   static async open(wire: Wire): Promise<Fence> {
@@ -61,7 +64,7 @@ export class Fence {
   async #acquire(wire: Wire): Promise<void> {
     const exists = (await wire.send([...this.#watch(), ['EXISTS', fenceKey]])).at(-1);
     if (exists === 0 && this.#wasWritten) this.losses++;
-    // This also removes the fields of killed imports. A running import writes its field again.
+    // Delete the key on first use, to clean up after killed imports. Any import still running restores its own field.
     const cleanup = this.#changes === 0 ? [['DEL', fenceKey]] : [];
     if (exists === 0) this.#wasWritten = false;
     const writes = [...cleanup, this.mark(), ['PERSIST', fenceKey]];

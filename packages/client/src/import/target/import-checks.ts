@@ -8,8 +8,8 @@ import type { Target } from './target.js';
 const maxOverestimate = 1.3;
 
 /**
- * Rejects with a `ClientError` if `import --replace` would delete more than its URL names, or make room for a copy that
- * cannot fit. `estimate` reads the source, and returns the memory that it needs.
+ * Rejects with a `ClientError` if `import --replace` would delete databases other than the one in the URL, or would
+ * delete data for a copy that cannot fit. `estimate` reads the source and returns the memory that its data needs.
  */
 export async function checkImportReplacement(
   target: Target,

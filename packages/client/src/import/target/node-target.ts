@@ -101,7 +101,7 @@ export class NodeTarget extends Target {
   }
 
   async read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
-    // A batch can still be in flight when an error ends the import. It must not create the fence or a connection again.
+    // A batch may still be pending when the import fails. It must not reconnect or recreate the fence key.
     if (this.#isReleased) throw new ClientError('aborted', 'the import has ended');
     const all = [['SELECT', String(database)], ...commands];
     const [selected, ...replies] = await this.#repeat((wire) =>
@@ -121,7 +121,7 @@ export class NodeTarget extends Target {
   }
 
   async info(): Promise<Info> {
-    // The read waits until this node has applied all writes.
+    // Use DBSIZE as a read barrier, so that this node has applied all writes before it responds to INFO.
     await this.#call(['DBSIZE']);
     return infoOf(await this.#call(['INFO']));
   }

@@ -6,7 +6,7 @@ import type { Direction } from '../report/direction.js';
 import type { KeyName } from '../report/report.js';
 import { type ClockReading, readClock } from '../time/clocks.js';
 
-/** An import waits this long for a cluster that has stopped serving. */
+/** How long to keep trying to reconnect to an unavailable target. */
 const reconnectTimeoutMs = 120_000;
 const retryMs = 200;
 
@@ -25,14 +25,14 @@ export abstract class Target {
   readonly direction: Direction;
   readonly #notify: (text: string) => void;
   #clock: ClockReading = { offsetMs: Date.now() - performance.now(), errorMs: 0 };
-  /** Pipelines run one after the other. */
+  /** Serializes requests, so that only one pipeline runs at a time. */
   #queue: Promise<unknown> = Promise.resolve();
   limits: Limits = defaultLimits;
   /** Whether `RESTORE` accepts a stream. */
   canRestore = true;
   /** Whether `XSETID` and `XGROUP CREATE` accept a stream's counters. */
   canSetCounters = true;
-  /** Cancels the wait for an unavailable cluster. */
+  /** Cancels the wait for an unavailable target. */
   signal: AbortSignal | undefined;
 
   /** `notify` receives messages for the user. */
@@ -41,30 +41,30 @@ export abstract class Target {
     this.#notify = notify;
   }
 
-  /** The clock of the cluster. */
+  /** The latest measurement of the target's clock. */
   get clock(): ClockReading {
     return this.#clock;
   }
 
-  /** The time of the cluster. It is never ahead, so that no key counts as expired too early. */
+  /** The target's current time. The estimate is never ahead, so that no key is treated as expired too early. */
   get nowMs(): number {
     return Math.floor(performance.now() + this.#clock.offsetMs);
   }
 
-  /** How many times the cluster has lost acknowledged data. */
+  /** How many times the target has lost acknowledged data. */
   abstract readonly losses: number;
   /** Applies writes, and returns their replies. */
   abstract write(writes: readonly TargetWrite[]): Promise<ServerReply[]>;
-  /** Sends a pipeline to one database. Errors are among the replies. */
+  /** Sends a pipeline to one database. Error replies are returned rather than thrown. */
   abstract read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]>;
   /** Sends a command without a key, and returns the reply of each shard. */
   abstract sendToShards(args: RequestArguments): Promise<ServerReply[]>;
-  /** Deletes what `--replace` replaces. */
+  /** Deletes the target's existing data, for `--replace`. */
   abstract clear(): Promise<void>;
   abstract info(): Promise<Info>;
-  /** The keys of the databases that belong to the copy. */
+  /** Scans the target's keys in the databases being copied. */
   abstract pages(): AsyncGenerator<TargetPage>;
-  /** The number of these keys, or of those without a TTL. */
+  /** Counts the keys in the databases being copied. If `kind` is `permanent`, counts only keys without a TTL. */
   abstract size(kind?: 'all' | 'permanent'): Promise<number>;
   /** Brings `losses` and the clock up to date. */
   abstract check(): Promise<void>;
@@ -73,7 +73,7 @@ export abstract class Target {
   /** Closes the connections. The next attempt of `repeat` opens new ones. */
   abstract [Symbol.dispose](): void;
 
-  /** Whether this is the key of the import's fence. */
+  /** Whether this is the fence key, which the import creates temporarily to invalidate abandoned batches. */
   isFence(_name: KeyName): boolean {
     return false;
   }
@@ -82,7 +82,9 @@ export abstract class Target {
     this.#clock = (await readClock(wire)) ?? this.#clock;
   }
 
-  /** Runs `attempt` until it ends without a `ConnectionLostError`. */
+  /**
+   * Runs `attempt`, and retries after a `ConnectionLostError` until `maxAttempts` or the reconnect timeout is reached.
+   */
   protected repeat<Result>(attempt: () => Promise<Result>, maxAttempts?: number): Promise<Result> {
     const result = this.#queue.then(async () => {
       for (let count = 1, failedAtMs: number | undefined; ; count++, await delay(retryMs))

@@ -34,7 +34,10 @@ export function entryWrite(key: Uint8Array, { id, fields }: DumpedEntry): Write 
 /** `XCLAIM` cannot recreate pending entries that were deleted from the stream. */
 export const deletedPending = 'entries that were deleted from the stream are no longer pending';
 
-/** The groups and counters of a stream that has `written` entries, up to `topId`. */
+/**
+ * Yields the commands that restore a stream's counters and consumer groups. `written` is the number of entries already
+ * copied, and `topId` is the last entry's id.
+ */
 export function* streamEndWrites(
   key: Uint8Array,
   { about, groups }: StreamEnd,

@@ -1,15 +1,15 @@
 import { ServerError } from '@dcache/protocol';
 import { infoOf, listOf, textOf, type Wire } from '../../redis/wire.js';
 
-/** The time of a server is `performance.now()` plus `offsetMs`, or up to `errorMs` more. */
+/** A measurement of a server's clock. Its time is `performance.now() + offsetMs`, or up to `errorMs` later. */
 export interface ClockReading {
   readonly offsetMs: number;
   readonly errorMs: number;
 }
 
-/** Clocks that differ by less count as equal. */
+/** Clock differences below this value are ignored. */
 const toleranceMs = 1_000;
-/** A reading with a larger error is repeated. */
+/** A measurement is repeated if its error exceeds this value. */
 const maxErrorMs = 100;
 
 /** Measures a server's clock offset. Returns undefined if the server does not report its time. */
@@ -31,8 +31,8 @@ export async function readClock(wire: Wire): Promise<ClockReading | undefined> {
 }
 
 /**
- * Translates the times of the source's servers to the clock of the cluster, so that a key lives as long as it would
- * have there.
+ * Converts times from the source servers' clocks to the target's clock, so that keys keep their remaining TTL. A
+ * server's shift is the difference between the target's clock and its own.
  */
 export class Clocks {
   readonly #cluster: () => ClockReading;
@@ -41,18 +41,18 @@ export class Clocks {
   /** How many times a shift has changed. */
   changes = 0;
 
-  /** Without a cluster, this machine's clock is used. `note` receives messages for the user. */
+  /** If `target` is undefined, the local clock is used. `note` receives messages for the user. */
   constructor(target: { readonly clock: ClockReading } | undefined, note: (text: string) => void) {
     this.#cluster = () => target?.clock ?? { offsetMs: Date.now() - performance.now(), errorMs: 0 };
     this.#note = note;
   }
 
-  /** The time of the cluster. */
+  /** The target's current time. */
   get nowMs(): number {
     return Math.floor(performance.now() + this.#cluster().offsetMs);
   }
 
-  /** What must be added to a time of this server. Undefined if its clock is unknown. */
+  /** Returns the offset that converts this server's times to the target's clock, or undefined if it is unknown. */
   shiftOf(address: string): number | undefined {
     return this.#shifts.get(address);
   }

@@ -1,12 +1,12 @@
 import { CollectionType, item } from '@dcache/base';
 import { type ValuePart, visitDump } from '@dcache/protocol';
 
-/** Converts a source expiry time to the cluster's clock. */
+/** Converts a source expiry time to the target's clock. */
 export function shiftTime(timeMs: number, shiftMs: number): number {
   return Math.max(1, Math.min(timeMs + shiftMs, Number.MAX_SAFE_INTEGER));
 }
 
-/** Like `visitDump`, but converts field expiry times to the cluster's clock. */
+/** Like `visitDump`, but converts field expiry times to the target's clock. */
 export function visitShifted(payload: Uint8Array, shiftMs: number, visit: (part: ValuePart) => void): boolean {
   return visitDump(payload, (part) => visit(shiftPart(part, shiftMs)));
 }
