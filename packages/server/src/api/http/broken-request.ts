@@ -11,11 +11,7 @@ export interface ParseError extends Error {
   readonly bytesParsed?: number;
 }
 
-/**
- * Matches a request line with any method: `method SP target SP version` (RFC 9112
- * 3).
- * 3, with any method.
- */
+/** Matches a request line with any method: `method SP target SP version` (RFC 9112 §3). */
 const requestLine = /(?:^|\n)[!#$%&'*+\-.^_`|~0-9A-Za-z]+ [!-~]+ HTTP\/1\.\d\r?$/;
 
 const longTargetResponse = (maxTargetBytes: number): string =>

@@ -17,13 +17,7 @@ const maxHeaderLines = 1_000;
  */
 const singletons: ReadonlySet<string> = new Set(['authorization', 'content-type']);
 
-/**
- * Matches `uri-host [ ":" port ]` (RFC 9112
- * 3.2, RFC 3986
- * 3.2.2), which may be empty.
- * 3.2 and RFC 3986
- * 3.2.2; it may be empty.
- */
+/** Matches `uri-host [ ":" port ]` (RFC 9112 §3.2, RFC 3986 §3.2.2), which may be empty. */
 const hostPattern = /^(?:\[[0-9A-Fa-fv:.]+\]|(?:[\w\-.~!$&'()*+,;=]|%[0-9A-Fa-f]{2})*)(?::\d*)?$/;
 
 export function isHost(text: string): boolean {

@@ -97,10 +97,7 @@ const lengthDigits = /^\d{1,15}$/;
 /** Matches a valid header name (RFC 9110 §5.6.2). */
 const token = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 
-/**
- * Visible ASCII, plus spaces inside a value (RFC 9110
- * 5.5). Requests with other bytes are left to the full parser.
- */
+/** Visible ASCII, plus spaces inside a value (RFC 9110 §5.5). Requests with other bytes go to the full parser. */
 const visible = /^[!-~]+$/;
 const valuePattern = /^(?:[!-~](?:[ -~]*[!-~])?)?$/;
 

@@ -21,11 +21,7 @@ export function keepAliveEndingOf(idleMs: number): string {
 /** The final header lines of a response after which the connection closes. */
 export const closeEnding = 'connection: close\r\n\r\n';
 
-/**
- * Matches a valid header value (RFC 9110
- * 5.5). A line break would allow header injection.
- * 5.5. A line break could end the value and begin another header.
- */
+/** Matches a valid header value (RFC 9110 §5.5). A line break would allow header injection. */
 const fieldPattern = /^[\t\x20-\x7e\x80-\xff]*$/;
 
 /** Formats a response's status line and headers. `ending` is `closeEnding` or the result of `keepAliveEndingOf`. */
