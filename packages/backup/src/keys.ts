@@ -63,7 +63,7 @@ export class BackupKeys {
       return `is not encrypted; to read it, add the word none to ${this.#option}, before the key. To encrypt, put the key first once all instances have it`;
     const ids = this.#keys.flatMap((key) => key?.id ?? []);
     const present = ids.length === 0 ? 'no key' : `only ${ids.join(', ')}`;
-    const order = ids.length === 0 ? '' : ', which must be listed first to remain the active key';
-    return `is encrypted with key id ${id}${order}; add that key to ${this.#option}, which contains ${present}`;
+    const order = ids.length === 0 ? '' : '. List it first to keep it as the active key';
+    return `is encrypted with key id ${id}; add that key to ${this.#option}, which contains ${present}${order}`;
   }
 }

@@ -101,7 +101,7 @@ test('at a start from the backup, only a changed option replaces what CONFIG SET
   assert.match(second.output, /the stored setting maxmemory "20000000" overrides maxBytes/);
   assert.match(
     second.output,
-    /set the cluster's notify-keyspace-events .* because all members specify this value for notifyKeyspaceEvents/,
+    /changed the cluster's notify-keyspace-events .* because all members specify this value for notifyKeyspaceEvents/,
   );
 });
 

@@ -27,7 +27,10 @@ test('the bucket shows no data, and a wrong or missing key changes nothing', asy
 
   const before = new Map(site.s3.objects);
   await assert.rejects(site.start('missing'), /id [\da-f]{16}; add that key to backupKey, which contains no key/);
-  await assert.rejects(site.start('node', { ...disk, backupKey: newKey }), /which contains only [\da-f]{16}$/);
+  await assert.rejects(
+    site.start('node', { ...disk, backupKey: newKey }),
+    /which contains only [\da-f]{16}\. List it first/,
+  );
   await assert.rejects(site.start('short', { backupKey: 'hunter2' }), /^(?!.*hunter2).*32 random bytes/);
   for (const args of [['backup-list'], ['backup-check'], ['backup-restore', '--to', url, '--replace']]) {
     const { code, stderr } = await client(newKey, ...args, url);

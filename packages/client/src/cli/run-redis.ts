@@ -30,7 +30,7 @@ export async function runRedis(
 ): Promise<ExitCode> {
   if (action.kind !== 'redis' && ((action.kind !== 'get' && action.kind !== 'scan') || action.level))
     throw new ArgumentError(
-      `--db applies only to redis, and to get and scan without --consistency; for example: --db ${database} redis DEL key`,
+      `--db applies only to the redis command, and to the get and scan commands without --consistency; for example: --db ${database} redis DEL key`,
     );
   const wire = await openWire(settings);
   const close = (): void => wire.close();

@@ -42,7 +42,7 @@ export function addBackupCommands(
     .addOption(atOption())
     .option(
       '--to <url>',
-      'instead of restoring to a cluster, write the data as the latest state of this backup, which may be the source backup; no server is required',
+      'restore into the backup at <url> instead of a cluster, replacing its latest state; <url> may be the source backup, and no server is required',
     )
     .option('--replace', 'replace existing data; otherwise the cluster or the --to location must be empty')
     .action((url: string | undefined, options: { at?: number; to?: string; replace?: true }) =>

@@ -157,7 +157,7 @@ async function setConfig(args: Arguments, { server }: RespClient): Promise<RespR
       if (text === currentValues[name] && (server.engine || !settingsWithFlags.has(name))) return {};
       // The slow request log belongs to the node, not the engine.
       if (server.engine && name !== 'latency-monitor-threshold')
-        throw new RespError('ERR this node uses an engine; change the setting there');
+        throw new RespError('this node uses an engine; change the setting there');
       return changeOf(name, text, server);
     } catch (error) {
       if (!(error instanceof RespError)) throw error;
