@@ -21,7 +21,7 @@ function rethrowWithQuorumAdvice(error: unknown): never {
 }
 
 /** How long a save waits until committed entries are applied, and how often it checks, in milliseconds. */
-const catchUpMs = 60_000;
+const catchUpTimeoutMs = 60_000;
 const catchUpPollMs = 20;
 
 /**
@@ -130,12 +130,12 @@ export class Admin implements AdminHandler {
       const { store, stampMs, keyCount: entries } = this.#group.stateMachine;
       const { liveBytes } = store.stats();
       const { id, cluster } = this.diagnostics.status();
-      const stored = store.snapshot();
+      const snapshot = store.snapshot();
       return {
         moment: { entries, liveBytes, id, cluster, appliedIndex, appliedTerm, stampMs },
-        chunks: writeSnapshotFile(stored.chunks()),
+        chunks: writeSnapshotFile(snapshot.chunks()),
         close: () => {
-          stored.close();
+          snapshot.close();
           this.#isSaving = false;
         },
       };
@@ -158,7 +158,7 @@ export class Admin implements AdminHandler {
     return {
       write: (chunk) => reader.write(chunk),
       finish: async (replace): Promise<RestoreResult> => {
-        const saved = reader.finish();
+        const snapshotStore = reader.finish();
         await router.readMany([], { level: ReadLevel.linearizable });
         const entries = stateMachine.keyCount;
         if (entries > 0 && !replace)
@@ -168,7 +168,7 @@ export class Admin implements AdminHandler {
           );
         // Small keys take far more space in memory than in the file. The 10% margin allows for a snapshot of a full
         // store.
-        const { liveBytes } = saved.stats();
+        const { liveBytes } = snapshotStore.stats();
         if (entries > 0 && stateMachine.eviction === 'none' && liveBytes > 1.1 * maxBytes)
           throw new DcacheError(
             'too-large',
@@ -184,7 +184,7 @@ export class Admin implements AdminHandler {
             return stateMachine.store;
           },
         });
-        const result = await restore.run(saved, replace);
+        const result = await restore.run(snapshotStore, replace);
         this.#context.logger.info({ ...result, replaced: replace ? entries : 0 }, 'restored a snapshot');
         return result;
       },
@@ -198,7 +198,7 @@ export class Admin implements AdminHandler {
   async #waitUntilApplied(log: ReplicatedLog): Promise<void> {
     const clock = this.#context.clock;
     const { commitIndex } = log.status();
-    const deadlineMs = clock.monotonicMs() + catchUpMs;
+    const deadlineMs = clock.monotonicMs() + catchUpTimeoutMs;
     for (;;) {
       const { appliedIndex } = log.status();
       if (appliedIndex >= commitIndex) return;

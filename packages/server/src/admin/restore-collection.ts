@@ -19,8 +19,8 @@ import {
 } from '@dcache/protocol/commands';
 
 /** Limits for the size and number of the items in one command. */
-const batchBytes = 512 * 1024;
-const batchItems = 1_024;
+const maxBatchBytes = 512 * 1024;
+const maxBatchItems = 1_024;
 /** If a restore is interrupted, its incomplete collections expire after this time. */
 const temporaryKeyTtlMs = 3_600_000;
 
@@ -39,12 +39,12 @@ export interface SavedCollection {
  * or evicted in the meantime, or that the target key now exists.
  */
 export async function restoreCollection(
-  saved: SavedCollection,
+  source: SavedCollection,
   maxItemBytes: number,
   write: (command: StampedCommand) => Promise<Reply>,
 ): Promise<'restored' | 'skipped' | 'disturbed'> {
-  const { key, collection, expiresAtMs, name } = saved;
-  const temporary = keyIn(databaseOf(key), utf8(`dcache-restore-${name}`));
+  const { key, collection, expiresAtMs, name } = source;
+  const temporaryKey = keyIn(databaseOf(key), utf8(`dcache-restore-${name}`));
   const expire = (target: Uint8Array, type: ExpiryType, ms: number): TransactionWrite => ({
     type: CommandType.update,
     key: target,
@@ -54,25 +54,25 @@ export async function restoreCollection(
     expiresAtMs === 0 ? [] : [expire(target, ExpiryType.at, expiresAtMs)];
   const checks = [{ key, condition: ifAbsent }];
   const abort = async ({ type }: Reply): Promise<'skipped' | 'disturbed'> => {
-    await write({ type: CommandType.delete, key: temporary });
+    await write({ type: CommandType.delete, key: temporaryKey });
     return type === ReplyType.preconditionFailed ? 'disturbed' : 'skipped';
   };
   let isFirst = true;
   let condition: Condition = ifAbsent;
   for (const items of batchesOf(collection)) {
     if (items.some(({ member, value }) => Math.max(member.length, value.length) > maxItemBytes)) {
-      if (!isFirst) await write({ type: CommandType.delete, key: temporary });
+      if (!isFirst) await write({ type: CommandType.delete, key: temporaryKey });
       return 'skipped';
     }
     const isWhole = isFirst && items.length === collection.size;
-    const writes = [restoreWrite(isWhole ? key : temporary, collection.type, items)];
+    const writes = [restoreWrite(isWhole ? key : temporaryKey, collection.type, items)];
     if (isWhole) {
       const reply = await write({ type: CommandType.transaction, checks, writes: [...writes, ...expiryWrites(key)] });
       return wasWritten(reply) ? 'restored' : 'skipped';
     }
-    if (isFirst) writes.push(expire(temporary, ExpiryType.after, temporaryKeyTtlMs));
+    if (isFirst) writes.push(expire(temporaryKey, ExpiryType.after, temporaryKeyTtlMs));
     // A full cache may reject these items or evict the earlier items. Either would leave an incomplete collection.
-    const temporaryChecks = [{ key: temporary, condition }];
+    const temporaryChecks = [{ key: temporaryKey, condition }];
     const reply = await write({ type: CommandType.transaction, checks: temporaryChecks, writes, atomic: atomically });
     if (!wasWritten(reply)) return abort(reply);
     // An expiring field would also change the revision, so in that case check only that the key exists.
@@ -83,11 +83,11 @@ export async function restoreCollection(
   const move = { type: UpdateType.move, to: key, isCareful: true } as const;
   const reply = await write({
     type: CommandType.transaction,
-    checks: [...checks, { key: temporary, condition }],
+    checks: [...checks, { key: temporaryKey, condition }],
     writes: [
-      expire(temporary, ExpiryType.never, 0),
-      ...expiryWrites(temporary),
-      { type: CommandType.update, key: temporary, update: move },
+      expire(temporaryKey, ExpiryType.never, 0),
+      ...expiryWrites(temporaryKey),
+      { type: CommandType.update, key: temporaryKey, update: move },
     ],
   });
   return wasWritten(reply) ? 'restored' : abort(reply);
@@ -112,7 +112,7 @@ function* batchesOf(collection: Collection): Generator<readonly Item[]> {
   for (let rank = 0; rank < collection.size; rank++) {
     const entry = collection.at(rank)!;
     const size = entry.member.length + entry.value.length;
-    if (batch.length === batchItems || (batch.length > 0 && bytes + size > batchBytes)) {
+    if (batch.length === maxBatchItems || (batch.length > 0 && bytes + size > maxBatchBytes)) {
       yield batch;
       batch = [];
       bytes = 0;

@@ -47,11 +47,11 @@ export interface RestoreTarget {
 type SavedValue = Pick<EntryWrite, 'key' | 'value' | 'flags'> & Pick<ScanEntry, 'expiresAtMs'>;
 
 /** Maximum size of one command. It is less than a log batch, which leaves room for client writes. */
-const batchBytes = 512 * 1024;
-const batchEntries = 1_024;
+const maxBatchBytes = 512 * 1024;
+const maxBatchEntries = 1_024;
 /** How long a batch is retried while there is no leader, in milliseconds. */
 const retryTimeoutMs = 60_000;
-const retryMs = 100;
+const retryDelayMs = 100;
 /** Maximum number of attempts to restore a collection whose temporary key clients keep changing. */
 const maxAttempts = 3;
 const sessionTtlMs = 300_000;
@@ -66,49 +66,49 @@ const sessionTtlMs = 300_000;
  */
 export class SnapshotRestore {
   readonly #target: RestoreTarget;
-  #writes: WriteSequence | undefined;
+  #writeSequence: WriteSequence | undefined;
 
   constructor(target: RestoreTarget) {
     this.#target = target;
   }
 
   /**
-   * Restores `saved`. If `replace` is set, deletes every entry first. Rejects with a `DcacheError`, in which case the
+   * Restores `source`. If `replace` is set, deletes every entry first. Rejects with a `DcacheError`, in which case the
    * entries already written remain.
    */
-  async run(saved: Store, replace: boolean): Promise<RestoreResult> {
+  async run(source: Store, replace: boolean): Promise<RestoreResult> {
     const { nowMs, settled } = this.#target;
     const { evictions } = (await settled()).stats();
     const session = checkReply(await this.#send({ type: CommandType.openSession, ttlMs: sessionTtlMs }));
-    this.#writes = new WriteSequence(session);
-    let skipped = await this.#restoreLibraries(saved, replace);
+    this.#writeSequence = new WriteSequence(session);
+    let skipped = await this.#restoreLibraries(source, replace);
     if (replace) await this.#write({ type: CommandType.clear });
     let expired = 0;
     let restored = 0;
     let batch: SavedValue[] = [];
     let bytes = 0;
     const flush = async (): Promise<void> => {
-      const count = await this.#restoreValues(batch);
-      restored += count;
-      skipped += batch.length - count;
+      const writtenCount = await this.#restoreValues(batch);
+      restored += writtenCount;
+      skipped += batch.length - writtenCount;
       batch = [];
       bytes = 0;
     };
-    for (const page of pages(saved)) {
+    for (const page of pages(source)) {
       for (const entry of page) {
         const { key, expiresAtMs, flags, valueBytes } = entry;
         if (hasExpired(expiresAtMs, nowMs())) expired++;
         else if (!this.#isAccepted(entry)) skipped++;
         else if (collectionTypeOf(flags) !== undefined) {
-          const { collection } = saved.get(key)!;
+          const { collection } = source.get(key)!;
           const name = `${session}-${restored + skipped}`;
           if (await this.#restoreCollection({ key, collection: collection!, expiresAtMs, name })) restored++;
           else skipped++;
         } else {
-          if (bytes + valueBytes > batchBytes && batch.length > 0) await flush();
-          batch.push({ key, value: saved.get(key)!.value, expiresAtMs, flags });
+          if (bytes + valueBytes > maxBatchBytes && batch.length > 0) await flush();
+          batch.push({ key, value: source.get(key)!.value, expiresAtMs, flags });
           bytes += key.length + valueBytes;
-          if (batch.length === batchEntries) await flush();
+          if (batch.length === maxBatchEntries) await flush();
         }
       }
       // Lets other tasks run, even if all entries of the page have expired.
@@ -118,7 +118,7 @@ export class SnapshotRestore {
     await this.#send({ type: CommandType.closeSession, id: session }).catch(() => {
       // The session expires by itself.
     });
-    const evicted = Math.min(restored, await this.#countMissing(saved, evictions));
+    const evicted = Math.min(restored, await this.#countMissing(source, evictions));
     return { restored: restored - evicted, expired, skipped, evicted };
   }
 
@@ -144,13 +144,13 @@ export class SnapshotRestore {
   }
 
   /** Restores a collection with retries. Returns false if it is skipped because it exists or does not fit. */
-  async #restoreCollection(saved: SavedCollection): Promise<boolean> {
+  async #restoreCollection(source: SavedCollection): Promise<boolean> {
     const { maxValueBytes, settled } = this.#target;
     for (let attempt = 1, evictions = 0; attempt <= maxAttempts; attempt++) {
-      const outcome = await restoreCollection(saved, maxValueBytes, (command) => this.#write(command));
+      const outcome = await restoreCollection(source, maxValueBytes, (command) => this.#write(command));
       if (outcome !== 'disturbed') return outcome === 'restored';
       const store = await settled();
-      if (store.has(saved.key)) return false;
+      if (store.has(source.key)) return false;
       // If entries were evicted, the last attempt may have failed for lack of memory.
       if (attempt === maxAttempts && store.stats().evictions > evictions) return false;
       evictions = store.stats().evictions;
@@ -161,10 +161,10 @@ export class SnapshotRestore {
     );
   }
 
-  /** Restores the function libraries and removes their hidden key from `saved`. Returns how many were skipped. */
-  async #restoreLibraries(saved: Store, replace: boolean): Promise<number> {
-    const value = saved.get(librariesKey)?.value;
-    saved.delete(librariesKey);
+  /** Restores the function libraries and removes their hidden key from `source`. Returns how many were skipped. */
+  async #restoreLibraries(source: Store, replace: boolean): Promise<number> {
+    const value = source.get(librariesKey)?.value;
+    source.delete(librariesKey);
     if (!value) return 0;
     if (value.length > this.#target.maxValueBytes) return 1;
     const { FunctionLibraries } = await import('@dcache/redis');
@@ -183,8 +183,8 @@ export class SnapshotRestore {
       }
     }
     // The entry also stores the CONFIG SET settings, which this cluster's clients rely on.
-    const added = [...savedLibraries.settings].filter(([name]) => name !== recordName);
-    const merged = new FunctionLibraries(libraries.all, [...added, ...currentLibraries.settings]);
+    const savedSettings = [...savedLibraries.settings].filter(([name]) => name !== recordName);
+    const merged = new FunctionLibraries(libraries.all, [...savedSettings, ...currentLibraries.settings]);
     const command = { type: CommandType.set, key: librariesKey, value: merged.encode(), ttlMs: 0, flags: 0 };
     try {
       await this.#write(command);
@@ -201,12 +201,12 @@ export class SnapshotRestore {
   /**
    * Counts the saved entries that are missing from the store, if its eviction counter has advanced past `evictions`.
    */
-  async #countMissing(saved: Store, evictions: number): Promise<number> {
+  async #countMissing(source: Store, evictions: number): Promise<number> {
     const { nowMs, settled } = this.#target;
     const store = await settled();
     if (store.stats().evictions === evictions) return 0;
     let missing = 0;
-    for (const page of pages(saved)) {
+    for (const page of pages(source)) {
       for (const entry of page) {
         const wasSent = !hasExpired(entry.expiresAtMs, nowMs()) && this.#isAccepted(entry);
         if (wasSent && !store.has(entry.key)) missing++;
@@ -224,9 +224,9 @@ export class SnapshotRestore {
   }
 
   async #write(command: StampedCommand): Promise<Reply> {
-    const stamp = this.#writes!.next()!;
+    const stamp = this.#writeSequence!.next()!;
     const reply = await this.#send(withSession(command, stamp));
-    this.#writes!.end(stamp);
+    this.#writeSequence!.end(stamp);
     // Another client has written or deleted the key, or it was evicted.
     const toleratedReplies: readonly ReplyType[] = [ReplyType.preconditionFailed, ReplyType.notFound];
     if (!toleratedReplies.includes(reply.type)) checkReply(reply);
@@ -248,7 +248,7 @@ export class SnapshotRestore {
           error instanceof DcacheError && ['busy', 'no-leader', 'unknown-outcome', 'disk-full'].includes(error.code);
         if (!isRetryable || clock.monotonicMs() >= deadlineMs) throw error;
       }
-      await pause(clock, retryMs);
+      await pause(clock, retryDelayMs);
     }
   }
 }

@@ -7,7 +7,7 @@ import { type ApplicationReport, Shared, type ToApplication, type ToNode } from 
 import { SharedNumbers } from '../lease/shared-numbers.js';
 
 /** Delay between an application's read and the node's request for its statistics, in milliseconds. */
-const reportMs = 50;
+const reportDelayMs = 50;
 /** The ports whose application has asked for the store. It asks only once. */
 const openedPorts = new WeakSet<MessagePort>();
 
@@ -58,7 +58,7 @@ export class ApplicationLink {
     numbers.store(Shared.logAhead, group.time.nowMs() - clock.monotonicMs());
     numbers.store(Shared.logAheadOfWall, group.time.nowMs() - clock.wallMs());
     if (message.kind === 'report') this.#recordReport(message.report);
-    else if (message.kind === 'active') clock.after(reportMs, () => this.#send({ kind: 'report' }));
+    else if (message.kind === 'active') clock.after(reportDelayMs, () => this.#send({ kind: 'report' }));
     else if (message.kind === 'renew') group.log.renewLease();
     else this.#start();
   }

@@ -13,11 +13,11 @@ export async function bindAvoiding<Result>(
 ): Promise<Result> {
   const placeholders: Server[] = [];
   try {
-    for (const fixed of port === 0 ? fixedPorts.filter(Boolean) : []) {
+    for (const fixedPort of port === 0 ? fixedPorts.filter(Boolean) : []) {
       const server = createServer((socket) => socket.destroy());
       placeholders.push(server);
       // Ignore errors. An unavailable port cannot be assigned either, and the real bind will report the problem.
-      await once(server.listen({ host, port: fixed, exclusive: true }), 'listening').catch(() => {});
+      await once(server.listen({ host, port: fixedPort, exclusive: true }), 'listening').catch(() => {});
     }
     return await bind();
   } finally {

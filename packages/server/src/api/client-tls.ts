@@ -62,29 +62,29 @@ export class ClientTls {
         handshakeTimeout: handshakeTimeoutMs,
         ALPNProtocols: ['http/1.1', 'h2'],
       },
-      (secure) => this.#onSecureConnection(secure),
-    ).on('tlsClientError', (_, secure) => this.#onHandshakeFailure(secure));
+      (tlsSocket) => this.#onSecureConnection(tlsSocket),
+    ).on('tlsClientError', (_, tlsSocket) => this.#onHandshakeFailure(tlsSocket));
     // A client that rejects the certificate may only half-close. The handshake must then fail instead of waiting.
     socket.allowHalfOpen = false;
     this.#server.emit('connection', socket);
   }
 
-  #onSecureConnection(secure: TLSSocket): void {
-    secure.allowHalfOpen = true;
-    secure.on('error', () => secure.destroy());
+  #onSecureConnection(tlsSocket: TLSSocket): void {
+    tlsSocket.allowHalfOpen = true;
+    tlsSocket.on('error', () => tlsSocket.destroy());
     // Node.js clients check the certificate after the handshake.
-    secure.once('close', () => secure.bytesRead === 0 && this.#onHandshakeFailure(secure));
-    this.#serve(secure.pause());
+    tlsSocket.once('close', () => tlsSocket.bytesRead === 0 && this.#onHandshakeFailure(tlsSocket));
+    this.#serve(tlsSocket.pause());
   }
 
-  #onHandshakeFailure(secure: TLSSocket): void {
+  #onHandshakeFailure(tlsSocket: TLSSocket): void {
     this.#warn(
-      secure,
+      tlsSocket,
       'a TLS client disconnected without sending a command, and may have rejected the certificate. Check that it connects to one of ' +
         `${[...this.#names].join(', ')} (${settingName('tls-names')}), and that it trusts the output of ` +
         '`dcache certificate` for the current secret, for example through NODE_EXTRA_CA_CERTS',
     );
-    secure.destroy();
+    tlsSocket.destroy();
   }
 
   #warn({ remoteAddress }: Socket, message: string): void {

@@ -21,7 +21,7 @@ export interface KeyPage {
 const maxScanned = 10_000;
 
 /** A page ends when its keys add up to this many bytes. */
-const maxKeyBytes = 262_144;
+const maxPageKeyBytes = 262_144;
 
 /** The interface through which protocol servers list keys. */
 export type KeyScan = Pick<KeyPages, 'page'>;
@@ -55,7 +55,7 @@ export class KeyPages {
     let keyBytes = 0;
     for (
       let scanned = 0;
-      scanned < maxScanned && keys.length + step <= limit && keyBytes < maxKeyBytes;
+      scanned < maxScanned && keys.length + step <= limit && keyBytes < maxPageKeyBytes;
       scanned += step
     ) {
       const { entries, next } = store.scanFrom(position, step, 0);
@@ -74,9 +74,9 @@ export class KeyPages {
 
 function parseCursor(cursor: string, order: string): number {
   if (cursor === '') return 0;
-  const [, digits, name] = /^(\d{1,10})-(.+)$/s.exec(cursor) ?? [];
+  const [, digits, cursorOrder] = /^(\d{1,10})-(.+)$/s.exec(cursor) ?? [];
   const position = Number(digits);
-  if (name === order && position < 2 ** 32) return position;
+  if (cursorOrder === order && position < 2 ** 32) return position;
   throw new DcacheError(
     'bad-argument',
     `the cursor ${JSON.stringify(cursor.slice(0, 40))} is from another cluster or version; start without a cursor`,

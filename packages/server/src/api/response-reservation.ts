@@ -18,7 +18,7 @@ export class ResponseReservation {
   readonly #slices: TimeSlices;
   #bytes = 0;
   /** Whether the read has started working in this turn. If so, it is not postponed when the time slice runs out. */
-  #isRunning = false;
+  #hasStartedThisTurn = false;
 
   constructor(share: Share, slices: TimeSlices) {
     this.#share = share;
@@ -50,7 +50,7 @@ export class ResponseReservation {
   async read<Result>(read: (admit: (bytes: number) => void) => Promise<Result>): Promise<Result> {
     for (;;) {
       const reservedBytes = this.#bytes;
-      this.#isRunning = false;
+      this.#hasStartedThisTurn = false;
       try {
         return await read(this.#admit);
       } catch (error) {
@@ -66,8 +66,8 @@ export class ResponseReservation {
    * that the read is retried later.
    */
   begin(): void {
-    if (!this.#isRunning && !this.#slices.checkTimeLeft()) throw new PostponedError(0);
-    this.#isRunning = true;
+    if (!this.#hasStartedThisTurn && !this.#slices.checkTimeLeft()) throw new PostponedError(0);
+    this.#hasStartedThisTurn = true;
   }
 
   /** Continues a large piece of work in a later turn. Rejects if the client has disconnected. */

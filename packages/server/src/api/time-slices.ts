@@ -2,7 +2,7 @@
 const sliceMs = 10;
 
 /** Work on more than this many bytes waits in the queue for long requests. */
-const shortBytes = 2_097_152;
+const maxShortRequestBytes = 2_097_152;
 
 /**
  * Divides event loop time between large requests and everything else. In each turn, large requests run for about 10 ms.
@@ -13,21 +13,21 @@ export class TimeSlices {
    * The queues of short and long requests. They take turns, so that a short request never waits for the whole long
    * queue.
    */
-  readonly #waiting: readonly [short: (() => void)[], long: (() => void)[]] = [[], []];
+  readonly #queues: readonly [short: (() => void)[], long: (() => void)[]] = [[], []];
   #wasLong = true;
   #isScheduled = false;
-  #startMs: number | undefined;
+  #sliceStartMs: number | undefined;
 
   /** Returns whether a large request may run in this turn. The first call in a turn starts the time slice. */
   checkTimeLeft(): boolean {
     const nowMs = performance.now();
-    if (this.#startMs === undefined) {
-      this.#startMs = nowMs;
+    if (this.#sliceStartMs === undefined) {
+      this.#sliceStartMs = nowMs;
       setImmediate(() => {
-        this.#startMs = undefined;
+        this.#sliceStartMs = undefined;
       });
     }
-    return nowMs - this.#startMs < sliceMs;
+    return nowMs - this.#sliceStartMs < sliceMs;
   }
 
   /**
@@ -36,13 +36,13 @@ export class TimeSlices {
    */
   next(bytes = 0): Promise<void> {
     return new Promise((resolve) => {
-      this.#waiting[bytes > shortBytes ? 1 : 0].push(resolve);
+      this.#queues[bytes > maxShortRequestBytes ? 1 : 0].push(resolve);
       this.#schedule();
     });
   }
 
   #schedule(): void {
-    const [short, long] = this.#waiting;
+    const [short, long] = this.#queues;
     if (this.#isScheduled || short.length + long.length === 0) return;
     this.#isScheduled = true;
     setImmediate(() => {

@@ -18,7 +18,7 @@ export class WaitingClients {
   #serve: ((socket: Socket) => void) | undefined;
   #state: 'open' | 'holding' | 'timed-out' = 'open';
   #isClosed = false;
-  #cancelLimit: (() => void) | undefined;
+  #cancelTimeout: (() => void) | undefined;
 
   /** If a failover takes longer than `limitMs`, the connections are released and their commands fail. */
   constructor(clock: Pick<Clock, 'after'>, limitMs: number) {
@@ -59,14 +59,14 @@ export class WaitingClients {
   hold(): void {
     if (this.#state !== 'open') return;
     this.#state = 'holding';
-    this.#cancelLimit = this.#clock.after(this.#limitMs, () => {
+    this.#cancelTimeout = this.#clock.after(this.#limitMs, () => {
       this.#state = 'timed-out';
       this.#flush();
     });
   }
 
   release(): void {
-    this.#cancelLimit?.();
+    this.#cancelTimeout?.();
     this.#state = 'open';
     this.#flush();
   }

@@ -14,7 +14,7 @@ export class BackgroundSave {
   readonly #context: Context;
   readonly #schedule: UploadSchedule;
   readonly #catchUp: () => Promise<void>;
-  #saving: Promise<void> | undefined;
+  #pendingSave: Promise<void> | undefined;
 
   constructor(context: Context, schedule: UploadSchedule, catchUp: () => Promise<void>) {
     this.#context = context;
@@ -23,17 +23,17 @@ export class BackgroundSave {
   }
 
   get isRunning(): boolean {
-    return this.#saving !== undefined || this.#context.uploader.checkpoint !== undefined;
+    return this.#pendingSave !== undefined || this.#context.uploader.checkpoint !== undefined;
   }
 
   start(): void {
-    this.#saving ??= this.#save()
+    this.#pendingSave ??= this.#save()
       .catch((error: Error) => {
         this.hasFailed = true;
         this.#context.tasks.abandon('snapshot', error);
       })
       .finally(() => {
-        this.#saving = undefined;
+        this.#pendingSave = undefined;
       });
   }
 

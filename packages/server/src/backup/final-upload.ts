@@ -11,7 +11,7 @@ import { ForeignBackupError } from './upload/uploader.js';
  * Timeout for the final upload, which must fit in the 15-second shutdown. It is shorter than the S3 request timeout, so
  * a stalled request is retried only by `hedged`.
  */
-const finishMs = 10_000;
+const timeoutMs = 10_000;
 
 interface Components {
   readonly failover: FailoverController;
@@ -24,8 +24,8 @@ export async function runFinalUpload(context: BackupContext, components: Compone
   const { chain, uploader, machine, lease, clock, logger } = context;
   try {
     const timeoutError = (): Error =>
-      new BackupError('storage', `the upload to ${chain.archive.url} timed out after ${finishMs} ms`);
-    await lease.withHeartbeats(inTime(clock, finishMs, uploadRest(context, components), timeoutError));
+      new BackupError('storage', `the upload to ${chain.archive.url} timed out after ${timeoutMs} ms`);
+    await lease.withHeartbeats(inTime(clock, timeoutMs, uploadRest(context, components), timeoutError));
   } catch (error) {
     const { message } = error as Error;
     if (error instanceof ForeignBackupError && components.failover.enterStandbyIfReplaced()) return;

@@ -7,31 +7,31 @@ type Context = Pick<
 >;
 
 /** Maximum interval between pruning runs. */
-const pruneMs = 3_600_000;
+const maxPruneIntervalMs = 3_600_000;
 /** An audit runs after this many upload intervals, and at least once a minute. It costs three list requests. */
 const auditIntervals = 12;
-const auditMs = 60_000;
+const maxAuditIntervalMs = 60_000;
 /** S3 lists this many names per request, so a longer chain is audited less often. */
 const namesPerPage = 1_000;
 
 /** Maintains the backup on the leader: deletes old objects, and verifies that the required objects exist. */
 export class Maintenance {
   readonly #context: Context;
-  readonly #startedMs: number;
-  #prunedMs = Number.NEGATIVE_INFINITY;
+  readonly #startedAtMs: number;
+  #lastPruneAtMs = Number.NEGATIVE_INFINITY;
   #listPages = 1;
-  #sweptMs = Number.NEGATIVE_INFINITY;
+  #lastSweepAtMs = Number.NEGATIVE_INFINITY;
   #testObjects: ReadonlySet<string> = new Set();
   readonly #damaged = new Set<string>();
 
   constructor(context: Context) {
     this.#context = context;
-    this.#startedMs = context.clock.monotonicMs();
+    this.#startedAtMs = context.clock.monotonicMs();
   }
 
   start(): void {
     const { tasks, timing } = this.#context;
-    const auditEveryMs = (): number => this.#listPages * Math.min(auditMs, auditIntervals * timing.uploadMs);
+    const auditEveryMs = (): number => this.#listPages * Math.min(maxAuditIntervalMs, auditIntervals * timing.uploadMs);
     const pruneEveryMs = (): number => timing.uploadMs;
     void tasks.repeat('audit', auditEveryMs, () => this.audit());
     void tasks.repeat('retention', pruneEveryMs, () => this.#prune().then(() => this.#sweepTestObjects()));
@@ -52,13 +52,13 @@ export class Maintenance {
     const { head } = uploader;
     const retentionMs = settings.backupRetentionMs;
     // Prune more often after errors, because uploads may be failing for lack of space.
-    const everyMs = Math.min(tasks.errors.size > 0 ? auditMs : pruneMs, retentionMs / 4);
-    if (!head || node.leaderTerm() === undefined || clock.monotonicMs() - this.#prunedMs < everyMs) return;
-    this.#prunedMs = clock.monotonicMs();
+    const intervalMs = Math.min(tasks.errors.size > 0 ? maxAuditIntervalMs : maxPruneIntervalMs, retentionMs / 4);
+    if (!head || node.leaderTerm() === undefined || clock.monotonicMs() - this.#lastPruneAtMs < intervalMs) return;
+    this.#lastPruneAtMs = clock.monotonicMs();
     const deleted = await prune(chain.archive, head, {
       retentionMs,
       nowMs: node.nowMs(),
-      ranMs: this.#prunedMs - this.#startedMs,
+      ranMs: this.#lastPruneAtMs - this.#startedAtMs,
       isFull: [...tasks.errors.values()].some(isFull),
       damaged: this.#damaged,
       onDamage: ({ message }, isLatest) => {
@@ -71,9 +71,10 @@ export class Maintenance {
 
   async #sweepTestObjects(): Promise<void> {
     const { chain, uploader, node, clock } = this.#context;
-    const everyMs = this.#testObjects.size > 0 ? auditMs : pruneMs;
-    if (!uploader.head || node.leaderTerm() === undefined || clock.monotonicMs() - this.#sweptMs < everyMs) return;
-    this.#sweptMs = clock.monotonicMs();
+    const intervalMs = this.#testObjects.size > 0 ? maxAuditIntervalMs : maxPruneIntervalMs;
+    if (!uploader.head || node.leaderTerm() === undefined || clock.monotonicMs() - this.#lastSweepAtMs < intervalMs)
+      return;
+    this.#lastSweepAtMs = clock.monotonicMs();
     this.#testObjects = await sweepTestObjects(chain.archive.storage, this.#testObjects);
   }
 

@@ -11,11 +11,11 @@ type Context = Pick<
 >;
 
 /** Once this many bytes are buffered, the leader uploads without waiting for the interval to end. */
-const earlyBytes = maxBufferBytes / 8;
+const earlyUploadBytes = maxBufferBytes / 8;
 /** A follower buffers entries for three upload intervals plus this time, in case it becomes leader. */
-const keptMs = 10_000;
+const followerBufferMarginMs = 10_000;
 /** Upload interval during shutdown, when the host may kill the process at any moment. */
-const stoppingMs = 50;
+const shutdownIntervalMs = 50;
 
 /** Schedules the leader's uploads and measures the backup lag. */
 export class UploadSchedule {
@@ -27,7 +27,7 @@ export class UploadSchedule {
   #waitingSinceMs: number | undefined;
   /** Whether the last upload contained no client writes. */
   #isQuiet = true;
-  #revision = 0;
+  #lastUploadRevision = 0;
   readonly #snapshotRetry = new SnapshotRetry();
 
   /** `onForeign` is called when another writer's record is found. It returns whether this cluster was replaced. */
@@ -59,7 +59,7 @@ export class UploadSchedule {
 
   start(): void {
     const { group, machine, tasks, timing, clock } = this.#context;
-    this.#revision = machine.revision;
+    this.#lastUploadRevision = machine.revision;
     group.log.onLeaderChange(() => {
       this.#waitingSinceMs = undefined;
       tasks.errors.clear();
@@ -69,11 +69,12 @@ export class UploadSchedule {
       this.#waitingSinceMs ??= clock.monotonicMs();
       // Upload the first write after an idle period immediately, because some hosts freeze the process between
       // requests.
-      const isEarly = (this.#isQuiet && machine.revision !== this.#revision) || machine.buffer.bytes >= earlyBytes;
+      const isEarly =
+        (this.#isQuiet && machine.revision !== this.#lastUploadRevision) || machine.buffer.bytes >= earlyUploadBytes;
       // Do not send extra requests to a failing object store.
       if (isEarly && group.log.isLeader && !tasks.errors.has('upload')) tasks.wake('upload');
     };
-    const intervalMs = (): number => (this.isHurried ? stoppingMs : timing.uploadMs);
+    const intervalMs = (): number => (this.isHurried ? shutdownIntervalMs : timing.uploadMs);
     void tasks.repeat('upload', intervalMs, () => this.#upload());
     const stop = clock.every(timing.uploadMs, () => {
       if (tasks.errors.size > 0 || this.measureLag() > 2 * timing.uploadMs) this.report();
@@ -98,15 +99,15 @@ export class UploadSchedule {
     const { group, machine, node, chain, uploader, tasks, timing, clock } = this.#context;
     if (node.leaderTerm() === undefined) {
       // Keep the entries while there is no leader to upload them, because a failover will need them.
-      if (group.hasLeader) machine.buffer.dropBefore(node.nowMs() - 3 * timing.uploadMs - keptMs);
+      if (group.hasLeader) machine.buffer.dropBefore(node.nowMs() - 3 * timing.uploadMs - followerBufferMarginMs);
       return;
     }
     // A regular upload would revoke the release.
     if (this.#handover.isSealed) return;
     if (chain.missing) this.report();
     const startMs = clock.monotonicMs();
-    this.#isQuiet = machine.revision === this.#revision;
-    this.#revision = machine.revision;
+    this.#isQuiet = machine.revision === this.#lastUploadRevision;
+    this.#lastUploadRevision = machine.revision;
     const isForced = !uploader.checkpoint && this.#snapshotRetry.isDue(tasks.errors.has('snapshot'));
     try {
       const isAdded = await uploader.upload({ isForced });

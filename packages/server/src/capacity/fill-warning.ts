@@ -4,7 +4,7 @@ const warningShare = 0.8;
 /** A shortage ends when usage falls below this fraction of the limit. */
 const recoveryShare = 0.7;
 /** Minimum time before a warning repeats after a shortage has ended. During a shortage, `reminderMs` applies. */
-const pauseMs = 600_000;
+const cooldownMs = 600_000;
 const reminderMs = 6 * 3_600_000;
 
 export interface FillWarningOptions {
@@ -21,27 +21,27 @@ export const formatMib = (bytes: number): string => `${Number((bytes / 1_048_576
 /** Warns when the data approaches a limit, and at the first rejected write. */
 export class FillWarning {
   readonly #options: FillWarningOptions;
-  readonly #nextMs = { near: Number.NEGATIVE_INFINITY, refused: Number.NEGATIVE_INFINITY };
-  #refusals: number;
+  readonly #nextWarningAtMs = { near: Number.NEGATIVE_INFINITY, refused: Number.NEGATIVE_INFINITY };
+  #lastRefusalCount: number;
 
   /** `refusals` is the number of writes rejected so far. Only later rejections trigger a warning. */
   constructor(options: FillWarningOptions, refusals: number) {
     this.#options = options;
-    this.#refusals = refusals;
+    this.#lastRefusalCount = refusals;
   }
 
   check(usedBytes: number, maxBytes: number, refusals: number): void {
     const { limit, remedy, largestPrefixes, clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
-    const next = this.#nextMs;
-    const kind = refusals > this.#refusals ? 'refused' : 'near';
-    this.#refusals = refusals;
+    const nextWarningAtMs = this.#nextWarningAtMs;
+    const kind = refusals > this.#lastRefusalCount ? 'refused' : 'near';
+    this.#lastRefusalCount = refusals;
     if (usedBytes < recoveryShare * maxBytes) {
-      next.near = Math.min(next.near, nowMs + pauseMs);
-      next.refused = Math.min(next.refused, nowMs + pauseMs);
+      nextWarningAtMs.near = Math.min(nextWarningAtMs.near, nowMs + cooldownMs);
+      nextWarningAtMs.refused = Math.min(nextWarningAtMs.refused, nowMs + cooldownMs);
     }
-    if (nowMs < next[kind] || (kind === 'near' && usedBytes < warningShare * maxBytes)) return;
-    next.near = next[kind] = nowMs + reminderMs;
+    if (nowMs < nextWarningAtMs[kind] || (kind === 'near' && usedBytes < warningShare * maxBytes)) return;
+    nextWarningAtMs.near = nextWarningAtMs[kind] = nowMs + reminderMs;
     const prefixes = largestPrefixes();
     const headline = kind === 'near' ? 'writes will soon be refused' : 'writes are refused';
     const sentences = [

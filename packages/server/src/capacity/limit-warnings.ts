@@ -47,16 +47,16 @@ export class LimitWarnings {
       { flag: settingName('max-bytes'), stored: maxBytes, own: applyMaxBytes ? undefined : asked.maxBytes },
       { flag: settingName('eviction'), stored: eviction, own: asked.eviction },
     ];
-    const differing = limits.filter(
+    const mismatches = limits.filter(
       ({ stored, own }) => own !== undefined && withoutAlias(own) !== withoutAlias(stored),
     );
-    const ownLimits = differing.map(({ flag, own }) => `${flag} ${own}`).join(' and ');
-    const storedLimits = differing.map(({ flag, stored }) => `${flag} ${stored}`).join(' and ');
+    const ownLimits = mismatches.map(({ flag, own }) => `${flag} ${own}`).join(' and ');
+    const storedLimits = mismatches.map(({ flag, stored }) => `${flag} ${stored}`).join(' and ');
     if (storedLimits === this.#loggedLimits) return;
     this.#loggedLimits = storedLimits;
-    if (differing.length === 0) return;
-    const verb = differing.length > 1 ? 'have' : 'has';
-    const pronoun = differing.length > 1 ? 'these' : 'it';
+    if (mismatches.length === 0) return;
+    const verb = mismatches.length > 1 ? 'have' : 'has';
+    const pronoun = mismatches.length > 1 ? 'these' : 'it';
     this.#logger.warn(
       { id, maxBytes, eviction },
       `the cluster has ${storedLimits}; ${ownLimits} on this node ${verb} no effect, because only a new cluster uses ${pronoun}; use CONFIG SET to change a running cluster`,

@@ -46,10 +46,10 @@ export async function main(args: readonly string[], context: ServerContext = {})
     if (action === 'config') process.stdout.write(formatConfiguration(effective));
     const { logLevel, logFormat, ...options } = toOptions(effective);
     const isTextFormat = logFormat === 'auto' ? process.stderr.isTTY === true : logFormat === 'text';
-    const Node = await nodeFor(options);
+    const ServerClass = await loadServerClass(options);
     if (action === 'config') {
       // The constructor opens no ports or connections, but rejects the same settings as a real startup would.
-      new Node(options, { namesFlags: true });
+      new ServerClass(options, { namesFlags: true });
       for (const warning of warnings) process.stderr.write(`dcache: ${warning}\n`);
       return 0;
     }
@@ -59,7 +59,7 @@ export async function main(args: readonly string[], context: ServerContext = {})
     const { default: pino } = await import('pino');
     logger = pino({ level: logLevel, base: null, timestamp: pino.stdTimeFunctions.isoTime }, output);
     for (const warning of warnings) logger.warn({ id: options.id }, warning);
-    server = new Node(options, {
+    server = new ServerClass(options, {
       ...context,
       logger,
       namesFlags: true,
@@ -92,7 +92,7 @@ function formatBanner(server: Server | EngineServer, options: ServerOptions): st
 }
 
 /** Imports the server class for these options. Help and shell completion do not need to load either class. */
-async function nodeFor({ engine }: ServerOptions): Promise<typeof Server | typeof EngineServer> {
+async function loadServerClass({ engine }: ServerOptions): Promise<typeof Server | typeof EngineServer> {
   return engine
     ? (await import('../engine/engine-server.js')).EngineServer
     : (await import('../node/server.js')).Server;
@@ -104,7 +104,7 @@ async function nodeFor({ engine }: ServerOptions): Promise<typeof Server | typeo
  * the final backup upload.
  */
 function handleSignals(server: Server | EngineServer, logger: PinoLogger): void {
-  let drainsSinceMs: number | undefined;
+  let drainStartedAtMs: number | undefined;
   let isStopping = false;
   const stop = (): void => {
     if (isStopping) return;
@@ -120,11 +120,11 @@ function handleSignals(server: Server | EngineServer, logger: PinoLogger): void 
   };
   process.on('SIGINT', stop);
   process.on('SIGTERM', () => {
-    if (drainsSinceMs !== undefined) {
-      if (systemClock.monotonicMs() - drainsSinceMs >= repeatedSignalMs) stop();
+    if (drainStartedAtMs !== undefined) {
+      if (systemClock.monotonicMs() - drainStartedAtMs >= repeatedSignalMs) stop();
       return;
     }
-    drainsSinceMs = systemClock.monotonicMs();
+    drainStartedAtMs = systemClock.monotonicMs();
     server.drain().then(stop, (error) => exitWithError(logger, error));
   });
 }

@@ -46,7 +46,7 @@ export function startMessage(
   const token = authTokenFile ? " -H 'Authorization: Bearer TOKEN'" : '';
   const url = `${scheme}://${rpcAddr}`;
   const serf = parseAddress(addr);
-  const joinAt = serf && !isUnspecified(serf.host) ? formatAddress(serf.host, serf.port) : `HOST:${serf?.port}`;
+  const joinAddress = serf && !isUnspecified(serf.host) ? formatAddress(serf.host, serf.port) : `HOST:${serf?.port}`;
   const lines: [what: string, where: string][] = [];
   if (http) {
     lines.push(['write', `curl -X PUT -d 'a value'${token} ${url}/greeting`]);
@@ -60,7 +60,7 @@ export function startMessage(
   if (disabled.length > 0) lines.push(['off', disabled.join('; ')]);
   if (engine) lines.push(['data', `in the engine at ${parseEngine(engine).nodes.map(formatNode).join()}`]);
   else {
-    lines.push(['join', `dcache --join ${joinAt} …`]);
+    lines.push(['join', `dcache --join ${joinAddress} …`]);
     lines.push(['data', inMemory ? 'in memory' : String(dataDir)]);
     if (maxBytes) lines.push(['limit', formatMib(maxBytes)]);
   }

@@ -54,12 +54,12 @@ export class EngineAdmin implements AdminHandler {
       const entries = keyCountOf(store);
       const { liveBytes } = store.stats();
       const stampMs = store.nowMs;
-      const stored = store.snapshot();
+      const snapshot = store.snapshot();
       return {
         moment: { entries, liveBytes, id, cluster: undefined, appliedIndex: 0, appliedTerm: 0, stampMs },
-        chunks: writeSnapshotFile(stored.chunks()),
+        chunks: writeSnapshotFile(snapshot.chunks()),
         close: () => {
-          stored.close();
+          snapshot.close();
           this.#isBusy = false;
         },
       };

@@ -46,8 +46,8 @@ export class EngineBackup {
 
   /** Copies the engine's data, and returns the filled store. Rejects with a `DcacheError`. */
   async run(): Promise<Store> {
-    const used = await usedDatabases(this.#link);
-    const unsupportedDatabase = used.find(({ database }) => database >= databaseCount);
+    const databases = await usedDatabases(this.#link);
+    const unsupportedDatabase = databases.find(({ database }) => database >= databaseCount);
     if (unsupportedDatabase)
       throw new DcacheError(
         'unsupported',
@@ -56,7 +56,7 @@ export class EngineBackup {
       );
     this.#store.advance(this.#nowMs());
     await this.#copyLibraries();
-    for (const database of used) await this.#copyDatabase(database);
+    for (const database of databases) await this.#copyDatabase(database);
     return this.#store;
   }
 
@@ -65,18 +65,18 @@ export class EngineBackup {
     do {
       const page = await primary.read(['SCAN', cursor, 'COUNT', `${pageKeys}`], bulkLane(database));
       const [next, keys] = page as unknown as readonly [Uint8Array, readonly Uint8Array[]];
-      const wanted = keys.filter((key) => database !== 0 || !isCompanionKey(key));
-      await Promise.all(wanted.map((key) => this.#copyKey(database, key)));
+      const userKeys = keys.filter((key) => database !== 0 || !isCompanionKey(key));
+      await Promise.all(userKeys.map((key) => this.#copyKey(database, key)));
       cursor = textOf(next);
     } while (cursor !== '0');
   }
 
   async #copyKey(database: number, key: Uint8Array): Promise<void> {
     const link = this.#link;
-    const unsupportedKey = (why: string): DcacheError =>
+    const unsupportedKey = (reason: string): DcacheError =>
       new DcacheError(
         'unsupported',
-        `${describeKey(database, key)} cannot be saved: ${why}; delete it, or use the engine's backup tools`,
+        `${describeKey(database, key)} cannot be saved: ${reason}; delete it, or use the engine's backup tools`,
       );
     if (!isKeyOf(database, key)) throw unsupportedKey('it starts with a prefix that is reserved for other databases');
     const typeKey = companionKey('type', key);
@@ -88,39 +88,39 @@ export class EngineBackup {
       link.transact(key, true, commands, bulkLane(database), []),
       database === 0 ? link.read(typeKey, ['GET', typeKey], bulkLane(0)) : null,
     ]);
-    const [payload, leftMs] = reply as unknown as readonly [Uint8Array | EngineError | null, number];
-    const stored = keyIn(database, key);
+    const [payload, ttlMs] = reply as unknown as readonly [Uint8Array | EngineError | null, number];
+    const prefixedKey = keyIn(database, key);
     // The key has been deleted since the scan, or the scan returned it twice.
-    if (payload === null || this.#store.has(stored)) return;
-    let dumped: Dumped | undefined;
+    if (payload === null || this.#store.has(prefixedKey)) return;
+    let dump: Dumped | undefined;
     try {
       if (payload instanceof EngineError) throw payload;
-      dumped = readDump(payload);
+      dump = readDump(payload);
     } catch (error) {
       throw unsupportedKey((error as Error).message);
     }
-    if (!dumped) throw unsupportedKey('checksum mismatch');
-    const expiresAtMs = leftMs < 0 ? 0 : this.#nowMs() + Math.max(1, Number(leftMs));
-    if (stored.length > maxKeyBytes) throw unsupportedKey('the key is too long');
-    this.#add(stored, dumped, Math.min(expiresAtMs, Number.MAX_SAFE_INTEGER), type as Uint8Array | null);
+    if (!dump) throw unsupportedKey('checksum mismatch');
+    const expiresAtMs = ttlMs < 0 ? 0 : this.#nowMs() + Math.max(1, Number(ttlMs));
+    if (prefixedKey.length > maxKeyBytes) throw unsupportedKey('the key is too long');
+    this.#add(prefixedKey, dump, Math.min(expiresAtMs, Number.MAX_SAFE_INTEGER), type as Uint8Array | null);
   }
 
-  #add(key: Uint8Array, dumped: Dumped, expiresAtMs: number, storedType: Uint8Array | null): void {
+  #add(key: Uint8Array, dump: Dumped, expiresAtMs: number, storedType: Uint8Array | null): void {
     const store = this.#store;
     const revision = ++this.#revision;
     let isStored = this.#fits();
-    if (isStored && 'value' in dumped) {
-      const { flags = 0, contentType } = storedType ? parseStoredType(storedType, revisionOf(dumped.value)) : {};
-      const value = contentType === undefined ? dumped.value : typedValue(contentType, dumped.value).value;
+    if (isStored && 'value' in dump) {
+      const { flags = 0, contentType } = storedType ? parseStoredType(storedType, revisionOf(dump.value)) : {};
+      const value = contentType === undefined ? dump.value : typedValue(contentType, dump.value).value;
       isStored = store.set(key, value, { revision, expiresAtMs, flags }) === 'stored';
-    } else if (isStored && !('value' in dumped)) {
-      const [type, items] = itemsOf(dumped);
+    } else if (isStored && !('value' in dump)) {
+      const [type, items] = itemsOf(dump);
       const change: Parameters<Store['edit']>[3] = (draft) => {
         for (const item of items) {
-          const fieldMs = type === CollectionType.hash ? item.score : 0;
+          const fieldExpiresAtMs = type === CollectionType.hash ? item.score : 0;
           if (type === CollectionType.list) draft.insert(draft.size, item.value);
-          else if (!hasExpired(fieldMs, store.nowMs)) draft.put(item);
-          if (fieldMs > store.nowMs) draft.expire(item.member, fieldMs);
+          else if (!hasExpired(fieldExpiresAtMs, store.nowMs)) draft.put(item);
+          if (fieldExpiresAtMs > store.nowMs) draft.expire(item.member, fieldExpiresAtMs);
         }
         return true;
       };
@@ -139,9 +139,9 @@ export class EngineBackup {
 
   /** Copies the function libraries from one shard, because all shards have the same functions. */
   async #copyLibraries(): Promise<void> {
-    let listed: EngineReply;
+    let listReply: EngineReply;
     try {
-      listed = await this.#link.read(undefined, ['FUNCTION', 'LIST', 'WITHCODE']);
+      listReply = await this.#link.read(undefined, ['FUNCTION', 'LIST', 'WITHCODE']);
     } catch (error) {
       const { cause } = error as Error;
       // If the engine forbids or lacks this command, this node's clients cannot have functions.
@@ -152,7 +152,7 @@ export class EngineBackup {
       );
       return;
     }
-    const all = (listed as readonly EngineReply[]).map(fieldsOf).map((library) => ({
+    const libraries = (listReply as readonly EngineReply[]).map(fieldsOf).map((library) => ({
       name: textOf(library.get('library_name')),
       code: library.get('library_code') as Uint8Array,
       functions: (library.get('functions') as readonly EngineReply[]).map(fieldsOf).map((fields) => ({
@@ -161,13 +161,13 @@ export class EngineBackup {
         flags: (fields.get('flags') as readonly EngineReply[]).map((flag) => textOf(flag) as FunctionFlag),
       })),
     }));
-    if (all.length > 0) this.#add(librariesKey, { value: new FunctionLibraries(all).encode() }, 0, null);
+    if (libraries.length > 0) this.#add(librariesKey, { value: new FunctionLibraries(libraries).encode() }, 0, null);
   }
 }
 
-function itemsOf(dumped: Exclude<Dumped, { readonly value: Uint8Array }>): readonly [CollectionType, readonly Item[]] {
-  if ('items' in dumped) return [dumped.collection, dumped.items];
+function itemsOf(dump: Exclude<Dumped, { readonly value: Uint8Array }>): readonly [CollectionType, readonly Item[]] {
+  if ('items' in dump) return [dump.collection, dump.items];
   const stream = new Stream(undefined);
-  loadDumpedStream(stream, dumped.stream);
+  loadDumpedStream(stream, dump.stream);
   return [CollectionType.stream, stream.newItems];
 }

@@ -24,17 +24,17 @@ export class EnginePages implements KeyScan {
   async page(prefix: Uint8Array, cursor: string, limit: number): Promise<KeyPage> {
     const nodes = this.#link.primaries();
     let { engineCursor, node, returned } = parseCursor(cursor, nodes);
-    const found: Uint8Array[] = [];
-    let count = Math.min(1_000, limit);
-    for (let round = 0; round < maxRounds && found.length < limit; round++) {
-      const [next, all] = await scanNode(node, engineCursor, prefix, count);
-      const keys = all.filter((key) => !returned.has(fingerprintOf(key)));
-      const remaining = limit - found.length;
+    const pageKeys: Uint8Array[] = [];
+    let scanCount = Math.min(1_000, limit);
+    for (let round = 0; round < maxRounds && pageKeys.length < limit; round++) {
+      const [next, scannedKeys] = await scanNode(node, engineCursor, prefix, scanCount);
+      const keys = scannedKeys.filter((key) => !returned.has(fingerprintOf(key)));
+      const remaining = limit - pageKeys.length;
       // The engine can return more keys than requested.
       if (keys.length > remaining) {
-        if (found.length > 0) break;
-        if (count > 1) {
-          count = Math.ceil(count / 4);
+        if (pageKeys.length > 0) break;
+        if (scanCount > 1) {
+          scanCount = Math.ceil(scanCount / 4);
           continue;
         }
         for (const key of keys.slice(0, remaining)) returned.add(fingerprintOf(key));
@@ -43,24 +43,24 @@ export class EnginePages implements KeyScan {
           cursor: formatCursor(engineCursor, node, returned),
         };
       }
-      found.push(...keys);
+      pageKeys.push(...keys);
       returned = new Set();
       engineCursor = next;
       if (engineCursor !== '0') continue;
-      const following = nodes[nodes.indexOf(node) + 1];
-      if (!following) return { keys: await this.#describe(found), cursor: '' };
-      node = following;
+      const nextNode = nodes[nodes.indexOf(node) + 1];
+      if (!nextNode) return { keys: await this.#describe(pageKeys), cursor: '' };
+      node = nextNode;
     }
-    return { keys: await this.#describe(found), cursor: formatCursor(engineCursor, node, returned) };
+    return { keys: await this.#describe(pageKeys), cursor: formatCursor(engineCursor, node, returned) };
   }
 
   async #describe(keys: readonly Uint8Array[]): Promise<readonly FoundKey[]> {
     const replies = await Promise.all(keys.map((key) => this.#link.run(metadataScript, true, [key], [])));
     return replies.flatMap((reply, at) => {
       if (reply === null) return [];
-      const [digest, leftMs] = reply as unknown as readonly [Uint8Array, number];
+      const [digest, ttlMs] = reply as unknown as readonly [Uint8Array, number];
       const revision = revisionFrom(Buffer.from(digest).toString());
-      return [{ key: keys[at]!, revision, expiresAtMs: leftMs < 0 ? 0 : this.#nowMs() + leftMs }];
+      return [{ key: keys[at]!, revision, expiresAtMs: ttlMs < 0 ? 0 : this.#nowMs() + ttlMs }];
     });
   }
 }
@@ -69,9 +69,9 @@ async function scanNode(
   node: EnginePrimary,
   engineCursor: string,
   prefix: Uint8Array,
-  count: number,
+  scanCount: number,
 ): Promise<[next: string, keys: readonly Uint8Array[]]> {
-  const reply = await node.read(['SCAN', engineCursor, 'MATCH', patternOf(prefix), 'COUNT', `${count}`]);
+  const reply = await node.read(['SCAN', engineCursor, 'MATCH', patternOf(prefix), 'COUNT', `${scanCount}`]);
   const [next, keys] = reply as unknown as readonly [Uint8Array, readonly Uint8Array[]];
   return [
     Buffer.from(next).toString(),
@@ -89,13 +89,13 @@ interface ScanPosition {
 }
 
 function formatCursor(engineCursor: string, node: EnginePrimary, returned: ReadonlySet<string>): string {
-  return `${engineCursor}${[...returned].map((mark) => `+${mark}`).join('')}@${node.name}`;
+  return `${engineCursor}${[...returned].map((fingerprint) => `+${fingerprint}`).join('')}@${node.name}`;
 }
 
 function parseCursor(cursor: string, nodes: readonly EnginePrimary[]): ScanPosition {
-  const [, engineCursor = '0', marks = '', name] = /^(\d{1,20})((?:\+[\w-]{11})*)@(.+)$/s.exec(cursor) ?? [];
+  const [, engineCursor = '0', fingerprints = '', name] = /^(\d{1,20})((?:\+[\w-]{11})*)@(.+)$/s.exec(cursor) ?? [];
   const node = cursor === '' ? nodes[0] : nodes.find((node) => node.name === name);
-  if (node) return { engineCursor, node, returned: new Set(marks.split('+').slice(1)) };
+  if (node) return { engineCursor, node, returned: new Set(fingerprints.split('+').slice(1)) };
   throw new DcacheError(
     'bad-argument',
     `the cursor ${JSON.stringify(cursor.slice(0, 60))} is from an engine node that is no longer a primary; start without a cursor`,

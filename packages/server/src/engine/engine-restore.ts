@@ -37,14 +37,14 @@ export interface RestoreContext {
  */
 export class EngineRestore {
   readonly #context: RestoreContext;
-  readonly #saved: Store;
+  readonly #snapshot: Store;
   readonly #slices = new TimeSlices();
   readonly #counts = { restored: 0, expired: 0, skipped: 0 };
 
-  /** The restore modifies `saved`. */
-  constructor(context: RestoreContext, saved: Store) {
+  /** The restore modifies `snapshot`. */
+  constructor(context: RestoreContext, snapshot: Store) {
     this.#context = context;
-    this.#saved = saved;
+    this.#snapshot = snapshot;
   }
 
   /**
@@ -53,8 +53,8 @@ export class EngineRestore {
    */
   async run(replace: boolean): Promise<RestoreResult & { readonly replaced: number }> {
     const { link, clock, maxValueBytes, write } = this.#context;
-    const used = (await usedDatabases(link)).filter(({ database }) => database < databaseCount);
-    const replaced = used.reduce((sum, { keys }) => sum + keys, 0);
+    const databases = (await usedDatabases(link)).filter(({ database }) => database < databaseCount);
+    const replaced = databases.reduce((sum, { keys }) => sum + keys, 0);
     if (replaced > 0 && !replace)
       throw new DcacheError(
         'precondition-failed',
@@ -63,9 +63,9 @@ export class EngineRestore {
     // Validate before deleting anything.
     await this.#checkDatabases();
     await this.#restoreLibraries(replace);
-    for (const { primary, database } of used) await primary.write(['FLUSHDB'], bulkLane(database));
+    for (const { primary, database } of databases) await primary.write(['FLUSHDB'], bulkLane(database));
     await this.#restoreDumps();
-    const values = await new SnapshotRestore({
+    const valueResult = await new SnapshotRestore({
       write,
       clock,
       maxValueBytes,
@@ -73,42 +73,42 @@ export class EngineRestore {
       hasOwnClock: true,
       // The engine does not report which keys it has evicted.
       settled: async () => ({ has: () => true, get: () => undefined, stats: () => new Store().stats() }),
-    }).run(this.#saved, false);
+    }).run(this.#snapshot, false);
     const { restored, expired, skipped } = this.#counts;
     return {
-      restored: restored + values.restored,
-      expired: expired + values.expired,
-      skipped: skipped + values.skipped,
-      evicted: values.evicted,
+      restored: restored + valueResult.restored,
+      expired: expired + valueResult.expired,
+      skipped: skipped + valueResult.skipped,
+      evicted: valueResult.evicted,
       replaced,
     };
   }
 
   async #checkDatabases(): Promise<void> {
-    const entries = this.#saved.freeze();
-    let last = 0;
+    const entries = this.#snapshot.freeze();
+    let highestDatabase = 0;
     try {
       for (const { key } of entries) {
-        if (!isLibrariesKey(key)) last = Math.max(last, databaseOf(key));
+        if (!isLibrariesKey(key)) highestDatabase = Math.max(highestDatabase, databaseOf(key));
         if (!this.#slices.checkTimeLeft()) await this.#slices.next();
       }
     } finally {
       entries.close();
     }
-    if (last === 0) return;
-    await this.#context.link.read(undefined, ['PING'], bulkLane(last)).catch((error: Error) => {
+    if (highestDatabase === 0) return;
+    await this.#context.link.read(undefined, ['PING'], bulkLane(highestDatabase)).catch((error: Error) => {
       if (!(error.cause instanceof EngineError)) throw error;
       throw new DcacheError(
         'unsupported',
-        `the snapshot has keys in database ${last}, which the engine does not have (${error.cause.message}); nothing was done; move them to database 0 before saving`,
+        `the snapshot has keys in database ${highestDatabase}, which the engine does not have (${error.cause.message}); nothing was done; move them to database 0 before saving`,
       );
     });
   }
 
   /** Restores the function libraries. As in a cluster, existing functions are kept if the snapshot has none. */
   async #restoreLibraries(replace: boolean): Promise<void> {
-    const libraries = FunctionLibraries.decode(this.#saved.get(librariesKey)?.value);
-    this.#saved.delete(librariesKey);
+    const libraries = FunctionLibraries.decode(this.#snapshot.get(librariesKey)?.value);
+    this.#snapshot.delete(librariesKey);
     if (libraries.all.length === 0) return;
     const payload = dumpLibraries(libraries);
     for (const { write } of this.#context.link.primaries())
@@ -119,7 +119,7 @@ export class EngineRestore {
 
   /** Restores all entries except the string values in database 0, and removes them from the snapshot. */
   async #restoreDumps(): Promise<void> {
-    const entries = this.#saved.freeze();
+    const entries = this.#snapshot.freeze();
     let batch: (readonly [FrozenEntry, Uint8Array])[] = [];
     let bytes = 0;
     const send = async (): Promise<void> => {
@@ -151,11 +151,11 @@ export class EngineRestore {
     }
   }
 
-  async #restoreKey({ key: stored, expiresAtMs }: FrozenEntry, payload: Uint8Array): Promise<void> {
+  async #restoreKey({ key: prefixedKey, expiresAtMs }: FrozenEntry, payload: Uint8Array): Promise<void> {
     const { link, clock } = this.#context;
-    const database = databaseOf(stored);
-    const key = Uint8Array.from(keyWithoutDatabase(stored));
-    this.#saved.delete(Uint8Array.from(stored));
+    const database = databaseOf(prefixedKey);
+    const key = Uint8Array.from(keyWithoutDatabase(prefixedKey));
+    this.#snapshot.delete(Uint8Array.from(prefixedKey));
     const nowMs = clock.wallMs();
     if (hasExpired(expiresAtMs, nowMs)) {
       this.#counts.expired++;
@@ -174,10 +174,10 @@ export class EngineRestore {
   }
 }
 
-function withVersionAdvice(what: string, error: Error): Error {
+function withVersionAdvice(subject: string, error: Error): Error {
   if (!(error instanceof DcacheError) || error.code !== 'internal') return error;
   return new DcacheError(
     'unsupported',
-    `${what} cannot be restored: ${error.message}; streams and functions need Valkey, or Redis 7, and expiring fields need Redis 7.4`,
+    `${subject} cannot be restored: ${error.message}; streams and functions need Valkey, or Redis 7, and expiring fields need Redis 7.4`,
   );
 }

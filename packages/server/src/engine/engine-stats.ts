@@ -55,18 +55,18 @@ export class EngineStats {
       const primaries = this.#link.primaries();
       // Check the role, because a standalone engine keeps serving reads on open connections after it becomes a replica.
       // HELLO needs no permissions.
-      const greetings = await Promise.all(primaries.map(({ read }) => read(['HELLO', '2'])));
-      if (greetings.some((fields) => /^(replica|slave)$/.test(textFieldOf(fields, 'role'))))
+      const helloReplies = await Promise.all(primaries.map(({ read }) => read(['HELLO', '2'])));
+      if (helloReplies.some((fields) => /^(replica|slave)$/.test(textFieldOf(fields, 'role'))))
         void this.#link.client.search();
-      const texts = await Promise.all(primaries.map(({ read }) => read(['INFO'])));
+      const infoReplies = await Promise.all(primaries.map(({ read }) => read(['INFO'])));
       const sum = (name: string): number =>
-        texts.reduce<number>((all, text) => all + Number(fieldOf(String(text), name) ?? 0), 0);
-      const databases = countByDatabase(texts.map(String));
+        infoReplies.reduce<number>((total, text) => total + Number(fieldOf(String(text), name) ?? 0), 0);
+      const databases = countByDatabase(infoReplies.map(String));
       this.#databases = databases;
       const counts = [...databases.values()];
       this.stats = {
-        entries: counts.reduce((all, { entries }) => all + entries, 0),
-        expiringEntries: counts.reduce((all, { expiringEntries }) => all + expiringEntries, 0),
+        entries: counts.reduce((total, { entries }) => total + entries, 0),
+        expiringEntries: counts.reduce((total, { expiringEntries }) => total + expiringEntries, 0),
         liveBytes: sum('used_memory_dataset'),
         maxBytes: sum('maxmemory'),
         allocatedBytes: sum('used_memory'),
@@ -103,9 +103,9 @@ function fieldOf(info: string, name: string): string | undefined {
 }
 
 /** Sums the key counts in the INFO replies of all primaries. */
-function countByDatabase(texts: readonly string[]): Map<number, DatabaseCount> {
+function countByDatabase(infoReplies: readonly string[]): Map<number, DatabaseCount> {
   const databases = new Map<number, DatabaseCount>();
-  for (const text of texts)
+  for (const text of infoReplies)
     for (const [, database, keys, expires, timed = 0] of text.matchAll(
       /^db(\d+):keys=(\d+),expires=(\d+)(?:.*,subexpiry=(\d+))?/gm,
     )) {

@@ -39,10 +39,10 @@ export class LockingFlag {
       const others = flags.split(',').filter((name) => name !== flag);
       return others.length === 0 ? '' : ` flags=${others.join()}`;
     });
-    const changed = Buffer.concat([Buffer.from(strippedLine, 'latin1'), script.subarray(line.length)]);
+    const strippedScript = Buffer.concat([Buffer.from(strippedLine, 'latin1'), script.subarray(line.length)]);
     if (this.#digests.size >= maxScripts) this.#digests.delete(this.#digests.keys().next().value!);
-    this.#digests.set(sha1Of(script), Buffer.from(sha1Of(changed)));
-    return changed;
+    this.#digests.set(sha1Of(script), Buffer.from(sha1Of(strippedScript)));
+    return strippedScript;
   }
 }
 

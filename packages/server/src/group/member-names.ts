@@ -5,13 +5,13 @@ const memberFields: ReadonlySet<string> = new Set(['to', 'from', 'leader', 'full
 
 /** Returns a logger that replaces members' Raft IDs with their names. */
 export function withMemberNames(logger: Logger, nameOf: (id: number) => string | undefined): Logger {
-  const named = (value: unknown): unknown => {
-    if (Array.isArray(value)) return value.map(named);
+  const replaceIds = (value: unknown): unknown => {
+    if (Array.isArray(value)) return value.map(replaceIds);
     return typeof value === 'number' ? (nameOf(value) ?? value) : value;
   };
   const fieldsOf = (fields: object): object =>
     Object.fromEntries(
-      Object.entries(fields).map(([name, value]) => [name, memberFields.has(name) ? named(value) : value]),
+      Object.entries(fields).map(([name, value]) => [name, memberFields.has(name) ? replaceIds(value) : value]),
     );
   return {
     debug: (fields, message) => logger.debug(fieldsOf(fields), message),

@@ -1,7 +1,7 @@
 import { collectGarbage, emptyBufferPool, hostLimits } from '@dcache/base';
 
 /** The store must shrink by this many bytes to justify a garbage collection, which takes several milliseconds. */
-const minBytes = hostLimits().buffers.garbageBytes;
+const minShrinkBytes = hostLimits().buffers.garbageBytes;
 /** The polls that trigger a collection. One is not enough: a snapshot in progress still references the old entries. */
 const collectingPolls: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
 /** The poll that also compacts the heap, which the deleting request may have left large and nearly empty. */
@@ -14,13 +14,13 @@ const compactingPoll = 10;
 export class MemoryReturn {
   readonly #collect: (compacts?: boolean) => void;
   /** The store's peak size since the last collection. */
-  #maxBytes = 0;
+  #peakBytes = 0;
   #lastBytes = 0;
   /** The log's peak size since the last collection. */
-  #maxLogBytes = 0;
+  #peakLogBytes = 0;
   #lastLogBytes = 0;
   /** The number of polls since the store shrank. */
-  #polls = Number.POSITIVE_INFINITY;
+  #pollsSinceShrink = Number.POSITIVE_INFINITY;
   #droppedBytes = 0;
 
   constructor(collect: (compacts?: boolean) => void = freeUnused) {
@@ -35,18 +35,19 @@ export class MemoryReturn {
     const isSteady = allocatedBytes === this.#lastBytes;
     // A busy log also shrinks when its entries get smaller. Ignore that, to avoid pausing a node that is serving
     // writes.
-    const logDecrease = logBytes === this.#lastLogBytes ? this.#maxLogBytes - logBytes : 0;
+    const logDecrease = logBytes === this.#lastLogBytes ? this.#peakLogBytes - logBytes : 0;
     this.#lastBytes = allocatedBytes;
     this.#lastLogBytes = logBytes;
-    if (isSteady && Math.max(0, this.#maxBytes - allocatedBytes) + Math.max(0, logDecrease) >= minBytes) {
-      this.#maxBytes = 0;
-      this.#maxLogBytes = 0;
-      this.#polls = 0;
+    if (isSteady && Math.max(0, this.#peakBytes - allocatedBytes) + Math.max(0, logDecrease) >= minShrinkBytes) {
+      this.#peakBytes = 0;
+      this.#peakLogBytes = 0;
+      this.#pollsSinceShrink = 0;
     }
-    this.#maxBytes = Math.max(this.#maxBytes, allocatedBytes);
-    this.#maxLogBytes = Math.max(this.#maxLogBytes, logBytes);
-    if (collectingPolls.includes(this.#polls)) this.#collect(this.#polls === compactingPoll && isSteady);
-    this.#polls++;
+    this.#peakBytes = Math.max(this.#peakBytes, allocatedBytes);
+    this.#peakLogBytes = Math.max(this.#peakLogBytes, logBytes);
+    if (collectingPolls.includes(this.#pollsSinceShrink))
+      this.#collect(this.#pollsSinceShrink === compactingPoll && isSteady);
+    this.#pollsSinceShrink++;
     return !isSteady;
   }
 
@@ -54,7 +55,7 @@ export class MemoryReturn {
    * The equivalent of `poll` for reader threads. Call this periodically with the total size of all dropped segments.
    */
   dropped(bytes: number): void {
-    if (bytes - this.#droppedBytes < minBytes) return;
+    if (bytes - this.#droppedBytes < minShrinkBytes) return;
     this.#droppedBytes = bytes;
     this.#collect();
   }

@@ -1,8 +1,8 @@
 import { assert, type Clock, Pulse } from '@dcache/base';
 
-/** Interval between runs while there are writes. On an idle node, it grows to at most `maxMs`. */
+/** Interval between runs while there are writes. On an idle node, it grows to at most `maxIntervalMs`. */
 const intervalMs = 100;
-const maxMs = 1_000;
+const maxIntervalMs = 1_000;
 /** A node counts as idle after this many runs without a write. */
 const quietAfter = 10;
 
@@ -16,7 +16,7 @@ export class PeriodicTasks implements Pick<Clock, 'every'> {
     this.#pulse = new Pulse({
       clock,
       intervalMs,
-      quietMs: () => Math.min(maxMs, Math.max(intervalMs, dueInMs())),
+      quietMs: () => Math.min(maxIntervalMs, Math.max(intervalMs, dueInMs())),
       quietAfter,
       run: () => {
         for (const task of [...this.#tasks]) task();

@@ -18,7 +18,7 @@ import { withDefaultTtl } from './default-ttl.js';
 import type { ValueReader } from './value-reader.js';
 
 /** Timeout for pending requests when the node stops, in milliseconds. */
-const drainMs = 1_000;
+const drainTimeoutMs = 1_000;
 /** Interval at which `drain` checks for pending requests, in milliseconds. */
 const pollIntervalMs = 10;
 
@@ -55,8 +55,8 @@ export class RequestGate implements CommandHandler {
   #closeReason: string | undefined;
   #suspendReason: string | undefined;
   /** Set while new requests are being held. */
-  #held: Promise<void> | undefined;
-  #release: () => void = () => {};
+  #holdPromise: Promise<void> | undefined;
+  #releaseHold: () => void = () => {};
   #state: 'starting' | 'open' | 'closed' = 'starting';
 
   /** `observeRead` is called for each key that a client reads. */
@@ -82,17 +82,17 @@ export class RequestGate implements CommandHandler {
   /** Calls `onRequest`, and returns whether a request may start now. */
   tryAdmit(): boolean {
     this.onRequest();
-    return this.#state === 'open' && this.#suspendReason === undefined && !this.#held;
+    return this.#state === 'open' && this.#suspendReason === undefined && !this.#holdPromise;
   }
 
   /**
    * Holds or releases new requests. They are held for a few seconds while the node checks whether it may still serve.
    */
   hold(isHeld: boolean): void {
-    if (isHeld && this.#state === 'open') this.#held ??= new Promise((resolve) => (this.#release = resolve));
+    if (isHeld && this.#state === 'open') this.#holdPromise ??= new Promise((resolve) => (this.#releaseHold = resolve));
     else {
-      this.#held = undefined;
-      this.#release();
+      this.#holdPromise = undefined;
+      this.#releaseHold();
     }
   }
 
@@ -116,7 +116,7 @@ export class RequestGate implements CommandHandler {
 
   /** Resolves when no requests are pending, or after a second. */
   async drain(clock: Clock): Promise<void> {
-    const deadlineMs = clock.monotonicMs() + drainMs;
+    const deadlineMs = clock.monotonicMs() + drainTimeoutMs;
     const isBusy = (): boolean => this.#pendingReads > 0 || this.#target.isWriting;
     while (isBusy() && clock.monotonicMs() < deadlineMs) await pause(clock, pollIntervalMs);
   }
@@ -141,17 +141,17 @@ export class RequestGate implements CommandHandler {
 
   /** Like `write`, without a promise. */
   submit(command: Command, receiver: WriteReceiver, options?: RequestOptions): void {
-    const withTtl = this.withDefaults(command);
+    const commandWithTtl = this.withDefaults(command);
     try {
       this.check();
-      checkCommand(withTtl, this.#limits);
+      checkCommand(commandWithTtl, this.#limits);
     } catch (error) {
-      if (this.#held) return void this.#held.then(() => this.submit(command, receiver, options));
+      if (this.#holdPromise) return void this.#holdPromise.then(() => this.submit(command, receiver, options));
       // Report asynchronously, because the caller may not expect a result before `submit` returns.
       report(Promise.reject(error), receiver);
       return;
     }
-    this.#target.submit(withTtl, receiver, options);
+    this.#target.submit(commandWithTtl, receiver, options);
   }
 
   /** Applies this node's default TTL to a write. */
@@ -174,7 +174,7 @@ export class RequestGate implements CommandHandler {
   }
 
   async #admission(): Promise<void> {
-    while (this.#held) await this.#held;
+    while (this.#holdPromise) await this.#holdPromise;
     this.check();
   }
 

@@ -16,13 +16,13 @@ interface LoggedEntry {
  */
 export function withEntrySkipping(
   machine: CacheStateMachine,
-  skipped: readonly string[],
+  entriesToSkip: readonly string[],
   logger: Logger,
 ): StateMachine<readonly Reply[]> {
-  const indexes = new Set(skipped.map((name) => Number.parseInt(name, 10)));
+  const indexes = new Set(entriesToSkip.map((name) => Number.parseInt(name, 10)));
   return {
     apply(entry) {
-      if (indexes.has(entry.index) && skipped.includes(entryName(entry))) {
+      if (indexes.has(entry.index) && entriesToSkip.includes(entryName(entry))) {
         logger.warn(
           { index: entry.index },
           `skipped all writes of log entry ${entry.index} because of ${settingName('skip-entry')}`,

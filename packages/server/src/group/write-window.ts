@@ -5,11 +5,11 @@
 export class WriteWindow<Write extends { readonly bytes: number }> {
   readonly #maxBytes: number;
   readonly #start: (write: Write) => void;
-  #waiting: (Write | undefined)[] = [];
+  #queue: (Write | undefined)[] = [];
   /** The index of the first write that is still waiting. */
-  #next = 0;
-  #startedBytes = 0;
-  #isStarting = false;
+  #headIndex = 0;
+  #inFlightBytes = 0;
+  #isDrainingQueue = false;
 
   constructor(maxBytes: number, start: (write: Write) => void) {
     this.#maxBytes = maxBytes;
@@ -17,39 +17,39 @@ export class WriteWindow<Write extends { readonly bytes: number }> {
   }
 
   add(write: Write): void {
-    if (this.#next < this.#waiting.length || !this.#fits(write)) this.#waiting.push(write);
+    if (this.#headIndex < this.#queue.length || !this.#fits(write)) this.#queue.push(write);
     else this.#begin(write);
   }
 
   /** Releases a write's share of the window. Call this exactly once per started write. */
   end({ bytes }: Write): void {
-    this.#startedBytes -= bytes;
+    this.#inFlightBytes -= bytes;
     // Guard against reentry, because starting a write can complete it synchronously.
-    if (this.#isStarting || this.#waiting.length === 0) return;
-    this.#isStarting = true;
+    if (this.#isDrainingQueue || this.#queue.length === 0) return;
+    this.#isDrainingQueue = true;
     try {
-      while (this.#next < this.#waiting.length && this.#fits(this.#waiting[this.#next]!)) {
-        const write = this.#waiting[this.#next]!;
+      while (this.#headIndex < this.#queue.length && this.#fits(this.#queue[this.#headIndex]!)) {
+        const write = this.#queue[this.#headIndex]!;
         // Clear the slot, so that the write's value can be garbage collected.
-        this.#waiting[this.#next++] = undefined;
+        this.#queue[this.#headIndex++] = undefined;
         this.#begin(write);
       }
     } finally {
-      this.#isStarting = false;
+      this.#isDrainingQueue = false;
     }
     // Compact the queue once at least half of its slots have been consumed.
-    if (2 * this.#next < this.#waiting.length) return;
-    this.#waiting = this.#waiting.slice(this.#next);
-    this.#next = 0;
+    if (2 * this.#headIndex < this.#queue.length) return;
+    this.#queue = this.#queue.slice(this.#headIndex);
+    this.#headIndex = 0;
   }
 
   /** Whether a write can start now. A write larger than the window starts when nothing else is in flight. */
   #fits({ bytes }: Write): boolean {
-    return this.#startedBytes === 0 || this.#startedBytes + bytes <= this.#maxBytes;
+    return this.#inFlightBytes === 0 || this.#inFlightBytes + bytes <= this.#maxBytes;
   }
 
   #begin(write: Write): void {
-    this.#startedBytes += write.bytes;
+    this.#inFlightBytes += write.bytes;
     this.#start(write);
   }
 }

@@ -54,13 +54,13 @@ interface Received {
 export class ClusterHealth {
   readonly node: NodeHealth;
   readonly #options: ClusterHealthOptions;
-  readonly #received = new Map<number, Received>();
+  readonly #receivedReports = new Map<number, Received>();
   /** The last report sent to each member during this interval. */
-  readonly #sent = new Map<number, Uint8Array>();
+  readonly #sentReports = new Map<number, Uint8Array>();
   readonly #stalls = new StallWatch(maxMissedIntervals);
   readonly #commits = new LagWatch(maxMissedIntervals);
   /** The members with a large message transfer, in either direction, that has advanced during this interval. */
-  readonly #transferring = new Set<number>();
+  readonly #transferringIds = new Set<number>();
   /** The applied index, sampled once per interval so that the report does not change with every write. */
   #appliedIndex = 0;
   #stopTimer: (() => void) | undefined;
@@ -87,10 +87,10 @@ export class ClusterHealth {
 
   /** Records a peer's health report. Throws a `BytesError` if it is malformed. */
   receive(from: number, payload: Uint8Array): void {
-    const known = this.#received.get(from);
-    if (known && equalBytes(known.bytes, payload)) known.age = 0;
+    const lastReceived = this.#receivedReports.get(from);
+    if (lastReceived && equalBytes(lastReceived.bytes, payload)) lastReceived.age = 0;
     else {
-      this.#received.set(from, { report: decodeReport(payload), bytes: new Uint8Array(payload), age: 0 });
+      this.#receivedReports.set(from, { report: decodeReport(payload), bytes: new Uint8Array(payload), age: 0 });
       this.update();
     }
   }
@@ -100,28 +100,28 @@ export class ClusterHealth {
    * their absence is not a fault.
    */
   onTransfer(id: number): void {
-    this.#transferring.add(id);
-    const known = this.#received.get(id);
-    if (known) known.age = 0;
+    this.#transferringIds.add(id);
+    const lastReceived = this.#receivedReports.get(id);
+    if (lastReceived) lastReceived.age = 0;
   }
 
   onConnect(id: number): void {
-    this.#sent.delete(id);
+    this.#sentReports.delete(id);
     this.#send((to) => to === id);
   }
 
   onDisconnect(id: number): void {
-    if (this.#received.delete(id)) this.update();
+    if (this.#receivedReports.delete(id)) this.update();
   }
 
   /** Call this when the leader or the members have changed. Connects to new receivers. */
   onMembersChange(): void {
-    this.#send((to) => this.#received.has(to) || !this.#sent.has(to));
+    this.#send((to) => this.#receivedReports.has(to) || !this.#sentReports.has(to));
   }
 
   /** Sends the report of this node if it has changed. */
   update(): void {
-    if (this.#received.size > 0) this.#send((to) => this.#received.has(to));
+    if (this.#receivedReports.size > 0) this.#send((to) => this.#receivedReports.has(to));
   }
 
   #tick(): void {
@@ -129,9 +129,10 @@ export class ClusterHealth {
     const { progress, commitIndex, appliedIndex, lastIndex } = log.status();
     this.#appliedIndex = appliedIndex;
     this.node.observe(this.#reportOf(log.leader()));
-    for (const [id, received] of this.#received) if (++received.age > maxMissedIntervals) this.#received.delete(id);
+    for (const [id, received] of this.#receivedReports)
+      if (++received.age > maxMissedIntervals) this.#receivedReports.delete(id);
     const isReceiving = ({ id, matchIndex }: MemberProgress): boolean =>
-      matchIndex < lastIndex && this.#transferring.has(id);
+      matchIndex < lastIndex && this.#transferringIds.has(id);
     const indexes = progress
       .filter((member) => !isReceiving(member))
       .map(({ id, matchIndex }) => [id, matchIndex] as const);
@@ -139,34 +140,34 @@ export class ClusterHealth {
     const awaitsTransfer = progress.some((member) => !member.isLearner && isReceiving(member));
     if (!log.isLeader || awaitsTransfer) this.#commits.reset();
     else this.#commits.observe(commitIndex, lastIndex);
-    this.#transferring.clear();
-    this.#sent.clear();
+    this.#transferringIds.clear();
+    this.#sentReports.clear();
     this.#send(() => true);
   }
 
-  #send(isWanted: (id: number) => boolean): void {
+  #send(shouldSendTo: (id: number) => boolean): void {
     if (!this.#stopTimer) return;
     const { log, links, backup } = this.#options;
     const status = log.status();
     const voters = votersOf(status);
     const partners = log.isLeader ? membersOf(status) : voters.includes(log.id) ? voters : [log.leader()];
-    const receivers = partners.filter((id) => id !== log.id && isWanted(id) && !this.#isEarlierVersion(id));
+    const receivers = partners.filter((id) => id !== log.id && shouldSendTo(id) && !this.#isEarlierVersion(id));
     if (receivers.length === 0) return;
     const bytes = encodeReport({
-      heard: partners.filter((id) => this.#received.has(id)),
+      heard: partners.filter((id) => this.#receivedReports.has(id)),
       backup: backup()?.health ?? noBackup,
       isStuck: this.node.checkStuck() !== undefined,
       appliedIndex: this.#appliedIndex,
       assessment: log.isLeader ? this.#assess(status) : undefined,
     });
-    const alive = this.#liveMembers();
+    const liveMembers = this.#liveMembers();
     for (const id of receivers) {
-      const last = this.#sent.get(id);
-      if (last && equalBytes(last, bytes)) continue;
-      this.#sent.set(id, bytes);
-      const member = alive.get(id);
+      const lastSent = this.#sentReports.get(id);
+      if (lastSent && equalBytes(lastSent, bytes)) continue;
+      this.#sentReports.set(id, bytes);
+      const member = liveMembers.get(id);
       // Connect first to learn the peer's version, because older versions close the connection on an unknown frame.
-      if (this.#received.has(id) || (member && links.ensureConnected(id, member.name)))
+      if (this.#receivedReports.has(id) || (member && links.ensureConnected(id, member.name)))
         links.sendFrame(id, ForwardFrame.health, bytes);
     }
   }
@@ -178,19 +179,19 @@ export class ClusterHealth {
   #assess(status: RaftStatus): Assessment {
     const { log, links, nameOf } = this.#options;
     const { health = noBackup, rejection } = this.#options.backup() ?? {};
-    const alive = this.#liveMembers();
+    const liveMembers = this.#liveMembers();
     const volume = this.#options.volume();
     const isVolumeFull = log.isLeader && volume.isFull;
     const { voters } = status.confState;
     const factsOf = (id: number): MemberFacts => {
       const isSelf = id === log.id;
-      const member = alive.get(id);
+      const member = liveMembers.get(id);
       const report = this.#reportOf(id);
       const progress = status.progress.find((member) => member.id === id);
       const isAssumed = !isSelf && !report && (this.#isEarlierVersion(id) || !log.isLeader);
       const hasConnection = (): boolean =>
         !log.isLeader || (member !== undefined && links.ensureConnected(id, member.name));
-      const heard = isSelf ? [...this.#received.keys()] : report?.heard;
+      const heard = isSelf ? [...this.#receivedReports.keys()] : report?.heard;
       const { disk, diskMib = Number.POSITIVE_INFINITY } = member ? announcementOf(member) : {};
       const limitsVolume = isVolumeFull && (voters.length === 1 ? isSelf : diskMib * mib <= volume.maxBytes);
       return {
@@ -224,13 +225,13 @@ export class ClusterHealth {
   #hasQuorum({ id: self, confState, forsaken }: RaftStatus): boolean {
     const { links, nameOf } = this.#options;
     const voters = confState.voters.filter((id) => !forsaken.has(id));
-    const silent = voters.filter((id) => id !== self && !this.#received.has(id));
+    const silent = voters.filter((id) => id !== self && !this.#receivedReports.has(id));
     const areMinority = (ids: readonly number[]): boolean => ids.length === 0 || 2 * ids.length < voters.length;
     return areMinority(silent) || areMinority(silent.filter((id) => !links.ensureConnected(id, nameOf(id) ?? '')));
   }
 
   #reportOf(id: number): HealthReport | undefined {
-    return this.#received.get(id)?.report;
+    return this.#receivedReports.get(id)?.report;
   }
 
   #isEarlierVersion(id: number): boolean {
@@ -239,8 +240,8 @@ export class ClusterHealth {
 
   /** The live members of the gossip pool, by Raft ID. */
   #liveMembers(): Map<number | undefined, PoolMember> {
-    const alive = this.#options.gossip().filter(({ status }) => status === 'alive');
-    return new Map(alive.map((member) => [announcementOf(member).raftId, member]));
+    const liveMembers = this.#options.gossip().filter(({ status }) => status === 'alive');
+    return new Map(liveMembers.map((member) => [announcementOf(member).raftId, member]));
   }
 }
 

@@ -20,11 +20,13 @@ export interface VoterFacts {
 /** Returns how many more voters can fail at once, in any combination, without stopping the cluster's writes. */
 export function toleratedFailures(facts: VoterFacts): number {
   const toleratedBy = (voters: readonly number[]): number => {
-    const counted = fullyLinked(voters.filter(facts.canCommit), facts);
+    const healthyVoters = fullyLinked(voters.filter(facts.canCommit), facts);
     // Two voters tolerate one failure only if the backup would vote for either survivor.
-    if (voters.length === 2) return counted.filter(facts.backupVotesFor).length - 1;
-    const spare = counted.length - Math.floor(voters.length / 2) - 1;
-    return counted.some(facts.mayFailOver) ? Math.min(spare, counted.filter(facts.reachesStore).length - 1) : spare;
+    if (voters.length === 2) return healthyVoters.filter(facts.backupVotesFor).length - 1;
+    const spareVoters = healthyVoters.length - Math.floor(voters.length / 2) - 1;
+    return healthyVoters.some(facts.mayFailOver)
+      ? Math.min(spareVoters, healthyVoters.filter(facts.reachesStore).length - 1)
+      : spareVoters;
   };
   // During a membership change, both the old and the new voters need a majority.
   const { voters, votersOutgoing } = facts.confState;
@@ -39,9 +41,9 @@ export function toleratedFailures(facts: VoterFacts): number {
  * not enough for one voter to reach a majority, because that voter cannot be elected if its log is behind.
  */
 function fullyLinked(voters: readonly number[], facts: VoterFacts): readonly number[] {
-  const broken = voters.map((id) =>
+  const brokenLinkCounts = voters.map((id) =>
     id === facts.leader ? 0 : voters.filter((other) => other !== id && !facts.areLinked(id, other)).length,
   );
-  const maxBroken = Math.max(0, ...broken);
-  return maxBroken === 0 ? voters : fullyLinked(voters.toSpliced(broken.indexOf(maxBroken), 1), facts);
+  const maxBroken = Math.max(0, ...brokenLinkCounts);
+  return maxBroken === 0 ? voters : fullyLinked(voters.toSpliced(brokenLinkCounts.indexOf(maxBroken), 1), facts);
 }

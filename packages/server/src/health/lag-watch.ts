@@ -20,8 +20,8 @@ export class LagWatch {
 
   /** Records the current index and its target. Call this at a fixed interval. */
   observe(index: number, target: number): void {
-    const due = this.#targets.at(this.#isLagging ? -1 : -this.#limit) ?? 0;
-    this.#isLagging = index < Math.min(due, target);
+    const dueTarget = this.#targets.at(this.#isLagging ? -1 : -this.#limit) ?? 0;
+    this.#isLagging = index < Math.min(dueTarget, target);
     this.#targets = [...this.#targets, target].slice(-this.#limit);
   }
 

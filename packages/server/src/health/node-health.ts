@@ -17,7 +17,7 @@ export class NodeHealth {
   readonly #appliedLag: LagWatch;
   readonly #termLag: LagWatch;
   /** The number of consecutive observations in which the leader had not heard from this node. */
-  #unheard = 0;
+  #unheardCount = 0;
 
   /** A fault is reported once it has persisted for `threshold` observations. */
   constructor(status: () => Progress, threshold: number) {
@@ -29,7 +29,7 @@ export class NodeHealth {
 
   /** Returns why the node is stuck, after clearing any lag that has ended. Cheap enough to call for each request. */
   checkStuck(): string | undefined {
-    const isUnheard = this.#unheard > this.#threshold;
+    const isUnheard = this.#unheardCount > this.#threshold;
     if (!isUnheard && !this.#appliedLag.isLagging && !this.#termLag.isLagging) return undefined;
     const { leader, appliedIndex, appliedTerm, isDiskFull } = this.#status();
     if (leader === undefined) return undefined;
@@ -44,7 +44,7 @@ export class NodeHealth {
   /** Samples the node's progress. Call this at a fixed interval with the leader's latest report. */
   observe(report: Pick<HealthReport, 'heard' | 'appliedIndex'> | undefined): void {
     const { id, leader, term, commitIndex, appliedIndex, appliedTerm } = this.#status();
-    this.#unheard = report && !report.heard.includes(id) ? this.#unheard + 1 : 0;
+    this.#unheardCount = report && !report.heard.includes(id) ? this.#unheardCount + 1 : 0;
     // A leader running version 0.10.0 does not report its applied index.
     this.#appliedLag.observe(appliedIndex, leader === id ? 0 : (report?.appliedIndex ?? commitIndex));
     this.#termLag.observe(appliedTerm, leader === undefined ? 0 : term);

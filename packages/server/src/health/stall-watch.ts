@@ -3,7 +3,7 @@
  */
 export class StallWatch {
   readonly #limit: number;
-  #lagging = new Map<number, { readonly index: number; readonly count: number }>();
+  #lagByKey = new Map<number, { readonly index: number; readonly count: number }>();
 
   /** An index is stalled after `limit` observations without progress. */
   constructor(limit: number) {
@@ -12,17 +12,17 @@ export class StallWatch {
 
   /** Records the current indexes, each of which is expected to reach `target`. Call this at a fixed interval. */
   observe(indexes: Iterable<readonly [key: number, index: number]>, target: number): void {
-    const before = this.#lagging;
-    this.#lagging = new Map();
+    const previousLag = this.#lagByKey;
+    this.#lagByKey = new Map();
     for (const [key, index] of indexes) {
-      const last = before.get(key);
-      if (index < target) this.#lagging.set(key, { index, count: last?.index === index ? last.count + 1 : 0 });
+      const last = previousLag.get(key);
+      if (index < target) this.#lagByKey.set(key, { index, count: last?.index === index ? last.count + 1 : 0 });
     }
   }
 
   /** Whether the index for `key` is stalled. Pass the current `index` to detect progress since the last observation. */
   hasStopped(key: number, index = 0): boolean {
-    const last = this.#lagging.get(key);
+    const last = this.#lagByKey.get(key);
     return last !== undefined && last.count >= this.#limit && index <= last.index;
   }
 }

@@ -16,7 +16,7 @@ import { ThreadHandle } from './thread-handle.js';
 /** Interval at which the main thread publishes log time to the I/O threads. */
 const publishIntervalMs = 50;
 /** Delay before a thread that has failed is replaced, in milliseconds. */
-const restartMs = 500;
+const restartDelayMs = 500;
 /** The TCP keepalive delay, which matches the RPC port. */
 const keepAliveMs = 15_000;
 
@@ -39,7 +39,7 @@ export class IoThreads implements ClientPort {
   /** The running threads, keyed by slot. */
   readonly #threads: Map<number, ThreadHandle> = new Map();
   /** Serves peer connections that arrive on the gossip port. */
-  readonly #peers: Mux;
+  readonly #peerMux: Mux;
   /** The latest report from each running thread. */
   readonly #reports = new Map<number, ThreadReport>();
   /** The accumulated counters of threads that have exited. */
@@ -54,7 +54,7 @@ export class IoThreads implements ClientPort {
     const { port, settings } = options;
     this.#gate = new ReadGate(options.group.requests, options.clock);
     this.#state = SharedState.create(settings.ioThreads + 2);
-    this.#peers = makePort({ ...port, ...noClients, counts: this.#state.countsOf(settings.ioThreads + 1) });
+    this.#peerMux = makePort({ ...port, ...noClients, counts: this.#state.countsOf(settings.ioThreads + 1) });
     if (options.resp)
       options.resp.onAttention = (isOn) => {
         this.#state.holdsCommands = isOn;
@@ -71,13 +71,13 @@ export class IoThreads implements ClientPort {
    */
   async listen(host: string, port: number): Promise<{ readonly port: number }> {
     const probe = new Mux({ routes: [] });
-    const bound = await probe.listen(host, port);
+    const boundAddress = await probe.listen(host, port);
     probe.close();
     for (let slot = 0; slot < this.#options.settings.ioThreads; slot++)
       if (!this.#threads.has(slot)) this.#startThread(slot);
-    this.#addresses.push([host, bound.port]);
-    await Promise.all([...this.#threads.values()].map((thread) => thread.listen(host, bound.port)));
-    return bound;
+    this.#addresses.push([host, boundAddress.port]);
+    await Promise.all([...this.#threads.values()].map((thread) => thread.listen(host, boundAddress.port)));
+    return boundAddress;
   }
 
   announce(): void {
@@ -105,7 +105,7 @@ export class IoThreads implements ClientPort {
     const serving = this.#addresses.length > 0 ? this.#threads.size : 0;
     const slots = [ioThreads, ...Array(ioThreads).keys()];
     return {
-      ...sumOfPorts([this.#peers.stats(), this.#pastCounts, ...[...this.#reports.values()].map(({ port }) => port)]),
+      ...sumOfPorts([this.#peerMux.stats(), this.#pastCounts, ...[...this.#reports.values()].map(({ port }) => port)]),
       open: this.#state.total(Count.open),
       threads: { serving, clients: slots.map((slot) => this.#state.at(slot, Count.clients)) },
     };
@@ -113,7 +113,7 @@ export class IoThreads implements ClientPort {
 
   acceptPeerSocket(socket: Socket): void {
     socket.setKeepAlive(true, keepAliveMs);
-    this.#peers.take(socket);
+    this.#peerMux.take(socket);
   }
 
   /** Resolves when the metrics contain everything that the threads have counted. */
@@ -136,7 +136,7 @@ export class IoThreads implements ClientPort {
 
   destroyConnections(): void {
     this.close();
-    this.#peers.destroyConnections();
+    this.#peerMux.destroyConnections();
     for (const slot of this.#threads.keys()) this.#stopThread(slot);
   }
 
@@ -190,9 +190,9 @@ export class IoThreads implements ClientPort {
     return thread;
   }
 
-  #accept({ protocol }: RelayedClient, relayed: RelayedSocket, onProven: () => void): void {
+  #accept({ protocol }: RelayedClient, relayedSocket: RelayedSocket, onProven: () => void): void {
     const { port } = this.#options;
-    const socket = port.guard.socket(relayed as unknown as Socket);
+    const socket = port.guard.socket(relayedSocket as unknown as Socket);
     if (protocol === 'peer') return port.peers(socket, onProven, true);
     const accept = { grpc: port.grpc, http: port.http, resp: port.resp, long: port.longTarget }[protocol];
     if (accept) accept(socket);
@@ -216,10 +216,10 @@ export class IoThreads implements ClientPort {
     this.#state.nowMs = group.time.nowMs();
     this.#state.slowFloorMs = metrics.slow.floorMs;
     if (this.#state.hasData) return;
-    const hasData = (): void => {
+    const markHasData = (): void => {
       this.#state.hasData = true;
     };
-    group.requests.readStore({ level: 'local' }, hasData).catch(() => {});
+    group.requests.readStore({ level: 'local' }, markHasData).catch(() => {});
   }
 
   /** Replaces a failed thread after a delay. Its clients reconnect to the other threads. */
@@ -228,7 +228,7 @@ export class IoThreads implements ClientPort {
     this.#options.logger.error(fields, 'an I/O thread has failed, and its clients were disconnected');
     this.#stopThread(slot);
     const { clock, logger } = this.#options;
-    clock.after(restartMs, () => {
+    clock.after(restartDelayMs, () => {
       if (this.#addresses.length === 0 || this.#threads.has(slot)) return;
       const thread = this.#startThread(slot);
       for (const [host, port] of this.#addresses)

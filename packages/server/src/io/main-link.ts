@@ -52,7 +52,7 @@ export class MainLink {
   readonly #outbox: Outbox<ToMain>;
   readonly #targets = new Map<number, RelayTarget>();
   /** Pending writes, reads and barriers, keyed by request ID. */
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #pendingRequests = new Map<number, Waiting>();
   /** The encoded writes of the current event loop turn. */
   #writer: ByteWriter | undefined;
   /** The barrier shared by this turn's reads, its request ID, and the number of those reads. */
@@ -129,14 +129,14 @@ export class MainLink {
   }
 
   #awaitResponse<Result>(requestId: number): Promise<Result> {
-    return new Promise((resolve, reject) => this.#waiting.set(requestId, { resolve, reject } as Waiting));
+    return new Promise((resolve, reject) => this.#pendingRequests.set(requestId, { resolve, reject } as Waiting));
   }
 
   #settle(requestId: number, outcome: unknown): void {
-    const waiting = this.#waiting.get(requestId);
-    this.#waiting.delete(requestId);
-    if (outcome instanceof Error) waiting?.reject(outcome);
-    else waiting?.resolve(outcome);
+    const request = this.#pendingRequests.get(requestId);
+    this.#pendingRequests.delete(requestId);
+    if (outcome instanceof Error) request?.reject(outcome);
+    else request?.resolve(outcome);
   }
 
   /** The handlers for messages about requests or connections. */

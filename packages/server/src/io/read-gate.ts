@@ -13,9 +13,9 @@ export class ReadGate {
   readonly #requests: Pick<Requests, 'barrier'>;
   readonly #clock: Clock;
   readonly #batchSize = new BatchSizeEstimate();
-  #waiting: ((hasPassed: boolean) => void)[] = [];
-  #reads = 0;
-  #cancel: (() => void) | undefined;
+  #waiters: ((hasPassed: boolean) => void)[] = [];
+  #readCount = 0;
+  #cancelTimer: (() => void) | undefined;
 
   constructor(requests: Pick<Requests, 'barrier'>, clock: Clock) {
     this.#requests = requests;
@@ -24,21 +24,22 @@ export class ReadGate {
 
   /** Calls `done` once the store has all earlier writes. If `hasPassed` is false, the main thread must do the read. */
   pass(reads: number, done: (hasPassed: boolean) => void): void {
-    this.#waiting.push(done);
-    this.#reads += reads;
-    if (this.#batchSize.isMoreThan(this.#reads)) this.#cancel ??= this.#clock.after(maxWaitMs, () => this.#open());
-    else this.#open();
+    this.#waiters.push(done);
+    this.#readCount += reads;
+    if (this.#batchSize.isMoreThan(this.#readCount))
+      this.#cancelTimer ??= this.#clock.after(maxWaitMs, () => this.#flushBatch());
+    else this.#flushBatch();
   }
 
-  #open(): void {
-    this.#cancel?.();
-    this.#cancel = undefined;
-    this.#batchSize.note(this.#reads);
-    this.#reads = 0;
-    const waiting = this.#waiting;
-    this.#waiting = [];
+  #flushBatch(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+    this.#batchSize.note(this.#readCount);
+    this.#readCount = 0;
+    const waiters = this.#waiters;
+    this.#waiters = [];
     const settle = (hasPassed: boolean): void => {
-      for (const done of waiting) done(hasPassed);
+      for (const done of waiters) done(hasPassed);
     };
     this.#requests.barrier().then(
       () => settle(true),

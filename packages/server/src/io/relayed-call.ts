@@ -27,14 +27,14 @@ export class ThreadCall implements RelayEnd {
   ) {
     const { run, send, onEnd, clock } = options;
     this.#onEnd = onEnd;
-    const accepted = (): number => this.#acceptedBytes;
+    const getAcceptedBytes = (): number => this.#acceptedBytes;
     this.#call = run(path, {
       headers,
       peer,
       connection,
       deadlineMs: clock.monotonicMs() + timeoutMs,
       get progress() {
-        return accepted();
+        return getAcceptedBytes();
       },
       send: (message) => {
         send(['data', id, compact(message)]);

@@ -29,8 +29,8 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   readonly id: number;
   readonly #send: (message: ToThread) => void;
   /** Received bytes that have not been acknowledged to the I/O thread yet. */
-  #heldBytes = 0;
-  #unacceptedBytes = 0;
+  #unacknowledgedInputBytes = 0;
+  #unacknowledgedOutputBytes = 0;
   #pendingWriteCallback: (() => void) | undefined;
   #timeoutMs = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -51,7 +51,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   receive(bytes: Uint8Array): void {
     this.#refreshTimeout();
     this.receivedBytes += bytes.length;
-    this.#heldBytes += bytes.length;
+    this.#unacknowledgedInputBytes += bytes.length;
     if (this.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) this.#acknowledge();
   }
 
@@ -69,11 +69,11 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   /** Handles an acknowledgment that bytes were written to the client's socket. */
   accepted(bytes: number): void {
     this.#refreshTimeout();
-    this.#unacceptedBytes -= bytes;
-    if (this.#unacceptedBytes > (this.#isFlushing ? 0 : windowBytes)) return;
-    const written = this.#pendingWriteCallback;
+    this.#unacknowledgedOutputBytes -= bytes;
+    if (this.#unacknowledgedOutputBytes > (this.#isFlushing ? 0 : windowBytes)) return;
+    const callback = this.#pendingWriteCallback;
     this.#pendingWriteCallback = undefined;
-    written?.();
+    callback?.();
   }
 
   /** Like `Socket.setTimeout`: emits `timeout` after this period of inactivity. 0 disables the timeout. */
@@ -116,23 +116,23 @@ export class RelayedSocket extends Duplex implements RelayEnd {
     this.#acknowledge();
   }
 
-  override _write(chunk: Buffer, _encoding: BufferEncoding, written: () => void): void {
+  override _write(chunk: Buffer, _encoding: BufferEncoding, callback: () => void): void {
     this.#refreshTimeout();
     this.#send(['data', this.id, compact(chunk)]);
-    this.#unacceptedBytes += chunk.length;
-    if (this.#unacceptedBytes <= windowBytes) written();
-    else this.#pendingWriteCallback = written;
+    this.#unacknowledgedOutputBytes += chunk.length;
+    if (this.#unacknowledgedOutputBytes <= windowBytes) callback();
+    else this.#pendingWriteCallback = callback;
   }
 
-  override _writev(chunks: { readonly chunk: Buffer }[], written: () => void): void {
+  override _writev(chunks: { readonly chunk: Buffer }[], callback: () => void): void {
     const bytes = chunks.length === 1 ? chunks[0]!.chunk : Buffer.concat(chunks.map(({ chunk }) => chunk));
-    this._write(bytes, 'binary', written);
+    this._write(bytes, 'binary', callback);
   }
 
   override _final(done: () => void): void {
     this.#send(['end', this.id]);
     this.#isFlushing = true;
-    if (this.#unacceptedBytes === 0) done();
+    if (this.#unacknowledgedOutputBytes === 0) done();
     else this.#pendingWriteCallback = done;
   }
 
@@ -143,9 +143,9 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   }
 
   #acknowledge(): void {
-    if (this.#heldBytes < ackBytes) return;
-    this.#send(['accepted', this.id, this.#heldBytes]);
-    this.#heldBytes = 0;
+    if (this.#unacknowledgedInputBytes < ackBytes) return;
+    this.#send(['accepted', this.id, this.#unacknowledgedInputBytes]);
+    this.#unacknowledgedInputBytes = 0;
   }
 
   #refreshTimeout(): void {

@@ -62,12 +62,12 @@ export class ThreadCache implements CommandHandler {
   async read(key: Uint8Array, options: ReadOptions = {}): Promise<Found | undefined> {
     const { level, admit } = options;
     const find = await this.#awaitView(level);
-    const stored = find ? find(key) : 'ask';
-    if (stored !== 'ask') {
-      this.#options.observeRead(stored !== undefined);
-      if (stored) admit?.(stored.length);
+    const storedValue = find ? find(key) : 'ask';
+    if (storedValue !== 'ask') {
+      this.#options.observeRead(storedValue !== undefined);
+      if (storedValue) admit?.(storedValue.length);
       // The next read overwrites the value, so it is copied before anything else runs.
-      return stored && copyEntry(stored);
+      return storedValue && copyEntry(storedValue);
     }
     const [found] = await this.#readOnMainThread([key], options);
     return found;
@@ -94,14 +94,14 @@ export class ThreadCache implements CommandHandler {
     let isComplete = true;
     const localRead = reader.together(() =>
       read((key) => {
-        const stored = isComplete ? view(key) : 'ask';
-        if (stored !== 'ask') bytes += stored?.length ?? 0;
-        if (stored === 'ask' || bytes > maxLocalReadBytes) {
+        const storedValue = isComplete ? view(key) : 'ask';
+        if (storedValue !== 'ask') bytes += storedValue?.length ?? 0;
+        if (storedValue === 'ask' || bytes > maxLocalReadBytes) {
           isComplete = false;
           return undefined;
         }
-        hits.push(stored !== undefined);
-        return stored && copyEntry(stored);
+        hits.push(storedValue !== undefined);
+        return storedValue && copyEntry(storedValue);
       }),
     );
     if (!localRead || !isComplete) return undefined;

@@ -53,7 +53,7 @@ export class ThreadHandle {
   /** One object per gRPC connection, which identifies the connection to its calls and counts them. */
   readonly #connections = new Map<number, { calls: number }>();
   /** RESP connections that were active during this event loop turn and may now be idle. */
-  readonly #changed = new Set<RelayedSocket>();
+  readonly #idleCandidates = new Set<RelayedSocket>();
   #outcomes: [requestId: number, outcome: Outcome][] = [];
   #listenCallbacks: ((fault: string | undefined) => void)[] = [];
   #reportCallbacks: (() => void)[] = [];
@@ -92,11 +92,11 @@ export class ThreadHandle {
   readonly #handlers: Handlers<ToMain> = {
     open: (id, client) => this.#open(id, client),
     call: (id, call) => this.#openCall(id, call),
-    data: (id, bytes) => this.#change(id, (target) => this.#receive(target, bytes)),
-    accepted: (id, bytes) => this.#change(id, (target) => target.accepted(bytes)),
+    data: (id, bytes) => this.#updateTarget(id, (target) => this.#receive(target, bytes)),
+    accepted: (id, bytes) => this.#updateTarget(id, (target) => target.accepted(bytes)),
     end: (id) => this.#targets.get(id)?.receiveEnd(),
     close: (id) => this.#targets.get(id)?.receiveClose(),
-    failed: (id) => this.#change(id, (target) => respConnectionOf(target)?.failPipeline()),
+    failed: (id) => this.#updateTarget(id, (target) => respConnectionOf(target)?.failPipeline()),
     writes: (bytes) => {
       for (const { requestId, timeoutMs, command } of decodeWrites(bytes))
         this.#options.requests.submit(
@@ -161,29 +161,29 @@ export class ThreadHandle {
     this.#options.sharing.close(this.#storePort);
     this.#storePort.close();
     for (const socket of this.#targets.values()) socket.receiveClose();
-    for (const listening of this.#listenCallbacks.splice(0)) listening('the thread has exited');
-    for (const reported of this.#reportCallbacks.splice(0)) reported();
+    for (const callback of this.#listenCallbacks.splice(0)) callback('the thread has exited');
+    for (const callback of this.#reportCallbacks.splice(0)) callback();
   }
 
   #open(id: number, client: RelayedClient): void {
     const socket: RelayedSocket = new RelayedSocket(id, client, (message) => {
-      if (message[0] === 'data') this.#changed.add(socket);
+      if (message[0] === 'data') this.#idleCandidates.add(socket);
       this.send(message);
     });
     this.#targets.set(id, socket);
     socket.once('close', () => this.#targets.delete(id));
-    this.#changed.add(socket);
+    this.#idleCandidates.add(socket);
     this.#outbox.schedule();
     this.#options.accept(client, socket, () => this.send(['authenticated', id]));
   }
 
   /** Applies `change` to a connection or call, and schedules a check for whether the connection has become idle. */
-  #change(id: number, change: (target: RelayEnd) => void): void {
+  #updateTarget(id: number, change: (target: RelayEnd) => void): void {
     const target = this.#targets.get(id);
     if (!target) return;
     change(target);
     if (!(target instanceof RelayedSocket)) return;
-    this.#changed.add(target);
+    this.#idleCandidates.add(target);
     this.#outbox.schedule();
   }
 
@@ -224,7 +224,7 @@ export class ThreadHandle {
   #beforeFlush(): void {
     if (this.#outcomes.length > 0) this.send(['outcomes', compact(encodeOutcomes(this.#outcomes))]);
     this.#outcomes = [];
-    for (const socket of this.#changed) {
+    for (const socket of this.#idleCandidates) {
       const { id, receivedBytes, respConnection: connection } = socket;
       if (!connection?.isPlainAndIdle) continue;
       const { access, hasPublished, writer } = connection.client;
@@ -232,7 +232,7 @@ export class ThreadHandle {
       const canWrite = access === 'write' && !hasPublished;
       this.send(['plain', id, receivedBytes, { version: writer.version, canWrite }]);
     }
-    this.#changed.clear();
+    this.#idleCandidates.clear();
   }
 
   async #read(...[requestId, keys, level, timeoutMs, maxBytes]: Parameters<Handlers<ToMain>['read']>): Promise<void> {

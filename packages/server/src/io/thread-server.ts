@@ -35,7 +35,7 @@ import type { ThreadContext } from './thread-context.js';
 import { ThreadSlowLog } from './thread-slow-log.js';
 
 /** The interval between statistics reports to the main thread, in milliseconds. */
-const reportMs = 250;
+const reportIntervalMs = 250;
 /** Interval at which incomplete commands are forwarded to the main thread. */
 const forwardIncompleteMs = 1_000;
 
@@ -46,7 +46,7 @@ export class ThreadServer {
   readonly #memory = new MemoryReturn();
   readonly #state: SharedState;
   readonly #metrics: RequestMetrics;
-  readonly #slow: ThreadSlowLog;
+  readonly #slowLog: ThreadSlowLog;
   readonly #guard: InputGuard;
   readonly #mux: Mux;
   readonly #resp: RespThread;
@@ -65,8 +65,8 @@ export class ThreadServer {
     const state = new SharedState(start.state);
     this.#state = state;
     this.#reader = new SharedReader(start.store, () => receiveMessageOnPort(start.storePort)?.message);
-    this.#slow = new ThreadSlowLog(settings.slowRequestMs, clock);
-    const metrics = new RequestMetrics(this.#slow, { logger, frequencies: new KeyFrequencies(start.frequencies) });
+    this.#slowLog = new ThreadSlowLog(settings.slowRequestMs, clock);
+    const metrics = new RequestMetrics(this.#slowLog, { logger, frequencies: new KeyFrequencies(start.frequencies) });
     this.#metrics = metrics;
     const cache = this.#createCache(start, clock);
     const limits: Limits = { ...defaultLimits, maxValueBytes: settings.maxValueBytes };
@@ -106,7 +106,7 @@ export class ThreadServer {
       logger,
     });
     this.#handlers = this.#createHandlers(security);
-    clock.every(reportMs, () => this.#report(false));
+    clock.every(reportIntervalMs, () => this.#report(false));
     clock.every(forwardIncompleteMs, () => this.#resp.forwardIncompleteCommands());
   }
 
@@ -166,11 +166,11 @@ export class ThreadServer {
   #report(wasRequested: boolean): void {
     this.#reader.update();
     this.#memory.dropped(this.#reader.droppedBytes);
-    this.#slow.floorMs = this.#state.slowFloorMs;
+    this.#slowLog.floorMs = this.#state.slowFloorMs;
 
     const report: ThreadReport = {
       requests: this.#metrics.take(),
-      slow: this.#slow.take(),
+      slow: this.#slowLog.take(),
       resp: this.#resp.takeCounts(),
       reads: this.#reader.takeReads(),
       missedKeys: this.#reader.takeMisses(),

@@ -14,19 +14,19 @@ export const Time = {
 } as const;
 
 /** The number of groups that keys are hashed into. Each group has a counter of the unapplied entries that change it. */
-const groups = 16_384;
+const groupCount = 16_384;
 
 /** Indexes of the counters of unapplied entries. They follow the counters for the key groups. */
 export const Count: { readonly blocking: number; readonly all: number } = {
   /** Counts entries that can change any key, plus one while there is no lease. */
-  blocking: groups,
-  all: groups + 1,
+  blocking: groupCount,
+  all: groupCount + 1,
 };
 
 const timesBytes = 32;
 
 export function newLeaseMemory(): SharedArrayBuffer {
-  return new SharedArrayBuffer(timesBytes + 4 * (groups + 2));
+  return new SharedArrayBuffer(timesBytes + 4 * (groupCount + 2));
 }
 
 export function timesIn(memory: SharedArrayBuffer): SharedNumbers {
@@ -41,5 +41,5 @@ export function countsIn(memory: SharedArrayBuffer): Int32Array {
 export function groupOf(key: Uint8Array): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key[i]!, 0x01000193);
-  return (hash ^ (hash >>> 15)) & (groups - 1);
+  return (hash ^ (hash >>> 15)) & (groupCount - 1);
 }

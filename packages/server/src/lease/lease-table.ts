@@ -37,12 +37,12 @@ export class LeaseTable implements LeaseReader {
     };
   }
 
-  /** Starts or extends the lease. Reads after the monotonic time `renewMs` request a renewal. */
-  open(until: LeaseMoment, renewMs: number): void {
+  /** Starts or extends the lease. Reads after the monotonic time `renewAtMs` request a renewal. */
+  open(until: LeaseMoment, renewAtMs: number): void {
     if (this.#state === 'ended') return;
     this.#until = until;
-    this.#storeEnd();
-    this.#times.store(Time.renew, renewMs);
+    this.#publishExpiry();
+    this.#times.store(Time.renew, renewAtMs);
     if (this.#state === 'closed') Atomics.sub(this.#counts, Count.blocking, 1);
     this.#state = 'open';
   }
@@ -58,7 +58,7 @@ export class LeaseTable implements LeaseReader {
   /** Caps all read leases at `until`, which is when the backup's writer lease expires. */
   limit(until: LeaseMoment): void {
     this.#limit = until;
-    if (this.#state === 'open') this.#storeEnd();
+    if (this.#state === 'open') this.#publishExpiry();
   }
 
   /** Blocks or unblocks all leased reads, regardless of any lease that Raft grants. */
@@ -73,7 +73,7 @@ export class LeaseTable implements LeaseReader {
     this.#state = 'ended';
   }
 
-  #storeEnd(): void {
+  #publishExpiry(): void {
     this.#times.store(Time.until, Math.min(this.#until.monotonicMs, this.#limit.monotonicMs));
     this.#times.store(Time.untilWall, Math.min(this.#until.wallMs, this.#limit.wallMs));
   }

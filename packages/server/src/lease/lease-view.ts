@@ -22,7 +22,7 @@ export class LeaseView {
   readonly #counts: Int32Array;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly #renew: () => void;
-  #renewRequestedMs = Number.NEGATIVE_INFINITY;
+  #renewRequestedAtMs = Number.NEGATIVE_INFINITY;
 
   /**
    * `memory` is the `LeaseTable`'s shared memory. `clock` must not be behind the node's clock. `renew` asks the node
@@ -46,14 +46,14 @@ export class LeaseView {
     logMs: () => number,
   ): (key: Uint8Array) => Entry | 'ask' | undefined {
     // An unapplied entry expires keys up to its timestamp, and other nodes may already have applied it.
-    const dueMs = (): number => Math.max(logMs(), this.#times.load(Time.stamp));
+    const expiryCutoffMs = (): number => Math.max(logMs(), this.#times.load(Time.stamp));
     return (key) => {
       // The order matters. Check the lease first, because only a valid lease proves that every acknowledged write is
       // counted or applied. Check the counter before reading, or the node could apply a write and decrement the counter
       // after the old value was read.
       if (!this.isOpen() || !this.#isUnchanged(key)) return 'ask';
       const found = read(key);
-      return found === 'ask' || unlessExpired(found, dueMs) === found ? found : 'ask';
+      return found === 'ask' || unlessExpired(found, expiryCutoffMs) === found ? found : 'ask';
     };
   }
 
@@ -71,8 +71,11 @@ export class LeaseView {
     const isValid = nowMs < times.load(Time.until) && this.#clock.wallMs() < times.load(Time.untilWall);
     // Use the absolute difference, because a thread's clock moves back when it refines its estimate of the node's
     // clock.
-    if ((!isValid || nowMs >= times.load(Time.renew)) && Math.abs(nowMs - this.#renewRequestedMs) >= renewIntervalMs) {
-      this.#renewRequestedMs = nowMs;
+    if (
+      (!isValid || nowMs >= times.load(Time.renew)) &&
+      Math.abs(nowMs - this.#renewRequestedAtMs) >= renewIntervalMs
+    ) {
+      this.#renewRequestedAtMs = nowMs;
       this.#renew();
     }
     // Read the counters after the times, because the node counts any entries it missed before it renews an expired

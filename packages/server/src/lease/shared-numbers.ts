@@ -1,5 +1,5 @@
-const number = new Float64Array(1);
-const bits = new BigInt64Array(number.buffer);
+const scratchFloat = new Float64Array(1);
+const scratchBits = new BigInt64Array(scratchFloat.buffer);
 
 /**
  * Floating-point numbers that one thread writes and others read. A shared `Float64Array` is not enough: its reads may
@@ -15,12 +15,12 @@ export class SharedNumbers {
   }
 
   load(index: number): number {
-    bits[0] = Atomics.load(this.#cells, index);
-    return number[0]!;
+    scratchBits[0] = Atomics.load(this.#cells, index);
+    return scratchFloat[0]!;
   }
 
   store(index: number, value: number): void {
-    number[0] = value;
-    Atomics.store(this.#cells, index, bits[0]!);
+    scratchFloat[0] = value;
+    Atomics.store(this.#cells, index, scratchBits[0]!);
   }
 }

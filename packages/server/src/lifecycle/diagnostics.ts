@@ -28,14 +28,14 @@ export class NodeDiagnostics implements Diagnostics {
   readonly #nodeContext: NodeContext;
   readonly #context: ServerContext;
   readonly #node: ReportingNode;
-  readonly #startedMs: number;
-  #grouping: Promise<KeyGroups> | undefined;
+  readonly #startedAtMs: number;
+  #pendingKeyGroups: Promise<KeyGroups> | undefined;
 
   constructor(nodeContext: NodeContext, context: ServerContext, node: ReportingNode) {
     this.#nodeContext = nodeContext;
     this.#context = context;
     this.#node = node;
-    this.#startedMs = nodeContext.clock.monotonicMs();
+    this.#startedAtMs = nodeContext.clock.monotonicMs();
   }
 
   get isReady(): boolean {
@@ -61,12 +61,12 @@ export class NodeDiagnostics implements Diagnostics {
   /** Groups the keys by prefix for the web UI. Concurrent requests share one scan. */
   async keyGroups(): Promise<KeyGroups | undefined> {
     const { store } = this.#node;
-    this.#grouping ??=
+    this.#pendingKeyGroups ??=
       store &&
       groupKeys(store).finally(() => {
-        this.#grouping = undefined;
+        this.#pendingKeyGroups = undefined;
       });
-    return this.#grouping;
+    return this.#pendingKeyGroups;
   }
 
   /** All metrics in the Prometheus text format. */
@@ -85,7 +85,7 @@ export class NodeDiagnostics implements Diagnostics {
       stats: this.#statsOf(report),
       requests: this.#nodeContext.metrics,
       monotonicMs,
-      uptimeSeconds: (monotonicMs - this.#startedMs) / 1_000,
+      uptimeSeconds: (monotonicMs - this.#startedAtMs) / 1_000,
       gossip: (name) => gossip.get(name),
     });
   }

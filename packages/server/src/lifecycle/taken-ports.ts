@@ -15,14 +15,14 @@ export async function describeTakenPorts(
   if ((error as { code?: unknown } | undefined)?.code !== 'address-in-use') return error;
   // A node in engine mode does not bind a gossip port.
   const ports = ownPorts(settings).filter(({ flag }) => flag !== 'addr' || settings.engine === undefined);
-  const taken: string[] = [];
+  const takenPorts: string[] = [];
   for (const port of ports)
-    if (await isTaken(port)) taken.push(`${formatAddress(port.host, port.port)} (${settingName(port.flag)})`);
+    if (await isTaken(port)) takenPorts.push(`${formatAddress(port.host, port.port)} (${settingName(port.flag)})`);
   // The other process may have exited in the meantime.
-  if (taken.length === 0) return error;
-  const verb = taken.length === 1 ? 'is' : 'are';
-  const alternative = taken.length === 1 ? 'another port' : 'other ports';
-  const message = `${taken.join(' and ')} ${verb} in use by another process; choose ${alternative}, or stop that process`;
+  if (takenPorts.length === 0) return error;
+  const verb = takenPorts.length === 1 ? 'is' : 'are';
+  const alternative = takenPorts.length === 1 ? 'another port' : 'other ports';
+  const message = `${takenPorts.join(' and ')} ${verb} in use by another process; choose ${alternative}, or stop that process`;
   return new StartError('address-in-use', message, { cause: error });
 }
 

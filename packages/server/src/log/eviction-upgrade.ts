@@ -14,12 +14,12 @@ import type { EvictionPolicy } from '@dcache/store';
  * How long to delay the upgrade after restoring a backup. During this time, the deployment may be rolled back to an
  * older instance, which is not a member but must be able to read the backup.
  */
-const rollbackMs = 600_000;
+const rollbackWindowMs = 600_000;
 
 const s3FifoLevels = [evictionLevel, missesLevel, adaptiveEvictionLevel, recencyEvictionLevel];
 
 /** The feature levels at which the algorithm of each policy has changed. */
-const levels: Readonly<Record<EvictionPolicy, readonly number[]>> = {
+const levelsByPolicy: Readonly<Record<EvictionPolicy, readonly number[]>> = {
   sieve: s3FifoLevels,
   s3fifo: s3FifoLevels,
   volatile: [evictionLevel, adaptiveEvictionLevel, recencyEvictionLevel],
@@ -47,7 +47,7 @@ export function createEvictionUpgrade({
   isFromBackup,
   clock,
 }: UpgradeContext): () => void {
-  const earliestMs = clock.monotonicMs() + (isFromBackup ? rollbackMs : 0);
+  const earliestMs = clock.monotonicMs() + (isFromBackup ? rollbackWindowMs : 0);
   let isUpgrading = false;
   const done = (): void => {
     isUpgrading = false;
@@ -58,7 +58,7 @@ export function createEvictionUpgrade({
   };
   return () => {
     const { level, eviction, store } = stateMachine;
-    const steps = levels[eviction].filter((step) => step > level);
+    const steps = levelsByPolicy[eviction].filter((step) => step > level);
     if (steps.length === 0) return;
     if (isUpgrading || !isLeader() || clock.monotonicMs() < earliestMs || store.stats().evictions === 0) return;
     isUpgrading = true;

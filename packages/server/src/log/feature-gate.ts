@@ -61,9 +61,9 @@ export class FeatureGate {
    * already reached it.
    */
   #newLevelOf(command: Command): number | undefined {
-    const known = Math.max(this.#oldestLevel, this.#members.appliedLevel());
-    if (known >= latestLevel) return undefined;
+    const supportedLevel = Math.max(this.#oldestLevel, this.#members.appliedLevel());
+    if (supportedLevel >= latestLevel) return undefined;
     const level = levelOf(command);
-    return level > known ? level : undefined;
+    return level > supportedLevel ? level : undefined;
   }
 }

@@ -25,7 +25,7 @@ export class IdFile {
   readonly #log: () => Owner;
   #file: TextFile | undefined;
   /** The most recently written IDs. Undefined if the write failed. */
-  #written: string | undefined = '';
+  #lastWrittenLine: string | undefined = '';
 
   /** Simulations pass `file` to replace the file on disk. */
   constructor(name: string, log: () => Owner, file?: TextFile) {
@@ -45,7 +45,7 @@ export class IdFile {
     const text = (await this.#file?.read().catch(() => '')) ?? '';
     const [owner, ...ids] = text.trim().split(' ');
     if (owner === cluster) this.ids = ids.map(Number).filter(Number.isSafeInteger);
-    this.#written = ids.length > 0 ? undefined : '';
+    this.#lastWrittenLine = ids.length > 0 ? undefined : '';
   }
 
   /** Saves the IDs in the background if they have changed. Await `saved` for the write to finish. */
@@ -53,11 +53,11 @@ export class IdFile {
     const { cluster } = this.#log();
     const file = this.#file;
     const line = ids.join(' ');
-    if (!file || line === this.#written) return;
-    this.#written = line;
+    if (!file || line === this.#lastWrittenLine) return;
+    this.#lastWrittenLine = line;
     // Tolerate failures, because a node must keep running on a full disk. The next call retries.
     const onFailure = (): void => {
-      this.#written = undefined;
+      this.#lastWrittenLine = undefined;
     };
     this.saved = this.saved.then(() => file.replace(`${cluster} ${line}\n`)).catch(onFailure);
   }

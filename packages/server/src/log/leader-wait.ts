@@ -8,7 +8,7 @@ import type { ReplicatedLog } from './replicated-log.js';
 export class LeaderWait {
   readonly #log: Pick<ReplicatedLog, 'onLeaderChange'>;
   readonly #clock: Clock;
-  readonly #waiting = new Set<(hasChanged: boolean) => void>();
+  readonly #waiters = new Set<(hasChanged: boolean) => void>();
   #stopListening: (() => void) | undefined;
 
   constructor(log: Pick<ReplicatedLog, 'onLeaderChange'>, clock: Clock) {
@@ -21,17 +21,17 @@ export class LeaderWait {
     return new Promise((resolve) => {
       const done = (hasChanged: boolean): void => {
         cancel();
-        this.#waiting.delete(done);
-        if (this.#waiting.size === 0) {
+        this.#waiters.delete(done);
+        if (this.#waiters.size === 0) {
           this.#stopListening?.();
           this.#stopListening = undefined;
         }
         resolve(hasChanged);
       };
       const cancel = callAt(this.#clock, untilMs, () => done(false));
-      this.#waiting.add(done);
+      this.#waiters.add(done);
       this.#stopListening ??= this.#log.onLeaderChange(() => {
-        for (const waiter of [...this.#waiting]) waiter(true);
+        for (const waiter of [...this.#waiters]) waiter(true);
       });
     });
   }

@@ -1,10 +1,10 @@
 import type { TimeSource } from './waking-clock.js';
 
 /** To approach the wall clock, log time may gain or lose at most these fractions of the elapsed time. */
-const slewFaster = 1;
-const slewSlower = 0.5;
+const maxGainRate = 1;
+const maxLossRate = 0.5;
 /** If a stamp is at most this old according to the voters' clocks, its leader is still running. */
-const freshMs = 1_000;
+const maxFreshAgeMs = 1_000;
 /** Maximum assumed transit time for a peer's timestamp. A wall clock at most this far ahead of it counts as correct. */
 const maxTransitMs = 5_000;
 
@@ -97,8 +97,8 @@ export class LogTime {
    * Whether a timestamp is recent. Checks the cheaper local clock first, because a replay sees a million timestamps.
    */
   #isFresh(stampMs: number): boolean {
-    const sinceMs = stampMs + freshMs;
-    return sinceMs >= this.#clock.wallMs() && sinceMs >= (this.#agreedMs() ?? Number.POSITIVE_INFINITY);
+    const freshUntilMs = stampMs + maxFreshAgeMs;
+    return freshUntilMs >= this.#clock.wallMs() && freshUntilMs >= (this.#agreedMs() ?? Number.POSITIVE_INFINITY);
   }
 
   /** Estimates log time without running faster than real time, because this node's wall clock may be ahead. */
@@ -119,6 +119,6 @@ export class LogTime {
     const elapsedMs = Math.max(0, monotonicMs - this.#atMonotonicMs);
     const expectedMs = this.#lastMs + elapsedMs;
     const errorMs = wallMs - expectedMs;
-    return expectedMs + Math.max(-slewSlower * elapsedMs, Math.min(slewFaster * elapsedMs, errorMs));
+    return expectedMs + Math.max(-maxLossRate * elapsedMs, Math.min(maxGainRate * elapsedMs, errorMs));
   }
 }

@@ -57,7 +57,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
   #leader = 0;
   #leaderTerm = 0;
   #isSettled = false;
-  #settling: Promise<void> | undefined;
+  #settleBarrier: Promise<void> | undefined;
   /** The Raft node's most recent read barrier, and the promise that its callers share. */
   #barrier: Promise<number> | undefined;
   #sharedBarrier: Promise<void> = Promise.resolve();
@@ -78,7 +78,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
       this.#leader = leader ?? 0;
       this.#leaderTerm = leader === undefined ? 0 : term;
       this.#isSettled = false;
-      this.#settling = undefined;
+      this.#settleBarrier = undefined;
     });
   }
 
@@ -152,21 +152,21 @@ export class RaftReplicatedLog implements ReplicatedLog {
 
   settled(): Promise<void> | undefined {
     if (this.#isSettled || this.#leader !== this.id) return undefined;
-    if (this.#settling) return this.#settling;
+    if (this.#settleBarrier) return this.#settleBarrier;
     // A new leader's log ends with an entry from its own term (Raft §8).
-    const settling = this.node.applyBarrier().then(
+    const settleBarrier = this.node.applyBarrier().then(
       () => {
-        if (this.#settling !== settling) return;
+        if (this.#settleBarrier !== settleBarrier) return;
         this.#isSettled = true;
-        this.#settling = undefined;
+        this.#settleBarrier = undefined;
       },
       (error) => {
-        if (this.#settling === settling) this.#settling = undefined;
+        if (this.#settleBarrier === settleBarrier) this.#settleBarrier = undefined;
         rethrowTranslated(error);
       },
     );
-    this.#settling = settling;
-    return settling;
+    this.#settleBarrier = settleBarrier;
+    return settleBarrier;
   }
 
   readBarrier(): Promise<void> {
@@ -227,8 +227,8 @@ export class RaftReplicatedLog implements ReplicatedLog {
       await this.node.transferLeadership(to, options);
     } catch (error) {
       if (!(error instanceof RaftError && error.code === 'disk-full')) throw error;
-      const why = 'a leader with a full disk cannot accept writes';
-      throw new DcacheError('precondition-failed', `${this.#describeFullDisks(error)}: ${why}`, { cause: error });
+      const reason = 'a leader with a full disk cannot accept writes';
+      throw new DcacheError('precondition-failed', `${this.#describeFullDisks(error)}: ${reason}`, { cause: error });
     }
   }
 
@@ -247,10 +247,10 @@ export class RaftReplicatedLog implements ReplicatedLog {
 
   /** Names the nodes with full disks, because the client may be connected to another node. */
   #describeFullDisks({ full, silent }: RaftError): string {
-    const named = (ids: readonly number[]): string =>
+    const formatNames = (ids: readonly number[]): string =>
       ids.map((id) => `${this.#nameOf(id) ?? id}${id === this.id ? ' (the leader)' : ''}`).join(' and ');
-    const unreachable = silent.length === 0 ? '' : `, and ${named(silent)} cannot be reached`;
-    return `no disk space is left for the log on ${named(full)}${unreachable}`;
+    const unreachable = silent.length === 0 ? '' : `, and ${formatNames(silent)} cannot be reached`;
+    return `no disk space is left for the log on ${formatNames(full)}${unreachable}`;
   }
 }
 

@@ -13,28 +13,28 @@ const maxPeers = 256;
  */
 export class VoterClocks {
   readonly #clock: TimeSource;
-  readonly #ownAheadMs: number;
+  readonly #ownOffsetMs: number;
   /**
    * Maps each Raft ID to the offset of that node's wall clock from this node's monotonic clock, oldest reading first.
    */
-  readonly #aheadMs = new Map<number, number>();
+  readonly #peerOffsetsMs = new Map<number, number>();
 
   constructor(clock: TimeSource) {
     this.#clock = clock;
-    this.#ownAheadMs = clock.wallMs() - clock.monotonicMs();
+    this.#ownOffsetMs = clock.wallMs() - clock.monotonicMs();
   }
 
   /** The wall time that this node sends to its peers. */
   wallMs(): number {
-    return Math.max(0, this.#clock.monotonicMs() + this.#ownAheadMs);
+    return Math.max(0, this.#clock.monotonicMs() + this.#ownOffsetMs);
   }
 
   observePeer(id: number, wallMs: number): void {
-    this.#aheadMs.delete(id);
-    this.#aheadMs.set(id, wallMs - this.#clock.monotonicMs());
-    for (const oldest of this.#aheadMs.keys()) {
-      if (this.#aheadMs.size <= maxPeers) return;
-      this.#aheadMs.delete(oldest);
+    this.#peerOffsetsMs.delete(id);
+    this.#peerOffsetsMs.set(id, wallMs - this.#clock.monotonicMs());
+    for (const oldest of this.#peerOffsetsMs.keys()) {
+      if (this.#peerOffsetsMs.size <= maxPeers) return;
+      this.#peerOffsetsMs.delete(oldest);
     }
   }
 
@@ -43,11 +43,11 @@ export class VoterClocks {
    * this node.
    */
   agreedMs(voters: readonly number[], self: number): number | undefined {
-    const known = voters
-      .map((id) => (id === self ? this.#ownAheadMs : this.#aheadMs.get(id)))
-      .filter((aheadMs) => aheadMs !== undefined);
+    const offsets = voters
+      .map((id) => (id === self ? this.#ownOffsetMs : this.#peerOffsetsMs.get(id)))
+      .filter((offsetMs) => offsetMs !== undefined);
     const majority = Math.floor(voters.length / 2) + 1;
-    const aheadMs = known.sort((a, b) => b - a)[majority - 1];
-    return aheadMs === undefined ? undefined : this.#clock.monotonicMs() + aheadMs;
+    const offsetMs = offsets.sort((a, b) => b - a)[majority - 1];
+    return offsetMs === undefined ? undefined : this.#clock.monotonicMs() + offsetMs;
   }
 }

@@ -8,20 +8,20 @@ export type Settled =
 
 /** Collects the results of several commands. */
 export class WriteBundle {
-  readonly #settled: Settled[];
+  readonly #results: Settled[];
   readonly #resolve: (settled: readonly Settled[]) => void;
   #remaining: number;
 
   constructor(count: number, resolve: (settled: readonly Settled[]) => void) {
-    this.#settled = new Array<Settled>(count);
+    this.#results = new Array<Settled>(count);
     this.#resolve = resolve;
     this.#remaining = count;
-    if (count === 0) resolve(this.#settled);
+    if (count === 0) resolve(this.#results);
   }
 
-  settle(index: number, settled: Settled): void {
-    this.#settled[index] = settled;
-    if (--this.#remaining === 0) this.#resolve(this.#settled);
+  settle(index: number, result: Settled): void {
+    this.#results[index] = result;
+    if (--this.#remaining === 0) this.#resolve(this.#results);
   }
 }
 

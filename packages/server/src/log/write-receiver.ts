@@ -15,8 +15,8 @@ export function withCommand(write: WaitingWrite, command: Command): WaitingWrite
 }
 
 /** Reports the result of a write to its receiver. */
-export function report(written: Promise<Reply>, receiver: WriteReceiver): void {
-  written.then(
+export function report(result: Promise<Reply>, receiver: WriteReceiver): void {
+  result.then(
     (reply) => receiver.resolve(reply),
     (error: unknown) => receiver.reject(error),
   );

@@ -199,7 +199,7 @@ export function encodeTagsWithinLimit(announcement: Partial<Announcement>): {
   while (rest.lostNodes && !fits()) rest.lostNodes = rest.lostNodes.length > 1 ? rest.lostNodes.slice(1) : undefined;
   if (!fits()) rest.isBackupFailing = false;
   if (!fits()) rest.isTerminating = false;
-  const wanted = Object.keys(encodeTags(rest));
+  const wantedTagNames = Object.keys(encodeTags(rest));
   // The ID 0 stands for any member.
   if (rest.missing && !fits()) rest.missing = [0];
   for (const field of optionalFields) {
@@ -207,18 +207,18 @@ export function encodeTagsWithinLimit(announcement: Partial<Announcement>): {
     rest[field] = undefined;
   }
   const fitted = encodeTags(rest);
-  return { fitted, omitted: wanted.filter((name) => !(name in fitted)) };
+  return { fitted, omitted: wantedTagNames.filter((name) => !(name in fitted)) };
 }
 
 /** Caches decoded tags by map identity. This is safe because Serf replaces a member's map when a tag changes. */
-const decoded = new WeakMap<Tags, Announcement>();
+const announcementCache = new WeakMap<Tags, Announcement>();
 
 export function announcementOf({ tags }: { readonly tags: Tags }): Announcement {
-  const known = decoded.get(tags);
-  if (known) return known;
+  const cached = announcementCache.get(tags);
+  if (cached) return cached;
   const entries = fields.map(([field, codec]) => [field, codec.decode(tags)]);
   const announcement: Announcement = Object.fromEntries(entries);
-  decoded.set(tags, announcement);
+  announcementCache.set(tags, announcement);
   return announcement;
 }
 

@@ -86,10 +86,10 @@ export async function shouldBootstrap(node: BootstrapCandidate): Promise<boolean
 async function searchForPeers(node: BootstrapCandidate): Promise<boolean> {
   const deadlineMs = node.clock.monotonicMs() + searchTimeoutMs;
   for (;;) {
-    const leftMs = deadlineMs - node.clock.monotonicMs();
-    if (node.isStopping() || node.areSeedsDown() || leftMs <= 0) return false;
+    const remainingMs = deadlineMs - node.clock.monotonicMs();
+    if (node.isStopping() || node.areSeedsDown() || remainingMs <= 0) return false;
     // Wait in short steps, because another node may join this one meanwhile.
-    if ((await node.ask(Math.min(contactPollMs, leftMs))) || others(node).length > 0) return true;
+    if ((await node.ask(Math.min(contactPollMs, remainingMs))) || otherLiveMembers(node).length > 0) return true;
   }
 }
 
@@ -97,14 +97,14 @@ async function searchForPeers(node: BootstrapCandidate): Promise<boolean> {
  * Returns the node that should bootstrap instead: one that has already begun, or a searching node with a lower name.
  */
 function preferredBootstrapper(node: BootstrapCandidate): string | undefined {
-  const candidates = others(node);
-  const decided = candidates.find((member) => announcementOf(member).bootstrapPhase === 'bootstrapping');
+  const candidates = otherLiveMembers(node);
+  const activeBootstrapper = candidates.find((member) => announcementOf(member).bootstrapPhase === 'bootstrapping');
   return (
-    decided ??
+    activeBootstrapper ??
     candidates.find((member) => announcementOf(member).bootstrapPhase === 'searching' && member.name < node.name)
   )?.name;
 }
 
-function others({ serf, name }: BootstrapCandidate): ReturnType<Serf['members']> {
+function otherLiveMembers({ serf, name }: BootstrapCandidate): ReturnType<Serf['members']> {
   return serf.members().filter((member) => member.name !== name && member.status === 'alive');
 }

@@ -40,20 +40,22 @@ export class BootstrapVote {
 
   /**
    * Advances the vote, and returns whether this node should bootstrap now. `others` is the gossip pool without this
-   * node. `listed` is the number of nodes that the `join` addresses resolve to.
+   * node. `listedCount` is the number of nodes that the `join` addresses resolve to.
    */
-  step(others: readonly PoolMember[], listed: number): boolean {
+  step(others: readonly PoolMember[], listedCount: number): boolean {
     // Include failed members, which may still be serving on the other side of a partition.
     const clusterOwner = others.find(
       (member) => member.status !== 'left' && (announcementOf(member).cluster || announcementOf(member).bootstrapPhase),
     );
     const alive = others.filter((member) => member.status === 'alive' && announcementOf(member).raftId);
     const participants = alive.filter((member) => announcementOf(member).expect);
-    const [lower] = participants.filter(({ name }) => name < this.#name).sort((a, b) => (a.name < b.name ? -1 : 1));
+    const [preferredNode] = participants
+      .filter(({ name }) => name < this.#name)
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
     const obstacle = clusterOwner
       ? `${clusterOwner.name} has a cluster, or is about to bootstrap one`
-      : (this.#describeShortfall(participants, alive.length + 1, listed) ??
-        (lower && `${lower.name} will bootstrap the cluster`));
+      : (this.#describeShortfall(participants, alive.length + 1, listedCount) ??
+        (preferredNode && `${preferredNode.name} will bootstrap the cluster`));
 
     const votedClaim = this.#votedClaim;
     if (votedClaim && votedClaim.name !== this.#name && isClaimActive(votedClaim, others)) {
@@ -61,25 +63,29 @@ export class BootstrapVote {
       return false;
     }
     if (obstacle !== undefined) {
-      const id = clusterOwner ? undefined : lower && announcementOf(lower).claim;
-      this.#votedClaim = id === undefined ? undefined : { name: lower!.name, id };
+      const id = clusterOwner ? undefined : preferredNode && announcementOf(preferredNode).claim;
+      this.#votedClaim = id === undefined ? undefined : { name: preferredNode!.name, id };
       this.#obstacle = obstacle;
       return false;
     }
-    const own = votedClaim?.name === this.#name ? votedClaim : { name: this.#name, id: this.#newId() };
-    this.#votedClaim = own;
-    const missing = participants.filter((member) => announcementOf(member).votedFor !== own.id);
-    this.#obstacle = `no vote yet from ${missing.map(({ name }) => name).join(', ')}`;
-    return missing.length === 0;
+    const ownClaim = votedClaim?.name === this.#name ? votedClaim : { name: this.#name, id: this.#newId() };
+    this.#votedClaim = ownClaim;
+    const pendingVoters = participants.filter((member) => announcementOf(member).votedFor !== ownClaim.id);
+    this.#obstacle = `no vote yet from ${pendingVoters.map(({ name }) => name).join(', ')}`;
+    return pendingVoters.length === 0;
   }
 
-  #describeShortfall(participants: readonly PoolMember[], discovered: number, listed: number): string | undefined {
+  #describeShortfall(
+    participants: readonly PoolMember[],
+    discoveredCount: number,
+    listedCount: number,
+  ): string | undefined {
     const expect = Math.max(this.#expect, ...participants.map((member) => announcementOf(member).expect ?? 0));
     if (participants.length + 1 < expect)
       return `discovered ${participants.length + 1} of the ${expect} nodes required by ${settingName('bootstrap-expect')}`;
     // Require a majority, so that two groups that cannot reach each other do not both bootstrap.
-    if (2 * discovered <= listed)
-      return `${settingName('join')} resolves to ${listed} nodes, but only ${discovered} were discovered, which is not a majority`;
+    if (2 * discoveredCount <= listedCount)
+      return `${settingName('join')} resolves to ${listedCount} nodes, but only ${discoveredCount} were discovered, which is not a majority`;
     return undefined;
   }
 }

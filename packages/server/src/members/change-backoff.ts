@@ -5,8 +5,8 @@ import { intervalMs } from './member-health.js';
 type LogPosition = Pick<RaftStatus, 'term' | 'appliedIndex'>;
 
 /** Backoff bounds, in intervals of the membership loop. The maximum is five seconds. */
-const firstPause = 1;
-const longestPause = 5_000 / intervalMs;
+const minPauseIntervals = 1;
+const maxPauseIntervals = 5_000 / intervalMs;
 
 /**
  * Decides when to retry a membership change that was blocked by an earlier change or whose result is unknown. The pause
@@ -20,9 +20,9 @@ export class ChangeBackoff {
 
   /** Starts a pause after a change has failed at `position`. */
   begin({ term, appliedIndex }: LogPosition): void {
-    this.#pauseIntervals = this.#isSame({ term, appliedIndex })
-      ? Math.min(2 * this.#pauseIntervals, longestPause)
-      : firstPause;
+    this.#pauseIntervals = this.#isSamePosition({ term, appliedIndex })
+      ? Math.min(2 * this.#pauseIntervals, maxPauseIntervals)
+      : minPauseIntervals;
     this.#remaining = this.#pauseIntervals;
     this.#position = { term, appliedIndex };
   }
@@ -39,10 +39,10 @@ export class ChangeBackoff {
 
   /** Whether changes must still wait, given the log's current position. */
   isActive(position: LogPosition): boolean {
-    return this.#remaining > 0 && this.#isSame(position);
+    return this.#remaining > 0 && this.#isSamePosition(position);
   }
 
-  #isSame({ term, appliedIndex }: LogPosition): boolean {
+  #isSamePosition({ term, appliedIndex }: LogPosition): boolean {
     return this.#position?.term === term && this.#position.appliedIndex === appliedIndex;
   }
 }

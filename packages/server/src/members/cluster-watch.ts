@@ -32,7 +32,7 @@ const foreignPoolTimeoutMs = 3_000;
 /** A member that gossip wrongly reports as failed refutes the report within this time. */
 const refutationMs = 3_000;
 /** How long a leader that was paused may need to learn from the backup that it has been replaced. */
-const successorMs = 10_000;
+const rivalGraceMs = 10_000;
 /** Interval at which a persistent problem in the gossip pool is logged again. */
 export const logAgainMs = 300_000;
 
@@ -50,7 +50,7 @@ export const logAgainMs = 300_000;
 export class ClusterWatch {
   readonly #options: ClusterWatchOptions;
   /** The keys of the problems that were logged in this interval. */
-  readonly #logged = new Set<string>();
+  readonly #loggedProblems = new Set<string>();
   #cancelReminder: (() => void) | undefined;
   #cancelPoll: (() => void) | undefined;
   #isStopped = false;
@@ -67,7 +67,7 @@ export class ClusterWatch {
   #hasFailed = false;
   #hasBootstrapped = false;
   /** When the node last logged that it keeps its name, in monotonic milliseconds. */
-  #loggedNameMs = Number.NEGATIVE_INFINITY;
+  #nameConflictLoggedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ClusterWatchOptions) {
     this.#options = options;
@@ -100,8 +100,8 @@ export class ClusterWatch {
     if (log.cluster === undefined || otherCluster === log.cluster || !(isStandalone || hasClientWrites())) return false;
     const nowMs = clock.monotonicMs();
     // Do not log a node without a cluster: it has just started, and will stop when it loses the pool's vote.
-    if (otherCluster === undefined || nowMs - this.#loggedNameMs < logAgainMs) return true;
-    this.#loggedNameMs = nowMs;
+    if (otherCluster === undefined || nowMs - this.#nameConflictLoggedAtMs < logAgainMs) return true;
+    this.#nameConflictLoggedAtMs = nowMs;
     logger.error(
       { cluster: log.cluster, seen: otherCluster, other },
       `gossip discovered a node in cluster ${otherCluster} that is also named ${name}; ` +
@@ -133,18 +133,18 @@ export class ClusterWatch {
     const { log, adopt, onFatal } = this.#options;
     const others = this.#others();
     const action = this.action();
-    const own = log.cluster;
-    this.#logStandalone(own, others);
-    if (own === undefined && this.#delayAdoptionIfContested(action)) return;
-    if (action.kind === 'superseded') this.#fail(new SupersededError(own!, action.cluster));
-    else if (action.kind === 'join' && own === undefined && !this.#isAdopting) {
+    const ownCluster = log.cluster;
+    this.#logStandalone(ownCluster, others);
+    if (ownCluster === undefined && this.#delayAdoptionIfContested(action)) return;
+    if (action.kind === 'superseded') this.#fail(new SupersededError(ownCluster!, action.cluster));
+    else if (action.kind === 'join' && ownCluster === undefined && !this.#isAdopting) {
       this.#isAdopting = true;
       try {
         await adopt(action.cluster);
       } catch (error) {
         onFatal(error as Error);
       }
-    } else this.#checkForeignClusters(own, this.#activeClusters());
+    } else this.#checkForeignClusters(ownCluster, this.#activeClusters());
   }
 
   /** Checks the pool. Returns whether another node belongs to a cluster. */
@@ -165,9 +165,9 @@ export class ClusterWatch {
     const isContested = this.#choice !== undefined || (cluster === undefined && this.#activeClusters().size > 1);
     if (!isContested || backup?.()) return false;
     if (!this.#choice || this.#choice.cluster !== cluster) this.#choice = { cluster, sinceMs: clock.monotonicMs() };
-    const leftMs = this.#choice.sinceMs + refutationMs - clock.monotonicMs();
-    if (cluster === undefined || leftMs <= 0) return false;
-    this.#pollAfter(leftMs);
+    const remainingMs = this.#choice.sinceMs + refutationMs - clock.monotonicMs();
+    if (cluster === undefined || remainingMs <= 0) return false;
+    this.#pollAfter(remainingMs);
     return true;
   }
 
@@ -194,33 +194,38 @@ export class ClusterWatch {
   /**
    * Logs other clusters in the pool, and stops this node if it is clearly misplaced. `pool` has their member counts.
    */
-  #checkForeignClusters(own: string | undefined, pool: ReadonlyMap<string, number>): void {
-    if (own !== undefined && pool.has(own)) this.#hasSeenOwnCluster = true;
-    const foreign = [...pool].filter(([cluster]) => cluster !== own).sort(([, a], [, b]) => b - a)[0];
-    if (!foreign || (own === undefined && pool.size < 2)) return;
+  #checkForeignClusters(ownCluster: string | undefined, pool: ReadonlyMap<string, number>): void {
+    if (ownCluster !== undefined && pool.has(ownCluster)) this.#hasSeenOwnCluster = true;
+    const largestForeign = [...pool].filter(([cluster]) => cluster !== ownCluster).sort(([, a], [, b]) => b - a)[0];
+    if (!largestForeign || (ownCluster === undefined && pool.size < 2)) return;
     const { log, clock, joins, isStandalone, hasClientWrites, yields } = this.#options;
     const backup = this.#options.backup?.();
     // If there is a backup, the other cluster may be about to enter standby. Stopping this node too would leave neither
     // cluster serving.
-    if (backup) return this.#reportRival(foreign[0], backup);
-    if (yields && own !== undefined && isOlder(own, foreign[0]) && this.#hasLeader(own)) {
-      this.#logYounger(foreign[0]);
+    if (backup) return this.#reportRival(largestForeign[0], backup);
+    if (yields && ownCluster !== undefined && isOlder(ownCluster, largestForeign[0]) && this.#hasLeader(ownCluster)) {
+      this.#logYounger(largestForeign[0]);
       return;
     }
     const staysInCluster =
-      own !== undefined && !this.#hasSeenOwnCluster && (isStandalone || (this.#hasBootstrapped && hasClientWrites()));
-    this.#logForeign([...new Set([...pool.keys(), ...(own === undefined ? [] : [own])])].sort(), staysInCluster);
-    if (own === undefined || this.#hasSeenOwnCluster) return;
-    const [cluster, count] = foreign;
+      ownCluster !== undefined &&
+      !this.#hasSeenOwnCluster &&
+      (isStandalone || (this.#hasBootstrapped && hasClientWrites()));
+    this.#logForeign(
+      [...new Set([...pool.keys(), ...(ownCluster === undefined ? [] : [ownCluster])])].sort(),
+      staysInCluster,
+    );
+    if (ownCluster === undefined || this.#hasSeenOwnCluster) return;
+    const [cluster, count] = largestForeign;
     const nodes = count === 1 ? 'one node' : `${count} nodes`;
     if (this.#hasBootstrapped) {
       // If both clusters were just bootstrapped, only one node may stop. A node that joins with another cluster's data
       // directory always stops.
-      if (staysInCluster || (count === 1 && (own < cluster || !this.#isNewlyBootstrapped(cluster)))) return;
+      if (staysInCluster || (count === 1 && (ownCluster < cluster || !this.#isNewlyBootstrapped(cluster)))) return;
       this.#fail(
         new StartError(
           'foreign',
-          `this node bootstrapped cluster ${own} alone, but cluster ${cluster} of ${nodes} already existed; they ` +
+          `this node bootstrapped cluster ${ownCluster} alone, but cluster ${cluster} of ${nodes} already existed; they ` +
             `share no data. To join that cluster, start this node with ${settingName('join')}, with or without ` +
             bootstrapName(),
         ),
@@ -232,7 +237,7 @@ export class ClusterWatch {
         this.#fail(
           new StartError(
             'foreign',
-            `${settingName('data-dir')} ${log.dataDir} belongs to cluster ${own}, but ${settingName('join')} points ` +
+            `${settingName('data-dir')} ${log.dataDir} belongs to cluster ${ownCluster}, but ${settingName('join')} points ` +
               `to cluster ${cluster} of ${nodes}; nothing was changed. Use a different ${settingName('data-dir')}, or ` +
               "the addresses of this node's own cluster",
           ),
@@ -247,8 +252,8 @@ export class ClusterWatch {
     const { log, clock, logger } = this.#options;
     if (!isLeader || this.action().kind === 'enter-standby') return;
     if (this.#rival?.cluster !== seen) this.#rival = { cluster: seen, sinceMs: clock.monotonicMs() };
-    const leftMs = this.#rival.sinceMs + successorMs - clock.monotonicMs();
-    if (leftMs > 0) this.#pollAfter(leftMs);
+    const remainingMs = this.#rival.sinceMs + rivalGraceMs - clock.monotonicMs();
+    if (remainingMs > 0) this.#pollAfter(remainingMs);
     else if (this.#shouldLog(`rival ${seen}`))
       logger.error(
         { cluster: log.cluster, seen },
@@ -293,18 +298,18 @@ export class ClusterWatch {
       yields && clusters.some((cluster) => clusters.some((other) => isOlder(cluster, other)))
         ? "the nodes of the younger cluster will stop when they see the older cluster's leader."
         : `was a node started with ${bootstrapName()} twice?`;
-    const own = staysInCluster
+    const stayNotice = staysInCluster
       ? ` This node is the only member of cluster ${log.cluster} and stays in it, because ${this.#reasonToStay}; ` +
         'decide which cluster to keep, and stop the nodes of the other'
       : '';
     logger.error(
       { cluster: log.cluster, seen },
-      `the gossip pool contains several clusters that share no data: ${advice}${own}`,
+      `the gossip pool contains several clusters that share no data: ${advice}${stayNotice}`,
     );
   }
 
   /** Logs an attempt to join a standalone node. Both the joining node and the standalone node log it. */
-  #logStandalone(own: string | undefined, others: readonly Member[]): void {
+  #logStandalone(ownCluster: string | undefined, others: readonly Member[]): void {
     const { isStandalone, logger } = this.#options;
     for (const member of others) {
       const { name } = member;
@@ -312,7 +317,7 @@ export class ClusterWatch {
       if (isStandalone && other.raftId && !other.cluster) {
         if (this.#shouldLog(`refused ${name}`))
           logger.warn({ name }, `cannot add ${name}: this node runs with --standalone`);
-      } else if (own === undefined && other.isStandalone && this.#shouldLog(`standalone ${name}`))
+      } else if (ownCluster === undefined && other.isStandalone && this.#shouldLog(`standalone ${name}`))
         logger.error(
           { name },
           `${name} runs with --standalone and will not add this node; start ${name} with ${bootstrapName()} ` +
@@ -323,13 +328,13 @@ export class ClusterWatch {
 
   /** Whether a problem must be logged: when it is new, and at intervals while it lasts. */
   #shouldLog(key: string): boolean {
-    if (this.#logged.has(key)) return false;
-    if (this.#logged.size === 0)
+    if (this.#loggedProblems.has(key)) return false;
+    if (this.#loggedProblems.size === 0)
       this.#cancelReminder = this.#options.clock.after(logAgainMs, () => {
-        this.#logged.clear();
+        this.#loggedProblems.clear();
         void this.poll();
       });
-    this.#logged.add(key);
+    this.#loggedProblems.add(key);
     return true;
   }
 }

@@ -19,7 +19,7 @@ const retryMs = 250;
  * How long a departing leader waits for leave requests from other voters, in milliseconds. It removes those voters
  * first, so that none of them becomes its successor.
  */
-const othersFirstMs = 300;
+const leaveRequestWaitMs = 300;
 /** Interval at which a departing leader checks whether those voters have been removed. */
 const pollIntervalMs = 20;
 /** How long the last voter waits for a learner to respond. Right after a quorum check, no learner counts as active. */
@@ -86,7 +86,7 @@ export class Departure {
         continue;
       }
       if (this.#log.leader() === this.#log.id) {
-        if (!hasWaited) await pause(this.#clock, othersFirstMs);
+        if (!hasWaited) await pause(this.#clock, leaveRequestWaitMs);
         else if (this.#membership.hasLeavingVoters) await pause(this.#clock, pollIntervalMs);
         else if (successor !== undefined) await this.#promote(successor);
         else await this.#transfer(deadlineMs - this.#clock.monotonicMs());
@@ -117,14 +117,14 @@ export class Departure {
 
   /**
    * Transfers leadership. If no other voter has free disk space, a voter with a full disk is chosen, so that at least
-   * reads continue. Resolves when the transfer succeeds, shortly after it fails, or after `withinMs`.
+   * reads continue. Resolves when the transfer succeeds, shortly after it fails, or after `timeoutMs`.
    */
-  async #transfer(withinMs: number): Promise<void> {
+  async #transfer(timeoutMs: number): Promise<void> {
     const transfer = this.#log
       .transferLeadership(undefined, { mayBeFull: true })
       // There may be no suitable voter now. The caller tries again.
       .catch(() => pause(this.#clock, retryMs));
-    await Promise.race([transfer, pause(this.#clock, withinMs)]);
+    await Promise.race([transfer, pause(this.#clock, timeoutMs)]);
   }
 
   #isLastVoter(): boolean {

@@ -22,60 +22,63 @@ export interface ExpectingNode {
 /** Interval between steps of the vote. */
 const stepMs = 50;
 /** The interval between DNS lookups of the `join` addresses, and the lookup timeout, in milliseconds. */
-const resolveMs = 1_000;
+const resolveIntervalMs = 1_000;
 const lookupTimeoutMs = 5_000;
 /** How long the elected node waits for unresponsive `join` addresses, whose nodes may already have a cluster. */
 const maxSilentMs = 30_000;
 /** Delay before the node logs what it is waiting for, and the interval between reminders. */
-const firstLogMs = 5_000;
+const firstLogDelayMs = 5_000;
 const logAgainMs = 60_000;
 
 /** Waits for the vote. Resolves to true if this node is elected to bootstrap, or to false if a cluster exists. */
 export async function isElectedToBootstrap(node: ExpectingNode): Promise<boolean> {
   const { serf, name, vote, clock, logger } = node;
-  const stopping = new AbortController();
+  const stopController = new AbortController();
   // Unknown until the addresses are resolved.
-  let listed: number | undefined;
+  let listedCount: number | undefined;
   let endpoints: readonly string[] = [];
   /** The endpoints whose last join attempt succeeded or failed without timing out. */
   const responsive = new Set<string>();
   const search = async (): Promise<void> => {
-    while (!stopping.signal.aborted) {
+    while (!stopController.signal.aborted) {
       endpoints = await resolveAll(node);
-      listed = countNodes(endpoints, ownEndpoint(node));
-      if (!stopping.signal.aborted) contact(node, endpoints, responsive);
-      await pause(clock, resolveMs, stopping.signal);
+      listedCount = countNodes(endpoints, ownEndpoint(node));
+      if (!stopController.signal.aborted) contact(node, endpoints, responsive);
+      await pause(clock, resolveIntervalMs, stopController.signal);
     }
   };
   void search();
-  let chosenMs: number | undefined;
-  let logAtMs = clock.monotonicMs() + firstLogMs;
+  let electedAtMs: number | undefined;
+  let logAtMs = clock.monotonicMs() + firstLogDelayMs;
   try {
     for (; !node.isSettled(); await pause(clock, stepMs)) {
-      if (listed === undefined) continue;
+      if (listedCount === undefined) continue;
       const before = JSON.stringify(vote.announcement);
       const others = serf.members().filter((member) => member.name !== name && node.counts(member));
-      const isChosen = vote.step(others, listed);
-      const silent = isChosen ? undiscovered(node, endpoints).filter((endpoint) => !responsive.has(endpoint)) : [];
-      chosenMs = isChosen ? (chosenMs ?? clock.monotonicMs()) : undefined;
-      if (chosenMs !== undefined && (silent.length === 0 || clock.monotonicMs() > chosenMs + maxSilentMs)) return true;
+      const isElected = vote.step(others, listedCount);
+      const silent = isElected
+        ? undiscoveredEndpoints(node, endpoints).filter((endpoint) => !responsive.has(endpoint))
+        : [];
+      electedAtMs = isElected ? (electedAtMs ?? clock.monotonicMs()) : undefined;
+      if (electedAtMs !== undefined && (silent.length === 0 || clock.monotonicMs() > electedAtMs + maxSilentMs))
+        return true;
       if (JSON.stringify(vote.announcement) !== before) node.announce();
       if (clock.monotonicMs() < logAtMs) continue;
       logAtMs = clock.monotonicMs() + logAgainMs;
-      const obstacle = isChosen
+      const obstacle = isElected
         ? `no response from ${silent.join(', ')}, which may already have a cluster`
         : vote.obstacle;
       logger.warn({ id: name, waitsForPeers: true }, `waiting for a cluster: ${obstacle}`);
     }
     return false;
   } finally {
-    stopping.abort();
+    stopController.abort();
   }
 }
 
 /** Counts the nodes at these endpoints, including this node. A node can have both an IPv4 and an IPv6 address. */
-export function countNodes(endpoints: readonly string[], own: string): number {
-  const all = [...new Set([...endpoints, own])];
+export function countNodes(endpoints: readonly string[], selfEndpoint: string): number {
+  const all = [...new Set([...endpoints, selfEndpoint])];
   const v6 = all.filter((endpoint) => endpoint.startsWith('[')).length;
   return Math.max(v6, all.length - v6);
 }
@@ -95,10 +98,10 @@ async function resolveAll({ join, clock }: ExpectingNode): Promise<string[]> {
   return (await Promise.all(join.map(resolve))).flat();
 }
 
-function undiscovered({ serf }: ExpectingNode, endpoints: readonly string[]): string[] {
+function undiscoveredEndpoints({ serf }: ExpectingNode, endpoints: readonly string[]): string[] {
   const alive = serf.members().filter(({ status }) => status === 'alive');
-  const known = new Set(alive.map(({ address, port }) => formatAddress(address, port)));
-  return endpoints.filter((endpoint) => !known.has(endpoint));
+  const liveEndpoints = new Set(alive.map(({ address, port }) => formatAddress(address, port)));
+  return endpoints.filter((endpoint) => !liveEndpoints.has(endpoint));
 }
 
 /**
@@ -106,9 +109,9 @@ function undiscovered({ serf }: ExpectingNode, endpoints: readonly string[]): st
  * may gain addresses later. Errors are ignored here, because the `Joiner` logs them.
  */
 function contact(node: ExpectingNode, endpoints: readonly string[], responsive: Set<string>): void {
-  for (const endpoint of undiscovered(node, endpoints)) {
-    const signal = AbortSignal.timeout(resolveMs);
-    const note = (): void => void (signal.aborted ? responsive.delete(endpoint) : responsive.add(endpoint));
-    node.serf.join([endpoint], { signal }).then(note, note);
+  for (const endpoint of undiscoveredEndpoints(node, endpoints)) {
+    const signal = AbortSignal.timeout(resolveIntervalMs);
+    const recordOutcome = (): void => void (signal.aborted ? responsive.delete(endpoint) : responsive.add(endpoint));
+    node.serf.join([endpoint], { signal }).then(recordOutcome, recordOutcome);
   }
 }

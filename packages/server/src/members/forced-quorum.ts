@@ -13,8 +13,8 @@ export interface ForcedQuorumOptions {
 }
 
 /** How long the members have to respond, how long they then have to elect a leader, and the polling interval. */
-const surveyMs = 3_000;
-const electMs = 15_000;
+const surveyDurationMs = 3_000;
+const electionTimeoutMs = 15_000;
 const pollIntervalMs = 250;
 
 /**
@@ -23,28 +23,37 @@ const pollIntervalMs = 250;
  * `DcacheError` (docs/design/membership.md#a-lost-majority).
  */
 export async function forceQuorum({ log, recovery, members, clock }: ForcedQuorumOptions): Promise<void> {
-  const preconditionError = (why: string): Error => new DcacheError('precondition-failed', `${why}; nothing was done`);
-  const remaining = new Set([log.id]);
-  for (const endMs = clock.monotonicMs() + surveyMs; clock.monotonicMs() < endMs; await pause(clock, pollIntervalMs)) {
+  const preconditionError = (reason: string): Error =>
+    new DcacheError('precondition-failed', `${reason}; nothing was done`);
+  const survivorIds = new Set([log.id]);
+  for (
+    const endMs = clock.monotonicMs() + surveyDurationMs;
+    clock.monotonicMs() < endMs;
+    await pause(clock, pollIntervalMs)
+  ) {
     if (log.leader() !== 0) throw preconditionError('the cluster has a leader, so it has not lost its majority');
     const gossip = members();
     const reports = recovery.survey(gossip);
     const memberWithLeader = gossip.find(({ raftId }) => reports.get(raftId)?.hasLeader);
     if (memberWithLeader)
       throw preconditionError(`${memberWithLeader.name} has a leader, so the cluster has not lost its majority`);
-    for (const id of reports.keys()) remaining.add(id);
+    for (const id of reports.keys()) survivorIds.add(id);
   }
   const { voters } = log.status().confState;
-  const lost = voters.filter((id) => !remaining.has(id));
-  const isMajorityLost = 2 * lost.length >= voters.length;
+  const lostVoterIds = voters.filter((id) => !survivorIds.has(id));
+  const isMajorityLost = 2 * lostVoterIds.length >= voters.length;
   let obstacle: string | undefined;
-  for (const endMs = clock.monotonicMs() + electMs; clock.monotonicMs() < endMs; await pause(clock, pollIntervalMs)) {
-    const isPending = isMajorityLost && log.status().confState.voters.some((id) => lost.includes(id));
+  for (
+    const endMs = clock.monotonicMs() + electionTimeoutMs;
+    clock.monotonicMs() < endMs;
+    await pause(clock, pollIntervalMs)
+  ) {
+    const isPending = isMajorityLost && log.status().confState.voters.some((id) => lostVoterIds.includes(id));
     if (log.leader() !== 0 && !isPending) return;
-    recovery.survey(members(), remaining);
-    obstacle = recovery.force(remaining);
+    recovery.survey(members(), survivorIds);
+    obstacle = recovery.force(survivorIds);
   }
-  const why =
+  const reason =
     voters.length === 0 ? 'this node has no data; run the command on a node that has data' : obstacle || 'try again';
-  throw new DcacheError('no-leader', `the ${remaining.size} remaining nodes failed to elect a leader: ${why}`);
+  throw new DcacheError('no-leader', `the ${survivorIds.size} remaining nodes failed to elect a leader: ${reason}`);
 }

@@ -34,13 +34,13 @@ export class Joiner {
    * The errors that have already been logged, both for when no address responds and for individual addresses. They are
    * kept after a success, because a host name can resolve to several addresses, some of which never respond.
    */
-  readonly #logged = new Set<string>();
-  readonly #loggedMissing = new Map<string, Set<string>>();
+  readonly #loggedFaults = new Set<string>();
+  readonly #loggedFaultsByAddress = new Map<string, Set<string>>();
   #fault: string | undefined;
   #hasResponse = false;
   #isStopped = false;
   /** Callbacks waiting for the first response. */
-  readonly #waiting = new Set<() => void>();
+  readonly #waiters = new Set<() => void>();
 
   constructor(serf: Pick<Gossip, 'seek'>, addresses: readonly Address[], clock: Clock, logger: Logger) {
     this.#serf = serf;
@@ -81,18 +81,18 @@ export class Joiner {
     return new Promise((resolve) => {
       const done = (): void => {
         cancel();
-        this.#waiting.delete(done);
+        this.#waiters.delete(done);
         resolve(this.#hasResponse);
       };
       const cancel = this.#clock.after(withinMs, done);
-      this.#waiting.add(done);
+      this.#waiters.add(done);
     });
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#seeker?.stop();
-    for (const done of this.#waiting) done();
+    for (const done of this.#waiters) done();
   }
 
   #onFound(address: string, who: 'other' | 'self'): void {
@@ -104,22 +104,22 @@ export class Joiner {
     if (this.#hasResponse) return;
     this.#hasResponse = true;
     this.#fault = undefined;
-    if (this.#logged.size > 0) this.#logger.info({}, `reached a peer at ${this.#addresses.join(', ')}`);
-    for (const done of this.#waiting) done();
-    for (const missing of this.#faults.keys()) this.#logMissing(missing);
+    if (this.#loggedFaults.size > 0) this.#logger.info({}, `reached a peer at ${this.#addresses.join(', ')}`);
+    for (const done of this.#waiters) done();
+    for (const failedAddress of this.#faults.keys()) this.#logUnreachable(failedAddress);
   }
 
   #onFailure(address: string, fault: string, isSelf = false): void {
     this.#logger.debug({ address, fault }, `cannot reach an address in ${settingName('join')}`);
     this.#faults.set(address, { fault, isSelf });
-    if (this.#hasResponse) this.#logMissing(address);
+    if (this.#hasResponse) this.#logUnreachable(address);
     else if (this.#faults.size === this.#addresses.length) this.#logAllUnreachable();
   }
 
   #logAllUnreachable(): void {
     const fault = this.#addresses.map((address) => this.#faults.get(address)?.fault).join('; ');
     this.#fault = fault;
-    if (!markLogged(this.#logged, fault)) return;
+    if (!markLogged(this.#loggedFaults, fault)) return;
     const retryNote = `retrying about every ${lastWaitMs / 1000} s`;
     this.#logger.warn(
       { waitsForPeers: true },
@@ -127,20 +127,20 @@ export class Joiner {
     );
   }
 
-  #logMissing(address: string): void {
+  #logUnreachable(address: string): void {
     const { fault, isSelf } = this.#faults.get(address)!;
     if (isSelf) return;
-    const logged = this.#loggedMissing.get(address) ?? new Set();
-    this.#loggedMissing.set(address, logged);
-    if (markLogged(logged, fault))
+    const loggedFaults = this.#loggedFaultsByAddress.get(address) ?? new Set();
+    this.#loggedFaultsByAddress.set(address, loggedFaults);
+    if (markLogged(loggedFaults, fault))
       this.#logger.info({ address, fault }, 'failed to join a node at this address; retrying');
   }
 }
 
 /** Records an error, and returns whether it should be logged. */
-function markLogged(logged: Set<string>, fault: string): boolean {
-  if (logged.has(fault) || logged.size >= maxFaults) return false;
-  logged.add(fault);
+function markLogged(loggedFaults: Set<string>, fault: string): boolean {
+  if (loggedFaults.has(fault) || loggedFaults.size >= maxFaults) return false;
+  loggedFaults.add(fault);
   return true;
 }
 

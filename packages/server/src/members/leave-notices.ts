@@ -16,7 +16,7 @@ export interface LeaveNoticesOptions {
 /** Number of leave notices to keep. Older notices concern nodes that were removed long ago. */
 const maxLeaveNotices = 256;
 /** How long a node tries to deliver its leave notice, and the retry interval. */
-const deliverMs = 2_500;
+const deliveryTimeoutMs = 2_500;
 const retryMs = 100;
 
 /**
@@ -29,7 +29,7 @@ const retryMs = 100;
  */
 export class LeaveNotices {
   readonly #options: LeaveNoticesOptions;
-  readonly #known = new Map<number, LeaveNotice>();
+  readonly #notices = new Map<number, LeaveNotice>();
   /** Whether this node's own notice has been sent to a member. */
   #isSent = false;
 
@@ -39,7 +39,7 @@ export class LeaveNotices {
 
   /** The known leave notices, keyed by Raft ID. */
   get known(): ReadonlyMap<number, LeaveNotice> {
-    return this.#known;
+    return this.#notices;
   }
 
   /** Permanently retires this node from Raft, and sends its leave notice. */
@@ -58,7 +58,7 @@ export class LeaveNotices {
    */
   async deliver(): Promise<void> {
     const { clock } = this.#options;
-    const endMs = clock.monotonicMs() + deliverMs;
+    const endMs = clock.monotonicMs() + deliveryTimeoutMs;
     while (!this.#isSent && this.#recipients().length > 0 && clock.monotonicMs() < endMs) {
       await pause(clock, retryMs);
       this.#broadcast();
@@ -69,12 +69,12 @@ export class LeaveNotices {
    * Forwards the voters' notices, which may not have reached everyone. Call this repeatedly while there is no leader.
    */
   spread(): void {
-    if (this.#options.log.status().confState.voters.some((id) => this.#known.has(id))) this.#broadcast();
+    if (this.#options.log.status().confState.voters.some((id) => this.#notices.has(id))) this.#broadcast();
   }
 
   /** Sends the notices over a newly opened connection, if this node is leaving. */
   linkUp(id: number): void {
-    if (this.#known.size > 0 && this.#known.has(this.#options.log.id)) this.#sendTo(id);
+    if (this.#notices.size > 0 && this.#notices.has(this.#options.log.id)) this.#sendTo(id);
   }
 
   /**
@@ -93,14 +93,16 @@ export class LeaveNotices {
   }
 
   #record(id: number, notice: LeaveNotice): void {
-    this.#known.set(id, notice);
-    if (this.#known.size > maxLeaveNotices) this.#known.delete(this.#known.keys().next().value!);
+    this.#notices.set(id, notice);
+    if (this.#notices.size > maxLeaveNotices) this.#notices.delete(this.#notices.keys().next().value!);
   }
 
   /** Returns the members that need the notices. This includes those reported as failed, which may only be slow. */
   #recipients(): readonly GossipMember[] {
     const { log, members } = this.#options;
-    return members().filter(({ raftId, status }) => status !== 'left' && raftId !== log.id && !this.#known.has(raftId));
+    return members().filter(
+      ({ raftId, status }) => status !== 'left' && raftId !== log.id && !this.#notices.has(raftId),
+    );
   }
 
   #broadcast(): void {
@@ -111,7 +113,7 @@ export class LeaveNotices {
   #sendTo(to: number): void {
     const { links } = this.#options;
     const writer = new ByteWriter();
-    for (const [id, { lastTerm, lastIndex, hasRecovered }] of this.#known)
+    for (const [id, { lastTerm, lastIndex, hasRecovered }] of this.#notices)
       writer.u64(id).u64(lastTerm).u64(lastIndex).u8(Number(hasRecovered));
     if (links.sendFrame(to, ForwardFrame.leaveNotices, writer.copy()) === 'sent') this.#isSent = true;
   }

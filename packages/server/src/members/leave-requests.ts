@@ -7,12 +7,12 @@ interface Request {
 /** Tracks the members that have asked this leader to remove them, and their pending responses. */
 export class LeaveRequests {
   /** When each request expires, unless it is repeated. */
-  readonly #untilMs = new Map<number, number>();
+  readonly #expiresAtMs = new Map<number, number>();
   readonly #pending = new Map<number, Request>();
 
   /** The requesting members, in the order of their first request. Includes members whose removal has failed. */
   get ids(): ReadonlySet<number> {
-    return new Set(this.#untilMs.keys());
+    return new Set(this.#expiresAtMs.keys());
   }
 
   isPending(id: number): boolean {
@@ -21,9 +21,9 @@ export class LeaveRequests {
 
   /** Records a request, and resolves when the member is removed. A repeated request gets the same promise. */
   add(id: number, untilMs: number): Promise<void> {
-    this.#untilMs.set(id, untilMs);
-    const known = this.#pending.get(id);
-    if (known) return known.promise;
+    this.#expiresAtMs.set(id, untilMs);
+    const existing = this.#pending.get(id);
+    if (existing) return existing.promise;
     let settle: Omit<Request, 'promise'> | undefined;
     const promise = new Promise<void>((resolve, reject) => {
       settle = { resolve, reject };
@@ -34,7 +34,7 @@ export class LeaveRequests {
 
   /** Completes the request of a member that has been removed. */
   resolve(id: number): void {
-    this.#untilMs.delete(id);
+    this.#expiresAtMs.delete(id);
     this.#pending.get(id)?.resolve();
     this.#pending.delete(id);
   }
@@ -47,9 +47,9 @@ export class LeaveRequests {
 
   /** Rejects and forgets the requests that have expired by this time. */
   rejectExpired(nowMs: number, error: () => Error): void {
-    for (const [id, untilMs] of this.#untilMs) {
+    for (const [id, untilMs] of this.#expiresAtMs) {
       if (untilMs > nowMs) continue;
-      this.#untilMs.delete(id);
+      this.#expiresAtMs.delete(id);
       this.reject(id, error());
     }
   }

@@ -20,11 +20,11 @@ export function nodesOf(cluster: string | undefined, pool: readonly PoolMember[]
       isTerminating,
       declinesVote,
       usesDiscovery,
-      cluster: theirs = '',
+      cluster: memberCluster = '',
     } = announcementOf(member);
     // On SIGTERM, version 0.9.0 announces only `declinesVote`. A node that uses discovery has no other reason to.
     const status = isTerminating || (declinesVote && usesDiscovery) ? 'left' : member.status;
-    return raftId && theirs === cluster ? { name: member.name, status, raftId, lostNodes } : [];
+    return raftId && memberCluster === cluster ? { name: member.name, status, raftId, lostNodes } : [];
   });
 }
 
@@ -54,9 +54,9 @@ export class LostNodes {
   /** The names of the current members, and of former members that gossip still lists. */
   #knownNames = new Set<string>();
   /** The Raft IDs of dead nodes that have a replacement. */
-  readonly #replaced = new Set<number>();
+  readonly #replacedIds = new Set<number>();
   /** When the connection to a node ended, by Raft ID. A replacement can join before gossip has noticed the crash. */
-  readonly #disconnectedMs = new Map<number, number>();
+  readonly #disconnectedAtMs = new Map<number, number>();
 
   constructor(options: LostNodesOptions) {
     this.#options = options;
@@ -65,9 +65,9 @@ export class LostNodes {
   /** The names of the lost nodes. */
   list(): string[] {
     const gossip = this.#options.gossip();
-    const known = new Set([...gossip.map(({ name }) => name), ...this.#options.members()]);
-    const announced = gossip.flatMap(({ status, lostNodes = [] }) => (status === 'alive' ? lostNodes : []));
-    return [...this.#locallyObserved(), ...new Set(announced.filter((name) => !known.has(name)))];
+    const knownNames = new Set([...gossip.map(({ name }) => name), ...this.#options.members()]);
+    const announcedNames = gossip.flatMap(({ status, lostNodes = [] }) => (status === 'alive' ? lostNodes : []));
+    return [...this.#locallyObserved(), ...new Set(announcedNames.filter((name) => !knownNames.has(name)))];
   }
 
   /** Publishes the lost nodes that this node has observed. Call this after each gossip event. */
@@ -82,7 +82,7 @@ export class LostNodes {
     const members = this.#options.members();
     if (members.length === 0) return [];
     const isLost = ({ name, raftId, status }: GossipNode): boolean =>
-      status === 'failed' && !members.includes(name) && !this.#replaced.has(raftId);
+      status === 'failed' && !members.includes(name) && !this.#replacedIds.has(raftId);
     return this.#options
       .gossip()
       .filter(isLost)
@@ -90,13 +90,13 @@ export class LostNodes {
   }
 
   onConnect(id: number): void {
-    this.#disconnectedMs.delete(id);
-    this.#replaced.delete(id);
+    this.#disconnectedAtMs.delete(id);
+    this.#replacedIds.delete(id);
   }
 
   onDisconnect(id: number): void {
-    if (this.#disconnectedMs.has(id)) return;
-    this.#disconnectedMs.set(id, this.#options.clock.monotonicMs());
+    if (this.#disconnectedAtMs.has(id)) return;
+    this.#disconnectedAtMs.set(id, this.#options.clock.monotonicMs());
     // A node that has started from a snapshot has seen no membership change yet.
     if (this.#knownNames.size === 0) this.#knownNames = new Set(this.#options.members());
   }
@@ -107,18 +107,20 @@ export class LostNodes {
     const members = this.#options.members();
     const nowMs = this.#options.clock.monotonicMs();
     const ids = new Set(gossip.map(({ raftId }) => raftId));
-    for (const known of [this.#replaced, this.#disconnectedMs])
-      for (const id of known.keys()) if (!ids.has(id)) known.delete(id);
+    for (const table of [this.#replacedIds, this.#disconnectedAtMs])
+      for (const id of table.keys()) if (!ids.has(id)) table.delete(id);
     const mayHaveCrashed = ({ raftId, name, status }: GossipNode): boolean =>
       status === 'alive' &&
       this.#knownNames.has(name) &&
-      nowMs - (this.#disconnectedMs.get(raftId) ?? Number.NEGATIVE_INFINITY) < detectionMs;
-    const dead = [...gossip.filter(({ status }) => status === 'failed'), ...gossip.filter(mayHaveCrashed)];
+      nowMs - (this.#disconnectedAtMs.get(raftId) ?? Number.NEGATIVE_INFINITY) < detectionMs;
+    const deadNodes = [...gossip.filter(({ status }) => status === 'failed'), ...gossip.filter(mayHaveCrashed)];
     const newcomers = this.#knownNames.size === 0 ? [] : members.filter((name) => !this.#knownNames.has(name));
-    for (const { raftId } of dead.filter(({ raftId }) => !this.#replaced.has(raftId)).slice(0, newcomers.length))
-      this.#replaced.add(raftId);
-    const earlier = gossip.map(({ name }) => name).filter((name) => this.#knownNames.has(name));
-    this.#knownNames = new Set([...earlier, ...members]);
+    for (const { raftId } of deadNodes
+      .filter(({ raftId }) => !this.#replacedIds.has(raftId))
+      .slice(0, newcomers.length))
+      this.#replacedIds.add(raftId);
+    const earlierNames = gossip.map(({ name }) => name).filter((name) => this.#knownNames.has(name));
+    this.#knownNames = new Set([...earlierNames, ...members]);
     this.announce();
   }
 }

@@ -17,11 +17,11 @@ const unfitIntervals = 10_000 / intervalMs;
 /** Tracks each member's responsiveness and disk space, as observed by the leader. Empty on other nodes. */
 export class MemberHealth {
   /** The number of consecutive intervals without a response, by Raft ID. */
-  readonly #silent = new Map<number, number>();
+  readonly #silentCounts = new Map<number, number>();
   /** The number of consecutive intervals in which a member was unresponsive or had a full disk, by Raft ID. */
-  readonly #unfit = new Map<number, number>();
-  #members = '';
-  #unchanged = 0;
+  readonly #unfitCounts = new Map<number, number>();
+  #membersFingerprint = '';
+  #unchangedIntervals = 0;
 
   /**
    * Records the members' progress. Call this once per interval, or less often with `intervals` on an idle node.
@@ -29,32 +29,32 @@ export class MemberHealth {
    */
   observe(progress: readonly MemberProgress[], members: string, intervals = 1): void {
     const ids = new Set(progress.map(({ id }) => id));
-    for (const counts of [this.#silent, this.#unfit])
+    for (const counts of [this.#silentCounts, this.#unfitCounts])
       for (const id of counts.keys()) if (!ids.has(id)) counts.delete(id);
     for (const { id, isActive, hasRoom } of progress) {
-      this.#silent.set(id, isActive ? 0 : (this.#silent.get(id) ?? 0) + 1);
-      this.#unfit.set(id, isActive && hasRoom !== false ? 0 : (this.#unfit.get(id) ?? 0) + 1);
+      this.#silentCounts.set(id, isActive ? 0 : (this.#silentCounts.get(id) ?? 0) + 1);
+      this.#unfitCounts.set(id, isActive && hasRoom !== false ? 0 : (this.#unfitCounts.get(id) ?? 0) + 1);
     }
-    this.#unchanged = members === this.#members ? this.#unchanged + intervals : 0;
-    this.#members = members;
+    this.#unchangedIntervals = members === this.#membersFingerprint ? this.#unchangedIntervals + intervals : 0;
+    this.#membersFingerprint = members;
   }
 
   isSilent(id: number): boolean {
-    return (this.#silent.get(id) ?? 0) >= silentIntervals;
+    return (this.#silentCounts.get(id) ?? 0) >= silentIntervals;
   }
 
   isUnfit(id: number): boolean {
-    return (this.#unfit.get(id) ?? 0) >= unfitIntervals;
+    return (this.#unfitCounts.get(id) ?? 0) >= unfitIntervals;
   }
 
   /** Whether every member responded in the last interval and has disk space. */
   get isHealthy(): boolean {
-    for (const count of this.#unfit.values()) if (count > 0) return false;
+    for (const count of this.#unfitCounts.values()) if (count > 0) return false;
     return true;
   }
 
   /** The time since the members or their statuses last changed, in milliseconds. */
   get unchangedMs(): number {
-    return this.#unchanged * intervalMs;
+    return this.#unchangedIntervals * intervalMs;
   }
 }

@@ -47,7 +47,7 @@ export class NearbyLog {
   readonly #options: NearbyLogOptions;
   #source: number | undefined;
   /** When the pending request was sent. */
-  #requestedMs: number | undefined;
+  #requestedAtMs: number | undefined;
   #readRounds = 0;
   readonly #avoidUntilMs = new Map<number, number>();
   readonly #pulse: Pulse;
@@ -98,8 +98,8 @@ export class NearbyLog {
 
   /** Handles a source's response. Throws a `BytesError` or `RaftError` if it is malformed. */
   receive(from: number, payload: Uint8Array): void {
-    if (from !== this.#source || this.#requestedMs === undefined) return;
-    this.#requestedMs = undefined;
+    if (from !== this.#source || this.#requestedAtMs === undefined) return;
+    this.#requestedAtMs = undefined;
     const responseStatus = new ByteReader(payload).u8();
     if (responseStatus === ResponseStatus.unknown) return this.#avoid(from);
     if (responseStatus === ResponseStatus.entries) {
@@ -113,9 +113,9 @@ export class NearbyLog {
   /** Chooses a source if this node needs one, and requests entries unless a request is already pending. */
   #poll(): void {
     const { clock } = this.#options;
-    if (this.#requestedMs !== undefined && clock.monotonicMs() - this.#requestedMs < responseTimeoutMs) return;
-    if (this.#requestedMs !== undefined && this.#source !== undefined) this.#avoid(this.#source);
-    this.#requestedMs = undefined;
+    if (this.#requestedAtMs !== undefined && clock.monotonicMs() - this.#requestedAtMs < responseTimeoutMs) return;
+    if (this.#requestedAtMs !== undefined && this.#source !== undefined) this.#avoid(this.#source);
+    this.#requestedAtMs = undefined;
     this.#source = this.#chooseSource();
     this.#request();
   }
@@ -145,12 +145,12 @@ export class NearbyLog {
 
   #request(): void {
     const { log, links, clock } = this.#options;
-    if (this.#source === undefined || this.#requestedMs !== undefined || this.#isStopped) return;
+    if (this.#source === undefined || this.#requestedAtMs !== undefined || this.#isStopped) return;
     const { term, lastIndex, lastTerm, confState } = log.node.status();
     if (!confState.learners.includes(log.id)) return;
     const request = new ByteWriter(24).u64(term).u64(lastIndex).u64(lastTerm).copy();
     if (links.sendFrame(this.#source, ForwardFrame.logRequest, request) === 'sent')
-      this.#requestedMs = clock.monotonicMs();
+      this.#requestedAtMs = clock.monotonicMs();
   }
 
   /** Chooses a source. Returns undefined if this node is a voter or has no leader, or if no voter is suitable. */
@@ -164,10 +164,10 @@ export class NearbyLog {
       .gossip()
       .filter(({ raftId, status }) => status === 'alive' && confState.voters.includes(raftId))
       .filter(({ raftId }) => raftId !== log.leader() && !this.#avoidUntilMs.has(raftId));
-    const near = voters.filter((member) => member.zone === zone);
-    const candidates = near.length > 0 ? near : voters;
+    const sameZoneVoters = voters.filter((member) => member.zone === zone);
+    const candidates = sameZoneVoters.length > 0 ? sameZoneVoters : voters;
     // Choose by Raft ID, to spread the learners across the sources.
-    const chosen = candidates[log.id % candidates.length];
-    return chosen && links.ensureConnected(chosen.raftId, chosen.name) ? chosen.raftId : undefined;
+    const source = candidates[log.id % candidates.length];
+    return source && links.ensureConnected(source.raftId, source.name) ? source.raftId : undefined;
   }
 }

@@ -24,7 +24,7 @@ export class PoolMerger {
   readonly #clock: Clock;
   readonly #logger: Logger;
   /** The recently contacted nodes by name, each with a function that cancels its join attempt and cooldown. */
-  readonly #contacted = new Map<string, () => void>();
+  readonly #recentContacts = new Map<string, () => void>();
   #isStopped = false;
 
   constructor(serf: Pick<Serf, 'join' | 'member'>, clock: Clock, logger: Logger) {
@@ -42,8 +42,8 @@ export class PoolMerger {
     if (
       this.#isStopped ||
       foreignNode?.name !== name ||
-      this.#contacted.has(name) ||
-      this.#contacted.size >= maxContacted
+      this.#recentContacts.has(name) ||
+      this.#recentContacts.size >= maxContacted
     )
       return;
     const address = this.#addressOf(foreignNode);
@@ -52,8 +52,8 @@ export class PoolMerger {
     const cancelTimeout = this.#clock.after(joinTimeoutMs, () =>
       abort.abort(new Error(`no response within ${joinTimeoutMs} ms`)),
     );
-    const cancelCooldown = this.#clock.after(cooldownMs, () => void this.#contacted.delete(name));
-    this.#contacted.set(name, () => {
+    const cancelCooldown = this.#clock.after(cooldownMs, () => void this.#recentContacts.delete(name));
+    this.#recentContacts.set(name, () => {
       cancelTimeout();
       cancelCooldown();
       abort.abort(new Error('the node is stopping'));
@@ -66,8 +66,8 @@ export class PoolMerger {
 
   stop(): void {
     this.#isStopped = true;
-    for (const cancel of this.#contacted.values()) cancel();
-    this.#contacted.clear();
+    for (const cancel of this.#recentContacts.values()) cancel();
+    this.#recentContacts.clear();
   }
 
   #addressOf({ name, host, port }: ForeignNode): string | undefined {

@@ -73,8 +73,8 @@ export const logAgainMs = 300_000;
 export class QuorumWatch {
   readonly #options: QuorumWatchOptions;
   #stopTimer: (() => void) | undefined;
-  #sinceMs: number | undefined;
-  #loggedMs: number | undefined;
+  #lostSinceMs: number | undefined;
+  #lastLogAtMs: number | undefined;
   #fault: string | undefined;
 
   constructor(options: QuorumWatchOptions) {
@@ -99,14 +99,14 @@ export class QuorumWatch {
     const { lost, voters } = hasLeader() ? noneLost : poll();
     if (lost.length === 0) {
       if (this.#fault !== undefined) announce(false);
-      this.#sinceMs = this.#loggedMs = this.#fault = undefined;
+      this.#lostSinceMs = this.#lastLogAtMs = this.#fault = undefined;
       return;
     }
     const obstacle = recover();
     if (obstacle === undefined) return;
     const nowMs = clock.monotonicMs();
-    this.#sinceMs ??= nowMs;
-    if (nowMs - this.#sinceMs < settleMs) return;
+    this.#lostSinceMs ??= nowMs;
+    if (nowMs - this.#lostSinceMs < settleMs) return;
     if (this.#fault === undefined) announce(true);
     const verb = lost.length === 1 ? 'was' : 'were';
     const pronoun = lost.length === 1 ? 'its' : 'their';
@@ -115,8 +115,8 @@ export class QuorumWatch {
       `${verb} restarted without ${pronoun} data, or stopped permanently. If the data still exists, start them ` +
       `with their original ${settingName('data-dir')}. Otherwise, save this node's data before you stop it; ` +
       `see "Lost quorum" in docs/operations.md. The cluster cannot recover automatically: ${obstacle}`;
-    if (this.#loggedMs !== undefined && nowMs - this.#loggedMs < logAgainMs) return;
-    this.#loggedMs = nowMs;
+    if (this.#lastLogAtMs !== undefined && nowMs - this.#lastLogAtMs < logAgainMs) return;
+    this.#lastLogAtMs = nowMs;
     logger.error({ cluster: cluster(), lost }, this.#fault);
   }
 }

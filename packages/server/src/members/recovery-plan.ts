@@ -82,14 +82,14 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
     id === selfId ||
     (!leaveNotices.has(id) && gossip.some((member) => member.raftId === id && member.status === 'alive'));
   const lost = voters.filter((id) => !isRunning(id));
-  const unknown = lost.find((id) => !leaveNotices.has(id) && !isRestarted(view, id));
-  if (unknown !== undefined && !view.isForced)
-    return { obstacle: unresponsiveObstacle(identityOf(unknown)?.name ?? unknown) };
+  const unaccountedId = lost.find((id) => !leaveNotices.has(id) && !isRestarted(view, id));
+  if (unaccountedId !== undefined && !view.isForced)
+    return { obstacle: unresponsiveObstacle(identityOf(unaccountedId)?.name ?? unaccountedId) };
   if (2 * lost.length < voters.length) return { obstacle: '' };
 
   // Every acknowledged write is stored on a majority, so the newest log among any half of the voters has them all.
-  const holdsForHalf = (counts: (id: NodeId) => boolean): boolean =>
-    configurations.every((config) => 2 * config.voters.filter(counts).length >= config.voters.length);
+  const holdsForHalf = (predicate: (id: NodeId) => boolean): boolean =>
+    configurations.every((config) => 2 * config.voters.filter(predicate).length >= config.voters.length);
   const isHalfRunning = holdsForHalf(isRunning);
   const isCandidate = (id: NodeId): boolean =>
     !isHalfRunning || configurations.some((config) => config.voters.includes(id));
@@ -122,13 +122,13 @@ export type LogRank = 'complete' | 'behind' | 'unknown';
  */
 export function rankLog(view: Pick<RecoveryView, 'selfId' | 'own' | 'confState' | 'pending' | 'reports'>): LogRank {
   const { selfId, own, confState, pending, reports } = view;
-  const sets = [confState, ...pending]
+  const voterSets = [confState, ...pending]
     .flatMap(({ voters, votersOutgoing }) => [voters, votersOutgoing])
     .filter(({ length }) => length > 0);
-  const isVoter = (id: NodeId): boolean => sets.some((voters) => voters.includes(id));
+  const isVoter = (id: NodeId): boolean => voterSets.some((voters) => voters.includes(id));
   if ([...reports].some(([id, report]) => isVoter(id) && compareLogs(report, own) > 0)) return 'behind';
   if (!isVoter(selfId) || [...reports.values()].some(({ hasLeader }) => hasLeader)) return 'unknown';
-  const surplus = sets.map(
+  const surplus = voterSets.map(
     (voters) => 2 * voters.filter((id) => id === selfId || reports.has(id)).length - voters.length,
   );
   return Math.min(...surplus) === 0 ? 'complete' : 'unknown';
@@ -156,8 +156,8 @@ function findObstacle(view: RecoveryView, isCandidate: (id: NodeId) => boolean):
     const order = compareLogs(report, own) || report.commitIndex - own.commitIndex;
     if (order > 0) return `${name} has a newer log, and is responsible for the recovery`;
     // Break ties so that only one learner tries to lead, because it may not need any votes.
-    const isBefore = voters.includes(raftId) || (learners.includes(raftId) && raftId < selfId);
-    if (order === 0 && isBefore && !voters.includes(selfId))
+    const takesPrecedence = voters.includes(raftId) || (learners.includes(raftId) && raftId < selfId);
+    if (order === 0 && takesPrecedence && !voters.includes(selfId))
       return `${name} has the same log, and is responsible for the recovery`;
   }
   return undefined;

@@ -25,24 +25,26 @@ export function isOlder(cluster: string, other: string): boolean {
  * majority must not stop its successor. Servers without a backup do not announce leadership, so two such members count
  * as a serving cluster.
  */
-export function findOlderCluster(own: string, alive: readonly PoolMember[]): string | undefined {
-  const older = alive.map(announcementOf).filter(({ cluster = own }) => isOlder(cluster, own));
+export function findOlderCluster(ownCluster: string, liveMembers: readonly PoolMember[]): string | undefined {
+  const olderMembers = liveMembers
+    .map(announcementOf)
+    .filter(({ cluster = ownCluster }) => isOlder(cluster, ownCluster));
   const isServing = (cluster: string | undefined): boolean => {
-    const members = older.filter((member) => member.cluster === cluster);
+    const members = olderMembers.filter((member) => member.cluster === cluster);
     if (members.some(({ isLeader }) => isLeader)) return true;
     const mayLead = members.some(({ isLeader }) => isLeader === undefined);
     return mayLead && members.length > 1 && !members.some(({ hasLostQuorum }) => hasLostQuorum);
   };
-  return older.map(({ cluster }) => cluster).find(isServing);
+  return olderMembers.map(({ cluster }) => cluster).find(isServing);
 }
 
 /** The node stopped because its cluster discovered an older cluster. */
 export class SupersededError extends Error {
   readonly code = 'superseded';
 
-  constructor(own: string, olderCluster: string) {
+  constructor(ownCluster: string, olderCluster: string) {
     super(
-      `this node is stopping, because its cluster ${own} has discovered the older cluster ${olderCluster}; they ` +
+      `this node is stopping, because its cluster ${ownCluster} has discovered the older cluster ${olderCluster}; they ` +
         "share no data. This node's cluster was bootstrapped while it could not reach the older cluster. Before " +
         `you restart this instance, check that ${settingName('join')} points to a running node of the older ` +
         'cluster',

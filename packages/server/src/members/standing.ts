@@ -32,8 +32,8 @@ export function isVoteNeeded(view: VoterView): boolean {
     id === selfId || gossip.some((member) => member.raftId === id && member.isStopping);
   const running = runningVoters(view);
   if (!voters.includes(selfId) || 2 * running.length <= voters.length || running.every(isStopping)) return false;
-  const rest = running.filter((id) => id > selfId || !isStopping(id)).length;
-  return rest + 1 < voters.length && 2 * rest <= voters.length;
+  const remainingCount = running.filter((id) => id > selfId || !isStopping(id)).length;
+  return remainingCount + 1 < voters.length && 2 * remainingCount <= voters.length;
 }
 
 function runningVoters({ selfId, confState, gossip, isConnected }: VoterView): readonly number[] {

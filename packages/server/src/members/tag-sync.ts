@@ -12,36 +12,36 @@ const maxReceivers = 16;
  */
 export class TagSync {
   readonly #serf: Pick<Serf, 'members' | 'localMember' | 'join'>;
-  readonly #stopping = new AbortController();
+  readonly #stopController = new AbortController();
   /** For each address with an exchange in progress, whether the tags have changed since the exchange began. */
   readonly #isOutdated = new Map<string, boolean>();
 
   constructor(serf: Pick<Serf, 'members' | 'localMember' | 'join'>) {
     this.#serf = serf;
-    setMaxListeners(0, this.#stopping.signal);
+    setMaxListeners(0, this.#stopController.signal);
   }
 
   /** Sends the tags, and resolves when the exchanges started by this call have finished. Never rejects. */
   async send(): Promise<void> {
-    const own = this.#serf.localMember().name;
+    const ownName = this.#serf.localMember().name;
     const priorityOf = (member: Member): number => (announcementOf(member).isLeader ? 1 : 0);
     const receivers = this.#serf
       .members()
-      .filter((member) => member.name !== own && member.status === 'alive' && announcementOf(member).raftId)
+      .filter((member) => member.name !== ownName && member.status === 'alive' && announcementOf(member).raftId)
       .sort((a, b) => priorityOf(b) - priorityOf(a));
     const addresses = receivers.slice(0, maxReceivers).map(({ address, port }) => formatAddress(address, port));
     await Promise.all(addresses.map((address) => this.#exchange(address)));
   }
 
   stop(): void {
-    this.#stopping.abort();
+    this.#stopController.abort();
   }
 
   async #exchange(address: string): Promise<void> {
-    const { signal } = this.#stopping;
-    const isRunning = this.#isOutdated.has(address);
+    const { signal } = this.#stopController;
+    const isExchanging = this.#isOutdated.has(address);
     this.#isOutdated.set(address, true);
-    if (isRunning) return;
+    if (isExchanging) return;
     while (this.#isOutdated.get(address) && !signal.aborted) {
       this.#isOutdated.set(address, false);
       // Ignore errors, because gossip's failure detector reports unreachable members.

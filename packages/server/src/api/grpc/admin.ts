@@ -66,7 +66,7 @@ type Request<Method> = Method extends { requestSerialize: (message: infer Messag
  * A call fails if its client sends or reads nothing for this long. The timeout is generous, because progress is rarely
  * visible for a client with a slow disk and large HTTP/2 windows.
  */
-const stallMs = 300_000;
+const stallTimeoutMs = 300_000;
 
 /** Implements the `dcache.v1.Admin` service. */
 export function adminCalls(admin: AdminHandler, clock: Clock, logger: Logger, hold?: HoldToken): Implementation {
@@ -133,16 +133,18 @@ function waitForDrain(call: StreamCall, clock: Clock): Promise<void> {
     const onDrain = (): void => done(resolve);
     const onCancelled = (): void => done(() => reject(disconnectedError()));
     let cancelTimer = (): void => {};
-    const watch = (): void => {
-      const before = call.progress;
-      cancelTimer = clock.after(stallMs, () => {
-        if (call.progress !== before) return watch();
+    const startStallTimer = (): void => {
+      const previousProgress = call.progress;
+      cancelTimer = clock.after(stallTimeoutMs, () => {
+        if (call.progress !== previousProgress) return startStallTimer();
         done(() =>
-          reject(new DcacheError('busy', `the client read nothing for ${stallMs} ms; the snapshot was not saved`)),
+          reject(
+            new DcacheError('busy', `the client read nothing for ${stallTimeoutMs} ms; the snapshot was not saved`),
+          ),
         );
       });
     };
-    watch();
+    startStallTimer();
     call.on('drain', onDrain);
     call.on('cancelled', onCancelled);
   });
@@ -154,7 +156,7 @@ async function restore(call: StreamCall, admin: AdminHandler, clock: Clock): Pro
     let replace: boolean | undefined;
     const messages = call[Symbol.asyncIterator]() as AsyncIterator<Request<Admin['snapshotRestore']>>;
     for (;;) {
-      const next = await inTime(clock, stallMs, messages.next(), stalledError);
+      const next = await inTime(clock, stallTimeoutMs, messages.next(), stalledError);
       if (next.done) break;
       replace ??= next.value.replace;
       pendingRestore.write(next.value.data);
@@ -167,7 +169,7 @@ async function restore(call: StreamCall, admin: AdminHandler, clock: Clock): Pro
 }
 
 function stalledError(): DcacheError {
-  return new DcacheError('busy', `the client sent nothing for ${stallMs} ms; nothing was restored`);
+  return new DcacheError('busy', `the client sent nothing for ${stallTimeoutMs} ms; nothing was restored`);
 }
 
 function disconnectedError(): DcacheError {

@@ -37,7 +37,7 @@ export class GrpcHealth {
   }
 
   addTo(server: GrpcServer): void {
-    const watched = {
+    const serverAdapter = {
       addService: (service: Service, calls: Implementation) => {
         const { check, watch } = calls as Record<string, (...args: unknown[]) => void>;
         server.addService(withShortRequests(service), {
@@ -56,7 +56,7 @@ export class GrpcHealth {
         });
       },
     };
-    this.#health.addToServer(watched as unknown as Server);
+    this.#health.addToServer(serverAdapter as unknown as Server);
   }
 
   /** Updates the status of the services if readiness has changed. */
@@ -107,7 +107,7 @@ function asLibraryServer(server: GrpcServer): Server {
  * Limits a service's request size. A value-sized message can have millions of fields, whose decoding blocks the node.
  */
 function withShortRequests(service: Service): Service {
-  const limited = Object.entries(service).map(([name, method]) => {
+  const limitedMethods = Object.entries(service).map(([name, method]) => {
     const requestDeserialize = (bytes: Buffer): unknown => {
       if (bytes.length > maxRequestBytes)
         throw new Error(`the request is ${bytes.length} bytes; the limit is ${maxRequestBytes}`);
@@ -115,5 +115,5 @@ function withShortRequests(service: Service): Service {
     };
     return [name, { ...method, requestDeserialize }];
   });
-  return Object.fromEntries(limited);
+  return Object.fromEntries(limitedMethods);
 }

@@ -109,12 +109,12 @@ export function unary<Request, Response>(
     toResponse: run instanceof WriteCall ? run.toResponse : undefined,
   };
   return (call, respond) => {
-    const running = new RunningCall(method, call, respond);
-    if (run instanceof WriteCall) run.start(call.request, running, callContextOf(call));
+    const runningCall = new RunningCall(method, call, respond);
+    if (run instanceof WriteCall) run.start(call.request, runningCall, callContextOf(call));
     else
       invoke(run, call).then(
-        (response) => running.resolve(response),
-        (thrown) => running.reject(thrown),
+        (response) => runningCall.resolve(response),
+        (thrown) => runningCall.reject(thrown),
       );
   };
 }

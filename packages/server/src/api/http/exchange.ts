@@ -85,7 +85,7 @@ export class NodeExchange implements HttpExchange {
   readonly #response: ServerResponse;
   readonly #resources: ClientResources;
   readonly #decideClose: (hasCloseHeader: boolean) => boolean;
-  readonly #absolute: ReturnType<typeof absoluteTarget>;
+  readonly #absoluteTarget: ReturnType<typeof absoluteTarget>;
   #reservation: ResponseReservation | undefined;
 
   /**
@@ -102,7 +102,7 @@ export class NodeExchange implements HttpExchange {
     this.#response = response;
     this.#resources = resources;
     this.#decideClose = decideClose;
-    this.#absolute = absoluteTarget(request.url ?? '');
+    this.#absoluteTarget = absoluteTarget(request.url ?? '');
   }
 
   get method(): string {
@@ -110,12 +110,12 @@ export class NodeExchange implements HttpExchange {
   }
 
   get target(): string {
-    return this.#absolute?.path ?? this.#request.url ?? '';
+    return this.#absoluteTarget?.path ?? this.#request.url ?? '';
   }
 
   get headers(): HttpHeaders {
     const { headers } = this.#request;
-    return this.#absolute ? { ...headers, host: this.#absolute.host } : headers;
+    return this.#absoluteTarget ? { ...headers, host: this.#absoluteTarget.host } : headers;
   }
 
   get client(): HttpClient {

@@ -45,26 +45,27 @@ interface WaitingRead {
 
 /** Reads with the same query string that arrived in one event loop turn. They share a read barrier. */
 interface Batch {
+  /** Resolves to the lookup function once the read barrier has passed. */
   readonly views: Promise<FindView>;
   readonly query: string;
   readonly waiting: WaitingRead[];
 }
 
-const levels: Readonly<Record<string, ReadLevel | undefined>> = {
+const levelsByQuery: Readonly<Record<string, ReadLevel | undefined>> = {
   '?consistency=local': ReadLevel.local,
   '?consistency=lease': ReadLevel.lease,
   '?consistency=linearizable': ReadLevel.linearizable,
 };
 
 /** The offset of the key in a request. */
-const keyStart = 'GET /'.length;
+const keyOffsetInRequest = 'GET /'.length;
 
 /** Reusable buffers for short keys, indexed by length. */
-const shortKeys = Array.from({ length: 65 }, (_, length) => new Uint8Array(length));
+const scratchKeys = Array.from({ length: 65 }, (_, length) => new Uint8Array(length));
 
 /** Returns a key that is valid until the next call. Copying a short key is cheaper than creating a view. */
-function temporaryKey(bytes: Buffer, at: number, length: number): Uint8Array {
-  const key = shortKeys[length];
+function borrowKey(bytes: Buffer, at: number, length: number): Uint8Array {
+  const key = scratchKeys[length];
   if (key === undefined) return bytes.subarray(at, at + length);
   for (let i = 0; i < length; i++) key[i] = bytes[at + i]!;
   return key;
@@ -81,7 +82,8 @@ export class HttpGetFastPath {
   readonly #options: HttpGetOptions;
   readonly #series: RequestSeries | undefined;
   readonly #eligibleHeaders = new PlainLines((headers) => this.#asksOnlyForValue(headers));
-  #batch: Batch | undefined;
+  /** The most recent batch that is still waiting for its barrier. Further reads may join it. */
+  #openBatch: Batch | undefined;
 
   constructor(options: HttpGetOptions) {
     this.#options = options;
@@ -101,19 +103,20 @@ export class HttpGetFastPath {
     const { metrics, authorize, maxKeyBytes } = this.#options;
     if (metrics?.tracesRequests || !this.#eligibleHeaders.has(lines)) return undefined;
     const startMs = metrics ? performance.now() : 0;
-    const parts = readTarget(target, maxKeyBytes);
-    if (parts === undefined) return undefined;
-    const level = parts.query === '' ? undefined : levels[parts.query];
-    if (parts.query !== '' && level === undefined) return undefined;
+    const parsedTarget = readTarget(target, maxKeyBytes);
+    if (parsedTarget === undefined) return undefined;
+    const level = parsedTarget.query === '' ? undefined : levelsByQuery[parsedTarget.query];
+    if (parsedTarget.query !== '' && level === undefined) return undefined;
     const { authorization } = lines.headers;
     if (authorize !== undefined && !passes(() => authorize(authorization as string | undefined, 'read')))
       return undefined;
-    const views = view?.query === parts.query ? view.find : this.#options.views(level);
-    if (views === undefined) return undefined;
-    const keyAt = start + keyStart;
-    if (typeof views === 'function') return this.#read(views, temporaryKey(bytes, keyAt, parts.keyBytes), startMs);
-    const key = bytes.subarray(keyAt, keyAt + parts.keyBytes);
-    this.#wait(views, parts.query, { client, key, startMs });
+    const findOrPromise = view?.query === parsedTarget.query ? view.find : this.#options.views(level);
+    if (findOrPromise === undefined) return undefined;
+    const keyAt = start + keyOffsetInRequest;
+    if (typeof findOrPromise === 'function')
+      return this.#buildResponse(findOrPromise, borrowKey(bytes, keyAt, parsedTarget.keyBytes), startMs);
+    const key = bytes.subarray(keyAt, keyAt + parsedTarget.keyBytes);
+    this.#addToBatch(findOrPromise, parsedTarget.query, { client, key, startMs });
     return 'later';
   }
 
@@ -126,39 +129,40 @@ export class HttpGetFastPath {
     return passes(() => checkHost(headers['host'] as string));
   }
 
-  #wait(views: Promise<FindView>, query: string, waiting: WaitingRead): void {
-    if (this.#batch?.views === views && this.#batch.query === query) {
-      this.#batch.waiting.push(waiting);
+  #addToBatch(pendingFind: Promise<FindView>, query: string, read: WaitingRead): void {
+    if (this.#openBatch?.views === pendingFind && this.#openBatch.query === query) {
+      this.#openBatch.waiting.push(read);
       return;
     }
-    const batch: Batch = { views, query, waiting: [waiting] };
-    this.#batch = batch;
-    views.then(
-      (find) => this.#settle(batch, find),
-      () => this.#settle(batch, undefined),
+    const batch: Batch = { views: pendingFind, query, waiting: [read] };
+    this.#openBatch = batch;
+    pendingFind.then(
+      (find) => this.#settleBatch(batch, find),
+      () => this.#settleBatch(batch, undefined),
     );
   }
 
-  #settle(batch: Batch, find: FindView | undefined): void {
-    if (this.#batch === batch) this.#batch = undefined;
+  #settleBatch(batch: Batch, find: FindView | undefined): void {
+    if (this.#openBatch === batch) this.#openBatch = undefined;
     const view = find && { find, query: batch.query };
     for (const { client, key, startMs } of batch.waiting)
-      client.settle(view && this.#read(view.find, key, startMs), view);
+      client.settle(view && this.#buildResponse(view.find, key, startMs), view);
   }
 
-  #read(find: FindView, key: Uint8Array, startMs: number): string | undefined {
+  /** Looks up the key and formats the response. Returns undefined if the read needs the general path. */
+  #buildResponse(find: FindView, key: Uint8Array, startMs: number): string | undefined {
     const { nowMs } = this.#options;
-    const found = find(key);
-    if (found === undefined) {
+    const entry = find(key);
+    if (entry === undefined) {
       this.#recordMetrics(false, startMs, key);
       return noSuchKeyResponse(this.#options.ending);
     }
-    if (found === 'ask' || found.length > maxInlineBodyBytes) return undefined;
-    const { expiresAtMs } = found;
-    const now = expiresAtMs === 0 ? 0 : nowMs();
+    if (entry === 'ask' || entry.length > maxInlineBodyBytes) return undefined;
+    const { expiresAtMs } = entry;
+    const logTimeMs = expiresAtMs === 0 ? 0 : nowMs();
     // Only the log may expire an entry, and the reader may have to wait for that.
-    if (hasExpired(expiresAtMs, now)) return undefined;
-    const response = valueResponse(found, now, this.#options.ending);
+    if (hasExpired(expiresAtMs, logTimeMs)) return undefined;
+    const response = valueResponse(entry, logTimeMs, this.#options.ending);
     this.#recordMetrics(true, startMs, key);
     return response;
   }

@@ -85,7 +85,7 @@ const unsupportedHeaders = new Set([
 ]);
 
 /** The end of the request line. */
-const version = ' HTTP/1.1';
+const versionSuffix = ' HTTP/1.1';
 
 /** `readRepeated` skips longer input, which probably contains more than one request. */
 const maxRepeatBytes = 2_048;
@@ -95,10 +95,10 @@ const maxLengthDigits = 15;
 const lengthDigits = /^\d{1,15}$/;
 
 /** Matches a valid header name (RFC 9110 §5.6.2). */
-const token = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
+const tokenPattern = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 
 /** Visible ASCII, plus spaces inside a value (RFC 9110 §5.5). Requests with other bytes go to the full parser. */
-const visible = /^[!-~]+$/;
+const visibleAsciiPattern = /^[!-~]+$/;
 const valuePattern = /^(?:[!-~](?:[ -~]*[!-~])?)?$/;
 
 /** Trims spaces and tabs. A regular expression would try a match at each space within the text. */
@@ -123,37 +123,40 @@ const headEnd = Buffer.from('\r\n\r\n');
  */
 export class PlainRequests {
   /** The header lines of the last request. Most requests have the same lines as the one before. */
-  #last: HeaderLines | undefined;
+  #lastLines: HeaderLines | undefined;
 
   /**
-   * Returns the request at `start`, `more` if its head is incomplete, or `other`. `known` are the header lines of the
+   * Returns the request at `start`, `more` if its head is incomplete, or `other`. `previousLines` come from the
    * last request on this connection.
    */
-  read(bytes: Buffer, start = 0, known?: HeaderLines): PlainRequest | 'more' | 'other' {
-    const repeated = start === 0 && known?.rest !== undefined ? readRepeated(bytes, known, known.rest) : undefined;
-    if (repeated !== undefined) return repeated;
+  read(bytes: Buffer, start = 0, previousLines?: HeaderLines): PlainRequest | 'more' | 'other' {
+    const repeatedRequest =
+      start === 0 && previousLines?.rest !== undefined
+        ? readRepeated(bytes, previousLines, previousLines.rest)
+        : undefined;
+    if (repeatedRequest !== undefined) return repeatedRequest;
     const end = bytes.indexOf(headEnd, start);
     if (end === -1) return bytes.length - start > maxHeadBytes ? 'other' : 'more';
     if (end - start > maxHeadBytes) return 'other';
     const head = bytes.toString('latin1', start, end + 2);
     const lineEnd = head.indexOf('\r\n');
     const methodEnd = head.indexOf(' ');
-    const targetEnd = lineEnd - version.length;
-    if (methodEnd === -1 || targetEnd <= methodEnd || !head.startsWith(version, targetEnd)) return 'other';
+    const targetEnd = lineEnd - versionSuffix.length;
+    if (methodEnd === -1 || targetEnd <= methodEnd || !head.startsWith(versionSuffix, targetEnd)) return 'other';
     const method = head.slice(0, methodEnd);
     const kind = Object.hasOwn(methods, method) ? methods[method] : undefined;
     const target = head.slice(methodEnd + 1, targetEnd);
-    // `visible` does not match spaces, so this also rejects a target that contains one.
-    if (kind === undefined || !target.startsWith('/') || !visible.test(target)) return 'other';
+    // `visibleAsciiPattern` does not match spaces, so this also rejects a target that contains one.
+    if (kind === undefined || !target.startsWith('/') || !visibleAsciiPattern.test(target)) return 'other';
     const at = lineEnd + 2;
-    let lines = known;
+    let lines = previousLines;
     if (lines === undefined || !hasLines(head, at, lines)) {
-      if (this.#last === undefined || !hasLines(head, at, this.#last)) {
-        const read = readLines(head.slice(at));
-        if (read === undefined) return 'other';
-        this.#last = read;
+      if (this.#lastLines === undefined || !hasLines(head, at, this.#lastLines)) {
+        const parsedLines = readLines(head.slice(at));
+        if (parsedLines === undefined) return 'other';
+        this.#lastLines = parsedLines;
       }
-      lines = this.#last;
+      lines = this.#lastLines;
     }
     const lengthText =
       lines.lengthText === undefined
@@ -171,7 +174,9 @@ function readRepeated(bytes: Buffer, lines: HeaderLines, rest: string): PlainReq
   const targetEnd = text.length - rest.length;
   if (!text.startsWith('GET /') || !text.endsWith(rest)) return undefined;
   const target = text.slice(4, targetEnd);
-  return visible.test(target) ? new PlainRequest('GET', target, lines, 0, text.length, undefined) : undefined;
+  return visibleAsciiPattern.test(target)
+    ? new PlainRequest('GET', target, lines, 0, text.length, undefined)
+    : undefined;
 }
 
 /** Whether a head has these header lines at offset `at`, with any Content-Length. */
@@ -192,26 +197,26 @@ function isDigit(code: number): boolean {
 /** Parses header lines. Returns undefined if any of them needs the full parser. */
 function readLines(text: string): HeaderLines | undefined {
   const headers: Record<string, string> = Object.create(null);
-  let count = 0;
+  let headerCount = 0;
   let lengthAt = text.length;
   for (let at = 0; at < text.length; ) {
     const end = text.indexOf('\r\n', at);
     const colon = text.indexOf(':', at);
-    if (colon === -1 || colon > end || ++count > maxHeaders) return undefined;
+    if (colon === -1 || colon > end || ++headerCount > maxHeaders) return undefined;
     const name = text.slice(at, colon);
-    const lower = name.toLowerCase();
+    const lowerName = name.toLowerCase();
     const value = trimWhitespace(text, colon + 1, end);
-    if (!token.test(name) || !valuePattern.test(value) || lower in headers) return undefined;
-    if (unsupportedHeaders.has(lower) && !(lower === 'connection' && value.toLowerCase() === 'keep-alive'))
+    if (!tokenPattern.test(name) || !valuePattern.test(value) || lowerName in headers) return undefined;
+    if (unsupportedHeaders.has(lowerName) && !(lowerName === 'connection' && value.toLowerCase() === 'keep-alive'))
       return undefined;
-    headers[lower] = value;
-    if (lower === 'content-length') lengthAt = text.indexOf(value, colon + 1);
+    headers[lowerName] = value;
+    if (lowerName === 'content-length') lengthAt = text.indexOf(value, colon + 1);
     at = end + 2;
   }
   const { host, 'content-length': lengthText } = headers;
   if (host === undefined || !isHost(host) || (lengthText !== undefined && !lengthDigits.test(lengthText)))
     return undefined;
   const after = text.slice(lengthAt + (lengthText?.length ?? 0));
-  const rest = lengthText === undefined ? `${version}\r\n${text}\r\n` : undefined;
+  const rest = lengthText === undefined ? `${versionSuffix}\r\n${text}\r\n` : undefined;
   return { headers, before: text.slice(0, lengthAt), after, lengthText, rest };
 }

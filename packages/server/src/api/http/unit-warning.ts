@@ -1,14 +1,14 @@
 import type { Logger } from '@dcache/base';
 
 /** The parameters that each logger has already warned about. */
-const warned = new WeakMap<Logger, Set<string>>();
+const warnedParameters = new WeakMap<Logger, Set<string>>();
 
 /** Logs a warning about a duration without a unit, once per parameter. */
 export function logUnitWarning(logger: Logger, warning: string | undefined): void {
   if (warning === undefined) return;
-  const names = warned.get(logger) ?? new Set();
+  const names = warnedParameters.get(logger) ?? new Set();
   const name = warning.slice(0, warning.indexOf(' has '));
   if (names.has(name)) return;
-  warned.set(logger, names.add(name));
+  warnedParameters.set(logger, names.add(name));
   logger.warn({}, `${warning}. This is logged once`);
 }

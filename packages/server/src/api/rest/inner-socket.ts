@@ -55,8 +55,8 @@ export class InnerSocket extends Duplex {
     if (this.#unsent.length > 0) setImmediate(() => this.#pushNextChunk());
   }
 
-  override _write(chunk: Buffer, _encoding: BufferEncoding, written: (error?: Error) => void): void {
-    this.#deliver(chunk).then(() => written(), written);
+  override _write(chunk: Buffer, _encoding: BufferEncoding, callback: (error?: Error) => void): void {
+    this.#deliver(chunk).then(() => callback(), callback);
   }
 
   override _final(done: () => void): void {

@@ -5,7 +5,7 @@ import { reasons } from '../policy/failover-policy.js';
 import type { StoreAccess } from './store-access.js';
 
 /** The polling interval while clients are waiting. No event signals that a node has become ready. */
-const waitingMs = 50;
+const pollIntervalMs = 50;
 
 type Context = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
 
@@ -16,7 +16,7 @@ export class AvailabilityMonitor {
   readonly #access: StoreAccess;
   readonly #compute: (lease: LeaseState) => Availability;
   readonly #onChange: (availability: Availability) => void;
-  #lease: LeaseState = 'valid';
+  #localLeaseState: LeaseState = 'valid';
   #cancelTimer: (() => void) | undefined;
 
   constructor(
@@ -49,29 +49,29 @@ export class AvailabilityMonitor {
 
   /** Detects an expired lease. Call this before each request: after a pause, sockets may be read before timers run. */
   checkLease(): void {
-    if (this.#lease === 'valid' && this.#context.lease.hasExpired()) this.#update();
+    if (this.#localLeaseState === 'valid' && this.#context.lease.hasExpired()) this.#update();
   }
 
   #update(): void {
     const { group, lease, tasks, clock } = this.#context;
     this.#cancelTimer?.();
     if (tasks.signal.aborted) return;
-    const state = lease.checkState();
-    if (this.#lease === 'valid' && state !== 'valid') tasks.wake('handover');
-    if (this.#lease !== state) tasks.wake('access');
-    this.#lease = state;
-    const leaseState = this.#access.checkLeaseState();
-    const next = this.#compute(leaseState);
+    const localLeaseState = lease.checkState();
+    if (this.#localLeaseState === 'valid' && localLeaseState !== 'valid') tasks.wake('handover');
+    if (this.#localLeaseState !== localLeaseState) tasks.wake('access');
+    this.#localLeaseState = localLeaseState;
+    const leaderLeaseState = this.#access.checkLeaseState();
+    const next = this.#compute(leaderLeaseState);
     if (next.kind === 'electing' || next.kind === 'failing-over')
-      this.#cancelTimer = clock.after(waitingMs, () => this.#update());
+      this.#cancelTimer = clock.after(pollIntervalMs, () => this.#update());
     // Publish a deadline, because other threads keep reading while this thread is paused. Read the clocks first, so
     // that a pause here can only make the deadline earlier.
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
-    const remainingMs = Math.min(lease.remainingMs(), leaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
+    const remainingMs = Math.min(lease.remainingMs(), leaderLeaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
     group.leaseTable.limit({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
     // A node that is about to become ready may already be the leader, and must run the tasks that followers send.
     group.suspend(next.kind === 'unavailable' || next.reason === reasons.leaseExpired ? next.reason : undefined);
-    group.requests.hold(leaseState === 'confirming');
+    group.requests.hold(leaderLeaseState === 'confirming');
     if (next.kind === this.current.kind && next.reason === this.current.reason) return;
     this.current = next;
     this.#onChange(next);

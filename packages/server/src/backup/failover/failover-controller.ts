@@ -34,7 +34,7 @@ import type { LocationCheck } from './location-check.js';
 import { stopCluster } from './retirement.js';
 
 /** Delay before trying a writer's alternative addresses, because its advertised address is usually the right one. */
-const announcedFirstMs = 1_500;
+const alternateAddressDelayMs = 1_500;
 
 export interface FailoverOptions {
   /** The state passed on by the node that this one replaces. Undefined for a server's first node. */
@@ -52,19 +52,23 @@ export class FailoverController {
   readonly #context: BackupContext;
   readonly #handover: Handover;
   readonly #options: FailoverOptions;
-  readonly #location: LocationCheck;
+  readonly #locationCheck: LocationCheck;
   readonly #probe: LivenessProbe;
   #state: FailoverState;
+  /** True until this process has served clients. Only such a process may request a handover. */
   #isNewProcess: boolean;
   #isStopping = false;
   /** The number of pending `permitFailover` calls. */
   #waitingOperators = 0;
+  /** How this node's log compares with the other members' logs. Updated only while there is no leader. */
   #logRank: LogRank = 'unknown';
-  readonly #warnedMs = new Map<string, number>();
-  #fullPollMs = Number.NEGATIVE_INFINITY;
+  /** The monotonic time at which each obstacle was last logged. */
+  readonly #lastWarningAtMs = new Map<string, number>();
+  /** A full poll checks for new records and probes. Other polls read only the handover request. */
+  #lastFullPollAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: BackupContext, handover: Handover, location: LocationCheck, options: FailoverOptions) {
-    this.#location = location;
+    this.#locationCheck = location;
     this.#context = context;
     this.#handover = handover;
     this.#options = options;
@@ -82,10 +86,12 @@ export class FailoverController {
     return isStandby(this.#state);
   }
 
+  /** Returns the backup's state as input for `decideAction`. */
   view(): BackupView {
     return viewOf(this.facts());
   }
 
+  /** Collects the current inputs of the failover policy, without accessing the object store. */
   facts(): FailoverFacts {
     const { chain, uploader, node, group, localNode, settings, timing, clock } = this.#context;
     const { raftId, hasHistory } = localNode.openLog;
@@ -98,7 +104,7 @@ export class FailoverController {
       isRequested: chain.isRequested,
       hasWritten: chain.wasWrittenBy(node.cluster()),
       isSeparate:
-        !this.#location.isShared || (this.#waitingOperators === 0 && chain.hasAlwaysBeenEmpty(node.cluster())),
+        !this.#locationCheck.isShared || (this.#waitingOperators === 0 && chain.hasAlwaysBeenEmpty(node.cluster())),
       hasDiverged: uploader.hasDiverged,
       isLeader: node.leaderTerm() !== undefined,
       probe: this.#probe.result,
@@ -132,12 +138,13 @@ export class FailoverController {
    */
   async awaitPromotion(): Promise<boolean> {
     const { node, localNode, tasks, changes } = this.#context;
-    const isOver = (): boolean => tasks.signal.aborted || node.cluster() !== undefined;
-    const verdictNow = (): Verdict | undefined =>
+    const hasJoinedOrStopped = (): boolean => tasks.signal.aborted || node.cluster() !== undefined;
+    const currentVerdict = (): Verdict | undefined =>
       this.#isStopping || localNode.isJoining ? undefined : this.#verdictOf(localNode.action());
     this.#updateDiscovery();
-    while (!isOver() && !verdictNow()) await changes.until(() => isOver() || verdictNow() !== undefined);
-    this.#enter(isOver() ? joinWriter(this.#state) : beginClaim(this.#state, verdictNow()));
+    while (!hasJoinedOrStopped() && !currentVerdict())
+      await changes.until(() => hasJoinedOrStopped() || currentVerdict() !== undefined);
+    this.#enterState(hasJoinedOrStopped() ? joinWriter(this.#state) : beginClaim(this.#state, currentVerdict()));
     return this.#state.name === 'claiming';
   }
 
@@ -166,7 +173,7 @@ export class FailoverController {
 
   /** Enters the `member` state. Call this once Raft is running. */
   start(): void {
-    this.#enter(becomeMember(this.#state));
+    this.#enterState(becomeMember(this.#state));
     this.#context.group.log.onLeaderChange(() => this.#onLeaderChange());
     this.#onLeaderChange();
   }
@@ -191,11 +198,11 @@ export class FailoverController {
   /** Lets an operator declare the lost voters gone. Resolves after the failover, or rejects with a `DcacheError`. */
   async permitFailover(): Promise<void> {
     const { group, chain, tasks, changes, timing } = this.#context;
-    const preconditionError = (why: string): Error =>
-      new DcacheError('precondition-failed', `${why}; nothing was done`);
-    const withinMs = electionMs + checkMs + 3 * timing.takeoverMs;
+    const preconditionError = (reason: string): Error =>
+      new DcacheError('precondition-failed', `${reason}; nothing was done`);
+    const timeoutMs = electionMs + checkMs + 3 * timing.takeoverMs;
     this.#waitingOperators++;
-    await changes.until(() => this.isStandby || group.hasLeader || tasks.signal.aborted, withinMs);
+    await changes.until(() => this.isStandby || group.hasLeader || tasks.signal.aborted, timeoutMs);
     this.#waitingOperators--;
     if (hasUnsavedTail(this.#state)) return;
     if (this.isStandby) throw preconditionError('another cluster has taken over the backup');
@@ -216,7 +223,7 @@ export class FailoverController {
     if (this.#state.name !== 'member') return;
     this.#state = changeLeader(this.#state, group.hasLeader, clock.monotonicMs());
     this.#logRank = 'unknown';
-    this.#fullPollMs = Number.NEGATIVE_INFINITY;
+    this.#lastFullPollAtMs = Number.NEGATIVE_INFINITY;
     if (group.log.isLeader || localNode.discovery) tasks.wake('handover');
     changes.notify();
   }
@@ -229,9 +236,9 @@ export class FailoverController {
     if (hasLeader && !group.log.isLeader) this.#context.hosts.isNetworkProven = true;
     // The addresses of a writer that has shut down may belong to other programs by now.
     const { addresses = [], hosts } = chain.head?.isReleased === false ? chain.head : {};
-    const hasTriedAnnounced = this.#probe.result.probedMs >= announcedFirstMs;
-    const recorded = [...addresses, ...(hasTriedAnnounced ? (hosts?.otherAddresses ?? []) : [])];
-    localNode.discover(this.#hasFoundCluster() ? [] : [...this.#probe.otherProbers, ...recorded]);
+    const hasTriedAdvertised = this.#probe.result.probedMs >= alternateAddressDelayMs;
+    const writerAddresses = [...addresses, ...(hasTriedAdvertised ? (hosts?.otherAddresses ?? []) : [])];
+    localNode.discover(this.#hasFoundCluster() ? [] : [...this.#probe.otherProbers, ...writerAddresses]);
   }
 
   /** Whether discovery can stop. A leader is not enough, because Raft can reconnect before gossip does. */
@@ -244,8 +251,8 @@ export class FailoverController {
   /** Returns the delay until the next poll, shortened to end with the failover timeout because clients are waiting. */
   #pollIntervalMs(): number {
     const { pollMs } = this.#context.timing;
-    const leftMs = untilUnresponsiveMs(this.facts());
-    return leftMs > 0 ? Math.min(pollMs, leftMs + 1) : pollMs;
+    const remainingMs = untilUnresponsiveMs(this.facts());
+    return remainingMs > 0 ? Math.min(pollMs, remainingMs + 1) : pollMs;
   }
 
   /** Reads the object store once, and executes the resulting action. */
@@ -254,13 +261,14 @@ export class FailoverController {
     const { state, hasWritten, isLeader } = this.facts();
     if (state.name === 'claiming') return;
     const isActiveLeader = state.name === 'member' && isLeader;
-    const isSteady = hasWritten && this.#hasFoundCluster() && !this.#handover.isSealed;
+    const isStableWriter = hasWritten && this.#hasFoundCluster() && !this.#handover.isSealed;
     // The leader polls on behalf of its followers.
-    if (isSteady && !isActiveLeader) return this.#probe.end();
+    if (isStableWriter && !isActiveLeader) return this.#probe.end();
     if (state.name === 'member' && !isMemberWithLeader(state) && localNode.discovery)
       this.#logRank = this.#context.group.recovery.rank();
-    const isFullPoll = !isSteady || lease.isNeeded() || clock.monotonicMs() - this.#fullPollMs >= timing.idlePollMs;
-    if (isFullPoll) this.#fullPollMs = clock.monotonicMs();
+    const isFullPoll =
+      !isStableWriter || lease.isNeeded() || clock.monotonicMs() - this.#lastFullPollAtMs >= timing.idlePollMs;
+    if (isFullPoll) this.#lastFullPollAtMs = clock.monotonicMs();
     try {
       await Promise.all([chain.poll(isFullPoll), isActiveLeader && isFullPoll && hasWritten && lease.poll()]);
       if (isActiveLeader && this.#needsRecord() && !tasks.errors.has('upload')) tasks.wake('upload');
@@ -323,8 +331,9 @@ export class FailoverController {
     const { chain, localNode, logger } = this.#context;
     const facts = this.facts();
     const obstacle = obstacleOf(facts);
-    if (!obstacle || facts.nowMs - (this.#warnedMs.get(obstacle) ?? Number.NEGATIVE_INFINITY) < logAgainMs) return;
-    this.#warnedMs.set(obstacle, facts.nowMs);
+    if (!obstacle || facts.nowMs - (this.#lastWarningAtMs.get(obstacle) ?? Number.NEGATIVE_INFINITY) < logAgainMs)
+      return;
+    this.#lastWarningAtMs.set(obstacle, facts.nowMs);
     const fault = facts.seesWriter ? undefined : (localNode.discovery?.fault ?? { text: 'no response' });
     logger.warn(
       {},
@@ -339,13 +348,14 @@ export class FailoverController {
     if (!this.isStandby && machine.revision > (chain.head?.position.revision ?? 0)) await uploader.upload();
   }
 
+  /** Stops this node's Raft group permanently and enters standby. */
   #retire(cause: RetirementCause): void {
     const { tasks, logger } = this.#context;
     const isSaved = stopCluster(this.#context, this.#handover, cause, this.#isNewProcess).catch((err: unknown) => {
       logger.error({ err }, 'the log of the replaced cluster did not shut down cleanly');
       return false;
     });
-    this.#enter(retire(this.#state, cause, isSaved));
+    this.#enterState(retire(this.#state, cause, isSaved));
     tasks.wake('handover');
   }
 
@@ -386,6 +396,7 @@ export class FailoverController {
     return kind === 'request-handover' ? { kind: 'unreachable', writer: head!.cluster } : undefined;
   }
 
+  /** Replaces this node with an empty one. `isSaved` is true if the backup has all of its writes. */
   #restart(state: Restart['state'], isSaved: boolean): void {
     expectState(this.#state, 'claiming', 'retired');
     assert(this.#context.group.requests.state !== 'open', 'a node must stop serving before it is replaced');
@@ -394,7 +405,7 @@ export class FailoverController {
     this.#options.onRestart({ state, isSaved, isNetworkProven, isNewProcess: this.#isNewProcess });
   }
 
-  #enter(state: FailoverState): void {
+  #enterState(state: FailoverState): void {
     const { localNode, changes } = this.#context;
     this.#state = state;
     // A standby does not announce itself until its claim has succeeded.

@@ -9,17 +9,18 @@ type Context = Pick<BackupContext, 'group' | 'localNode'>;
 /** Describes the other members for the leader's `WriterLease`, including members that have left. */
 export function followersOf({ group, localNode }: Context): Follower[] {
   const { id: selfId, progress, confState } = group.log.status();
-  const gossip = new Map(localNode.serf.members().map((member) => [announcementOf(member).raftId, member]));
-  const own = announcementOf(localNode.serf.localMember());
-  const ids = new Set([...progress.map(({ id }) => id), ...gossip.keys()]);
+  const membersById = new Map(localNode.serf.members().map((member) => [announcementOf(member).raftId, member]));
+  const ownAnnouncement = announcementOf(localNode.serf.localMember());
+  const ids = new Set([...progress.map(({ id }) => id), ...membersById.keys()]);
   return [...ids].flatMap((id): Follower[] => {
     if (id === undefined || id === selfId) return [];
-    const member = gossip.get(id);
+    const member = membersById.get(id);
     const address = member && formatAddress(member.address, member.port);
     if (member?.status === 'left') return [{ id, address: undefined, isAccountedFor: true, mayFailOver: false }];
     const isActive = progress.find((follower) => follower.id === id)?.isActive;
     if (isActive === undefined) return [];
-    const mayFailOver = !member || isExpectedToFailOver(announcementOf(member), own, confState.voters.length);
+    const mayFailOver =
+      !member || isExpectedToFailOver(announcementOf(member), ownAnnouncement, confState.voters.length);
     const name = group.nameOf(id);
     const isAccountedFor = isActive && name !== undefined && group.links.ensureConnected(id, name);
     return [{ id, address, isAccountedFor, mayFailOver }];
@@ -32,13 +33,13 @@ export function leaderReportOf({ group, localNode }: Context): LeaderReport | un
   const leader = alive.find(({ raftId }) => raftId === group.log.leader());
   if (!leader || !group.reachesLeader) return undefined;
   const { voters, learners } = group.log.status().confState;
-  const expected = new Set(
+  const possibleSuccessors = new Set(
     alive.filter((member) => isExpectedToFailOver(member, leader, voters.length)).map(({ raftId }) => raftId),
   );
   const hasExpired = leader.storeAccess === 'expired' || leader.storeAccess === 'confirming';
   const missing = leader.missing ?? (hasExpired ? [unknownSuccessor] : []);
   return {
     missing: missing.filter((id) => id !== group.log.id),
-    alive: [...voters, ...learners].filter((id) => expected.has(id)),
+    alive: [...voters, ...learners].filter((id) => possibleSuccessors.has(id)),
   };
 }

@@ -8,7 +8,7 @@ type Context = Pick<
 >;
 
 /** After a release, the cluster accepts writes again if no successor appears within this many failover timeouts. */
-const abandonedAfter = 3;
+const abandonAfterTimeouts = 3;
 
 /**
  * Runs the old writer's side of a handover (docs/design/failover.md#handover). The seal that stops writes is a log
@@ -24,7 +24,7 @@ export class Handover {
   #hasSeal = false;
   /** The term in which this leader has proposed a seal. No write may follow it. */
   #sealingTerm: number | undefined;
-  #releasedMs: number | undefined;
+  #releasedAtMs: number | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -37,7 +37,7 @@ export class Handover {
   /** Updates the state whenever a log entry that seals or unseals the cluster is applied. */
   sealed(isSealed: boolean): void {
     this.#hasSeal = isSealed;
-    this.#releasedMs = undefined;
+    this.#releasedAtMs = undefined;
   }
 
   /** Seals the log and releases the backup. Call this on the leader whenever a poll finds a handover request. */
@@ -49,14 +49,17 @@ export class Handover {
     // Make the lease depend on the object store. Otherwise, losing access now would allow stale reads forever.
     lease.expectProbe();
     // Withdraw an abandoned request. If the requester is still running, it will ask again.
-    if (this.#releasedMs !== undefined && clock.monotonicMs() - this.#releasedMs > abandonedAfter * timing.takeoverMs)
+    if (
+      this.#releasedAtMs !== undefined &&
+      clock.monotonicMs() - this.#releasedAtMs > abandonAfterTimeouts * timing.takeoverMs
+    )
       return chain.archive.withdrawRequest();
     const upload = (): Promise<boolean> => {
       assert(this.#hasSeal, 'the seal must be applied before the backup is released');
       return uploader.upload({ isReleased: true });
     };
     await lease.withHeartbeats(this.seal().then(upload));
-    this.#releasedMs ??= clock.monotonicMs();
+    this.#releasedAtMs ??= clock.monotonicMs();
   }
 
   /** Resolves when all writes that this leader has accepted are applied. */
@@ -65,7 +68,7 @@ export class Handover {
     this.#sealingTerm = this.#context.node.leaderTerm();
     // Wake any write that is waiting for the lease, because it would delay the seal.
     this.#context.changes.notify();
-    await this.#append(true);
+    await this.#appendSeal(true);
   }
 
   /**
@@ -75,13 +78,13 @@ export class Handover {
   async reopen(): Promise<void> {
     const { uploader, logger } = this.#context;
     if (!(await uploader.upload({ isForced: true }))) return;
-    await this.#append(false);
+    await this.#appendSeal(false);
     this.#sealingTerm = undefined;
-    this.#releasedMs = undefined;
+    this.#releasedAtMs = undefined;
     logger.warn({}, 'no other cluster has taken over the backup; accepting writes again');
   }
 
-  async #append(isSealed: boolean): Promise<void> {
+  async #appendSeal(isSealed: boolean): Promise<void> {
     const { log, groupCommit } = this.#context.group;
     // Give up when leadership changes. Unlike a client, a failover must not keep waiting for the outcome.
     let stopWatching = (): void => {};

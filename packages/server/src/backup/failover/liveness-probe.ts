@@ -25,8 +25,8 @@ export class LivenessProbe {
    */
   otherProbers: readonly string[] = [];
   readonly #context: Context;
-  #renewedMs: number | undefined;
-  #last: Observation | undefined;
+  #renewedAtMs: number | undefined;
+  #lastObservation: Observation | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -34,7 +34,7 @@ export class LivenessProbe {
 
   get result(): ProbeResult {
     const { head } = this.#context.chain;
-    const last = this.#last;
+    const last = this.#lastObservation;
     // Probes that a dead writer left unanswered must not count against its successor.
     if (!last || last.writer !== head?.cluster) return noResult;
     return last.hash === head?.hash ? last : { ...last, unansweredMs: 0 };
@@ -46,32 +46,32 @@ export class LivenessProbe {
     const { archive, head } = chain;
     const address = await this.#recordOtherProber();
     const nowMs = clock.monotonicMs();
-    if (this.#renewedMs === undefined || nowMs - this.#renewedMs >= timing.signalMs) {
+    if (this.#renewedAtMs === undefined || nowMs - this.#renewedAtMs >= timing.signalMs) {
       await archive.renew('standby', address);
-      this.#renewedMs = nowMs;
+      this.#renewedAtMs = nowMs;
     }
     const heartbeat = await archive.signal('heartbeat');
     // Take the time after the response, because the writer's lease may have been renewed while the request was in
     // flight.
-    const seen = { writer: head?.cluster, hash: head?.hash, heartbeat, atMs: clock.monotonicMs() };
-    const last = this.#last;
-    if (!last || last.writer !== seen.writer) {
-      this.#last = { ...noResult, ...seen };
+    const observation = { writer: head?.cluster, hash: head?.hash, heartbeat, atMs: clock.monotonicMs() };
+    const last = this.#lastObservation;
+    if (!last || last.writer !== observation.writer) {
+      this.#lastObservation = { ...noResult, ...observation };
       return;
     }
     // Cap the time counted for a stall, because the same object store may have stalled the writer.
     const elapsedMs = Math.min(nowMs - last.atMs, 2 * timing.pollMs);
     const probedMs = last.probedMs + elapsedMs;
     const hasHeartbeat = heartbeat !== last.heartbeat;
-    this.#last =
-      hasHeartbeat || seen.hash !== last.hash
-        ? { ...seen, probedMs, unansweredMs: 0, hasSeenHeartbeat: last.hasSeenHeartbeat || hasHeartbeat }
+    this.#lastObservation =
+      hasHeartbeat || observation.hash !== last.hash
+        ? { ...observation, probedMs, unansweredMs: 0, hasSeenHeartbeat: last.hasSeenHeartbeat || hasHeartbeat }
         : { ...last, probedMs, unansweredMs: last.unansweredMs + elapsedMs, atMs: nowMs };
   }
 
   /** Restarts the timeout. Call this after an object store error, so that an outage is not held against the writer. */
   reset(): void {
-    this.#last = undefined;
+    this.#lastObservation = undefined;
   }
 
   /**
@@ -80,8 +80,8 @@ export class LivenessProbe {
   async end(): Promise<void> {
     this.reset();
     this.otherProbers = [];
-    if (this.#renewedMs === undefined) return;
-    this.#renewedMs = undefined;
+    if (this.#renewedAtMs === undefined) return;
+    this.#renewedAtMs = undefined;
     await this.#context.chain.archive.storage.delete('standby').catch(() => {});
   }
 
@@ -92,11 +92,11 @@ export class LivenessProbe {
   async #recordOtherProber(): Promise<string | undefined> {
     const { chain, localNode, timing } = this.#context;
     if (!localNode.discovery || localNode.rpcAddr === '') return undefined;
-    const own = [localNode.discovery.ownAddress, ...localNode.discovery.otherAddresses];
+    const ownAddresses = [localNode.discovery.ownAddress, ...localNode.discovery.otherAddresses];
     const sender = await chain.archive.senderOf('standby');
-    if (sender !== undefined && !own.includes(sender) && !this.otherProbers.includes(sender))
+    if (sender !== undefined && !ownAddresses.includes(sender) && !this.otherProbers.includes(sender))
       this.otherProbers = [sender, ...this.otherProbers].slice(0, maxProbers);
     // A host with several addresses rotates through them, using each for two probes.
-    return own[Math.floor(this.result.probedMs / (2 * timing.signalMs)) % own.length];
+    return ownAddresses[Math.floor(this.result.probedMs / (2 * timing.signalMs)) % ownAddresses.length];
   }
 }

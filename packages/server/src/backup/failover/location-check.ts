@@ -7,15 +7,15 @@ import type { BackupContext } from '../backup-context.js';
 import { type LookupResult, ObjectLookup } from './object-lookup.js';
 
 /** Interval at which a voting follower tests read access, and at which any node retries a failed check. */
-const readMs = 5_000;
+const readIntervalMs = 5_000;
 /**
  * Intervals between location comparisons, for the follower in a two-voter cluster and for all other nodes. They are
  * long because each comparison writes an object, which costs as much as twelve reads.
  */
-const pairCompareMs = 15_000;
-const compareMs = 120_000;
+const pairCompareIntervalMs = 15_000;
+const compareIntervalMs = 120_000;
 /** A check that takes longer than this many milliseconds is treated as failed. */
-const overdueMs = 8_000;
+const checkTimeoutMs = 8_000;
 
 type Context = Pick<BackupContext, 'group' | 'localNode' | 'chain' | 'node' | 'tasks' | 'timing' | 'clock' | 'logger'>;
 
@@ -37,11 +37,11 @@ export class LocationCheck {
   /** Members whose test object this node did not find. It may have been deleted, so this node's own test decides. */
   readonly #suspects = new Set<number>();
   /** When each member was last asked since it connected. */
-  readonly #lastLookupMs = new Map<number, number>();
-  #checkedMs = Number.NEGATIVE_INFINITY;
+  readonly #lastLookupAtMs = new Map<number, number>();
+  #lastCheckAtMs = Number.NEGATIVE_INFINITY;
   #isChecking = false;
   #error: Error | undefined;
-  #warned: { readonly text: string; readonly atMs: number } | undefined;
+  #lastWarning: { readonly text: string; readonly atMs: number } | undefined;
 
   constructor(context: Context, isMember: () => boolean) {
     this.#context = context;
@@ -65,7 +65,7 @@ export class LocationCheck {
   /** Rechecks a member that has connected. A durable member may have restarted with the same ID but a new location. */
   onConnect(id: number): void {
     this.#confirmed.delete(id);
-    this.#lastLookupMs.delete(id);
+    this.#lastLookupAtMs.delete(id);
     this.#context.tasks.wake('location');
   }
 
@@ -88,7 +88,7 @@ export class LocationCheck {
   get accessError(): string | undefined {
     const { chain, group, clock } = this.#context;
     if (group.log.isLeader) return undefined;
-    const isOverdue = this.#isChecking && clock.monotonicMs() - this.#checkedMs >= overdueMs;
+    const isOverdue = this.#isChecking && clock.monotonicMs() - this.#lastCheckAtMs >= checkTimeoutMs;
     return this.#error?.message ?? (isOverdue ? `${chain.archive.url} is not responding` : undefined);
   }
 
@@ -112,12 +112,15 @@ export class LocationCheck {
     const isFollowingVoter = voters.includes(group.log.id) && group.hasLeader && !group.log.isLeader;
     const peers = this.#updatePeers();
     const nowMs = clock.monotonicMs();
-    const usualMs = isFollowingVoter && voters.length === 2 ? pairCompareMs : compareMs;
+    const recheckIntervalMs = isFollowingVoter && voters.length === 2 ? pairCompareIntervalMs : compareIntervalMs;
     const isDue = (id: number): boolean => {
       const isKnown = this.#confirmed.has(id) || this.#mismatched.has(id);
-      return nowMs - (this.#lastLookupMs.get(id) ?? Number.NEGATIVE_INFINITY) >= (isKnown ? usualMs : readMs);
+      return (
+        nowMs - (this.#lastLookupAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >=
+        (isKnown ? recheckIntervalMs : readIntervalMs)
+      );
     };
-    const isReadDue = nowMs - this.#checkedMs >= readMs;
+    const isReadDue = nowMs - this.#lastCheckAtMs >= readIntervalMs;
     // After an error, only a successful write proves that access is restored.
     if (peers.some(isDue) || (isReadDue && this.#error)) await this.#check(() => this.#compare(peers));
     else if (isReadDue && isFollowingVoter) await this.#check(() => chain.archive.signal('standby'));
@@ -128,12 +131,12 @@ export class LocationCheck {
   #updatePeers(): number[] {
     const { group, localNode, node } = this.#context;
     const { voters, learners } = group.log.status().confState;
-    const known = new Set([...voters, ...learners]);
+    const memberIds = new Set([...voters, ...learners]);
     const peers: number[] = [];
     for (const member of localNode.membersOf(node.cluster())) {
       const { raftId: id = 0, hasWitness: hasBackup, declinesVote } = announcementOf(member);
       const isVoter = voters.includes(id);
-      known.add(id);
+      memberIds.add(id);
       // This learner will never become leader, so its location does not matter.
       if (declinesVote && learners.includes(id)) this.#mismatched.delete(id);
       else if (!hasBackup) {
@@ -145,13 +148,13 @@ export class LocationCheck {
     }
     // Without a leader, a node does not know the current members.
     if (group.hasLeader && group.isMember)
-      for (const ids of [this.#mismatched, this.#confirmed, this.#suspects, this.#lastLookupMs])
-        for (const id of ids.keys()) if (!known.has(id)) ids.delete(id);
+      for (const ids of [this.#mismatched, this.#confirmed, this.#suspects, this.#lastLookupAtMs])
+        for (const id of ids.keys()) if (!memberIds.has(id)) ids.delete(id);
     return peers;
   }
 
   async #check(run: () => Promise<unknown>): Promise<void> {
-    this.#checkedMs = this.#context.clock.monotonicMs();
+    this.#lastCheckAtMs = this.#context.clock.monotonicMs();
     this.#isChecking = true;
     this.#error = await run().then(
       () => undefined,
@@ -163,17 +166,17 @@ export class LocationCheck {
   /** Writes a test object, and asks each peer whether it can read that object. */
   #compare(peers: readonly number[]): Promise<void> {
     const { chain, tasks } = this.#context;
-    for (const id of peers) this.#lastLookupMs.set(id, this.#checkedMs);
+    for (const id of peers) this.#lastLookupAtMs.set(id, this.#lastCheckAtMs);
     return chain.archive.testWrite(async (name) => {
       if (tasks.signal.aborted) return;
-      const reading = chain.archive.storage.get(name);
+      const ownRead = chain.archive.storage.get(name);
       const ask = async (id: number): Promise<void> => {
         const result = await this.lookup.ask(id, name);
         if (result === 'found') this.#record(id, true);
         // The location may have been emptied in the meantime.
         else if (result === 'missing' && (await chain.archive.storage.get(name))) this.#record(id, false);
       };
-      const steps = [reading, ...peers.map(ask)];
+      const steps = [ownRead, ...peers.map(ask)];
       await Promise.allSettled(steps);
       await Promise.all(steps);
     });
@@ -202,8 +205,8 @@ export class LocationCheck {
     const atMs = clock.monotonicMs();
     // Deduplicate access errors under one key, because each message contains a different test object name.
     const text = this.mismatch ?? 'access';
-    if (!problem || (this.#warned?.text === text && atMs - this.#warned.atMs < logAgainMs)) return;
-    this.#warned = { text, atMs };
+    if (!problem || (this.#lastWarning?.text === text && atMs - this.#lastWarning.atMs < logAgainMs)) return;
+    this.#lastWarning = { text, atMs };
     logger.warn({}, `this node cannot rely on the backup: ${problem}`);
   }
 }

@@ -38,11 +38,13 @@ async function stopReplaced(context: Context, handover: Handover, isNewProcess: 
   const { message } = chain.newerFormat ?? new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);
   // A record lists the final revisions of only the most recent previous writers.
   const isCertain = !isNewProcess || chain.head?.predecessors.includes(node.cluster()!);
-  const lost = isSaved ? '' : `; the last writes of this cluster ${isCertain ? 'are not' : 'may not be'} in the backup`;
-  const next = isNewProcess
+  const lossNotice = isSaved
+    ? ''
+    : `; the last writes of this cluster ${isCertain ? 'are not' : 'may not be'} in the backup`;
+  const nextStep = isNewProcess
     ? 'This node is ignoring the outdated data in its directory'
     : 'This node is entering standby, and will reject all requests until it can join or replace the other cluster';
-  logger.warn({}, `${message}${lost}. ${next}`);
+  logger.warn({}, `${message}${lossNotice}. ${nextStep}`);
   hooks.onHandedOver?.();
   if (!isSaved) hooks.onWritesLost?.();
   await group.stop();
@@ -57,9 +59,9 @@ async function stopForFailover({ group, localNode, machine, chain, node, logger 
   const { storage, hasHistory } = localNode.openLog;
   const { head } = chain;
   logger.warn({}, `cluster ${node.cluster()} has no leader, and no leader responded through the backup; failing over`);
-  const from = group.log.status().appliedIndex + 1;
-  const end = storage.lastIndex() + 1;
-  const tail = (from < end && storage.entries(from, end, Number.POSITIVE_INFINITY)) || [];
+  const startIndex = group.log.status().appliedIndex + 1;
+  const endIndex = storage.lastIndex() + 1;
+  const tail = (startIndex < endIndex && storage.entries(startIndex, endIndex, Number.POSITIVE_INFINITY)) || [];
   // Copy the entries, because the log frees its memory when it stops.
   const writes = tail
     .filter(({ type, data }) => type === EntryType.normal && data.length > 0)
@@ -76,6 +78,6 @@ function hasSavedAll({ group, machine, chain, uploader, node }: Context, isSeale
   const { appliedIndex, lastIndex } = group.log.status();
   // The backup was emptied, and the other cluster started without any data.
   if (cluster !== node.cluster() && sequence <= (uploader.head?.sequence ?? 0)) return false;
-  const saved = revisions?.[predecessors.indexOf(node.cluster()!)] ?? uploader.head?.position.revision ?? 0;
-  return (isSealed || appliedIndex === lastIndex) && saved >= machine.revision;
+  const savedRevision = revisions?.[predecessors.indexOf(node.cluster()!)] ?? uploader.head?.position.revision ?? 0;
+  return (isSealed || appliedIndex === lastIndex) && savedRevision >= machine.revision;
 }

@@ -2,7 +2,7 @@ import type { BackupContext } from '../backup-context.js';
 
 /** While a poll is overdue, the interval between checks is split into this many consecutive timers. */
 const timersPerInterval = 5;
-const warningMs = 10_000;
+const warnAfterMs = 10_000;
 
 type Context = Pick<BackupContext, 'chain' | 'node' | 'tasks' | 'timing' | 'clock' | 'logger'>;
 
@@ -18,8 +18,8 @@ export class SilenceWatch {
   silentMs = 0;
   readonly #context: Context;
   readonly #isSealed: () => boolean;
-  #polls = 0;
-  #cancel: (() => void) | undefined;
+  #lastPollCount = 0;
+  #cancelTimer: (() => void) | undefined;
 
   constructor(context: Context, isSealed: () => boolean) {
     this.#context = context;
@@ -32,30 +32,30 @@ export class SilenceWatch {
   }
 
   get message(): string | undefined {
-    if (this.silentMs < warningMs) return undefined;
+    if (this.silentMs < warnAfterMs) return undefined;
     return `${this.#context.chain.archive.url} has not responded for ${Math.floor(this.silentMs / 1_000)} s`;
   }
 
   start(): void {
     const { chain, tasks, timing } = this.#context;
     if (tasks.signal.aborted) return;
-    this.#polls = chain.polls;
+    this.#lastPollCount = chain.polls;
     this.#checkAfter(1, timing.pollMs);
-    tasks.signal.addEventListener('abort', () => this.#cancel?.());
+    tasks.signal.addEventListener('abort', () => this.#cancelTimer?.());
   }
 
-  #checkAfter(timers: number, delayMs: number): void {
-    const next = (): void => (timers > 1 ? this.#checkAfter(timers - 1, delayMs) : this.#check());
-    this.#cancel = this.#context.clock.after(delayMs, next);
+  #checkAfter(timerCount: number, delayMs: number): void {
+    const next = (): void => (timerCount > 1 ? this.#checkAfter(timerCount - 1, delayMs) : this.#check());
+    this.#cancelTimer = this.#context.clock.after(delayMs, next);
   }
 
   #check(): void {
     const { chain, tasks, timing, logger } = this.#context;
     const hadMessage = this.message !== undefined;
     this.silentMs = this.#isSilent() ? this.silentMs + timing.pollMs : 0;
-    this.#polls = chain.polls;
-    const timers = this.silentMs > 0 ? timersPerInterval : 1;
-    this.#checkAfter(timers, timing.pollMs / timers);
+    this.#lastPollCount = chain.polls;
+    const timerCount = this.silentMs > 0 ? timersPerInterval : 1;
+    this.#checkAfter(timerCount, timing.pollMs / timerCount);
     if (this.isOutage) tasks.wake('access');
     if (this.message && !hadMessage && tasks.errors.size === 0)
       logger.warn({}, `the backup fails: ${this.message}; check the network and the object store`);
@@ -64,6 +64,6 @@ export class SilenceWatch {
   /** Whether an expected poll is missing. None is expected on a follower or during a handover's final upload. */
   #isSilent(): boolean {
     const { chain, node } = this.#context;
-    return chain.polls === this.#polls && node.leaderTerm() !== undefined && !this.#isSealed();
+    return chain.polls === this.#lastPollCount && node.leaderTerm() !== undefined && !this.#isSealed();
   }
 }

@@ -25,7 +25,7 @@ export class StoreAccess {
   readonly #silence: SilenceWatch;
   readonly #isSealed: () => boolean;
   /** The monotonic time of the last check. */
-  #checkedMs: number;
+  #lastCheckAtMs: number;
   /** How long this leader's uploads or polls have been failing. */
   #failedForMs = 0;
   /** When this follower first saw the leader in the `confirming` state. */
@@ -35,7 +35,7 @@ export class StoreAccess {
     this.#context = context;
     this.#silence = silence;
     this.#isSealed = isSealed;
-    this.#checkedMs = context.clock.monotonicMs();
+    this.#lastCheckAtMs = context.clock.monotonicMs();
   }
 
   start(): void {
@@ -81,8 +81,8 @@ export class StoreAccess {
     const { group, localNode, node, chain, lease, tasks, timing, clock, logger } = this.#context;
     const nowMs = clock.monotonicMs();
     // Cap the elapsed time, so that a process pause is not counted.
-    const elapsedMs = Math.min(nowMs - this.#checkedMs, timing.pollMs);
-    this.#checkedMs = nowMs;
+    const elapsedMs = Math.min(nowMs - this.#lastCheckAtMs, timing.pollMs);
+    this.#lastCheckAtMs = nowMs;
     // Ignore a full bucket, because another leader would not help.
     const errors = [tasks.errors.get('upload'), tasks.errors.get('handover')];
     this.#failedForMs = errors.some((error) => error && !isFull(error)) ? this.#failedForMs + elapsedMs : 0;
@@ -109,7 +109,7 @@ export class StoreAccess {
     const isNeeded = group.requests.state === 'open' && this.#hasLeaderLostAccess;
     const canLead = isNeeded && (await this.#testAccess().catch(() => false));
     localNode.announce({ storeAccess: canLead ? 'reachable' : undefined, isBackupFailing: false });
-    this.#checkedMs = clock.monotonicMs();
+    this.#lastCheckAtMs = clock.monotonicMs();
     this.#failedForMs = 0;
   }
 

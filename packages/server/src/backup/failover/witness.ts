@@ -3,14 +3,14 @@ import { pause } from '@dcache/base';
 import type { BackupContext } from '../backup-context.js';
 
 /** The check interval, in milliseconds, while a two-voter cluster has no leader or the other voter is lagging. */
-const checkMs = 50;
+const urgentCheckIntervalMs = 50;
 /** How long a healthy partner (the other voter) may take to respond to a pre-vote, and to complete an election. */
-const preVoteMs = 100;
-const electionMs = 1_000;
+const preVoteTimeoutMs = 100;
+const electionTimeoutMs = 1_000;
 /** How long a recently paused node waits, so that a healthy partner can request the backup's vote first. */
 const yieldMs = 2_000;
 /** If the partner responds to heartbeats but stores no entries for this long, its disk is considered stuck. */
-const stuckMs = 1_500;
+const stuckTimeoutMs = 1_500;
 
 /**
  * Uses the backup as a tiebreaker between two voters (docs/design/failover.md#two-instances). A record with the
@@ -23,20 +23,20 @@ export class Witness {
   readonly #isShared: () => boolean;
   /** The last term in which this node was the leader, or requested the backup's vote as the most recent leader. */
   #ownTerm: number | undefined;
-  #leaderChangedMs: number;
+  #leaderChangedAtMs: number;
   /** Whether this process was recently paused. It may be about to die, so it lets its partner ask first. */
   #wasPaused = false;
   /** Whether conditional writes are atomic. Undefined until the object store has been tested. */
   #isAtomic: boolean | undefined;
   /** The index at which the partner's log is stuck, and since when. */
-  #lag: { readonly index: number; readonly sinceMs: number } | undefined;
+  #partnerLag: { readonly index: number; readonly sinceMs: number } | undefined;
 
   /** `isShared` returns whether all members use the same backup location. */
   constructor(context: BackupContext, isMember: () => boolean, isShared: () => boolean) {
     this.#isShared = isShared;
     this.#context = context;
     this.#isMember = isMember;
-    this.#leaderChangedMs = context.clock.monotonicMs();
+    this.#leaderChangedAtMs = context.clock.monotonicMs();
   }
 
   start(): void {
@@ -47,16 +47,16 @@ export class Witness {
     noteLeadership();
     group.log.onLeaderChange(() => {
       noteLeadership();
-      this.#leaderChangedMs = clock.monotonicMs();
+      this.#leaderChangedAtMs = clock.monotonicMs();
       this.#wasPaused = !this.#context.lease.isSteady;
-      this.#lag = undefined;
+      this.#partnerLag = undefined;
       this.check();
     });
     const isUrgent = (): boolean =>
       this.#isAtomic !== false &&
       this.#isInPair() &&
-      (!group.hasLeader || this.#hasLostPartner() || this.#lag !== undefined);
-    const intervalMs = (): number => (isUrgent() && !tasks.errors.has('vote') ? checkMs : timing.pollMs);
+      (!group.hasLeader || this.#hasLostPartner() || this.#partnerLag !== undefined);
+    const intervalMs = (): number => (isUrgent() && !tasks.errors.has('vote') ? urgentCheckIntervalMs : timing.pollMs);
     void tasks.repeat('vote', intervalMs, () => this.#requestVoteIfNeeded());
   }
 
@@ -82,9 +82,9 @@ export class Witness {
     await chain.read();
     if (!this.#hasLostPartner()) return;
     // The read is valid for one lease. Later, the next record may have been pruned, or a standby may have taken over.
-    const isInTime = (): boolean => clock.monotonicMs() - readStartMs < timing.leaseMs;
+    const isReadFresh = (): boolean => clock.monotonicMs() - readStartMs < timing.leaseMs;
     const { leaderTerm } = group.log;
-    while (isInTime() && this.#wouldWin() && (!group.hasLeader || group.log.leaderTerm === leaderTerm)) {
+    while (isReadFresh() && this.#wouldWin() && (!group.hasLeader || group.log.leaderTerm === leaderTerm)) {
       const wasLastLeader = this.#isLastLeader();
       const term = node.standBeforeWitness();
       if (wasLastLeader) this.#ownTerm = group.log.status().term;
@@ -92,7 +92,7 @@ export class Witness {
       if (term === undefined) await pause(clock, 2);
       else if (!head || !(await lease.regain(() => uploader.vote(head, term)))) await chain.read();
       else {
-        if (isInTime() && this.#isInPair() && node.leadWithWitness(term))
+        if (isReadFresh() && this.#isInPair() && node.leadWithWitness(term))
           logger.warn(
             { term },
             'the other voter is not responding, so this node is continuing alone; no writes were lost',
@@ -147,15 +147,18 @@ export class Witness {
     const { group, clock } = this.#context;
     const { id, role, leader, term, lastTerm, progress } = group.log.status();
     const nowMs = clock.monotonicMs();
-    const waitMs = this.#wasPaused ? yieldMs : term === lastTerm ? preVoteMs : electionMs;
-    if (leader === undefined) return nowMs - this.#leaderChangedMs >= waitMs;
+    const waitMs = this.#wasPaused ? yieldMs : term === lastTerm ? preVoteTimeoutMs : electionTimeoutMs;
+    if (leader === undefined) return nowMs - this.#leaderChangedAtMs >= waitMs;
     const partner = progress.find((member) => member.id !== id && !member.isLearner);
     if (role !== 'leader' || !partner || group.log.pendingMembers().at(-1)?.voters.length === 1) return false;
-    const own = progress.find((member) => member.id === id)!;
+    const ownProgress = progress.find((member) => member.id === id)!;
     // After a pause or a long script, the partner's response may still be unread.
-    if (partner.matchIndex >= own.matchIndex || !this.#context.lease.isSteady) this.#lag = undefined;
-    else if (this.#lag?.index !== partner.matchIndex) this.#lag = { index: partner.matchIndex, sinceMs: nowMs };
-    const isStuck = nowMs - (this.#lag?.sinceMs ?? nowMs) >= stuckMs || (partner.hasRoom === false && own.hasRoom);
+    if (partner.matchIndex >= ownProgress.matchIndex || !this.#context.lease.isSteady) this.#partnerLag = undefined;
+    else if (this.#partnerLag?.index !== partner.matchIndex)
+      this.#partnerLag = { index: partner.matchIndex, sinceMs: nowMs };
+    const isStuck =
+      nowMs - (this.#partnerLag?.sinceMs ?? nowMs) >= stuckTimeoutMs ||
+      (partner.hasRoom === false && ownProgress.hasRoom);
     return isStuck || !group.links.ensureConnected(partner.id, group.nameOf(partner.id) ?? '');
   }
 }

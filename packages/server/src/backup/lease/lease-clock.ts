@@ -12,16 +12,16 @@ export class LeaseClock {
   steadyMs: number;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly #tickMs: number;
-  #tickedMs: number;
-  #wallAheadMs: number;
+  #lastTickAtMs: number;
+  #wallOffsetMs: number;
   #suspendedMs = 0;
 
   constructor(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>, tickMs: number) {
     this.#clock = clock;
     this.#tickMs = tickMs;
     this.steadyMs = clock.monotonicMs();
-    this.#tickedMs = this.steadyMs;
-    this.#wallAheadMs = clock.wallMs() - this.steadyMs;
+    this.#lastTickAtMs = this.steadyMs;
+    this.#wallOffsetMs = clock.wallMs() - this.steadyMs;
   }
 
   /**
@@ -30,8 +30,8 @@ export class LeaseClock {
    */
   nowMs(): number {
     const monotonicMs = this.#clock.monotonicMs();
-    const jumpMs = this.#clock.wallMs() - monotonicMs - this.#wallAheadMs;
-    this.#wallAheadMs += jumpMs;
+    const jumpMs = this.#clock.wallMs() - monotonicMs - this.#wallOffsetMs;
+    this.#wallOffsetMs += jumpMs;
     if (jumpMs > noiseMs) this.#suspendedMs += jumpMs;
     return monotonicMs + this.#suspendedMs;
   }
@@ -39,7 +39,7 @@ export class LeaseClock {
   tick(): void {
     const nowMs = this.nowMs();
     const limitMs = 2 * this.#tickMs;
-    if (nowMs - this.#tickedMs <= limitMs) this.steadyMs = Math.min(nowMs, this.steadyMs + limitMs);
-    this.#tickedMs = nowMs;
+    if (nowMs - this.#lastTickAtMs <= limitMs) this.steadyMs = Math.min(nowMs, this.steadyMs + limitMs);
+    this.#lastTickAtMs = nowMs;
   }
 }

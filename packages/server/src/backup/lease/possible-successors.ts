@@ -2,9 +2,9 @@
 export const unknownSuccessor = 0;
 
 /** A member is reported as missing after this time, which is well before it would send its first probe. */
-const missingMs = 2_000;
+const missingAfterMs = 2_000;
 /** The gossip tags have space for this many IDs. */
-const maxReported = 3;
+const maxReportedIds = 3;
 
 /** Another member of the leader's cluster. */
 export interface Follower {
@@ -55,8 +55,10 @@ export class PossibleSuccessors {
 
   /** Returns the IDs to publish in the `missing` gossip tag. */
   missingAt(nowMs: number): number[] {
-    const ids = [...this.#contacts].filter(([, { earliestMs }]) => nowMs - earliestMs >= missingMs).map(([id]) => id);
-    return ids.length > maxReported ? [unknownSuccessor] : ids;
+    const ids = [...this.#contacts]
+      .filter(([, { earliestMs }]) => nowMs - earliestMs >= missingAfterMs)
+      .map(([id]) => id);
+    return ids.length > maxReportedIds ? [unknownSuccessor] : ids;
   }
 
   /** Marks members as silent. Without a recorded contact, they may have been leaderless for arbitrarily long. */

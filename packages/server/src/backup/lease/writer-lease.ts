@@ -45,17 +45,17 @@ export class WriterLease {
   readonly #time: LeaseClock;
   #term: number | undefined;
   #provenMs = Number.NEGATIVE_INFINITY;
-  #assumedMs = Number.NEGATIVE_INFINITY;
+  #assumedAtMs = Number.NEGATIVE_INFINITY;
   /** Whether a pause has outlasted the lease, in which case any other process may have claimed the backup. */
   #wasPaused = false;
   /** When this node noticed that the lease had ended. */
-  #expiredMs: number | undefined;
+  #expiredAtMs: number | undefined;
   readonly #successors = new PossibleSuccessors();
   /** The content of the last probe, and when it counts as abandoned. */
   #probe: { readonly mark: string | undefined; readonly untilMs: number } | undefined;
   /** The addresses of probing nodes that are not yet following this leader. An empty string is an unknown sender. */
   readonly #probers = new Set<string>();
-  #sentMs = Number.NEGATIVE_INFINITY;
+  #lastHeartbeatAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(archive: Archive, timing: Timing, clock: Clock, holder: LeaseHolder) {
     this.#archive = archive;
@@ -74,7 +74,7 @@ export class WriterLease {
   remainingMs(): number {
     const term = this.#holder.term();
     if (term !== this.#term) this.#enterTerm(term);
-    return term === undefined ? Number.POSITIVE_INFINITY : this.#leftMs;
+    return term === undefined ? Number.POSITIVE_INFINITY : this.#remainingAsLeaderMs;
   }
 
   /** Whether the process has been running without pauses recently. */
@@ -88,22 +88,22 @@ export class WriterLease {
 
   /** Returns the state of the lease. The first call after its expiry starts the `confirming` period. */
   checkState(): LeaseState {
-    this.#expiredMs = this.hasExpired() ? (this.#expiredMs ?? this.#time.steadyMs) : undefined;
-    if (this.#expiredMs === undefined) return 'valid';
+    this.#expiredAtMs = this.hasExpired() ? (this.#expiredAtMs ?? this.#time.steadyMs) : undefined;
+    if (this.#expiredAtMs === undefined) return 'valid';
     // Measure in steady time, which excludes pauses, so that a throttled process also has time to renew. Steady time
     // runs at double speed after a pause.
-    return this.#time.steadyMs - this.#expiredMs < this.#timing.confirmMs ? 'confirming' : 'expired';
+    return this.#time.steadyMs - this.#expiredAtMs < this.#timing.confirmMs ? 'confirming' : 'expired';
   }
 
   /** Detects process pauses and updates the possible successors. Call this every `tickMs`. */
   tick(): void {
     const { leaseMs } = this.#timing;
-    const time = this.#time;
-    const leads = Number.isFinite(this.remainingMs());
-    this.#wasPaused ||= leads && time.nowMs() - time.steadyMs >= leaseMs;
-    time.tick();
+    const leaseClock = this.#time;
+    const isLeader = Number.isFinite(this.remainingMs());
+    this.#wasPaused ||= isLeader && leaseClock.nowMs() - leaseClock.steadyMs >= leaseMs;
+    leaseClock.tick();
     // Keep some lag: all members may have been paused, so a follower elected soon afterwards must write a record.
-    if (!leads) time.steadyMs = Math.max(time.steadyMs, time.nowMs() - 2 * leaseMs);
+    if (!isLeader) leaseClock.steadyMs = Math.max(leaseClock.steadyMs, leaseClock.nowMs() - 2 * leaseMs);
     this.observe();
   }
 
@@ -111,9 +111,12 @@ export class WriterLease {
   observe(): void {
     if (Number.isFinite(this.remainingMs())) this.#observeAsLeader();
     else this.#observeAsFollower();
-    const unknown = this.#mayHaveUnknownSuccessor ? [unknownSuccessor] : [];
-    const sorted = (ids: number[]): number[] => [...new Set([...unknown, ...ids])].sort((a, b) => a - b);
-    this.#holder.publish(sorted(this.#successors.ids), sorted(this.#successors.missingAt(this.#time.nowMs())));
+    const placeholderIds = this.#mayHaveUnknownSuccessor ? [unknownSuccessor] : [];
+    const toPublishedIds = (ids: number[]): number[] => [...new Set([...placeholderIds, ...ids])].sort((a, b) => a - b);
+    this.#holder.publish(
+      toPublishedIds(this.#successors.ids),
+      toPublishedIds(this.#successors.missingAt(this.#time.nowMs())),
+    );
   }
 
   /** Acts as if a probe had arrived. Both sides of a handover know that the other side may replace them. */
@@ -130,16 +133,16 @@ export class WriterLease {
     if (mark !== undefined && mark !== this.#probe?.mark) {
       this.#probe = { mark, untilMs: this.#time.nowMs() + takeoverMs };
       this.#probers.add((this.#probers.size < maxProbers && senderIn(mark)) || '');
-      this.#assumedMs = Number.NEGATIVE_INFINITY;
+      this.#assumedAtMs = Number.NEGATIVE_INFINITY;
     }
     // A promoted standby also deletes its probe, so only `regain` can renew an expired lease.
-    if (this.#leftMs <= 0) return this.#sendHeartbeat();
+    if (this.#remainingAsLeaderMs <= 0) return this.#sendHeartbeat();
     if (mark === undefined) this.#prove(startMs);
     if (this.#probe && (mark !== this.#probe.mark || startMs >= this.#probe.untilMs)) {
       if (mark !== undefined) await this.#archive.storage.delete('standby');
-      if (this.#leftMs > 0) this.#forgetProbe();
+      if (this.#remainingAsLeaderMs > 0) this.#forgetProbe();
     }
-    if (this.#probe && startMs - this.#sentMs >= signalMs) await this.#sendHeartbeat();
+    if (this.#probe && startMs - this.#lastHeartbeatAtMs >= signalMs) await this.#sendHeartbeat();
   }
 
   /**
@@ -148,9 +151,9 @@ export class WriterLease {
    * the record.
    */
   async regain(append: () => Promise<boolean>): Promise<boolean> {
-    const sentMs = this.#time.nowMs();
+    const sentAtMs = this.#time.nowMs();
     const isAdded = await this.withHeartbeats(append());
-    if (isAdded) this.#prove(sentMs);
+    if (isAdded) this.#prove(sentAtMs);
     return isAdded;
   }
 
@@ -173,8 +176,8 @@ export class WriterLease {
   }
 
   /** The time that remains on the lease, assuming that this node is the leader. Never infinite. */
-  get #leftMs(): number {
-    return Math.max(0, Math.max(this.#provenMs, this.#assumedMs) + this.#timing.leaseMs - this.#time.nowMs());
+  get #remainingAsLeaderMs(): number {
+    return Math.max(0, Math.max(this.#provenMs, this.#assumedAtMs) + this.#timing.leaseMs - this.#time.nowMs());
   }
 
   get #mayHaveUnknownSuccessor(): boolean {
@@ -190,8 +193,8 @@ export class WriterLease {
     const followers = this.#holder.followers();
     for (const { address, isAccountedFor } of followers) if (isAccountedFor && address) this.#probers.delete(address);
     this.#successors.lead(followers, this.#time.nowMs(), this.#provenMs - this.#timing.probeDueMs);
-    const assumedMs = Math.min(this.#time.steadyMs, this.#successors.contactMs);
-    this.#assumedMs = this.#mayHaveUnknownSuccessor ? Number.NEGATIVE_INFINITY : assumedMs;
+    const assumedAtMs = Math.min(this.#time.steadyMs, this.#successors.contactMs);
+    this.#assumedAtMs = this.#mayHaveUnknownSuccessor ? Number.NEGATIVE_INFINITY : assumedAtMs;
   }
 
   #observeAsFollower(): void {
@@ -220,10 +223,10 @@ export class WriterLease {
   }
 
   async #sendHeartbeat(): Promise<void> {
-    const sentMs = this.#time.nowMs();
+    const sentAtMs = this.#time.nowMs();
     await this.#archive.renew('heartbeat');
-    this.#sentMs = sentMs;
+    this.#lastHeartbeatAtMs = sentAtMs;
     // Count from the send time, because a standby may have read the heartbeat long before the response arrived here.
-    if (this.#leftMs > 0) this.#prove(sentMs);
+    if (this.#remainingAsLeaderMs > 0) this.#prove(sentAtMs);
   }
 }

@@ -20,7 +20,7 @@ type Context = Omit<BackupContext, 'settings' | 'timing' | 'machine' | 'node' | 
 export class DiskCheck {
   readonly #context: Context;
   /** Resolves once the marker file has been written. Undefined if there is no marker. */
-  #marked: Promise<void> | undefined;
+  #markerWrite: Promise<void> | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -32,7 +32,7 @@ export class DiskCheck {
   async readBackup(): Promise<void> {
     const { chain, localNode, clock, logger } = this.#context;
     const { hasHistory, dataDir } = localNode.openLog;
-    if (dataDir !== '' && existsSync(join(dataDir, markerName))) this.#marked = Promise.resolve();
+    if (dataDir !== '' && existsSync(join(dataDir, markerName))) this.#markerWrite = Promise.resolve();
     const timeoutError = (): Error => new BackupError('storage', `${chain.archive.url} is not responding`);
     try {
       await inTime(clock, checkMs, chain.poll(false), timeoutError);
@@ -59,26 +59,26 @@ export class DiskCheck {
     // In a cluster with several voters, the leader compares on behalf of all, if the object store is reachable.
     if (dataDir === '' || isStandby() || uploader.head || (chain.head && !isAlone())) return;
     // Ignore errors, because a node must be able to start on a full disk.
-    this.#marked ??= replaceFile(nodeFileSystem, dataDir, markerName, new Uint8Array()).catch(() => {});
-    await this.#marked;
+    this.#markerWrite ??= replaceFile(nodeFileSystem, dataDir, markerName, new Uint8Array()).catch(() => {});
+    await this.#markerWrite;
   }
 
   /**
-   * Removes the marker after a comparison. `unproven` is a record that was too old to compare. The local data takes
+   * Removes the marker after a comparison. `unverifiedHead` is a record too old to compare. The local data takes
    * precedence over it, because the usual cause is that the node kept running during an object store outage.
    */
-  compared(unproven: Head | undefined): void {
+  compared(unverifiedHead: Head | undefined): void {
     const { localNode, hooks, logger } = this.#context;
-    if (!this.#marked) return;
+    if (!this.#markerWrite) return;
     // Ignore errors. A leftover marker causes at most a false alarm.
-    this.#marked.then(() => rm(join(localNode.openLog.dataDir, markerName))).catch(() => {});
-    this.#marked = undefined;
-    if (!unproven) return;
+    this.#markerWrite.then(() => rm(join(localNode.openLog.dataDir, markerName))).catch(() => {});
+    this.#markerWrite = undefined;
+    if (!unverifiedHead) return;
     logger.warn(
       {},
       "the local data is too far ahead of the backup to compare them, and will replace the backup's state; if " +
         'the local data is a copy or was truncated, recover the missing writes with backup-restore --at ' +
-        formatTime(unproven.timeMs),
+        formatTime(unverifiedHead.timeMs),
     );
     hooks.onWritesLost?.();
   }

@@ -25,7 +25,7 @@ type Context = Pick<
 >;
 
 /** Interval between progress messages. */
-const progressMs = 2_000;
+const progressIntervalMs = 2_000;
 /**
  * How far log time may be ahead of the bootstrapping node's clock. Log time runs at half speed while it is ahead, so
  * the gap closes within twice this time.
@@ -110,23 +110,23 @@ export async function startFromBackup(context: Context, cluster: string, verdict
 /** Logs the restored state, and notifies the application if writes may have been lost. */
 function reportRestore({ chain, machine, hooks, logger }: Context, head: Head): void {
   const { url } = chain.archive;
-  const restored = `restored the state of ${formatTime(head.timeMs)} from ${url}`;
+  const message = `restored the state of ${formatTime(head.timeMs)} from ${url}`;
   const fields = { entries: machine.keyCount, writer: head.cluster };
-  if (head.isReleased) logger.info(fields, restored);
+  if (head.isReleased) logger.info(fields, message);
   else {
-    logger.warn(fields, `${restored}; its writer did not shut down cleanly, so any later writes are lost`);
+    logger.warn(fields, `${message}; its writer did not shut down cleanly, so any later writes are lost`);
     hooks.onWritesLost?.();
   }
 }
 
 function createReplay({ chain, machine, clock, logger }: Context): Replay {
-  let loggedMs = clock.monotonicMs();
+  let lastLogAtMs = clock.monotonicMs();
   return new Replay(chain.archive, machine, {
     onDamage: (error) => logger.warn({}, `${error.message}; trying an earlier snapshot`),
-    onProgress: (text, share) => {
-      if (clock.monotonicMs() - loggedMs < progressMs) return;
-      loggedMs = clock.monotonicMs();
-      logger.info({ percent: Math.floor(100 * share) }, `restoring the backup: ${text}`);
+    onProgress: (text, fraction) => {
+      if (clock.monotonicMs() - lastLogAtMs < progressIntervalMs) return;
+      lastLogAtMs = clock.monotonicMs();
+      logger.info({ percent: Math.floor(100 * fraction) }, `restoring the backup: ${text}`);
     },
   });
 }
@@ -139,7 +139,7 @@ async function buildFirstRecord(
 ): Promise<Addition> {
   const revision = machine.revision + (!head || head.isReleased ? 0 : skippedRevisions);
   const position = { ...firstPosition(machine), revision };
-  const first = {
+  const record = {
     cluster,
     term: 0,
     takeoverMs: timing.takeoverMs,
@@ -149,11 +149,11 @@ async function buildFirstRecord(
     addresses: node.addresses(cluster),
     hosts: node.hosts(),
   };
-  if (head && !setsTimeBack) return first;
+  if (head && !setsTimeBack) return record;
   const view = machine.snapshot();
   return {
-    ...first,
-    snapshot: await chain.archive.upload(view.chunks(), first.timeMs, head).finally(() => view.close()),
+    ...record,
+    snapshot: await chain.archive.upload(view.chunks(), record.timeMs, head).finally(() => view.close()),
   };
 }
 

@@ -69,19 +69,19 @@ export class Chain {
 
   /** Reads the last record from the object store, and detects whether the known head was lost or replaced. */
   async read(): Promise<void> {
-    const known = this.head;
-    const found = await this.archive.head().catch(async (error) => {
+    const cachedHead = this.head;
+    const storedHead = await this.archive.head().catch(async (error) => {
       if (error instanceof NewerFormatError) this.newerFormat = error;
       // A damaged record that is newer than the known head may have been written by a successor.
-      if (!known || !isDamage(error) || (await this.archive.lastSequence()) > known.sequence) throw error;
+      if (!cachedHead || !isDamage(error) || (await this.archive.lastSequence()) > cachedHead.sequence) throw error;
       return undefined;
     });
     this.newerFormat = undefined;
-    if (known && (found?.sequence ?? 0) <= known.sequence && found?.hash !== known.hash) {
-      const isNewChain = found && ![known.cluster, ...known.predecessors].includes(found.cluster);
-      if (isNewChain) this.head = found;
+    if (cachedHead && (storedHead?.sequence ?? 0) <= cachedHead.sequence && storedHead?.hash !== cachedHead.hash) {
+      const isNewChain = storedHead && ![cachedHead.cluster, ...cachedHead.predecessors].includes(storedHead.cluster);
+      if (isNewChain) this.head = storedHead;
       else this.missing = 'its last record';
-    } else if (found) this.advance(found);
+    } else if (storedHead) this.advance(storedHead);
   }
 
   /** Updates `head`. Ignores older records, because responses can arrive out of order. */

@@ -19,7 +19,7 @@ export class Changes {
   }
 
   /** Resolves when the condition holds, or after the time limit. */
-  until(holds: () => boolean, withinMs?: number): Promise<void> {
+  until(condition: () => boolean, timeoutMs?: number): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {
         cancel?.();
@@ -27,9 +27,9 @@ export class Changes {
         resolve();
       };
       const check = (): void => {
-        if (holds()) end();
+        if (condition()) end();
       };
-      const cancel = withinMs === undefined ? undefined : this.#clock.after(withinMs, end);
+      const cancel = timeoutMs === undefined ? undefined : this.#clock.after(timeoutMs, end);
       this.listen(check);
       check();
     });

@@ -21,8 +21,8 @@ interface Context {
 export class KeyChange {
   readonly #context: Context;
   /** Until this time, there may be a standby that has not sent its first probe. */
-  #expectedUntilMs = Number.NEGATIVE_INFINITY;
-  #reported: string | undefined;
+  #standbyExpectedUntilMs = Number.NEGATIVE_INFINITY;
+  #lastReportedNode: string | undefined;
 
   constructor(context: Context) {
     this.#context = context;
@@ -30,7 +30,7 @@ export class KeyChange {
 
   /** Delays the key change. Call this after claiming the backup if the previous writer's nodes may still be running. */
   expectStandby(): void {
-    this.#expectedUntilMs = this.#context.clock.monotonicMs() + this.#context.timing.takeoverMs;
+    this.#standbyExpectedUntilMs = this.#context.clock.monotonicMs() + this.#context.timing.takeoverMs;
   }
 
   /**
@@ -42,16 +42,16 @@ export class KeyChange {
     const label = archive.keys.labels![0]!;
     const standbyKeys = await archive.keyLabelsOf('standby').catch(() => null);
     if (standbyKeys === null) return false;
-    if (standbyKeys) this.#expectedUntilMs = Number.NEGATIVE_INFINITY;
+    if (standbyKeys) this.#standbyExpectedUntilMs = Number.NEGATIVE_INFINITY;
     const nodeWithoutKey = standbyKeys?.includes(label) === false ? 'a standby' : this.#memberWithout(label);
-    if (nodeWithoutKey && nodeWithoutKey !== this.#reported)
+    if (nodeWithoutKey && nodeWithoutKey !== this.#lastReportedNode)
       logger.warn(
         {},
         `the backup ${keyId ? `still uses key ${keyId}` : 'stays unencrypted'}, because ${nodeWithoutKey} may not have ` +
           `this node's first ${settingName('backup-key')}; that key takes effect once all instances have it`,
       );
-    this.#reported = nodeWithoutKey;
-    return !nodeWithoutKey && clock.monotonicMs() >= this.#expectedUntilMs;
+    this.#lastReportedNode = nodeWithoutKey;
+    return !nodeWithoutKey && clock.monotonicMs() >= this.#standbyExpectedUntilMs;
   }
 
   /**
@@ -59,11 +59,11 @@ export class KeyChange {
    */
   #memberWithout(label: string): string | undefined {
     const { group, localNode } = this.#context;
-    const announced = localNode.announcements();
+    const announcements = localNode.announcements();
     const alive = localNode.serf.members().filter(({ status }) => status === 'alive');
     const ids = [...group.log.others(), ...alive.flatMap((member) => announcementOf(member).raftId ?? [])];
     const id = ids.find(
-      (candidate) => candidate !== group.log.id && !announced.get(candidate)?.backupKeys?.includes(label),
+      (candidate) => candidate !== group.log.id && !announcements.get(candidate)?.backupKeys?.includes(label),
     );
     return id === undefined ? undefined : `node ${group.nameOf(id) ?? id}`;
   }

@@ -80,8 +80,8 @@ function precedesBuffer({ position }: LastRecord, { bufferStart }: UploadView): 
  * Whether a copy of this cluster wrote the record. Raft has one leader per term, so another leader in this or a later
  * term must belong to a copy.
  */
-function isFromRival({ term, leader }: LastRecord, own: Extract<UploaderRole, { kind: 'leader' }>): boolean {
-  return term > own.term || (term === own.term && leader !== undefined && leader !== own.id);
+function isFromRival({ term, leader }: LastRecord, role: Extract<UploaderRole, { kind: 'leader' }>): boolean {
+  return term > role.term || (term === role.term && leader !== undefined && leader !== role.id);
 }
 
 function needsRecord(head: LastRecord, view: UploadView, { isReleased = false, isForced }: Upload): boolean {

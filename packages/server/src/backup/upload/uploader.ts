@@ -37,12 +37,12 @@ export interface UploadingNode {
  * determines how the node reacts.
  */
 export class ForeignBackupError extends BackupError {
-  constructor(url: string, { cluster, predecessors }: Head, own: string) {
-    const foreignMessage = predecessors.includes(own)
-      ? `cluster ${cluster} has taken over the backup ${url} from this cluster ${own}`
-      : `${url} contains the backup of cluster ${cluster}, but this is cluster ${own}`;
-    const divergedMessage = `${url} has a diverged timeline of cluster ${own}: this node's data is a copy or was truncated`;
-    super('foreign', cluster === own ? divergedMessage : foreignMessage);
+  constructor(url: string, { cluster, predecessors }: Head, ownCluster: string) {
+    const foreignMessage = predecessors.includes(ownCluster)
+      ? `cluster ${cluster} has taken over the backup ${url} from this cluster ${ownCluster}`
+      : `${url} contains the backup of cluster ${cluster}, but this is cluster ${ownCluster}`;
+    const divergedMessage = `${url} has a diverged timeline of cluster ${ownCluster}: this node's data is a copy or was truncated`;
+    super('foreign', cluster === ownCluster ? divergedMessage : foreignMessage);
   }
 }
 
@@ -136,7 +136,7 @@ export class Uploader {
     if (node.leaderTerm() !== term) return 'conflict';
     if (!this.#machine.isIntact) return 'skipped';
     const entries = head && this.#entriesAfter(head);
-    const view = {
+    const uploadView = {
       role,
       head,
       entries: entries ? (entries.length > 0 ? 'some' : 'none') : 'unknown',
@@ -144,7 +144,7 @@ export class Uploader {
       revision: this.#machine.revision,
       isDamaged: this.#chain.missing !== undefined,
     } as const;
-    const plan = planUpload(view, upload);
+    const plan = planUpload(uploadView, upload);
     if (plan === 'diverged') {
       this.hasDiverged = true;
       throw this.#foreignError(head!);
@@ -185,11 +185,11 @@ export class Uploader {
   }
 
   /** Returns the entries applied since a record, or undefined if this node no longer has them or is behind it. */
-  #entriesAfter({ position: saved }: Head): Uint8Array[] | undefined {
-    const entries = this.#machine.buffer.after(saved);
+  #entriesAfter({ position: savedPosition }: Head): Uint8Array[] | undefined {
+    const entries = this.#machine.buffer.after(savedPosition);
     if (entries?.length !== 0) return entries;
     const { hash, revision } = this.#machine.position;
-    return hash === saved.hash && revision === saved.revision ? entries : undefined;
+    return hash === savedPosition.hash && revision === savedPosition.revision ? entries : undefined;
   }
 
   async #appendEntries(
@@ -197,12 +197,12 @@ export class Uploader {
     { isReleased = false, isCheckpoint: isRequested, changesKey = false }: Upload,
   ): Promise<boolean> {
     const machine = this.#machine;
-    const { weight, position: saved } = this.head!;
+    const { weight, position: savedPosition } = this.head!;
     const isDue = this.#needsCheckpointRetry || isCheckpointDue(weight, machine.sizeBytes);
     const isCheckpoint = !this.checkpoint && !isReleased && (isRequested || isDue);
-    const position = entries.length > 0 ? machine.position : saved;
+    const position = entries.length > 0 ? machine.position : savedPosition;
     // Open the snapshot before the first `await`, so that it matches the record's state exactly.
-    const view = isCheckpoint ? machine.snapshot() : undefined;
+    const snapshotView = isCheckpoint ? machine.snapshot() : undefined;
     let isAdded = false;
     try {
       isAdded = await this.#append({
@@ -214,17 +214,20 @@ export class Uploader {
         changesKey,
       });
     } finally {
-      if (!isAdded) view?.close();
+      if (!isAdded) snapshotView?.close();
     }
-    if (isAdded && view) this.checkpoint = this.#uploadCheckpoint(view, this.head!);
+    if (isAdded && snapshotView) this.checkpoint = this.#uploadCheckpoint(snapshotView, this.head!);
     return isAdded;
   }
 
-  async #uploadCheckpoint(view: ReturnType<BufferingMachine['snapshot']>, head: Head): Promise<void> {
+  async #uploadCheckpoint(snapshotView: ReturnType<BufferingMachine['snapshot']>, head: Head): Promise<void> {
     const { archive } = this.#chain;
     let failure: Error | undefined;
     try {
-      await archive.announce(head, await archive.upload(view.chunks(), head.timeMs, head).finally(() => view.close()));
+      await archive.announce(
+        head,
+        await archive.upload(snapshotView.chunks(), head.timeMs, head).finally(() => snapshotView.close()),
+      );
     } catch (error) {
       failure = error as Error;
     }
@@ -235,20 +238,20 @@ export class Uploader {
 
   async #appendSnapshot({ isReleased = false, changesKey = false }: Upload): Promise<boolean> {
     const { archive, missing } = this.#chain;
-    const after = this.head && `this node no longer has the entries that follow ${formatTime(this.head.timeMs)}`;
-    const why = missing ? `the backup has lost ${missing}` : (after ?? 'the backup location was empty');
+    const gapReason = this.head && `this node no longer has the entries that follow ${formatTime(this.head.timeMs)}`;
+    const reason = missing ? `the backup has lost ${missing}` : (gapReason ?? 'the backup location was empty');
     // Wait for any previous snapshot, because each open snapshot holds memory.
     await this.checkpoint;
     await archive.probe();
     if (!this.#machine.isIntact) return false;
     const { position } = this.#machine;
     const timeMs = this.#node.nowMs();
-    const view = this.#machine.snapshot();
+    const snapshotView = this.#machine.snapshot();
     const snapshot = await archive
-      .upload(view.chunks(), timeMs, changesKey ? undefined : this.head)
-      .finally(() => view.close());
+      .upload(snapshotView.chunks(), timeMs, changesKey ? undefined : this.head)
+      .finally(() => snapshotView.close());
     if (!(await this.#append({ timeMs, position, snapshot, isReleased, changesKey }))) return false;
-    this.#logger.warn({}, `uploaded a snapshot to ${archive.url}, because ${why}`);
+    this.#logger.warn({}, `uploaded a snapshot to ${archive.url}, because ${reason}`);
     await archive.announce(this.head!, snapshot);
     this.#chain.missing = undefined;
     this.#node.onCheckpoint();

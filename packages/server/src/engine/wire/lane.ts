@@ -9,7 +9,7 @@ export class Lane {
   readonly #kind: LaneKind;
   readonly #onClose: () => void;
   #connection: EngineConnection | undefined;
-  #opening: Promise<EngineConnection> | undefined;
+  #pendingOpen: Promise<EngineConnection> | undefined;
   #isClosed = false;
 
   /** `onClose` is called when an open connection fails. */
@@ -32,7 +32,7 @@ export class Lane {
 
   open(): Promise<EngineConnection> {
     if (this.#connection?.isOpen) return Promise.resolve(this.#connection);
-    this.#opening ??= EngineConnection.open(this.#address, this.#options, this.#kind)
+    this.#pendingOpen ??= EngineConnection.open(this.#address, this.#options, this.#kind)
       .then((connection) => {
         this.#connection = connection;
         connection.onClose = () => {
@@ -42,9 +42,9 @@ export class Lane {
         return connection;
       })
       .finally(() => {
-        this.#opening = undefined;
+        this.#pendingOpen = undefined;
       });
-    return this.#opening;
+    return this.#pendingOpen;
   }
 
   close(): void {

@@ -22,11 +22,11 @@ interface Subscriber {
   readonly requested: Map<string, Promise<void>>;
 }
 
-const retryMs = 50;
+const retryDelayMs = 50;
 /** Maximum number of MOVED redirections for a new subscription. */
 const maxMoves = 20;
 /** Maps each pub/sub message type to the command that subscribes to it. */
-const kindOf: Readonly<Record<string, SubscribeCommand>> = {
+const commandByMessageType: Readonly<Record<string, SubscribeCommand>> = {
   message: 'subscribe',
   pmessage: 'psubscribe',
   smessage: 'ssubscribe',
@@ -41,11 +41,11 @@ export class EngineListener {
   readonly #clock: Clock;
   readonly #guard: InputGuard;
   readonly #subscriptions = new Map<string, Subscription>();
-  readonly #opening = new Map<EngineNode, Promise<Subscriber>>();
-  readonly #open = new Set<Subscriber>();
+  readonly #subscribersByNode = new Map<EngineNode, Promise<Subscriber>>();
+  readonly #openSubscribers = new Set<Subscriber>();
   /** The server used for channels and patterns whose messages every server delivers. */
   #defaultNode: EngineNode | undefined;
-  #repairing: Promise<void> | undefined;
+  #pendingRepair: Promise<void> | undefined;
 
   /** `guard` catches exceptions from message handlers, because any client of the engine can send messages. */
   constructor(client: EngineClient, clock: Clock, guard: InputGuard) {
@@ -72,7 +72,7 @@ export class EngineListener {
       }
       // The channel's slot has moved to another server.
       await this.#client.search();
-      await pause(this.#clock, retryMs, this.#client.connection.signal);
+      await pause(this.#clock, retryDelayMs, this.#client.connection.signal);
     }
   }
 
@@ -80,14 +80,14 @@ export class EngineListener {
     const id = `${command} ${name}`;
     this.#subscriptions.delete(id);
     const request = [command.replace('sub', 'unsub'), Buffer.from(name, 'latin1')];
-    const subscribers = [...this.#open].filter(({ requested }) => requested.delete(id));
+    const subscribers = [...this.#openSubscribers].filter(({ requested }) => requested.delete(id));
     await Promise.all(subscribers.map(({ connection }) => connection.send([request])));
   }
 
   /** Resubscribes after a lost connection or a slot migration, retrying until all subscriptions are confirmed. */
   repair(): void {
-    this.#repairing ??= this.#repair().finally(() => {
-      this.#repairing = undefined;
+    this.#pendingRepair ??= this.#repair().finally(() => {
+      this.#pendingRepair = undefined;
     });
   }
 
@@ -96,7 +96,7 @@ export class EngineListener {
     while (!signal.aborted) {
       const attempts = [...this.#subscriptions.keys()].map((id) => this.#ensureSubscribed(id));
       if ((await Promise.allSettled(attempts)).every(({ status }) => status === 'fulfilled')) return;
-      await pause(this.#clock, retryMs, signal);
+      await pause(this.#clock, retryDelayMs, signal);
     }
   }
 
@@ -126,33 +126,34 @@ export class EngineListener {
     if (command === 'ssubscribe') return [this.#client.nodeOf(name)];
     if (name.indexOf('__key') === 0) return this.#client.primaries.map(({ node }) => node);
     // Keep the same server while its connection is open, because a second server would duplicate every message.
-    if (!this.#defaultNode || !this.#opening.has(this.#defaultNode)) this.#defaultNode = this.#client.nodeOf(undefined);
+    if (!this.#defaultNode || !this.#subscribersByNode.has(this.#defaultNode))
+      this.#defaultNode = this.#client.nodeOf(undefined);
     return [this.#defaultNode];
   }
 
   #subscriberAt(node: EngineNode): Promise<Subscriber> {
-    const known = this.#opening.get(node);
-    if (known) return known;
-    const opening = EngineConnection.open(node.address, this.#client.connection).then((connection) => {
+    const existing = this.#subscribersByNode.get(node);
+    if (existing) return existing;
+    const pendingSubscriber = EngineConnection.open(node.address, this.#client.connection).then((connection) => {
       const subscriber: Subscriber = { connection, requested: new Map() };
-      this.#open.add(subscriber);
+      this.#openSubscribers.add(subscriber);
       connection.onMessage = (reply) => this.#handleMessage(subscriber, reply);
       connection.onClose = () => {
-        this.#opening.delete(node);
-        this.#open.delete(subscriber);
+        this.#subscribersByNode.delete(node);
+        this.#openSubscribers.delete(subscriber);
         this.repair();
       };
       return subscriber;
     });
-    this.#opening.set(node, opening);
-    opening.catch(() => this.#opening.delete(node));
-    return opening;
+    this.#subscribersByNode.set(node, pendingSubscriber);
+    pendingSubscriber.catch(() => this.#subscribersByNode.delete(node));
+    return pendingSubscriber;
   }
 
   #handleMessage({ requested }: Subscriber, reply: EngineReply): boolean {
     if (!Array.isArray(reply)) return false;
     const kind = textOf(reply[0]);
-    const command = kindOf[kind];
+    const command = commandByMessageType[kind];
     if (!command && kind !== 'sunsubscribe') return false;
     const name = Buffer.from(reply[1] as Uint8Array).toString('latin1');
     if (command) {

@@ -31,16 +31,16 @@ export async function runBlocking(
   let hasLeft = false;
   try {
     return await pool.use(async (lane) => {
-      const sending = send(lane, commands);
-      let unblocking: Promise<unknown> | undefined;
+      const pendingSend = send(lane, commands);
+      let pendingUnblock: Promise<unknown> | undefined;
       const wait: EngineWait = {
         isStarting: true,
         unblock: (error) => {
-          unblocking ??= sending
+          pendingUnblock ??= pendingSend
             .then(({ id }) => control.send([['CLIENT', 'UNBLOCK', id, error ? 'ERROR' : 'TIMEOUT']]))
             // If CLIENT UNBLOCK fails, the command simply keeps waiting.
             .catch(() => {})
-            .finally(() => (unblocking = undefined));
+            .finally(() => (pendingUnblock = undefined));
         },
         leave: () => {
           hasLeft = true;
@@ -48,12 +48,12 @@ export async function runBlocking(
         },
       };
       onWait(wait);
-      const sent = await sending;
+      const receipt = await pendingSend;
       wait.isStarting = false;
-      const replies = await sent.replies;
+      const replies = await receipt.replies;
       // A late CLIENT UNBLOCK would end the next wait on this connection.
       wait.unblock = () => {};
-      await unblocking;
+      await pendingUnblock;
       if (!(replies.at(-1) instanceof EngineError)) await confirm(lane);
       return replies;
     });
