@@ -6,7 +6,7 @@ import { Vm } from './vm.js';
 
 const standardLibraries = ['base', 'table', 'string', 'math', 'debug'] as const;
 /** Capacity reserved for a typical script, so that every run does not repeat the same garbage collection or resize. */
-const spare = { bytes: 1_048_576, strings: 128, slots: 128 } as const;
+const headroom = { bytes: 1_048_576, strings: 128, slots: 128 } as const;
 
 /** Links the module and creates the initial Lua state for all scripts. Leaves the prelude's result on the stack. */
 export function createState(vm: Vm, compiler: Compiler, libraries: readonly Library[], prelude: string): State {
@@ -39,9 +39,9 @@ export function createState(vm: Vm, compiler: Compiler, libraries: readonly Libr
 /** Finalizes a state before it is saved as an image. */
 export function seal(vm: Vm, L: State): void {
   vm.output.release();
-  vm.c.lua_checkstack(L, spare.slots);
+  vm.c.lua_checkstack(L, headroom.slots);
   const global = vm.word(L + offsets.state.global);
-  vm.words[(global + offsets.global.threshold) >> 2] = vm.word(global + offsets.global.totalBytes) + spare.bytes;
+  vm.words[(global + offsets.global.threshold) >> 2] = vm.word(global + offsets.global.totalBytes) + headroom.bytes;
   vm.saveVariables();
   vm.refuel();
 }
@@ -50,10 +50,10 @@ export function seal(vm: Vm, L: State): void {
 function growStringTable(vm: Vm, L: State): void {
   const global = vm.word(L + offsets.state.global);
   const slots = (): number => vm.word(global + offsets.global.stringSlots);
-  const before = slots();
-  if (vm.word(global + offsets.global.strings) + spare.strings <= before) return;
+  const initialSlots = slots();
+  if (vm.word(global + offsets.global.strings) + headroom.strings <= initialSlots) return;
   vm.c.lua_gc(L, Collector.stop, 0);
-  for (let count = 0; slots() === before; count++) {
+  for (let count = 0; slots() === initialSlots; count++) {
     vm.pushText(L, `#${count}`);
     vm.pop(L, 1);
   }

@@ -4,9 +4,9 @@ import { hostLimits } from '@dcache/base';
 const blockBytes = 1_024;
 /** Memory limits for cached script images. Guest scripts have a separate limit (see `LuaOptions.isGuest`). */
 const maxGuestBytes = hostLimits().buffers.luaGuestImageBytes;
-const maxOwnBytes = hostLimits().buffers.luaImageBytes;
+const maxMainBytes = hostLimits().buffers.luaImageBytes;
 /** Maximum number of scripts that are remembered as having run once. */
-const maxSeen = 10_000;
+const maxSeenIds = 10_000;
 
 /** A memory image taken after a script was compiled. */
 interface Compiled {
@@ -24,7 +24,7 @@ class CompiledCache {
    * Scripts that have run once. Diffing the memory costs more than compiling, so scripts are cached on their second
    * run.
    */
-  readonly #seen = new Set<string>();
+  readonly #seenIds = new Set<string>();
   readonly #maxBytes: number;
 
   constructor(maxBytes: number) {
@@ -32,15 +32,15 @@ class CompiledCache {
   }
 
   offer(id: string, create: () => Compiled): void {
-    if (!this.#seen.delete(id)) {
-      if (this.#seen.size >= maxSeen) this.#seen.clear();
-      this.#seen.add(id);
+    if (!this.#seenIds.delete(id)) {
+      if (this.#seenIds.size >= maxSeenIds) this.#seenIds.clear();
+      this.#seenIds.add(id);
       return;
     }
-    const compiled = create();
-    if (compiled.bytes > this.#maxBytes) return;
-    this.kept.set(id, compiled);
-    this.bytes += compiled.bytes;
+    const image = create();
+    if (image.bytes > this.#maxBytes) return;
+    this.kept.set(id, image);
+    this.bytes += image.bytes;
     for (const [oldest, { bytes }] of this.kept) {
       if (this.bytes <= this.#maxBytes) break;
       this.kept.delete(oldest);
@@ -56,8 +56,8 @@ class CompiledCache {
 export class LuaImage {
   readonly #from: number;
   readonly #base: Uint8Array;
-  readonly #own = new CompiledCache(maxOwnBytes);
-  readonly #guests = new CompiledCache(maxGuestBytes);
+  readonly #mainCache = new CompiledCache(maxMainBytes);
+  readonly #guestCache = new CompiledCache(maxGuestBytes);
 
   /** Copies the memory between two addresses. */
   constructor(memory: Uint8Array, from: number, to: number) {
@@ -66,12 +66,12 @@ export class LuaImage {
   }
 
   get bytes(): number {
-    return this.#base.length + this.#own.bytes + this.#guests.bytes;
+    return this.#base.length + this.#mainCache.bytes + this.#guestCache.bytes;
   }
 
   /** Restores the image with script `id` compiled. If that is not cached, restores the base image and returns false. */
   restore(memory: Uint8Array, id: string | undefined): boolean {
-    const cached = id === undefined ? undefined : (this.#own.kept.get(id) ?? this.#guests.kept.get(id));
+    const cached = id === undefined ? undefined : (this.#mainCache.kept.get(id) ?? this.#guestCache.kept.get(id));
     if (!cached) memory.set(this.#base, this.#from);
     else for (const { at, bytes } of cached.parts) memory.set(bytes, at);
     return cached !== undefined;
@@ -82,7 +82,7 @@ export class LuaImage {
    * only other guest scripts.
    */
   keep(memory: Uint8Array, id: string, to: number, isGuest: boolean): void {
-    (isGuest ? this.#guests : this.#own).offer(id, () => this.#diffFromBase(memory, to));
+    (isGuest ? this.#guestCache : this.#mainCache).offer(id, () => this.#diffFromBase(memory, to));
   }
 
   #diffFromBase(memory: Uint8Array, to: number): Compiled {

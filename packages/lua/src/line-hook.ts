@@ -44,9 +44,9 @@ export class LineHook {
     if (vm.latin1(vm.word(event + offsets.debug.source), scriptName.length + 1) !== `${scriptName}\0`) return;
     const calls = this.#calls;
     calls.isInHost = true;
-    const isInspected = calls.host!.debugger!.beginLine(vm.word(event + offsets.debug.line));
+    const shouldInspect = calls.host!.debugger!.beginLine(vm.word(event + offsets.debug.line));
     calls.isInHost = false;
-    if (!isInspected) return;
+    if (!shouldInspect) return;
     this.#isInspecting = true;
     c.lua_getfield(L, Index.registry, vm.name('inspect'));
     if (c.lua_pcall(L, 0, 0, 0) !== Status.ok) vm.pop(L, 1);

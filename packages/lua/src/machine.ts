@@ -112,8 +112,8 @@ export class LuaMachine<Typed> {
       const status = vm.c.lua_pcall(L, 1, 0, errorHandlerIndex);
       if (status === Status.ok) return this.#result;
       if (status === Status.outOfMemory) throw outOfMemoryError();
-      const { text, place = `${scriptName}:1` } = this.#parseError(status);
-      return this.#options.typed.err(`${text} script: ${script.name}, on ${place}.`);
+      const { text, place: location = `${scriptName}:1` } = this.#parseError(status);
+      return this.#options.typed.err(`${text} script: ${script.name}, on ${location}.`);
     } catch (error) {
       throw this.#translateError(error);
     } finally {

@@ -21,10 +21,10 @@ export function parseInteger(memory: Memory, text: number, result: number): numb
   const { bytes } = memory;
   const first = bytes[text] === minus ? text + 1 : text;
   let at = first;
-  let whole = 0;
-  for (; isDigit(bytes[at]) && at - first < maxExactDigits; at++) whole = 10 * whole + bytes[at]! - zero;
+  let integer = 0;
+  for (; isDigit(bytes[at]) && at - first < maxExactDigits; at++) integer = 10 * integer + bytes[at]! - zero;
   if (at === first || bytes[at] !== 0) return 0;
-  memory.view.setFloat64(result, first === text ? whole : -whole, true);
+  memory.view.setFloat64(result, first === text ? integer : -integer, true);
   return 1;
 }
 
@@ -89,9 +89,9 @@ function integerText(format: string, number: number): string {
   if (isSigned) prefix = value < 0n ? '-' : flags.includes('+') ? '+' : flags.includes(' ') ? ' ' : '';
   if (flags.includes('#') && isHex && value !== 0n) prefix = '0x';
   if (flags.includes('#') && letter === 'o' && !digits.startsWith('0')) digits = `0${digits}`;
-  const isLeft = flags.includes('-');
-  if (flags.includes('0') && !isLeft && precision === undefined)
+  const isLeftAligned = flags.includes('-');
+  if (flags.includes('0') && !isLeftAligned && precision === undefined)
     digits = digits.padStart(Number(width) - prefix.length, '0');
-  const text = isLeft ? (prefix + digits).padEnd(Number(width)) : (prefix + digits).padStart(Number(width));
+  const text = isLeftAligned ? (prefix + digits).padEnd(Number(width)) : (prefix + digits).padStart(Number(width));
   return letter === 'X' ? text.toUpperCase() : text;
 }

@@ -3,7 +3,7 @@ import type { CApi, State } from './c-api.js';
 import { outOfMemoryError } from './errors.js';
 
 /** Up to this length, a loop is faster than `copyWithin`. */
-const loopBytes = 32;
+const maxLoopCopyBytes = 32;
 
 export interface OutputContext {
   readonly c: Pick<CApi, 'malloc' | 'free' | 'lua_pushlstring'>;
@@ -89,7 +89,7 @@ export class Output {
   addRange(from: number, count: number): void {
     const at = this.reserve(count);
     const { bytes } = this.#vm;
-    if (count <= loopBytes) for (let i = 0; i < count; i++) bytes[at + i] = bytes[from + i]!;
+    if (count <= maxLoopCopyBytes) for (let i = 0; i < count; i++) bytes[at + i] = bytes[from + i]!;
     else {
       bytes.copyWithin(at, from, from + count);
       this.#vm.spendBytes(count);

@@ -7,7 +7,7 @@ import { bytesAt, setError, textOf } from './strings.js';
 import type { Vm } from './vm.js';
 
 /** The fields that mark a typed reply, in the order that Redis checks them. */
-const fields = [
+const typedFields = [
   ['err', LuaType.string],
   ['ok', LuaType.string],
   ['double', LuaType.number],
@@ -20,21 +20,21 @@ const fields = [
 const maxDepth = 1_000;
 /** Maximum result size. A few tables that refer to each other could otherwise expand without bound. */
 const maxBytes = 33_554_432;
-const valueBytes = 9;
+const valueOverheadBytes = 9;
 /** The approximate memory used by each value in the reply, which is charged to the current request. */
-const replyBytes = 64;
+const replyBytesPerValue = 64;
 
 /** Converts the result of a script. It ignores metatables, as Redis does. */
 export class ResultReader<Typed> {
   readonly #vm: Vm;
-  readonly #typed: LuaTyped<Typed>;
-  readonly #names: readonly number[];
+  readonly #converters: LuaTyped<Typed>;
+  readonly #fieldNameAddresses: readonly number[];
   #bytes = 0;
 
-  constructor(vm: Vm, typed: LuaTyped<Typed>) {
+  constructor(vm: Vm, converters: LuaTyped<Typed>) {
     this.#vm = vm;
-    this.#typed = typed;
-    this.#names = fields.map(([field]) => vm.name(field));
+    this.#converters = converters;
+    this.#fieldNameAddresses = typedFields.map(([field]) => vm.name(field));
   }
 
   /** Converts the value on top of the stack, and removes it. */
@@ -48,9 +48,9 @@ export class ResultReader<Typed> {
     const slot = vm.slot(L, -1);
     const type = vm.typeAt(slot);
     const bytes = type === LuaType.string ? vm.lengthAt(slot) : 0;
-    this.#bytes += valueBytes + bytes;
+    this.#bytes += valueOverheadBytes + bytes;
     if (this.#bytes > maxBytes && this.#bytes > maxBytes + vm.addedBytes) throw outOfMemoryError();
-    spend(replyBytes);
+    spend(replyBytesPerValue);
     vm.spend(1 + (bytes >> 8));
     let result: LuaResult<Typed>;
     if (type === LuaType.string) result = bytesAt(vm, slot);
@@ -69,10 +69,10 @@ export class ResultReader<Typed> {
       setError(vm, L, 'ERR reached lua stack limit');
       c.lua_error(L);
     }
-    const fieldCount = vm.hasNodes(vm.slot(L, table)) ? fields.length : 0;
+    const fieldCount = vm.hasNodes(vm.slot(L, table)) ? typedFields.length : 0;
     for (let at = 0; at < fieldCount; at++) {
-      const field = fields[at]!;
-      const hasField = this.#pushField(L, table, this.#names[at]!) === field[1];
+      const field = typedFields[at]!;
+      const hasField = this.#pushField(L, table, this.#fieldNameAddresses[at]!) === field[1];
       const result = hasField ? this.#readTypedValue(L, field[0], depth) : undefined;
       vm.pop(L, vm.count(L) - table);
       if (result !== undefined) return result;
@@ -98,14 +98,14 @@ export class ResultReader<Typed> {
   /** Converts the typed field on top of the stack. Returns undefined if its content is invalid. */
   #readTypedValue(L: State, field: keyof LuaTypes<Typed>, depth: number): Typed | undefined {
     const vm = this.#vm;
-    const typed = this.#typed;
+    const converters = this.#converters;
     switch (field) {
       case 'double':
-        return typed.double(vm.numberAt(vm.slot(L, -1)));
+        return converters.double(vm.numberAt(vm.slot(L, -1)));
       case 'map':
-        return typed.map(this.#readEntries(L, depth, (key) => [key, this.#readValue(L, depth + 1)] as const));
+        return converters.map(this.#readEntries(L, depth, (key) => [key, this.#readValue(L, depth + 1)] as const));
       case 'set':
-        return typed.set(
+        return converters.set(
           this.#readEntries(L, depth, (key) => {
             vm.pop(L, 1);
             return key;
@@ -114,7 +114,7 @@ export class ResultReader<Typed> {
       case 'verbatim_string':
         if (this.#pushField(L, vm.count(L), vm.name('string')) !== LuaType.string) return undefined;
     }
-    return typed[field](textOf(this.#readValue(L, depth) as Uint8Array));
+    return converters[field](textOf(this.#readValue(L, depth) as Uint8Array));
   }
 
   /** Maps the entries of the table on top of the stack. `convert` receives each key and must pop its value. */
@@ -131,7 +131,7 @@ export class ResultReader<Typed> {
 }
 
 function toInteger(value: number): number | bigint {
-  const whole = Math.trunc(value);
+  const integer = Math.trunc(value);
   // Adding 0 converts -0 to 0.
-  return Number.isSafeInteger(whole) ? whole + 0 : toLong(whole);
+  return Number.isSafeInteger(integer) ? integer + 0 : toLong(integer);
 }

@@ -19,22 +19,22 @@ export const fullFuel = 2_000;
 const copyShift = 8;
 
 /** The regions reserved at the top of the stack (see `layout.ts`). */
-const copyOfVariables = layout.heap - (layout.variablesEnd - layout.variables);
-const names = copyOfVariables - 8_192;
+const savedVariablesStart = layout.heap - (layout.variablesEnd - layout.variables);
+const internedStringsStart = savedVariablesStart - 8_192;
 const outputBytes = 262_144;
-const stackTop = names - outputBytes - 16;
+const stackTop = internedStringsStart - outputBytes - 16;
 
 /** Thrown through the module to emulate `longjmp` for Lua errors. */
 const longJump = Symbol('Lua error');
 
-let compiled: WebAssembly.Module | undefined;
+let wasmModule: WebAssembly.Module | undefined;
 
 /** An instance of the Lua WebAssembly module, with its C API, memory, fuel and JavaScript callbacks. */
 export class Vm extends Memory {
   /** The first address of the memory that scripts can change, after `saveVariables`. */
-  static readonly imageStart: number = copyOfVariables;
+  static readonly imageStart: number = savedVariablesStart;
   c: CApi;
-  readonly output: Output = new Output(this, names - outputBytes, outputBytes);
+  readonly output: Output = new Output(this, internedStringsStart - outputBytes, outputBytes);
   /** Called when the fuel is used up. May throw to end the script. */
   poll: () => void = () => {};
   /** See `LuaHost.dataBytes`. */
@@ -45,11 +45,11 @@ export class Vm extends Memory {
   readonly initialBytes: number;
   /** The address of `string.format`. */
   format = 0;
-  readonly #names = new Map<string, number>();
-  #namesEnd = names;
+  readonly #internedAddresses = new Map<string, number>();
+  #internedStringsEnd = internedStringsStart;
   readonly #callbacks: Callback[] = [];
   readonly #firstCallback: number;
-  #wrapped: readonly unknown[] = [];
+  #wrappedCallbacks: readonly unknown[] = [];
 
   constructor() {
     super();
@@ -72,9 +72,9 @@ export class Vm extends Memory {
   renew(): void {
     // A new instance has no fuel, so disable polling to keep its startup from being interrupted.
     this.poll = () => {};
-    const texts = this.bytes.slice(names, this.#namesEnd);
+    const texts = this.bytes.slice(internedStringsStart, this.#internedStringsEnd);
     this.c = this.#instantiate();
-    this.bytes.set(texts, names);
+    this.bytes.set(texts, internedStringsStart);
     this.hasGrown = false;
     this.#fillTable();
   }
@@ -87,11 +87,11 @@ export class Vm extends Memory {
   }
 
   saveVariables(): void {
-    this.bytes.copyWithin(copyOfVariables, layout.variables, layout.variablesEnd);
+    this.bytes.copyWithin(savedVariablesStart, layout.variables, layout.variablesEnd);
   }
 
   restoreVariables(): void {
-    this.bytes.copyWithin(layout.variables, copyOfVariables, layout.heap);
+    this.bytes.copyWithin(layout.variables, savedVariablesStart, layout.heap);
   }
 
   refuel(): void {
@@ -102,13 +102,13 @@ export class Vm extends Memory {
    * Spends fuel. Every JavaScript loop whose length a script controls must call this. A unit is about 16 simple steps.
    */
   spend(units: number): void {
-    const left = this.word(layout.fuel) - units;
-    this.words[layout.fuel >> 2] = left < 0 ? fullFuel : left;
-    if (left < 0) this.poll();
+    const remainingFuel = this.word(layout.fuel) - units;
+    this.words[layout.fuel >> 2] = remainingFuel < 0 ? fullFuel : remainingFuel;
+    if (remainingFuel < 0) this.poll();
   }
 
-  spendBytes(copied: number): void {
-    this.spend(copied >>> copyShift);
+  spendBytes(byteCount: number): void {
+    this.spend(byteCount >>> copyShift);
   }
 
   /** Registers a callback and returns its C function pointer, which is valid after `link`. */
@@ -119,19 +119,19 @@ export class Vm extends Memory {
 
   /** Adds the registered callbacks to the module's function table. Call it once, after the last `addressOf`. */
   link(): void {
-    this.#wrapped = wrapCallbacks(this.#callbacks);
+    this.#wrappedCallbacks = wrapCallbacks(this.#callbacks);
     this.#fillTable();
   }
 
   /** Interns a constant C string and returns its address. Never pass script data, because the memory is not freed. */
   name(text: string): number {
-    let address = this.#names.get(text);
+    let address = this.#internedAddresses.get(text);
     if (address === undefined) {
-      address = this.#namesEnd;
-      this.#namesEnd += text.length + 1;
-      assert(this.#namesEnd <= copyOfVariables, 'the constant strings must fit in their reserved memory');
+      address = this.#internedStringsEnd;
+      this.#internedStringsEnd += text.length + 1;
+      assert(this.#internedStringsEnd <= savedVariablesStart, 'the constant strings must fit in their reserved memory');
       this.bytes.set(Buffer.from(`${text}\0`), address);
-      this.#names.set(text, address);
+      this.#internedAddresses.set(text, address);
     }
     return address;
   }
@@ -175,13 +175,13 @@ export class Vm extends Memory {
 
   #fillTable(): void {
     const table = this.c.__indirect_function_table;
-    for (const callback of this.#wrapped) table.set(table.grow(1), callback);
+    for (const callback of this.#wrappedCallbacks) table.set(table.grow(1), callback);
   }
 
   #instantiate(): CApi {
-    compiled ??= new WebAssembly.Module(readFileSync(new URL('./lua.wasm', import.meta.url)));
+    wasmModule ??= new WebAssembly.Module(readFileSync(new URL('./lua.wasm', import.meta.url)));
     const protectedFunctions: ((L: State, data: number) => void)[] = [];
-    const provided: Readonly<Record<string, (...args: [number, number, number]) => unknown>> = {
+    const hostImports: Readonly<Record<string, (...args: [number, number, number]) => unknown>> = {
       refuel: () => {
         this.poll();
         return fullFuel;
@@ -216,11 +216,11 @@ export class Vm extends Memory {
     const unsupportedImport = (name: string) => (): never => {
       throw new Error(`the interpreter called the unsupported import ${name}`);
     };
-    const imports = WebAssembly.Module.imports(compiled).map(({ name }) => [
+    const imports = WebAssembly.Module.imports(wasmModule).map(({ name }) => [
       name,
-      provided[name] ?? unsupportedImport(name),
+      hostImports[name] ?? unsupportedImport(name),
     ]);
-    const { exports } = createInstance(compiled, { host: Object.fromEntries(imports) });
+    const { exports } = createInstance(wasmModule, { host: Object.fromEntries(imports) });
     // Copy the exports, because property access is faster on a plain object.
     const c = { ...exports } as unknown as CApi;
     this.setViews(c.memory.buffer);
@@ -229,13 +229,14 @@ export class Vm extends Memory {
   }
 
   /** Grows the memory up to the script's limit. The module cannot grow it by itself, so this enforces the limit. */
-  #grow(wantedBytes: number): boolean {
+  #grow(requestedBytes: number): boolean {
     const maxBytes = layout.heap + maxHeapBytes + this.addedBytes;
-    if (wantedBytes > maxBytes) return false;
+    if (requestedBytes > maxBytes) return false;
     const { memory } = this.c;
     memory.grow(
       Math.ceil(
-        (Math.min(maxBytes, wantedBytes + Math.max(growthBytes, wantedBytes / 8)) - this.bytes.length) / pageBytes,
+        (Math.min(maxBytes, requestedBytes + Math.max(growthBytes, requestedBytes / 8)) - this.bytes.length) /
+          pageBytes,
       ),
     );
     this.hasGrown = true;

@@ -45,9 +45,9 @@ export function bitLibrary(vm: Vm): Library {
     },
     // Returns up to eight low hexadecimal digits. A negative count selects uppercase.
     tohex: (L) => {
-      const all = (bitsOf(L, 1) >>> 0).toString(16).padStart(8, '0');
+      const hex = (bitsOf(L, 1) >>> 0).toString(16).padStart(8, '0');
       const digits = vm.c.lua_type(L, 2) <= LuaType.nil ? 8 : bitsOf(L, 2);
-      const text = all.slice(8 - Math.min(8, Math.abs(digits)));
+      const text = hex.slice(8 - Math.min(8, Math.abs(digits)));
       return vm.pushText(L, digits < 0 ? text.toUpperCase() : text);
     },
   });

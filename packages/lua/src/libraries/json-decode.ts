@@ -17,7 +17,7 @@ const endsNumber = (byte: number): boolean =>
 export class JsonDecoder {
   readonly #vm: Vm;
   readonly #nullName: number;
-  #settings = 0;
+  #settingsIndex = 0;
   #start = 0;
   #at = 0;
 
@@ -27,7 +27,7 @@ export class JsonDecoder {
   }
 
   decode(L: State): number {
-    this.#settings = settingsOf(this.#vm, L);
+    this.#settingsIndex = settingsOf(this.#vm, L);
     this.#start = this.#at = this.#vm.c.luaL_checklstring(L, 1, 0);
     this.#parseValue(L, 1);
     if (this.#peek() !== 0) this.#failUnexpected(L, 'the end');
@@ -58,19 +58,19 @@ export class JsonDecoder {
   #parseTable(L: State, isObject: boolean, depth: number): void {
     const vm = this.#vm;
     const { c } = vm;
-    const last = isObject ? Char.objectEnd : Char.arrayEnd;
+    const closingByte = isObject ? Char.objectEnd : Char.arrayEnd;
     this.#at++;
     if (depth > this.#setting(Setting.maxDecodedDepth) || !c.lua_checkstack(L, 4))
       vm.fail(L, `Found too many nested data structures (${depth}) at character ${this.#at - this.#start}`);
     c.lua_createtable(L, 0, 0);
-    if (this.#peek() !== last)
+    if (this.#peek() !== closingByte)
       for (let position = 1; ; position++, this.#at++) {
         if (isObject) this.#parseKey(L);
         this.#parseValue(L, depth + 1);
         if (isObject) c.lua_rawset(L, -3);
         else c.lua_rawseti(L, -2, position);
         const next = this.#peek();
-        if (next === last) break;
+        if (next === closingByte) break;
         if (next !== Char.comma) this.#failUnexpected(L, isObject ? 'comma or object end' : 'comma or array end');
       }
     this.#at++;
@@ -114,18 +114,18 @@ export class JsonDecoder {
     const first = ++this.#at;
     for (vm.output.clear(); ; this.#parseEscape(L, expected)) {
       const { bytes } = vm;
-      const plain = this.#at;
-      let end = plain;
+      const runStart = this.#at;
+      let end = runStart;
       let byte = bytes[end];
       while (byte !== Char.quote && byte !== Char.backslash && byte !== 0) byte = bytes[++end];
       this.#at = end;
-      vm.spend(1 + ((end - plain) >> 4));
+      vm.spend(1 + ((end - runStart) >> 4));
       if (byte === 0) this.#fail(L, expected, 'unexpected end of string');
-      if (byte === Char.quote && plain === first) {
-        vm.c.lua_pushlstring(L, plain, end - plain);
+      if (byte === Char.quote && runStart === first) {
+        vm.c.lua_pushlstring(L, runStart, end - runStart);
         break;
       }
-      vm.output.addRange(plain, end - plain);
+      vm.output.addRange(runStart, end - runStart);
       if (byte === Char.quote) {
         vm.output.push(L);
         break;
@@ -178,16 +178,18 @@ export class JsonDecoder {
     const vm = this.#vm;
     const { bytes } = vm;
     const start = this.#at;
-    const digits = bytes[start] === Char.minus ? start + 1 : start;
-    const second = bytes[digits + 1]!;
+    const digitsStart = bytes[start] === Char.minus ? start + 1 : start;
+    const second = bytes[digitsStart + 1]!;
     const isInvalid =
-      !isDigit(bytes[digits]) || (bytes[digits] === Char.zero && (isDigit(second) || (second | 0x20) === 0x78));
+      !isDigit(bytes[digitsStart]) ||
+      (bytes[digitsStart] === Char.zero && (isDigit(second) || (second | 0x20) === 0x78));
     if (isInvalid && !this.#setting(Setting.decodesInvalid)) this.#fail(L, expected, 'invalid number');
-    let end = digits;
-    let whole = 0;
-    for (; isDigit(bytes[end]) && end - digits < maxExactDigits; end++) whole = 10 * whole + bytes[end]! - Char.zero;
-    if (end > digits && endsNumber(bytes[end]!)) {
-      vm.pushNumber(L, digits > start ? -whole : whole);
+    let end = digitsStart;
+    let integer = 0;
+    for (; isDigit(bytes[end]) && end - digitsStart < maxExactDigits; end++)
+      integer = 10 * integer + bytes[end]! - Char.zero;
+    if (end > digitsStart && endsNumber(bytes[end]!)) {
+      vm.pushNumber(L, digitsStart > start ? -integer : integer);
       this.#at = end;
       return 'T_NUMBER';
     }
@@ -221,6 +223,6 @@ export class JsonDecoder {
   }
 
   #setting(setting: Setting): number {
-    return this.#vm.words[this.#settings + setting]!;
+    return this.#vm.words[this.#settingsIndex + setting]!;
   }
 }

@@ -20,7 +20,7 @@ const partBytes = 1_024;
 /** Implements `cjson.encode`. */
 export class JsonEncoder {
   readonly #vm: Vm;
-  #settings = 0;
+  #settingsIndex = 0;
 
   constructor(vm: Vm) {
     this.#vm = vm;
@@ -28,7 +28,7 @@ export class JsonEncoder {
 
   encode(L: State): number {
     const vm = this.#vm;
-    this.#settings = settingsOf(vm, L);
+    this.#settingsIndex = settingsOf(vm, L);
     vm.output.clear();
     this.#writeValue(L, 1);
     return vm.output.push(L);
@@ -74,9 +74,9 @@ export class JsonEncoder {
 
   #writeNumber(L: State, number: number): void {
     const vm = this.#vm;
-    const invalid = Number.isFinite(number) ? Invalid.written : this.#setting(Setting.invalidNumbers);
-    if (invalid === Invalid.refused) this.#fail(L, LuaType.number, 'must not be NaN or Infinity');
-    vm.output.addText(invalid === Invalid.null ? 'null' : vm.numberText(L, number, this.#setting(Setting.digits)));
+    const policy = Number.isFinite(number) ? Invalid.written : this.#setting(Setting.invalidNumbers);
+    if (policy === Invalid.refused) this.#fail(L, LuaType.number, 'must not be NaN or Infinity');
+    vm.output.addText(policy === Invalid.null ? 'null' : vm.numberText(L, number, this.#setting(Setting.digits)));
   }
 
   #writeTable(L: State, depth: number): void {
@@ -119,7 +119,7 @@ export class JsonEncoder {
   /** Returns the table's length as a JSON array, or 0 if it must be encoded as an object. */
   #arrayLength(L: State, table: number): number {
     const vm = this.#vm;
-    let last = 0;
+    let highestKey = 0;
     let count = 0;
     for (vm.c.lua_pushnil(L); vm.c.lua_next(L, table); vm.pop(L, 1), count++) {
       const position = positionOfKey(vm, L);
@@ -127,16 +127,16 @@ export class JsonEncoder {
         vm.pop(L, 2);
         return 0;
       }
-      last = Math.max(last, position);
+      highestKey = Math.max(highestKey, position);
     }
     const ratio = this.#setting(Setting.sparseRatio);
-    const isDense = ratio === 0 || last <= this.#setting(Setting.sparseSafe) || last <= ratio * count;
-    if (isDense && last < 2 ** 31) return last;
+    const isDense = ratio === 0 || highestKey <= this.#setting(Setting.sparseSafe) || highestKey <= ratio * count;
+    if (isDense && highestKey < 2 ** 31) return highestKey;
     return this.#setting(Setting.convertsSparse) ? 0 : this.#fail(L, LuaType.table, 'excessively sparse array');
   }
 
   #setting(setting: Setting): number {
-    return this.#vm.words[this.#settings + setting]!;
+    return this.#vm.words[this.#settingsIndex + setting]!;
   }
 
   #fail(L: State, type: number, reason: string): never {

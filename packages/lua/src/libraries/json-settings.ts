@@ -38,7 +38,7 @@ export function settingsOf(vm: Vm, L: State): number {
 /** Creates the setting accessors. Each sets the value if given an argument, and returns the current value. */
 export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> {
   const maxInteger = 2 ** 31 - 1;
-  const integer =
+  const integerAccessor =
     (setting: Setting, min: number, max: number, index = 1): LuaFunction =>
     (L) => {
       const at = settingsOf(vm, L) + setting;
@@ -51,7 +51,7 @@ export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> 
       return 1;
     };
   // Accepts a boolean or one of `names`, whose first two entries mean false and true.
-  const choice =
+  const choiceAccessor =
     (setting: Setting, names: readonly string[] = ['off', 'on']): LuaFunction =>
     (L) => {
       const at = settingsOf(vm, L) + setting;
@@ -67,22 +67,22 @@ export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> 
       vm.pushBoolean(L, value === 1);
       return 1;
     };
-  const sparse = [
-    choice(Setting.convertsSparse),
-    integer(Setting.sparseRatio, 0, maxInteger, 2),
-    integer(Setting.sparseSafe, 0, maxInteger, 3),
+  const sparseAccessors = [
+    choiceAccessor(Setting.convertsSparse),
+    integerAccessor(Setting.sparseRatio, 0, maxInteger, 2),
+    integerAccessor(Setting.sparseSafe, 0, maxInteger, 3),
   ];
   return {
-    encode_max_depth: integer(Setting.maxDepth, 1, maxInteger),
-    decode_max_depth: integer(Setting.maxDecodedDepth, 1, maxInteger),
-    encode_number_precision: integer(Setting.digits, 1, 17),
-    encode_invalid_numbers: choice(Setting.invalidNumbers, ['off', 'on', 'null']),
-    decode_invalid_numbers: choice(Setting.decodesInvalid),
-    encode_keep_buffer: choice(Setting.keepsBuffer),
+    encode_max_depth: integerAccessor(Setting.maxDepth, 1, maxInteger),
+    decode_max_depth: integerAccessor(Setting.maxDecodedDepth, 1, maxInteger),
+    encode_number_precision: integerAccessor(Setting.digits, 1, 17),
+    encode_invalid_numbers: choiceAccessor(Setting.invalidNumbers, ['off', 'on', 'null']),
+    decode_invalid_numbers: choiceAccessor(Setting.decodesInvalid),
+    encode_keep_buffer: choiceAccessor(Setting.keepsBuffer),
     encode_sparse_array: (L) => {
-      vm.c.lua_settop(L, sparse.length);
-      for (const set of sparse) set(L);
-      return sparse.length;
+      vm.c.lua_settop(L, sparseAccessors.length);
+      for (const set of sparseAccessors) set(L);
+      return sparseAccessors.length;
     },
   };
 }

@@ -8,11 +8,11 @@ const maxDepth = 16;
 /** Implements `cmsgpack.pack`. The hexadecimal constants are MessagePack's type tags. All numbers are big-endian. */
 export class Packer {
   readonly #vm: Vm;
-  readonly #tooDeep: number;
+  readonly #tooDeepMessageAddress: number;
 
   constructor(vm: Vm) {
     this.#vm = vm;
-    this.#tooDeep = vm.name('a table is nested too deep');
+    this.#tooDeepMessageAddress = vm.name('a table is nested too deep');
   }
 
   pack(L: State): number {
@@ -68,11 +68,11 @@ export class Packer {
     const { c } = vm;
     const table = vm.count(L);
     let count = 0;
-    let last = 0;
-    c.luaL_checkstack(L, 4, this.#tooDeep);
+    let highestKey = 0;
+    c.luaL_checkstack(L, 4, this.#tooDeepMessageAddress);
     for (c.lua_pushnil(L); c.lua_next(L, table); vm.pop(L, 1), count++)
-      last = Math.max(last, positionOfKey(vm, L) || Number.POSITIVE_INFINITY);
-    if (last === count) {
+      highestKey = Math.max(highestKey, positionOfKey(vm, L) || Number.POSITIVE_INFINITY);
+    if (highestKey === count) {
       this.#writeContainerHeader(count, 0x90, 0xdc);
       for (let position = 1; position <= count; position++) {
         vm.getItem(L, table, position);

@@ -4,20 +4,20 @@ import type { Vm } from '../vm.js';
 /** Deeper nesting could overflow the Node.js stack before Lua's. */
 const maxDepth = 2_000;
 /** Caps table preallocation, because the count in the input is untrusted. */
-const maxReserved = 64;
-const tooMany = 'too many values at once; use unpack_one or unpack_limit';
+const maxInitialCapacity = 64;
+const tooManyMessage = 'too many values at once; use unpack_one or unpack_limit';
 
 /** Implements `cmsgpack.unpack` and its variants. */
 export class Unpacker {
   readonly #vm: Vm;
-  readonly #tooMany: number;
+  readonly #tooManyMessageAddress: number;
   /** The address range of the unread input. */
   #at = 0;
   #end = 0;
 
   constructor(vm: Vm) {
     this.#vm = vm;
-    this.#tooMany = vm.name(tooMany);
+    this.#tooManyMessageAddress = vm.name(tooManyMessage);
   }
 
   /**
@@ -28,7 +28,7 @@ export class Unpacker {
     const vm = this.#vm;
     const text = vm.c.luaL_checklstring(L, 1, 0);
     const length = vm.lengthAt(vm.slot(L, 1));
-    const isAll = limit === 0 && offset === 0;
+    const unpacksAll = limit === 0 && offset === 0;
     // Redis's messages show only the low 32 bits.
     if (offset < 0 || limit < 0)
       vm.fail(L, `Invalid request to unpack with offset of ${offset | 0} and limit of ${length}.`);
@@ -37,11 +37,11 @@ export class Unpacker {
     this.#at = text + offset;
     this.#end = text + length;
     let count = 0;
-    for (; this.#at < this.#end && (isAll || count < limit); count++) {
-      vm.c.luaL_checkstack(L, 4, this.#tooMany);
+    for (; this.#at < this.#end && (unpacksAll || count < limit); count++) {
+      vm.c.luaL_checkstack(L, 4, this.#tooManyMessageAddress);
       this.#readValue(L, 1);
     }
-    if (isAll) return count;
+    if (unpacksAll) return count;
     vm.pushNumber(L, this.#at === this.#end ? -1 : this.#at - text);
     vm.c.lua_insert(L, 2);
     return count + 1;
@@ -70,10 +70,10 @@ export class Unpacker {
 
   #readTable(L: State, count: number, isMap: boolean, depth: number): void {
     const { c } = this.#vm;
-    if (depth > maxDepth) this.#vm.fail(L, `stack overflow (${tooMany})`);
-    c.luaL_checkstack(L, 6, this.#tooMany);
-    const reserved = Math.min(count, maxReserved);
-    c.lua_createtable(L, isMap ? 0 : reserved, isMap ? reserved : 0);
+    if (depth > maxDepth) this.#vm.fail(L, `stack overflow (${tooManyMessage})`);
+    c.luaL_checkstack(L, 6, this.#tooManyMessageAddress);
+    const capacity = Math.min(count, maxInitialCapacity);
+    c.lua_createtable(L, isMap ? 0 : capacity, isMap ? capacity : 0);
     for (let position = 1; position <= count; position++) {
       this.#readValue(L, depth + 1);
       if (isMap) {

@@ -4,7 +4,7 @@ import type { Vm } from '../vm.js';
 import { type Library, library } from './library.js';
 
 const maxValue = 2 ** 31 - 1;
-const half = 2 ** 24;
+const halfModulus = 2 ** 24;
 /** The multiplier 0x5deece66d, split into 24-bit halves so that products are exact in floating point. */
 const factorHigh = 0x5de;
 const factorLow = 0xece66d;
@@ -29,8 +29,8 @@ export class Rand48 {
   next(): number {
     if (!this.#isSeeded) this.seed(randomInt(2 ** 32));
     const low = this.#low * factorLow + 0xb;
-    this.#high = (this.#high * factorLow + this.#low * factorHigh + Math.floor(low / half)) % half;
-    this.#low = low % half;
+    this.#high = (this.#high * factorLow + this.#low * factorHigh + Math.floor(low / halfModulus)) % halfModulus;
+    this.#low = low % halfModulus;
     return ((this.#high * 128 + (this.#low >> 17)) % maxValue) / maxValue;
   }
 }

@@ -16,9 +16,9 @@ function backgroundSave(args: Arguments, { server: { backup } }: Caller): RespRe
   if (!backup)
     throw new RespError(`ERR no backup location is configured; start the node with ${settingName('backup')}`);
   if (backup.isSaving) throw new RespError('ERR Background save already in progress');
-  const started = new RespSimple('Background saving started');
+  const startedReply = new RespSimple('Background saving started');
   const admission = backup.save();
-  return admission ? admission.then(() => started) : started;
+  return admission ? admission.then(() => startedReply) : startedReply;
 }
 
 function lastSave(_: Arguments, { server }: Caller): RespReply | Promise<RespReply> {

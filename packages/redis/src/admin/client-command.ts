@@ -45,64 +45,64 @@ function pause(args: Arguments, { server }: RespClient): RespReply {
 }
 
 /** `CLIENT subcommand ...` */
-export function runClientCommand(args: Arguments, self: RespClient): RespReply | Promise<RespReply> {
+export function runClientCommand(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
   const [, , value] = args;
   switch (word(args[1])) {
     case 'ID':
-      return self.id;
+      return client.id;
     case 'INFO':
-      return new RespVerbatim(`${describeClient(self, self.server.status())}\n`);
+      return new RespVerbatim(`${describeClient(client, client.server.status())}\n`);
     case 'LIST':
-      return listClients(args, self.server);
+      return listClients(args, client.server);
     case 'GETNAME':
-      return self.name === '' ? undefined : self.name;
+      return client.name === '' ? undefined : client.name;
     case 'SETNAME':
-      self.name = checkName(value!);
+      client.name = checkName(value!);
       return ok;
     case 'SETINFO': {
       const field = word(value);
       const text = checkName(args[3]!);
-      if (field === 'LIB-NAME') self.libraryName = text;
-      else if (field === 'LIB-VER') self.libraryVersion = text;
+      if (field === 'LIB-NAME') client.libraryName = text;
+      else if (field === 'LIB-VER') client.libraryVersion = text;
       else throw new RespError(`ERR Unrecognized option '${textOf(value!)}'`);
       return ok;
     }
     case 'NO-EVICT':
     case 'NO-TOUCH':
       if (!['ON', 'OFF'].includes(word(value))) throw syntaxError();
-      if (word(args[1]) === 'NO-TOUCH') self.isNoTouch = word(value) === 'ON';
+      if (word(args[1]) === 'NO-TOUCH') client.isNoTouch = word(value) === 'ON';
       return ok;
     case 'REPLY':
-      return setReplyMode(self, word(value));
+      return setReplyMode(client, word(value));
     case 'KILL':
-      return killClients(args, self);
+      return killClients(args, client);
     case 'PAUSE':
       if (args.length > 4) throw subcommandUsageError(args);
-      return pause(args, self);
+      return pause(args, client);
     case 'UNPAUSE':
-      self.server.pause.end();
+      client.server.pause.end();
       return ok;
     case 'UNBLOCK':
       if (args.length > 4) throw subcommandUsageError(args);
-      return unblockClient(args, self.server);
+      return unblockClient(args, client.server);
     case 'TRACKING':
-      return setTracking(args, self);
+      return setTracking(args, client);
     case 'CACHING':
-      return setCaching(args, self);
+      return setCaching(args, client);
     case 'TRACKINGINFO':
-      return trackingInfo(self);
+      return trackingInfo(client);
     default:
-      return self.tracking?.redirect ?? -1;
+      return client.tracking?.redirect ?? -1;
   }
 }
 
-function setReplyMode(self: RespClient, mode: string): RespReply {
+function setReplyMode(client: RespClient, mode: string): RespReply {
   if (mode === 'ON') {
-    self.replies = 'on';
+    client.replies = 'on';
     return ok;
   }
-  if (mode === 'OFF') self.replies = 'off';
+  if (mode === 'OFF') client.replies = 'off';
   else if (mode !== 'SKIP') throw syntaxError();
-  else if (self.replies !== 'off') self.replies = 'skip-next';
+  else if (client.replies !== 'off') client.replies = 'skip-next';
   return noReply;
 }

@@ -130,21 +130,21 @@ function parseListedIds(args: Arguments): ReadonlySet<number> | undefined {
 
 /** Returns the local clients that match `CLIENT LIST [TYPE type] [ID id ...]`, in ID order. */
 function selectClients(args: Arguments, { clients }: RespServer): readonly RespClient[] {
-  const all = [...clients.values()];
-  if (args.length === 4 && word(args[2]) === 'TYPE') return all.filter(typeFilter(args[3]!));
+  const allClients = [...clients.values()];
+  if (args.length === 4 && word(args[2]) === 'TYPE') return allClients.filter(typeFilter(args[3]!));
   const ids = parseListedIds(args);
   if (!ids && args.length !== 2) throw syntaxError();
-  return all.filter(({ id }) => ids?.has(id) ?? true);
+  return allClients.filter(({ id }) => ids?.has(id) ?? true);
 }
 
 /** Returns the clients of all responsive nodes, starting with this node. */
 export function listClients(args: Arguments, server: RespServer): RespReply | Promise<RespReply> {
   const node = server.status();
-  const own = selectClients(args, server);
-  const text = own.map((client) => `${describeClient(client, node)}\n`).join('');
-  return own.length === parseListedIds(args)?.size
+  const localClients = selectClients(args, server);
+  const text = localClients.map((client) => `${describeClient(client, node)}\n`).join('');
+  return localClients.length === parseListedIds(args)?.size
     ? new RespVerbatim(text)
-    : listRemoteClients(args, server).then((more) => new RespVerbatim(text + more));
+    : listRemoteClients(args, server).then((remoteText) => new RespVerbatim(text + remoteText));
 }
 
 /**
@@ -204,19 +204,19 @@ function killFilter(option: string, value: Uint8Array, server: RespServer): (cli
 }
 
 /** Disconnects the local clients that match a CLIENT KILL command, and returns how many there were. */
-function killLocal(args: Arguments, server: RespServer, self?: RespClient): number {
+function killLocal(args: Arguments, server: RespServer, caller?: RespClient): number {
   const isOldForm = args.length === 3;
-  let skipsMe = !isOldForm;
+  let skipsCaller = !isOldForm;
   const filters = isOldForm ? [killFilter('ADDR', args[2]!, server)] : [];
   for (let at = 2; at < args.length && !isOldForm; at += 2) {
     const option = word(args[at]);
     const value = args[at + 1];
     if (!value) throw syntaxError();
-    if (option === 'SKIPME' && /^(yes|no)$/i.test(textOf(value))) skipsMe = word(value) === 'YES';
+    if (option === 'SKIPME' && /^(yes|no)$/i.test(textOf(value))) skipsCaller = word(value) === 'YES';
     else filters.push(killFilter(option, value, server));
   }
   const victims = [...server.clients.values()].filter(
-    (client) => filters.every((matches) => matches(client)) && !(skipsMe && client === self),
+    (client) => filters.every((matches) => matches(client)) && !(skipsCaller && client === caller),
   );
   for (const client of victims) client.end();
   return victims.length;
@@ -226,16 +226,16 @@ function killLocal(args: Arguments, server: RespServer, self?: RespClient): numb
  * Implements CLIENT KILL. If no local client matches an ID or address filter, the command is forwarded to the other
  * nodes. Without such a filter, it affects only this node.
  */
-export function killClients(args: Arguments, self: RespClient): RespReply | Promise<RespReply> {
+export function killClients(args: Arguments, caller: RespClient): RespReply | Promise<RespReply> {
   const isOldForm = args.length === 3;
   const toReply = (count: number): RespReply => {
     if (isOldForm && count === 0) throw new RespError('ERR No such client');
     return isOldForm ? ok : count;
   };
-  const count = killLocal(args, self.server, self);
+  const count = killLocal(args, caller.server, caller);
   const targetsConnection =
     isOldForm || args.some((arg, at) => at % 2 === 0 && ['ID', 'ADDR', 'LADDR'].includes(word(arg)));
-  return count > 0 || !targetsConnection ? toReply(count) : sumPeerCounts(args, self.server).then(toReply);
+  return count > 0 || !targetsConnection ? toReply(count) : sumPeerCounts(args, caller.server).then(toReply);
 }
 
 function unblockLocal(args: Arguments, { clients }: RespServer): number {

@@ -37,7 +37,7 @@ export const categories: readonly string[] = [
   '@scripting',
 ];
 /** Command groups whose ACL category has a different name. */
-const categoryOf: Readonly<Partial<Record<Group, string>>> = {
+const categoryByGroup: Readonly<Partial<Record<Group, string>>> = {
   generic: '@keyspace',
   'sorted-set': '@sortedset',
   transactions: '@transaction',
@@ -45,10 +45,10 @@ const categoryOf: Readonly<Partial<Record<Group, string>>> = {
 
 type Categorized = Pick<RespCommand, 'group' | 'flags' | 'categories'>;
 
-function categoriesOf({ group, flags, categories: others = [] }: Categorized): readonly string[] {
+function categoriesOf({ group, flags, categories: extraCategories = [] }: Categorized): readonly string[] {
   const flagNames = new Set(flags.split(' '));
-  const found = new Set([...others, flagNames.has('fast') ? '@fast' : '@slow']);
-  if (flags !== '' && (group !== 'pubsub' || flagNames.has('pubsub'))) found.add(categoryOf[group] ?? `@${group}`);
+  const found = new Set([...extraCategories, flagNames.has('fast') ? '@fast' : '@slow']);
+  if (flags !== '' && (group !== 'pubsub' || flagNames.has('pubsub'))) found.add(categoryByGroup[group] ?? `@${group}`);
   if (flagNames.has('admin')) found.add('@admin').add('@dangerous');
   if (flagNames.has('write')) found.add('@write');
   if (flagNames.has('blocking')) found.add('@blocking');
@@ -73,8 +73,8 @@ function describe(command: RespCommand): CommandDescription {
     const id = `${name}|${subcommandName}`;
     const details = { name: id, arity, syntax, summary, group, flags: subcommandFlags(name, subcommandName) };
     // COMMAND's subcommands inherit its categories.
-    const others = (name === 'command' && command.categories) || [];
-    const found = categoriesOf({ ...details, categories: others });
+    const extraCategories = (name === 'command' && command.categories) || [];
+    const found = categoriesOf({ ...details, categories: extraCategories });
     return { ...details, categories: found, keys: hasKeys(id) ? keys : undefined, subcommands: [] };
   });
   // Only the subcommands describe the arguments and keys.
@@ -153,13 +153,13 @@ function keysOf(args: Arguments, all: Table): NonNullable<ReturnType<typeof keyU
 function memoize<Reply extends RespReply>(
   toReply: (command: CommandDescription) => Reply,
 ): (command: CommandDescription) => Sized<Reply> {
-  const known = new WeakMap<CommandDescription, Sized<Reply>>();
+  const cache = new WeakMap<CommandDescription, Sized<Reply>>();
   return (command) => {
-    if (!known.has(command)) {
+    if (!cache.has(command)) {
       const reply = toReply(command);
-      known.set(command, { reply, bytes: bytesOf(reply) });
+      cache.set(command, { reply, bytes: bytesOf(reply) });
     }
-    return known.get(command)!;
+    return cache.get(command)!;
   };
 }
 
@@ -188,13 +188,13 @@ function joinReplies<Part>(
 
 /** Defines COMMAND. `table` returns all commands. */
 export function defineCommandInfo(table: () => Table): Definition {
-  let described: readonly CommandDescription[] | undefined;
+  let descriptions: readonly CommandDescription[] | undefined;
   const buildReply = (args: Arguments, role: RespRole): Sized<RespReply> => {
     const [, subcommand, ...rest] = args;
-    described ??= [...table().values()].map(describe);
-    const commands = described.filter(({ name }) => hasCommand(role, name));
+    descriptions ??= [...table().values()].map(describe);
+    const commands = descriptions.filter(({ name }) => hasCommand(role, name));
     const all = commands.flatMap((command) => [command, ...command.subcommands]);
-    const named = (): readonly (CommandDescription | undefined)[] => {
+    const requestedCommands = (): readonly (CommandDescription | undefined)[] => {
       if (rest.length === 0) return commands;
       const byName = new Map(all.map((command) => [command.name, command]));
       return rest.map((name) => byName.get(textOf(name).toLowerCase()));
@@ -207,12 +207,12 @@ export function defineCommandInfo(table: () => Table): Definition {
       case '':
       case 'INFO':
         return joinReplies<RespReply>(
-          named().map((command) => (command ? rowOf(command) : unknownCommand)),
+          requestedCommands().map((command) => (command ? rowOf(command) : unknownCommand)),
           (rows) => rows,
         );
       case 'DOCS': {
-        const known = named().filter((command) => command !== undefined);
-        return joinReplies(known.map(docsOf), (pairs) => new RespMap(pairs));
+        const knownCommands = requestedCommands().filter((command) => command !== undefined);
+        return joinReplies(knownCommands.map(docsOf), (pairs) => new RespMap(pairs));
       }
       case 'GETKEYS':
         return unmetered(keysOf(rest, table()).map(([key]) => key));

@@ -29,7 +29,7 @@ function currentSettings(server: RespServer): Readonly<Record<string, string>> {
     databases: String(server.engine?.databases ?? databaseCount),
     ...(server.engine ? {} : { eviction: server.data.eviction }),
     'latency-monitor-threshold': String(server.metrics.slow.thresholdMs),
-    ...limitsOf(server),
+    ...encodingSettings(server),
     ...(server.maxClients === undefined ? {} : { maxclients: String(server.maxClients) }),
     maxmemory: String(maxBytes),
     'maxmemory-policy': policyOf(server),
@@ -53,15 +53,20 @@ interface Change {
 }
 
 /** Validates a setting without applying it, so that all can be validated first. Throws a `RespError`. */
-function changeOf(name: string, text: string, server: RespServer): Change {
+function parseChange(name: string, text: string, server: RespServer): Change {
   switch (name) {
     case 'maxmemory':
       return { limit: { only: 'maxBytes', maxBytes: parseMaxMemory(text) } };
     case 'maxmemory-policy': {
-      const { eviction, counts = server.metrics.frequencies.isOn } = parsePolicy(text, server.data.eviction);
+      const { eviction, counts: tracksFrequencies = server.metrics.frequencies.isOn } = parsePolicy(
+        text,
+        server.data.eviction,
+      );
       return {
         ...(eviction !== server.data.eviction && { limit: { only: 'eviction', eviction } }),
-        ...(counts !== server.metrics.frequencies.isOn && { stored: [frequencySetting, counts ? 'yes' : 'no'] }),
+        ...(tracksFrequencies !== server.metrics.frequencies.isOn && {
+          stored: [frequencySetting, tracksFrequencies ? 'yes' : 'no'],
+        }),
       };
     }
     case 'eviction': {
@@ -78,14 +83,15 @@ function changeOf(name: string, text: string, server: RespServer): Change {
 /** Settings that also have command-line flags, so nodes may differ even when no value is stored. */
 const settingsWithFlags: ReadonlySet<string> = new Set(['notify-keyspace-events', 'latency-monitor-threshold']);
 /** How long CONFIG GET waits for a leader before replying with local values. */
-const catchUpMs = 250;
+const catchUpTimeoutMs = 250;
 
 /** Resolves once this node has applied all acknowledged setting changes. */
 function catchUp(server: RespServer): Promise<void> | undefined {
   return server.hasCache ? server.cache.readStore({ level: 'linearizable' }, () => {}) : undefined;
 }
 
-async function configure(server: RespServer, change: Partial<Omit<ConfigureCommand, 'type'>>): Promise<void> {
+/** Logs a new memory limit or eviction policy, and resolves once this node has applied it. */
+async function writeCacheLimits(server: RespServer, change: Partial<Omit<ConfigureCommand, 'type'>>): Promise<void> {
   const { data } = server;
   const current = { maxBytes: data.usage.stats().maxBytes, eviction: data.eviction };
   checkReply(await data.write({ type: CommandType.configure, ...current, ...change }));
@@ -119,12 +125,14 @@ export function runConfig(args: Arguments, client: RespClient): RespReply | Prom
   switch (word(args[1])) {
     case 'GET': {
       const patterns = args.slice(2).map((arg) => Buffer.from(textOf(arg).toLowerCase()));
-      const isWanted = (name: Uint8Array): boolean => patterns.some((pattern) => matches(pattern, name));
+      const matchesAnyPattern = (name: Uint8Array): boolean => patterns.some((pattern) => matches(pattern, name));
       const { server } = client;
       const reply = (): RespReply =>
-        new RespMap(Object.entries(currentSettings(server)).filter(([name]) => isWanted(Buffer.from(name))));
+        new RespMap(Object.entries(currentSettings(server)).filter(([name]) => matchesAnyPattern(Buffer.from(name))));
       const barrier = server.relay.links?.others().length ? catchUp(server) : undefined;
-      return barrier ? inTime(server.clock, catchUpMs, barrier, () => new Error('late')).then(reply, reply) : reply();
+      return barrier
+        ? inTime(server.clock, catchUpTimeoutMs, barrier, () => new Error('late')).then(reply, reply)
+        : reply();
     }
     case 'RESETSTAT':
       client.server.commands = 0;
@@ -144,12 +152,12 @@ async function setConfig(args: Arguments, { server }: RespClient): Promise<RespR
   }));
   await catchUp(server);
   const currentValues = currentSettings(server);
-  for (const { given } of pairs)
-    if (!Object.hasOwn(currentValues, canonicalName(given)))
-      throw new RespError(`ERR Unknown option or number of arguments for CONFIG SET - '${given}'`);
+  for (const { given: rawName } of pairs)
+    if (!Object.hasOwn(currentValues, canonicalName(rawName)))
+      throw new RespError(`ERR Unknown option or number of arguments for CONFIG SET - '${rawName}'`);
   const seen = new Set<string>();
-  const changes = pairs.map(({ given, text }): Change => {
-    const name = canonicalName(given);
+  const changes = pairs.map(({ given: rawName, text }): Change => {
+    const name = canonicalName(rawName);
     try {
       if (seen.has(name)) throw new RespError('duplicate parameter');
       seen.add(name);
@@ -158,13 +166,13 @@ async function setConfig(args: Arguments, { server }: RespClient): Promise<RespR
       // The slow request log belongs to the node, not the engine.
       if (server.engine && name !== 'latency-monitor-threshold')
         throw new RespError('this node uses an engine; change the setting there');
-      return changeOf(name, text, server);
+      return parseChange(name, text, server);
     } catch (error) {
       if (!(error instanceof RespError)) throw error;
-      throw new RespError(`ERR CONFIG SET failed (possibly related to argument '${given}') - ${error.message}`);
+      throw new RespError(`ERR CONFIG SET failed (possibly related to argument '${rawName}') - ${error.message}`);
     }
   });
-  for (const { limit } of changes) if (limit) await configure(server, limit);
+  for (const { limit } of changes) if (limit) await writeCacheLimits(server, limit);
   await storeSettings(
     changes.flatMap(({ stored }) => (stored ? [stored] : [])),
     server,
@@ -173,26 +181,26 @@ async function setConfig(args: Arguments, { server }: RespClient): Promise<RespR
 }
 
 /** Returns the `OBJECT ENCODING` settings under both their current names and their names from before Redis 7.0. */
-function limitsOf({ encodingLimits }: RespServer): Readonly<Record<string, string>> {
-  const names = Object.entries(encodingLimits).flatMap(([name, limit]) => [
+function encodingSettings({ encodingLimits }: RespServer): Readonly<Record<string, string>> {
+  const entries = Object.entries(encodingLimits).flatMap(([name, limit]) => [
     [name, String(limit)],
     [name.startsWith('set-') ? name : name.replace('listpack', 'ziplist'), String(limit)],
   ]);
-  return Object.fromEntries(names);
+  return Object.fromEntries(entries);
 }
 
 /** Lowercases a setting's name, and translates names from before Redis 7.0. */
-function canonicalName(given: string): string {
-  const name = given.toLowerCase();
+function canonicalName(rawName: string): string {
+  const name = rawName.toLowerCase();
   return limitName(name) ?? name;
 }
 
-const minBytes = 1_048_576;
+const minMemoryLimitBytes = 1_048_576;
 
 function parseMaxMemory(text: string): number {
   const bytes = parseSize(text);
   if (bytes === undefined) throw new RespError('argument must be a memory value');
-  if (bytes < minBytes)
-    throw new RespError(`argument must be ${minBytes} or more; the memory limit cannot be disabled`);
+  if (bytes < minMemoryLimitBytes)
+    throw new RespError(`argument must be ${minMemoryLimitBytes} or more; the memory limit cannot be disabled`);
   return bytes;
 }

@@ -94,9 +94,9 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     summary: 'Returns PONG or its argument.',
     isForSubscribers: true,
     permission: 'read',
-    session: (args, self) => {
+    session: (args, client) => {
       const reply = pong(args);
-      return self.isSubscribed && self.writer.version === 2 ? ['pong', args[1] ?? ''] : reply;
+      return client.isSubscribed && client.writer.version === 2 ? ['pong', args[1] ?? ''] : reply;
     },
     runInScript: pong,
   },
@@ -117,8 +117,8 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     isForSubscribers: true,
     permission: 'none',
     isImmediate: true,
-    session: (_, self) => {
-      self.end();
+    session: (_, client) => {
+      client.end();
       return ok;
     },
   },
@@ -129,9 +129,9 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     isForSubscribers: true,
     permission: 'none',
     isImmediate: true,
-    session: (_, self) => {
-      self.reset();
-      self.grant(self.server.authorize ? undefined : 'write');
+    session: (_, client) => {
+      client.reset();
+      client.grant(client.server.authorize ? undefined : 'write');
       return new RespSimple('RESET');
     },
   },
@@ -147,9 +147,9 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     flags: 'noscript loading stale fast no_auth allow_busy',
     summary: 'Authenticates with a token.',
     permission: 'none',
-    session: (args, self) => {
+    session: (args, client) => {
       if (args.length > 3) throw syntaxError();
-      login(self, args.at(-1)!, args.length === 3 ? args[1] : undefined);
+      login(client, args.at(-1)!, args.length === 3 ? args[1] : undefined);
       return ok;
     },
   },

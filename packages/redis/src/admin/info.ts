@@ -73,7 +73,7 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
   const uptime = Math.floor((clock.monotonicMs() - server.startedMs) / 1_000);
   const cpu = process.cpuUsage();
   const clients = [...server.clients.values()];
-  const buffered = clients.map((client) => client.buffered());
+  const bufferSizes = clients.map((client) => client.buffered());
   const rss = process.memoryUsage.rss();
   const peakBytes = Math.max(data.usage.peakBytes, liveBytes);
   return {
@@ -93,8 +93,8 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
     Clients: () => ({
       connected_clients: server.clients.size,
       ...(server.maxClients === undefined ? {} : { maxclients: server.maxClients }),
-      client_recent_max_input_buffer: largest(buffered.map(({ requests }) => requests)),
-      client_recent_max_output_buffer: largest(buffered.map(({ replies }) => replies)),
+      client_recent_max_input_buffer: largest(bufferSizes.map(({ requests }) => requests)),
+      client_recent_max_output_buffer: largest(bufferSizes.map(({ replies }) => replies)),
       blocked_clients: clients.filter(({ isBlocked }) => isBlocked).length,
       tracking_clients: tracking.clients,
     }),
@@ -102,7 +102,7 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
       used_memory: liveBytes,
       used_memory_human: formatBytes(liveBytes),
       used_memory_dataset: liveBytes,
-      mem_clients_normal: buffered.reduce((sum, { requests, replies }) => sum + requests + replies, 0),
+      mem_clients_normal: bufferSizes.reduce((sum, { requests, replies }) => sum + requests + replies, 0),
       used_memory_rss: rss,
       used_memory_rss_human: formatBytes(rss),
       used_memory_peak: peakBytes,
@@ -189,16 +189,16 @@ export function infoSection(server: RespServer, name: 'Memory' | 'Keyspace'): Fi
 
 /** Returns the named sections, or the default sections. */
 export function info(args: Arguments, caller: Caller): RespVerbatim {
-  const named = args.slice(1).map((arg) => textOf(arg).toLowerCase());
-  const wanted = new Set(named.length === 0 ? ['default'] : named);
-  const hasAll = wanted.has('all') || wanted.has('everything');
+  const sectionNames = args.slice(1).map((arg) => textOf(arg).toLowerCase());
+  const requestedSections = new Set(sectionNames.length === 0 ? ['default'] : sectionNames);
+  const hasAll = requestedSections.has('all') || requestedSections.has('everything');
   const exists = (name: string): boolean =>
     roleOf(caller) === 'sentinel' ? sentinelSections.has(name) : name !== 'Sentinel';
-  const isWanted = (name: string): boolean =>
-    hasAll || wanted.has(name) || (wanted.has('default') && !optionalSections.has(name));
+  const isRequested = (name: string): boolean =>
+    hasAll || requestedSections.has(name) || (requestedSections.has('default') && !optionalSections.has(name));
   return new RespVerbatim(
     Object.entries(sectionsOf(caller))
-      .filter(([name]) => exists(name) && isWanted(name.toLowerCase()))
+      .filter(([name]) => exists(name) && isRequested(name.toLowerCase()))
       .map(([name, fields]) => {
         const lines = Object.entries({ ...absentFields[name], ...fields() }).map(
           ([field, value]) => `${field}:${value}\r\n`,

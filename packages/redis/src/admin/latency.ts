@@ -19,22 +19,22 @@ function history({ metrics: { slow } }: RespServer): readonly (readonly [second:
 
 /** Returns latency histograms for the named commands, or all commands. As in Redis, counts are cumulative. */
 function histogram(names: Arguments, { accounting }: RespServer): RespReply {
-  const wanted = new Set(names.map((name) => textOf(name).toLowerCase()));
+  const requestedNames = new Set(names.map((name) => textOf(name).toLowerCase()));
   return new RespMap(
     accounting.calls
-      .filter(({ verb }) => wanted.size === 0 || wanted.has(verb))
+      .filter(({ verb }) => requestedNames.size === 0 || requestedNames.has(verb))
       .map(({ verb, count, counts }) => {
         let sum = 0;
         const rows = accounting.boundsSeconds.map((seconds, at) => {
           sum += counts[at]!;
           return [Math.round(seconds * 1_000_000), sum] as const;
         });
-        const used = rows.filter((_, at) => counts[at]! > 0);
+        const nonEmptyBuckets = rows.filter((_, at) => counts[at]! > 0);
         return [
           verb,
           new RespMap([
             ['calls', count],
-            ['histogram_usec', new RespMap(used)],
+            ['histogram_usec', new RespMap(nonEmptyBuckets)],
           ]),
         ];
       }),
@@ -45,11 +45,11 @@ function histogram(names: Arguments, { accounting }: RespServer): RespReply {
 export function percentiles({ accounting }: Pick<RespServer, 'accounting'>): Readonly<Record<string, string>> {
   return Object.fromEntries(
     accounting.calls.map(({ verb, count, counts }) => {
-      const percentile = (share: number): string => {
+      const percentile = (quantile: number): string => {
         let sum = 0;
         const at = counts.findIndex((bucketCount) => {
           sum += bucketCount;
-          return sum >= share * count;
+          return sum >= quantile * count;
         });
         const seconds = accounting.boundsSeconds[at] ?? accounting.boundsSeconds.at(-1)!;
         return (seconds * 1_000_000).toFixed(3);

@@ -7,8 +7,9 @@ export function memoryStats(server: RespServer): RespReply {
   const memory = infoSection(server, 'Memory');
   const numberOf = (field: string): number => Number(memory[field]);
   const ratio = (field: string): RespReply => new RespDouble(numberOf(field));
-  const used = numberOf('used_memory');
-  const percentOf = (whole: number): RespReply => new RespDouble(whole === 0 ? 100 : (100 * used) / whole);
+  const usedBytes = numberOf('used_memory');
+  const percentOf = (totalBytes: number): RespReply =>
+    new RespDouble(totalBytes === 0 ? 100 : (100 * usedBytes) / totalBytes);
   const hasLibraries = server.hasCache && server.cache.store.get(librariesKey) !== undefined;
   const entries = server.data.usage.stats().entries - Number(hasLibraries);
   const noOverhead = new RespMap([
@@ -18,7 +19,7 @@ export function memoryStats(server: RespServer): RespReply {
   const databases = Object.keys(infoSection(server, 'Keyspace'));
   const fields: Readonly<Record<string, RespReply>> = {
     'peak.allocated': numberOf('used_memory_peak'),
-    'total.allocated': used,
+    'total.allocated': usedBytes,
     'startup.allocated': 0,
     'replication.backlog': 0,
     'clients.slaves': 0,
@@ -30,9 +31,9 @@ export function memoryStats(server: RespServer): RespReply {
     ...Object.fromEntries(databases.map((name) => [name.replace('db', 'db.'), noOverhead])),
     'overhead.total': numberOf('mem_clients_normal') + numberOf('used_memory_scripts'),
     'keys.count': entries,
-    'keys.bytes-per-key': entries === 0 ? 0 : Math.floor(used / entries),
+    'keys.bytes-per-key': entries === 0 ? 0 : Math.floor(usedBytes / entries),
     'dataset.bytes': numberOf('used_memory_dataset'),
-    'dataset.percentage': percentOf(used),
+    'dataset.percentage': percentOf(usedBytes),
     'peak.percentage': percentOf(numberOf('used_memory_peak')),
     'allocator.allocated': numberOf('allocator_allocated'),
     'allocator.active': numberOf('allocator_active'),

@@ -52,26 +52,26 @@ function* subscribe(
   if (client.role === 'sentinel' || (client.role === 'mixed' && names.some((name) => equalBytes(name, switchBytes))))
     masters.start();
   const replies: RespPush[] = [];
-  const added: Uint8Array[] = [];
-  const waits: Promise<void>[] = [];
+  const newNames: Uint8Array[] = [];
+  const confirmations: Promise<void>[] = [];
   const countBefore = countOf(client, kind);
   yield* subscriptions.subscribeInSteps(kind, names, client, (name, confirmation) => {
     const count = countOf(client, kind);
-    if (count > countBefore + added.length) added.push(name);
+    if (count > countBefore + newNames.length) newNames.push(name);
     replies.push(new RespPush([label, name, count]));
     if (!confirmation) return;
     // Avoid an unhandled rejection if this fails before the last step.
     confirmation.catch(() => {});
-    waits.push(confirmation);
+    confirmations.push(confirmation);
   });
   const reply = new RespReplies(replies);
   client.hasChangedSubscriptions = true;
-  if (waits.length === 0) return reply;
-  return Promise.all(waits).then(
+  if (confirmations.length === 0) return reply;
+  return Promise.all(confirmations).then(
     () => reply,
     (error: Error) => {
       // A client that receives an error must keep the subscriptions that it had before.
-      for (const name of added) subscriptions.delete(kind, nameOf(name), client);
+      for (const name of newNames) subscriptions.delete(kind, nameOf(name), client);
       throw error;
     },
   );
@@ -92,10 +92,10 @@ function defineUnsubscribe(name: string, kind: SubscriptionKind): Definition {
 function* unsubscribe(
   label: Uint8Array,
   kind: SubscriptionKind,
-  given: Arguments,
+  requestedNames: Arguments,
   client: RespClient,
 ): Steps<RespReply> {
-  const names = given.length > 0 ? given.map(nameOf) : [...client.subscriptions[kind]];
+  const names = requestedNames.length > 0 ? requestedNames.map(nameOf) : [...client.subscriptions[kind]];
   if (names.length === 0) return new RespPush([label, undefined, countOf(client, kind)]);
   // Unsubscribe from everything in one step. Otherwise a message could follow the confirmation.
   const counts = names.map((name) => {
@@ -104,7 +104,8 @@ function* unsubscribe(
   });
   const replies: RespPush[] = [];
   for (const [at, name] of names.entries())
-    if (replies.push(new RespPush([label, given[at] ?? bytesOf(name), counts[at]])) % repliesPerStep === 0) yield;
+    if (replies.push(new RespPush([label, requestedNames[at] ?? bytesOf(name), counts[at]])) % repliesPerStep === 0)
+      yield;
   client.hasChangedSubscriptions = true;
   return new RespReplies(replies);
 }
@@ -162,24 +163,24 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
  * of a node that does not serve Redis.
  */
 export function handlePubsubQuery(server: SubscriptionSource, parts: Arguments): Arguments {
-  const isForAll = parts[0] !== undefined && equalBytes(parts[0], allNodes);
-  return isForAll
+  const isClusterWide = parts[0] !== undefined && equalBytes(parts[0], allNodes);
+  return isClusterWide
     ? [allNodes, ...subscriptionsOf(server, parts.slice(1), true)]
     : subscriptionsOf(server, parts, false);
 }
 
 /** Returns subscriber counts for the given names, or all subscribed names if none are given. */
-function subscriptionsOf(server: SubscriptionSource, [kind, ...names]: Arguments, isForAll: boolean): Arguments {
+function subscriptionsOf(server: SubscriptionSource, [kind, ...names]: Arguments, isClusterWide: boolean): Arguments {
   const requestedKind = textOf(kind ?? new Uint8Array()) as SubscriptionKind;
   // An unknown kind comes from a newer version.
   if (!subscriptionKinds.includes(requestedKind)) return [];
-  const own = server.subscriptions;
-  const remote = isForAll ? server.remoteSubscribers : undefined;
-  if (names.length === 0) return [...own.names(requestedKind), ...(remote?.names(requestedKind) ?? [])].map(bytesOf);
+  const local = server.subscriptions;
+  const remote = isClusterWide ? server.remoteSubscribers : undefined;
+  if (names.length === 0) return [...local.names(requestedKind), ...(remote?.names(requestedKind) ?? [])].map(bytesOf);
   return names
     .map(nameOf)
     .map((name) =>
-      new ByteWriter(8).varint(own.count(requestedKind, name) + (remote?.count(requestedKind, name) ?? 0)).copy(),
+      new ByteWriter(8).varint(local.count(requestedKind, name) + (remote?.count(requestedKind, name) ?? 0)).copy(),
     );
 }
 
@@ -190,13 +191,13 @@ interface PubsubQuery {
 }
 
 /** Returns the distinct matching names from all nodes' replies. */
-function* namesIn(replies: readonly Arguments[], isWanted: (name: Uint8Array) => boolean): Steps<Uint8Array[]> {
+function* namesIn(replies: readonly Arguments[], isMatch: (name: Uint8Array) => boolean): Steps<Uint8Array[]> {
   const seen = new TextSet();
   const names: Uint8Array[] = [];
   let bytes = 0;
   for (const name of replies.flat()) {
     const { size } = seen;
-    if (seen.add(nameOf(name)).size > size && isWanted(name)) names.push(name);
+    if (seen.add(nameOf(name)).size > size && isMatch(name)) names.push(name);
     bytes += name.length + overheadBytes;
     if (bytes < stepBytes) continue;
     bytes = 0;
@@ -213,8 +214,8 @@ function parseQuery(args: Arguments): PubsubQuery {
     case 'SHARDCHANNELS': {
       if (args.length > 3) throw subcommandUsageError(args);
       if (args[2]) checkPattern(args[2]);
-      const isWanted = args[2] ? limitedMatcher(args[2], 'use a shorter pattern') : () => true;
-      return { query: [kind], toReply: (replies) => namesIn(replies, isWanted) };
+      const isMatch = args[2] ? limitedMatcher(args[2], 'use a shorter pattern') : () => true;
+      return { query: [kind], toReply: (replies) => namesIn(replies, isMatch) };
     }
     case 'NUMSUB':
     case 'SHARDNUMSUB': {
@@ -244,8 +245,8 @@ async function runPubsub(args: Arguments, client: RespClient): Promise<RespReply
     return runAcrossTurns(toReply([handlePubsubQuery(server, query), ...(await relay.ask(query))]), client);
   // Every node caches the cluster's counts, but only the leader is sure to have them before a SUBSCRIBE is confirmed.
   const leader = relay.stream!.remoteLeader;
-  const forAll = [allNodes, ...query];
-  const leaderReply = leader === undefined ? undefined : await relay.links!.ask(leader, forAll);
+  const clusterQuery = [allNodes, ...query];
+  const leaderReply = leader === undefined ? undefined : await relay.links!.ask(leader, clusterQuery);
   return runAcrossTurns(
     toReply([leaderReply?.length ? leaderReply.slice(1) : subscriptionsOf(server, query, true)]),
     client,

@@ -19,11 +19,12 @@ type Replication =
 function replicationOf(caller: Caller, isAlwaysMaster: boolean): Replication {
   const { server } = caller;
   const role = roleOf(caller);
-  const all = endpointsOf(server, role);
-  if (server.isolation.isOn) return { isMaster: false, master: all[0], isConnected: false };
+  const endpoints = endpointsOf(server, role);
+  if (server.isolation.isOn) return { isMaster: false, master: endpoints[0], isConnected: false };
   if (role === 'standalone') return { isMaster: true, replicas: [] };
-  if (isAlwaysMaster || all[0].isSelf) return { isMaster: true, replicas: all.filter(({ isSelf }) => !isSelf) };
-  return { isMaster: false, master: all[0], isConnected: true };
+  if (isAlwaysMaster || endpoints[0].isSelf)
+    return { isMaster: true, replicas: endpoints.filter(({ isSelf }) => !isSelf) };
+  return { isMaster: false, master: endpoints[0], isConnected: true };
 }
 
 /**

@@ -15,17 +15,17 @@ function isDown({ isolation, isLoading }: RespServer): boolean {
 function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 'end'>>): RespReply {
   const { server } = caller;
   const role = roleOf(caller);
-  const all = endpointsOf(server, role);
+  const sentinels = endpointsOf(server, role);
   const [master, ...replicas] = sentinelEndpoints(server, role);
-  const [, subcommand, given] = args;
-  const name = given ? textOf(given) : defaultMasterName;
-  if (given && word(subcommand) !== 'RESET') server.masters.learn(name);
+  const [, subcommand, nameArgument] = args;
+  const name = nameArgument ? textOf(nameArgument) : defaultMasterName;
+  if (nameArgument && word(subcommand) !== 'RESET') server.masters.learn(name);
   const masterState = (masterName: string): RespMap =>
     stateOf({ ...master, name: masterName }, isDown(server) ? 's_down,o_down,master,disconnected' : 'master', {
       'config-epoch': 0,
       'num-slaves': replicas.length,
-      'num-other-sentinels': all.length - 1,
-      quorum: Math.floor(all.length / 2) + 1,
+      'num-other-sentinels': sentinels.length - 1,
+      quorum: Math.floor(sentinels.length / 2) + 1,
       'failover-timeout': 180_000,
       'parallel-syncs': 1,
     });
@@ -52,12 +52,14 @@ function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 
       );
     // A Sentinel does not list itself.
     case 'SENTINELS':
-      return all.filter(({ isSelf }) => !isSelf).map((endpoint) => stateOf(endpoint, 'sentinel', {}));
+      return sentinels.filter(({ isSelf }) => !isSelf).map((endpoint) => stateOf(endpoint, 'sentinel', {}));
     case 'MYID':
-      return all.find(({ isSelf }) => isSelf)!.id;
+      return sentinels.find(({ isSelf }) => isSelf)!.id;
     case 'CKQUORUM':
       if (isDown(server)) throw new RespError('NOQUORUM 1 usable Sentinels. This node cannot reach a leader');
-      return new RespSimple(`OK ${all.length} usable Sentinels. Quorum and failover authorization can be reached`);
+      return new RespSimple(
+        `OK ${sentinels.length} usable Sentinels. Quorum and failover authorization can be reached`,
+      );
     case 'RESET':
       return 0;
     case 'FLUSHCONFIG':

@@ -19,9 +19,9 @@ function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespR
   const slowest = server.metrics.slow.slowest();
   switch (word(args[1])) {
     case 'GET': {
-      const wanted = args[2] ? count(args[2]) : 10;
-      if (wanted < -1) throw new RespError('ERR count should be greater than or equal to -1');
-      return slowest.slice(0, wanted === -1 ? undefined : wanted).map(({ atMs, ms, verb, key }, at) => {
+      const requestedCount = args[2] ? count(args[2]) : 10;
+      if (requestedCount < -1) throw new RespError('ERR count should be greater than or equal to -1');
+      return slowest.slice(0, requestedCount === -1 ? undefined : requestedCount).map(({ atMs, ms, verb, key }, at) => {
         const command = key === '' ? [verb] : [verb, key];
         return [slowest.length - 1 - at, Math.floor(atMs / 1_000), Math.round(ms * 1_000), command, unknownClient, ''];
       });
@@ -35,9 +35,9 @@ function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespR
 }
 
 /** Implements WAIT. Every acknowledged write is already on a majority, and nothing is known about the other nodes. */
-function countReplicas([, wanted, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
+function countReplicas([, requestedCount, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (integer(timeout) < 0n) throw new RespError('ERR timeout is negative');
-  count(wanted);
+  count(requestedCount);
   if (client.server.engine) return client.server.engine.replicas;
   return Math.floor(client.server.status().servers.filter((node) => node.voteStatus === 'Voter').length / 2);
 }
@@ -61,11 +61,11 @@ function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<
 function countDisks([name, local, replicas, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
   if (integer(local) !== 0n && integer(local) !== 1n)
     throw new RespError('ERR value is out of range, value must between 0 and 1');
-  const negative = 'ERR value is out of range, must be positive';
-  if (integer(replicas, negative) < 0n) throw new RespError(negative);
-  const others = countReplicas([name!, replicas!, timeout!], client);
+  const negativeMessage = 'ERR value is out of range, must be positive';
+  if (integer(replicas, negativeMessage) < 0n) throw new RespError(negativeMessage);
+  const replicaCount = countReplicas([name!, replicas!, timeout!], client);
   const disk = client.server.disk?.();
-  if (disk) return disk.isSynced ? [1, others] : [0, 0];
+  if (disk) return disk.isSynced ? [1, replicaCount] : [0, 0];
   if (integer(local) === 0n) return [0, 0];
   throw new RespError('ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.');
 }

@@ -48,24 +48,24 @@ export function setTracking(args: Arguments, client: RespClient): RespReply {
     throw new RespError(
       "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.",
     );
-  const existing = tracking?.prefixes ?? [];
+  const existingPrefixes = tracking?.prefixes ?? [];
   if (isBroadcast && prefixes.length === 0) prefixes.push('');
-  checkPrefixes(prefixes, existing);
+  checkPrefixes(prefixes, existingPrefixes);
   const options: TrackingOptions = {
     isBroadcast,
     isNoLoop: flags.has('NOLOOP'),
     reads,
     redirect,
-    prefixes: [...new Set([...existing, ...prefixes])].sort(),
+    prefixes: [...new Set([...existingPrefixes, ...prefixes])].sort(),
   };
   server.tracking.start(client, options);
   return ok;
 }
 
-function checkPrefixes(prefixes: readonly string[], existing: readonly string[]): void {
-  if (prefixes.length + existing.length > maxPrefixes)
+function checkPrefixes(prefixes: readonly string[], existingPrefixes: readonly string[]): void {
+  if (prefixes.length + existingPrefixes.length > maxPrefixes)
     throw new RespError(`ERR a client can track at most ${maxPrefixes} prefixes`);
-  if ([...existing, ...prefixes].reduce((bytes, prefix) => bytes + prefix.length, 0) > maxPrefixesBytes)
+  if ([...existingPrefixes, ...prefixes].reduce((bytes, prefix) => bytes + prefix.length, 0) > maxPrefixesBytes)
     throw new RespError(`ERR a client's tracking prefixes must total at most ${maxPrefixesBytes} bytes`);
   const overlap = (a: string, b: string): boolean => a.startsWith(b) || b.startsWith(a);
   const throwOverlap = (prefix: string, what: string, other: string): never => {
@@ -74,7 +74,7 @@ function checkPrefixes(prefixes: readonly string[], existing: readonly string[])
     );
   };
   for (const [at, prefix] of prefixes.entries()) {
-    const old = existing.find((candidate) => candidate !== prefix && overlap(candidate, prefix));
+    const old = existingPrefixes.find((candidate) => candidate !== prefix && overlap(candidate, prefix));
     if (old !== undefined) throwOverlap(prefix, 'an existing', old);
     const other = prefixes.slice(at + 1).find((candidate) => overlap(candidate, prefix));
     if (other !== undefined) throwOverlap(prefix, 'another provided', other);

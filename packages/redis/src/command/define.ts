@@ -101,12 +101,12 @@ const allFields: Readonly<Record<Field, 0>> = {
 /** Gives all commands the same fields in the same order, so that V8's property accesses stay monomorphic. */
 function withUniformShape(command: RespCommand): RespCommand {
   const { group, flags } = command;
-  const derived = {
+  const derivedFields = {
     isForScripts: group !== 'scripting' && !flags.includes('noscript'),
     runsScript: group === 'scripting' && command.kind !== 'session' && !command.subcommands,
     canWait: flags.includes('blocking'),
   };
-  const values: Partial<Record<string, unknown>> = { ...command, ...derived };
+  const values: Partial<Record<string, unknown>> = { ...command, ...derivedFields };
   // Copy the object to get V8's fast properties, which `fromEntries` does not produce for this many fields.
   return {
     ...Object.fromEntries(Object.keys(allFields).map((field) => [field, values[field]])),
@@ -126,8 +126,8 @@ function kindOf(definition: Definition): Pick<RespCommand, 'kind' | 'permission'
 
 function completeDefinition(group: CommandSpec['group'], definition: Definition): RespCommand {
   const { subcommands } = definition;
-  const [, name = '', given = ''] = /^(\S+)(?: (.*))?$/.exec(definition.syntax) ?? [];
-  const syntax = subcommands && given === '' ? 'subcommand [argument ...]' : given;
+  const [, name = '', argumentSyntax = ''] = /^(\S+)(?: (.*))?$/.exec(definition.syntax) ?? [];
+  const syntax = subcommands && argumentSyntax === '' ? 'subcommand [argument ...]' : argumentSyntax;
   const parts = parseSyntax(syntax);
   const command = {
     group,
@@ -146,9 +146,9 @@ function completeDefinition(group: CommandSpec['group'], definition: Definition)
 }
 
 /** Adds the subcommands and HELP, which lists them. */
-function withHelp(command: RespCommand, texts: Readonly<Record<string, string>>): RespCommand {
+function withHelp(command: RespCommand, syntaxByName: Readonly<Record<string, string>>): RespCommand {
   const subcommands = new Map<string, Subcommand>();
-  for (const [name, syntax] of Object.entries({ ...texts, help: '' }).sort(([a], [b]) => (a < b ? -1 : 1))) {
+  for (const [name, syntax] of Object.entries({ ...syntaxByName, help: '' }).sort(([a], [b]) => (a < b ? -1 : 1))) {
     const arity = arityOf(parseSyntax(syntax));
     subcommands.set(name, { syntax, arity: arity < 0 ? arity - 1 : arity + 1 });
   }

@@ -20,11 +20,11 @@ const maxCount = 200_000;
 function checkCount(command: RespCommand, args: Arguments): void {
   if (command.kind === 'write' || command.group === 'scripting' || (command.kind === 'read' && command.runInSteps))
     return;
-  const [noun, counted] =
+  const [noun, items] =
     command.kind === 'session' ? ['arguments', args.slice(1)] : ['keys', keysIn(command, args) ?? []];
   // XREAD takes two arguments per stream: the key and an ID.
   const limit = command.name === 'xread' ? maxCount / 2 : maxCount;
-  if (counted.length > limit)
+  if (items.length > limit)
     throw new RespError(
       `ERR '${command.name}' accepts at most ${limit} ${noun}, because more would block the node; split the command`,
     );

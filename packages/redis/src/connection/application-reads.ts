@@ -41,12 +41,12 @@ export class ApplicationRead {
     this.#nameBytes = Buffer.from(command.name);
   }
 
-  /** Converts `given`, starting at index `from`, to arguments. Returns undefined if the node must run the command. */
-  argumentsOf(given: readonly unknown[], from: number, database: number): Arguments | undefined {
-    if (given.length > maxInlineArguments) return undefined;
+  /** Converts `rawArgs`, starting at index `from`, to arguments. Returns undefined if the node must run the command. */
+  argumentsOf(rawArgs: readonly unknown[], from: number, database: number): Arguments | undefined {
+    if (rawArgs.length > maxInlineArguments) return undefined;
     const args = [this.#nameBytes];
-    for (let at = from; at < given.length; at++) {
-      const arg = given[at];
+    for (let at = from; at < rawArgs.length; at++) {
+      const arg = rawArgs[at];
       if (typeof arg === 'string') args.push(Buffer.from(arg));
       else if (Buffer.isBuffer(arg)) args.push(arg);
       else return undefined;

@@ -61,13 +61,13 @@ export class CommandStarter {
   /** The clock reading shared by commands that are admitted together. */
   #clockReading: ClockReading | undefined;
   /** When the current group of steps finished, or 0. Engine steps are timed individually. */
-  #endMs = 0;
+  #groupEndedAtMs = 0;
   /** When the previous group finished. */
-  #earlierEndMs = 0;
+  #previousGroupEndedAtMs = 0;
   /** Set while database prefixes are being added to a large command's keys. */
   #prefixes: KeyPrefixes | undefined;
   /** The reply slot of the command that is running outside the step queue. */
-  #running: Slot | undefined;
+  #runningSlot: Slot | undefined;
 
   constructor(host: StarterHost) {
     this.#host = host;
@@ -81,7 +81,7 @@ export class CommandStarter {
 
   /** Whether a command is running outside the step queue. It may change client state, so nothing else may start. */
   get isRunning(): boolean {
-    return this.#running !== undefined;
+    return this.#runningSlot !== undefined;
   }
 
   /** Starts a command. Returns false if it must wait, and the caller must then retry with the same command. */
@@ -94,13 +94,13 @@ export class CommandStarter {
   /** Discards the clock reading shared by commands that start or end together. Call when time may have passed. */
   resetClockReading(): void {
     this.#clockReading = undefined;
-    if (this.#endMs !== 0) this.#earlierEndMs = this.#endMs;
-    this.#endMs = 0;
+    if (this.#groupEndedAtMs !== 0) this.#previousGroupEndedAtMs = this.#groupEndedAtMs;
+    this.#groupEndedAtMs = 0;
   }
 
   /** Returns the reply memory reservation for the command that is running outside the step queue. */
   openReplyMemory(): ReplyReservation {
-    const slot = this.#running;
+    const slot = this.#runningSlot;
     const memory = slot?.replyMemory ?? this.#host.memory.openReplyMemory();
     if (slot) slot.replyMemory = memory;
     return memory;
@@ -109,8 +109,8 @@ export class CommandStarter {
   #start(args: Arguments): boolean {
     const { client } = this.#host;
     const { server } = client;
-    const named = commands.named(args[0]!);
-    const requested = client.debugger ? client.debugger.replace(named) : named;
+    const definition = commands.named(args[0]!);
+    const requested = client.debugger ? client.debugger.replace(definition) : definition;
     // Definitions may assume a valid argument count, so only `dispatch` sees a command with the wrong arity.
     const command = requested && hasArity(requested.arity, args) ? requested : undefined;
     if (this.#host.steps.first && !mayFollow(command, client)) return false;
@@ -134,9 +134,9 @@ export class CommandStarter {
     client.lastCommand = requested ? fullName(requested, args) : '';
     if (!this.#clockReading || !this.#host.steps.first) this.#clockReading = new ClockReading(server);
     client.lastMs = this.#clockReading.monotonicMs;
-    const opened = this.#host.replies.open();
-    const slot = this.#run(requested, command, args, opened);
-    if (slot !== opened) this.#host.replies.replace(opened, slot);
+    const placeholder = this.#host.replies.open();
+    const slot = this.#run(requested, command, args, placeholder);
+    if (slot !== placeholder) this.#host.replies.replace(placeholder, slot);
     // Check after running the command, so that CLIENT REPLY ON gets its reply.
     slot.isSilent = client.replies === 'off' || client.replies === 'skip';
     advanceReplyMode(client);
@@ -166,7 +166,7 @@ export class CommandStarter {
     const refusal = this.#host.refusal();
     const { startMs } = this.#clockReading!;
     let reply: RespReply | Promise<RespReply> | Step;
-    this.#running = slot;
+    this.#runningSlot = slot;
     try {
       // Inject no faults into `connection` commands, which client libraries send automatically on connect.
       reply =
@@ -192,14 +192,14 @@ export class CommandStarter {
         if (result === noReply && command?.canWait) this.#host.client.end();
         slot.reply = result;
         slot.isDone = true;
-        this.#running = undefined;
+        this.#runningSlot = undefined;
         this.#host.reader.isStranger = this.#host.client.access === undefined;
         this.#host.schedule();
       };
       reply.then(end, (error: unknown) => end(toError(error), error));
       return slot;
     }
-    this.#running = undefined;
+    this.#runningSlot = undefined;
     if (reply instanceof Step) {
       if (!reply.isDone) this.#host.steps.add(reply);
       return reply;
@@ -214,12 +214,12 @@ export class CommandStarter {
   }
 
   #onStepEnd({ requested, args, kind, startMs, reply, error }: Step): void {
-    if (this.#endMs === 0 || kind === 'engine') this.#endMs = performance.now();
-    const endMs = this.#endMs;
+    if (this.#groupEndedAtMs === 0 || kind === 'engine') this.#groupEndedAtMs = performance.now();
+    const endMs = this.#groupEndedAtMs;
     const isCounted = requested.kind !== 'read' || !this.#host.client.isNoTouch;
     const { accounting, scripts } = this.#host.client.server;
     // A command must not count as slow because of earlier pipelined commands or the initial interpreter load.
-    const turnMs = Math.max(this.#earlierEndMs, requested.runsScript ? scripts.loadedMs : 0);
+    const turnMs = Math.max(this.#previousGroupEndedAtMs, requested.runsScript ? scripts.loadedMs : 0);
     // Exclude blocking time, which does not reflect server latency.
     if (isCounted) accounting.done(requested, args, requested.canWait ? endMs : startMs, error, endMs, turnMs);
     // If a blocking command ends without a reply, the commands after it must not run.

@@ -34,13 +34,13 @@ function messageStep(command: SessionCommand, args: Arguments, owner: StepOwner)
 /** Whether to reject a command because an earlier command in its pipeline failed. */
 function isRefused(command: RespCommand, args: Arguments, client: RespClient, refusal: Refusal): boolean {
   if (isWriting(command, args, client)) return true;
-  const reads = command.kind !== 'session' || command.name === 'watch';
-  return reads && (refusal === 'all' || lacksLeader(client.server));
+  const readsData = command.kind !== 'session' || command.name === 'watch';
+  return readsData && (refusal === 'all' || lacksLeader(client.server));
 }
 
 /**
  * Admits a command. Returns a reply if it has run or was queued for EXEC, a promise if it is running, or else its step.
- * `refusal` says what to reject after a failure earlier in the pipeline. `prefixed` is the result of `withStoredKeys`,
+ * `refusal` says what to reject after a failure earlier in the pipeline. `prefixedArgs` comes from `withStoredKeys`,
  * if already computed. Throws a `RespError` or a `DcacheError`.
  */
 export function dispatch(
@@ -48,41 +48,43 @@ export function dispatch(
   args: Arguments,
   owner: StepOwner,
   refusal: Refusal,
-  prefixed?: Arguments,
+  prefixedArgs?: Arguments,
 ): RespReply | Promise<RespReply> | Step {
   const { client } = owner;
   const { transaction, server } = client;
   const database = transaction?.database ?? client.database;
-  let admitted: RespCommand;
-  let stored: Arguments;
+  let definition: RespCommand;
+  let storedArgs: Arguments;
   try {
-    admitted = admitCommand(command, args, client);
-    if (isEmbeddedStandby(server) && isPublish(admitted)) return 0;
-    stored = prefixed ?? withStoredKeys(admitted, args, database);
-    if (refusal !== 'none' && isRefused(admitted, args, client, refusal)) throw pipelineFailedError();
+    definition = admitCommand(command, args, client);
+    if (isEmbeddedStandby(server) && isPublish(definition)) return 0;
+    storedArgs = prefixedArgs ?? withStoredKeys(definition, args, database);
+    if (refusal !== 'none' && isRefused(definition, args, client, refusal)) throw pipelineFailedError();
   } catch (error) {
     throw failTransaction(client, command, error);
   }
-  if (!client.isNoTouch) server.accounting.countKeyAccesses(admitted, stored);
-  if (transaction && !(admitted.kind === 'session' && admitted.isImmediate)) {
-    if (usesStream(admitted, client)) stored = markForLeader(stored);
-    addToTransaction(transaction, { command: admitted, args: stored, given: args, database }, server);
+  if (!client.isNoTouch) server.accounting.countKeyAccesses(definition, storedArgs);
+  if (transaction && !(definition.kind === 'session' && definition.isImmediate)) {
+    if (usesStream(definition, client)) storedArgs = markForLeader(storedArgs);
+    addToTransaction(transaction, { command: definition, args: storedArgs, given: args, database }, server);
     return queued;
   }
-  if (admitted.name !== 'exec') notifyMonitors(admitted, args, client);
-  else if (canQueueExec(client)) return transactionStep(admitted, owner);
+  if (definition.name !== 'exec') notifyMonitors(definition, args, client);
+  else if (canQueueExec(client)) return transactionStep(definition, owner);
   const { engine } = server;
-  if (engine?.handles(admitted)) {
-    const isRead = admitted.kind === 'read' && !admitted.canWait;
-    const send = (): Promise<RespReply> => engine.run(admitted, stored, client);
-    if (admitted.kind === 'session') return runOnEngine(client, client.openReplyMemory(), isRead, send);
-    const step = new Step(owner, admitted, stored, database);
+  if (engine?.handles(definition)) {
+    const isRead = definition.kind === 'read' && !definition.canWait;
+    const send = (): Promise<RespReply> => engine.run(definition, storedArgs, client);
+    if (definition.kind === 'session') return runOnEngine(client, client.openReplyMemory(), isRead, send);
+    const step = new Step(owner, definition, storedArgs, database);
     step.run = () => runOnEngine(client, step.openReplyMemory(), isRead, send);
     // Pipelining preserves command order on a single engine connection, but not across shards.
-    if (!admitted.canWait && !engine.isCluster) step.kind = 'engine';
+    if (!definition.canWait && !engine.isCluster) step.kind = 'engine';
     return step;
   }
-  if (admitted.kind === 'session')
-    return usesStream(admitted, client) ? messageStep(admitted, stored, owner) : admitted.run(stored, client);
-  return classify(new Step(owner, admitted, stored, database, server.tracking.reader(client)));
+  if (definition.kind === 'session')
+    return usesStream(definition, client)
+      ? messageStep(definition, storedArgs, owner)
+      : definition.run(storedArgs, client);
+  return classify(new Step(owner, definition, storedArgs, database, server.tracking.reader(client)));
 }

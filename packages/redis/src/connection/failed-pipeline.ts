@@ -1,5 +1,5 @@
 /** If fewer bytes than this arrive in one event loop turn, the pipeline is assumed to have ended. */
-const streamingBytes = 8_192;
+const minStreamingBytes = 8_192;
 
 /** The connection state that `FailedPipeline` depends on. */
 export interface PipelineInput {
@@ -28,9 +28,9 @@ export class FailedPipeline {
   readonly #input: () => PipelineInput;
   readonly #onEnd: () => void;
   /** Commands that end at or before this input position are rejected. Infinite while the pipeline is open. */
-  #untilBytes = 0;
-  /** Reads that end at or before this position may run. Invariant: at most `#untilBytes`. */
-  #readsUntilBytes = 0;
+  #endOffset = 0;
+  /** Reads that end at or before this position may run. Invariant: at most `#endOffset`. */
+  #readsEndOffset = 0;
   /** Whether the errors may still be in the connection's output buffer. */
   #mayBeBuffered = false;
   /** Whether replies are held back while `poll` checks for more input. */
@@ -44,18 +44,18 @@ export class FailedPipeline {
 
   /** Whether the end of the pipeline is not known yet. */
   get isOpen(): boolean {
-    return this.#untilBytes === Number.POSITIVE_INFINITY;
+    return this.#endOffset === Number.POSITIVE_INFINITY;
   }
 
   /** Call when a command fails. */
   begin(): void {
-    this.#readsUntilBytes = Number.POSITIVE_INFINITY;
+    this.#readsEndOffset = Number.POSITIVE_INFINITY;
     this.extend();
   }
 
   /** Reopens the pipeline. Call after rejecting a command, because the client has not seen that error yet. */
   extend(): void {
-    this.#untilBytes = Number.POSITIVE_INFINITY;
+    this.#endOffset = Number.POSITIVE_INFINITY;
     this.#mayBeBuffered = true;
   }
 
@@ -68,8 +68,8 @@ export class FailedPipeline {
 
   /** Returns the rejection rule for the command that ends at this input position. */
   refusalAt(position: number): Refusal {
-    if (position > this.#untilBytes) return 'none';
-    return position > this.#readsUntilBytes ? 'all' : 'writes';
+    if (position > this.#endOffset) return 'none';
+    return position > this.#readsEndOffset ? 'all' : 'writes';
   }
 
   /** Checks whether the pipeline has ended. Call before sending replies. */
@@ -78,7 +78,7 @@ export class FailedPipeline {
     const before = this.#input();
     if (before.isPaused) return;
     if (before.hasHeldError) {
-      this.#readsUntilBytes = Math.min(this.#readsUntilBytes, before.receivedBytes);
+      this.#readsEndOffset = Math.min(this.#readsEndOffset, before.receivedBytes);
       return;
     }
     this.isWaiting = true;
@@ -87,9 +87,9 @@ export class FailedPipeline {
       setImmediate(() => {
         const { receivedBytes, isPaused, hasHeldError } = this.#input();
         this.isWaiting = false;
-        if (!isPaused && !hasHeldError && receivedBytes - before.receivedBytes < streamingBytes) {
-          this.#untilBytes = receivedBytes;
-          this.#readsUntilBytes = Math.min(this.#readsUntilBytes, receivedBytes);
+        if (!isPaused && !hasHeldError && receivedBytes - before.receivedBytes < minStreamingBytes) {
+          this.#endOffset = receivedBytes;
+          this.#readsEndOffset = Math.min(this.#readsEndOffset, receivedBytes);
         }
         this.#onEnd();
       }),

@@ -28,12 +28,12 @@ export function isTransientError(error: RespError, { outage, isolation }: RespSe
 
 /** Whether the client can resend these commands without applying a write twice. The first command has failed. */
 export function mayBeRepeated(unanswered: readonly Slot[], hasRunningSteps: boolean): boolean {
-  const writes = (slot: Slot): boolean => (slot instanceof Step ? mayWrite(slot) : slot.reply instanceof OutageError);
+  const isWrite = (slot: Slot): boolean => (slot instanceof Step ? mayWrite(slot) : slot.reply instanceof OutageError);
   // If the failed command is a write, later writes cannot run, because they must not overtake it.
-  const mayStillRun = hasRunningSteps && !writes(unanswered[0]!);
+  const mayStillRun = hasRunningSteps && !isWrite(unanswered[0]!);
   const hasNoEffect = ({ isDone, reply }: Slot): boolean =>
     isDone ? reply instanceof OutageError && !(reply instanceof UnknownOutcomeError) : !mayStillRun;
-  return unanswered.every((slot) => !writes(slot) || hasNoEffect(slot));
+  return unanswered.every((slot) => !isWrite(slot) || hasNoEffect(slot));
 }
 
 /**
@@ -56,8 +56,8 @@ export function isEmbeddedStandby({ outage, isolation }: RespServer): boolean {
 export function dismissWaitingClients(server: RespServer): void {
   const { availability } = server.isolation;
   for (const client of server.clients.values()) {
-    const stays = isEmbeddedStandby(server) && isLoopback(client.address.replace(/:\d+$/, ''));
-    const missesMessages = client.isSubscribed && !stays;
+    const staysConnected = isEmbeddedStandby(server) && isLoopback(client.address.replace(/:\d+$/, ''));
+    const missesMessages = client.isSubscribed && !staysConnected;
     if (missesMessages) server.metrics.disconnectedSubscribers.gap++;
     if (missesMessages || client.tracking) client.dismiss();
     else if (availability.kind === 'unavailable')

@@ -22,8 +22,8 @@ export interface QuickConnection {
 export class QuickGets {
   readonly #connection: QuickConnection;
   /** Queued chunks that start with a GET. Each waits for a read barrier that began after it arrived. */
-  readonly #held: Uint8Array[] = [];
-  #heldBytes = 0;
+  readonly #pendingChunks: Uint8Array[] = [];
+  #pendingBytes = 0;
 
   constructor(connection: QuickConnection) {
     this.#connection = connection;
@@ -31,7 +31,7 @@ export class QuickGets {
 
   /** Whether a GET is waiting for the read barrier. */
   get isReading(): boolean {
-    return this.#heldBytes > 0;
+    return this.#pendingBytes > 0;
   }
 
   /** Runs the GETs at the beginning of `chunk`. Returns the position of the first unprocessed byte. */
@@ -53,8 +53,8 @@ export class QuickGets {
   }
 
   #shift(): Uint8Array {
-    const chunk = this.#held.shift()!;
-    this.#heldBytes -= chunk.length;
+    const chunk = this.#pendingChunks.shift()!;
+    this.#pendingBytes -= chunk.length;
     return chunk;
   }
 
@@ -65,17 +65,17 @@ export class QuickGets {
     if (!(views instanceof Promise))
       return views && !this.isReading ? this.#replyToGets(chunk, views, performance.now()) : 0;
     // Leave larger input to the general path, which accounts for its memory and reports barrier failures.
-    if (this.#heldBytes + chunk.length > maxAheadBytes) {
+    if (this.#pendingBytes + chunk.length > maxAheadBytes) {
       views.catch(() => {});
       return 0;
     }
-    this.#held.push(chunk);
-    this.#heldBytes += chunk.length;
-    const startMs = performance.now();
+    this.#pendingChunks.push(chunk);
+    this.#pendingBytes += chunk.length;
+    const startedAtMs = performance.now();
     const end = (find?: FindView): void =>
       client.server.guard.run(
         'client',
-        () => this.#replyToHeld(chunk, find, startMs),
+        () => this.#replyToPending(chunk, find, startedAtMs),
         () => client.end(),
       );
     // If the barrier fails, the general path waits for a leader or reports the error.
@@ -84,11 +84,11 @@ export class QuickGets {
   }
 
   /** Replies to the held chunks up to `last`, whose barrier also covers the earlier chunks. */
-  #replyToHeld(last: Uint8Array, find: FindView | undefined, startMs: number): void {
+  #replyToPending(last: Uint8Array, find: FindView | undefined, startedAtMs: number): void {
     const { cache } = this.#connection.client.server;
-    for (let count = this.#held.indexOf(last) + 1; count > 0; count--) {
+    for (let count = this.#pendingChunks.indexOf(last) + 1; count > 0; count--) {
       const chunk = this.#shift();
-      const at = find && this.#isAllowed() ? this.#replyToGets(chunk, deferExpired(find, cache), startMs) : 0;
+      const at = find && this.#isAllowed() ? this.#replyToGets(chunk, deferExpired(find, cache), startedAtMs) : 0;
       if (at === chunk.length) continue;
       // Give back all later chunks too, because the next one may start in the middle of a command.
       this.#connection.giveBack(chunk.subarray(at));
@@ -96,7 +96,7 @@ export class QuickGets {
     }
   }
 
-  #replyToGets(chunk: Uint8Array, find: FindView, startMs: number): number {
+  #replyToGets(chunk: Uint8Array, find: FindView, startedAtMs: number): number {
     const { client } = this.#connection;
     const { server, writer } = client;
     const { gets, accounting } = server;
@@ -106,7 +106,7 @@ export class QuickGets {
     client.lastMs = server.clock.monotonicMs();
     server.commands += gets.count;
     this.#connection.send(gets.take());
-    accounting.countGets(gets, startMs);
+    accounting.countGets(gets, startedAtMs);
     return at;
   }
 }

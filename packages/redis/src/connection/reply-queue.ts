@@ -29,7 +29,7 @@ export interface Slot {
 type OnError = (error: RespError, unanswered: () => readonly Slot[]) => boolean;
 
 /** The initial estimate of the reply size, used until a reply has been measured. */
-const firstReplyBytes = 131_072;
+const initialReplyEstimateBytes = 131_072;
 
 /** Buffers a connection's replies so that they are written in command order. */
 export class ReplyQueue {
@@ -39,7 +39,7 @@ export class ReplyQueue {
   /** The total size of the pushed messages that are queued behind earlier replies. */
   pushedBytes = 0;
   /** The expected size of a reply, based on the largest recent ones, in bytes. */
-  replyBytes: number = firstReplyBytes;
+  replyBytes: number = initialReplyEstimateBytes;
   /** Size of the most recent reply, or 0 before the first. */
   lastBytes = 0;
   /** Once set, no more replies are written. */
@@ -82,9 +82,9 @@ export class ReplyQueue {
   }
 
   /** Replaces a slot returned by `open`, keeping its position. */
-  replace(opened: Slot, slot: Slot): void {
+  replace(placeholder: Slot, slot: Slot): void {
     let at = this.#slots.length - 1;
-    while (this.#slots[at] !== opened) at--;
+    while (this.#slots[at] !== placeholder) at--;
     this.#slots[at] = slot;
   }
 
@@ -137,9 +137,9 @@ export class ReplyQueue {
   }
 
   #encode(reply: RespReply): void {
-    const before = this.#writer.length;
+    const lengthBefore = this.#writer.length;
     this.#writer.write(reply);
-    const bytes = this.#writer.length - before;
+    const bytes = this.#writer.length - lengthBefore;
     this.replyBytes = Math.max(bytes, this.replyBytes - (this.replyBytes >> 3));
     this.lastBytes = bytes;
   }

@@ -9,15 +9,17 @@ export function runsAfterDisconnect(command: RespCommand, { transaction }: RespC
 }
 
 /** How long after a client disconnects its pipelined scripts may still start. */
-const lateScriptsMs = 1_000;
+const scriptGracePeriodMs = 1_000;
 
 /**
- * Whether to drop a command whose client disconnected at `closedMs`. Pipelined scripts could keep the node busy for
+ * Whether to drop a command whose client disconnected at `closedAtMs`. Pipelined scripts could keep the node busy for
  * minutes, and an item popped by a blocking command would be lost. All later commands are dropped too, because they may
  * depend on this one.
  */
-export function isTooLate(command: RespCommand, closedMs: number, { server }: RespClient): boolean {
-  return command.canWait || (command.group === 'scripting' && server.clock.monotonicMs() - closedMs > lateScriptsMs);
+export function isTooLate(command: RespCommand, closedAtMs: number, { server }: RespClient): boolean {
+  return (
+    command.canWait || (command.group === 'scripting' && server.clock.monotonicMs() - closedAtMs > scriptGracePeriodMs)
+  );
 }
 
 /** Whether CLIENT PAUSE delays a command. */
@@ -32,8 +34,8 @@ export function isPaused(command: RespCommand, args: Arguments, client: RespClie
 
 /** Whether a command has effects that other clients can see. */
 export function isWriting(command: RespCommand, args: Arguments, { server, transaction }: RespClient): boolean {
-  const isWrite = (candidate: RespCommand, given: Arguments): boolean =>
-    candidate.kind === 'write' || (candidate.kind === 'change' && !candidate.declaresNoWrites?.(given, server));
+  const isWrite = (candidate: RespCommand, candidateArgs: Arguments): boolean =>
+    candidate.kind === 'write' || (candidate.kind === 'change' && !candidate.declaresNoWrites?.(candidateArgs, server));
   if (command.name === 'exec' && transaction?.queue.some((queued) => isWrite(queued.command, queued.args))) return true;
   return isWrite(command, args) || (command.kind === 'session' && requiredPermission(command, args) === 'write');
 }

@@ -22,10 +22,10 @@ export interface SyncedConnection {
 export class SubscriptionSync {
   readonly #connection: SyncedConnection;
   /** Input up to this position is covered by a completed barrier. */
-  #syncedBytes = 0;
+  #syncedOffset = 0;
   #isCatchingUp = false;
   /** All commands up to this input position have run. */
-  #ranBytes = 0;
+  #executedOffset = 0;
   /** Each hold delays new messages until the input up to position `bytes` has run. */
   readonly #holds: { readonly bytes: number; readonly release: () => void }[] = [];
   /** While true, nothing is sent or admitted. Otherwise new subscriptions could delay the replies forever. */
@@ -44,8 +44,8 @@ export class SubscriptionSync {
     // Sentinel clients must be able to subscribe during an election, to learn its result.
     if (args.length === 2 && textOf(args[1]!) === switchChannel) return true;
     const { receivedBytes, heldBytes } = input();
-    if (receivedBytes - heldBytes <= this.#syncedBytes) {
-      this.#ranBytes = receivedBytes - heldBytes;
+    if (receivedBytes - heldBytes <= this.#syncedOffset) {
+      this.#executedOffset = receivedBytes - heldBytes;
       return true;
     }
     if (this.#isCatchingUp) return false;
@@ -55,7 +55,7 @@ export class SubscriptionSync {
       .barrier()
       .then(() => {
         this.#isCatchingUp = false;
-        this.#syncedBytes = receivedBytes;
+        this.#syncedOffset = receivedBytes;
         resume();
       })
       .catch(destroy);
@@ -73,9 +73,10 @@ export class SubscriptionSync {
    * Releases held messages. Call after running all possible commands: only a barrier or an announcement may delay other
    * clients.
    */
-  releaseMessages(isGone: boolean): void {
-    const waits = !isGone && (this.#isCatchingUp || this.isAnnouncing);
-    while (this.#holds[0] && (!waits || this.#holds[0].bytes <= this.#ranBytes)) this.#holds.shift()!.release();
+  releaseMessages(isDisconnected: boolean): void {
+    const isWaiting = !isDisconnected && (this.#isCatchingUp || this.isAnnouncing);
+    while (this.#holds[0] && (!isWaiting || this.#holds[0].bytes <= this.#executedOffset))
+      this.#holds.shift()!.release();
   }
 
   /** After a subscription change, holds the replies until a `PUBLISH` on any node would reflect the change. */

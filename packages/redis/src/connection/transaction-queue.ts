@@ -10,32 +10,36 @@ const maxQueuedBytes = hostLimits().request.transactionBytes;
 const argumentOverheadBytes = 160;
 
 /** Queues a command for EXEC. If it is not allowed, marks the transaction as failed and throws a `RespError`. */
-export function addToTransaction(transaction: Transaction, queued: Queued, server: Pick<RespServer, 'engine'>): void {
-  const { name, group } = queued.command;
+export function addToTransaction(
+  transaction: Transaction,
+  queuedCommand: Queued,
+  server: Pick<RespServer, 'engine'>,
+): void {
+  const { name, group } = queuedCommand.command;
   if (group === 'pubsub' && name.endsWith('subscribe')) {
     transaction.isBroken = true;
     throw new RespError(`ERR ${name} is not allowed in a transaction`);
   }
-  transaction.bytes += queued.given.reduce((sum, arg) => sum + arg.length + argumentOverheadBytes, 0);
+  transaction.bytes += queuedCommand.given.reduce((sum, arg) => sum + arg.length + argumentOverheadBytes, 0);
   if (transaction.bytes > maxQueuedBytes) {
     transaction.isBroken = true;
     throw new RespError('ERR the commands queued since MULTI use too much memory');
   }
-  transaction.queue.push(queued);
-  if (name === 'select') transaction.database = selectedBy(queued.given, server) ?? queued.database;
+  transaction.queue.push(queuedCommand);
+  if (name === 'select') transaction.database = selectedBy(queuedCommand.given, server) ?? queuedCommand.database;
 }
 
 /** Fails the client's transaction after a command was rejected. Returns the error to send. */
 export function failTransaction(
   client: Pick<RespClient, 'transaction' | 'watched'>,
   command: RespCommand | undefined,
-  refusal: unknown,
+  error: unknown,
 ): unknown {
   if (command?.name !== 'exec') {
     if (client.transaction) client.transaction.isBroken = true;
-    return refusal;
+    return error;
   }
   client.transaction = undefined;
   client.watched.clear();
-  return new RespError(`EXECABORT Transaction discarded because of: ${toError(refusal).message.replace(/^ERR /, '')}`);
+  return new RespError(`EXECABORT Transaction discarded because of: ${toError(error).message.replace(/^ERR /, '')}`);
 }

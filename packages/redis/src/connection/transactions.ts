@@ -21,10 +21,10 @@ import { notifyMonitors } from '../types/databases.js';
 import { runOnEngine } from './engine-replies.js';
 
 /** The maximum number of keys that a client may watch. EXEC checks them all in one event loop turn. */
-const maxWatched = 10_000;
+const maxWatchedKeys = 10_000;
 
 /** Replies up to this size take no more memory than their commands. */
-const tinyBytes = 512;
+const maxUnchargedReplyBytes = 512;
 
 const replyDroppedError = withoutStack(
   new RespError(
@@ -39,7 +39,7 @@ const replyDroppedError = withoutStack(
 function sessionRunner(client: RespClient): (command: SessionCommand, args: Arguments) => Promise<RespReply> {
   const { slices } = client.server.resources;
   const memory = client.openReplyMemory();
-  let heldBytes = 0;
+  let reservedBytes = 0;
   return async (command, args) => {
     let reply: RespReply;
     try {
@@ -49,11 +49,11 @@ function sessionRunner(client: RespClient): (command: SessionCommand, args: Argu
       return toDcacheError(error).code === 'too-large' ? toError(error) : failureOf(error);
     }
     const bytes = bytesOf(reply);
-    if (bytes <= tinyBytes) return reply;
-    if (heldBytes > smallBytes && !slices.checkTimeLeft()) await slices.next();
-    if (heldBytes + bytes > maxReadBytes || (heldBytes > 0 && !memory.fits(heldBytes + bytes)))
+    if (bytes <= maxUnchargedReplyBytes) return reply;
+    if (reservedBytes > smallBytes && !slices.checkTimeLeft()) await slices.next();
+    if (reservedBytes + bytes > maxReadBytes || (reservedBytes > 0 && !memory.fits(reservedBytes + bytes)))
       return replyDroppedError;
-    heldBytes += bytes;
+    reservedBytes += bytes;
     return reply;
   };
 }
@@ -130,7 +130,7 @@ async function execAndNotifyMonitors(args: Arguments, client: RespClient): Promi
   try {
     const replies = await exec(args, client);
     if (queue && replies !== nullArray)
-      for (const { command, given, database } of queue) notifyMonitors(command, given, client, database);
+      for (const { command, given: rawArgs, database } of queue) notifyMonitors(command, rawArgs, client, database);
     return replies;
   } finally {
     monitors.report({ name: 'exec' }, args, client);
@@ -183,8 +183,8 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
     isImmediate: true,
     session: async ([, ...keys], client) => {
       if (client.transaction) throw new RespError('ERR WATCH inside MULTI is not allowed');
-      if (client.watched.size + keys.length > maxWatched)
-        throw new RespError(`ERR a client can watch at most ${maxWatched} keys`);
+      if (client.watched.size + keys.length > maxWatchedKeys)
+        throw new RespError(`ERR a client can watch at most ${maxWatchedKeys} keys`);
       const { server } = client;
       const revisions = server.engine
         ? await server.engine.revisionsOf(keys)

@@ -11,7 +11,7 @@ export const maxGroupBytes = 262_144;
 /** Limits a batch's reply. Sessions store at most 64 KiB for retries, so a leader failure could lose a larger reply. */
 const maxStoredReplyBytes = 49_152;
 /** The size of a write's result, excluding any returned value. */
-const resultBytes = 32;
+const resultOverheadBytes = 32;
 /** A key with a shorter TTL than this may expire before the next log entry. */
 const minTtlMs = 1_000;
 
@@ -33,7 +33,7 @@ const minTtlMs = 1_000;
  */
 export class BatchPlan {
   readonly #valueBytes: number;
-  #count = 0;
+  #stepCount = 0;
   #isTask = false;
   /** Whether a step must be atomic. A batch guarantees that only if it has a single step. */
   #needsOwnBatch = false;
@@ -42,7 +42,7 @@ export class BatchPlan {
   /** Whether a write made a value's size unpredictable, so that no read may follow. */
   #hasUnpredictableSize = false;
   /** The total sizes of the arguments, the read replies and the write results, respectively. */
-  #bytes = 0;
+  #argumentBytes = 0;
   #readBytes = 0;
   #resultBytes = 0;
   /** Keys that earlier steps added items to, and on which clients may be blocked. */
@@ -56,7 +56,7 @@ export class BatchPlan {
   }
 
   get isTask(): boolean {
-    return this.#isTask || (this.#needsOwnBatch && this.#count > 1);
+    return this.#isTask || (this.#needsOwnBatch && this.#stepCount > 1);
   }
 
   /** Accepts as many leading steps as possible and returns their count. Always accepts a first step that writes. */
@@ -69,12 +69,12 @@ export class BatchPlan {
   #tryAdd(step: Step): boolean {
     const { kind, members } = step;
     if (kind === 'alone' || kind === 'engine' || kind === 'message' || this.#isClosed) return false;
-    if (this.#count > 0 && this.#bytes + step.bytes > maxGroupBytes) return false;
+    if (this.#stepCount > 0 && this.#argumentBytes + step.bytes > maxGroupBytes) return false;
     if (kind === 'read' && !this.#tryAddRead(step)) return false;
     if (kind === 'task') this.#isTask = true;
     if (kind === 'write') {
       if (members ? members.some(needsPreparation) : needsPreparation(step)) {
-        if (this.#count > 0) return false;
+        if (this.#stepCount > 0) return false;
         this.#isClosed = true;
       }
       if (members) {
@@ -87,14 +87,14 @@ export class BatchPlan {
       this.#needsOwnBatch ||= members ? !canAlwaysEvict(step) : mayNeedTask(step);
       this.#isClosed ||= this.#resultBytes > maxStoredReplyBytes;
     }
-    this.#bytes += step.bytes;
-    this.#count++;
+    this.#argumentBytes += step.bytes;
+    this.#stepCount++;
     return true;
   }
 
   #tryAddRead(step: Step): boolean {
     if (this.#hasUnpredictableSize) return false;
-    this.#readBytes += estimateReplyBytes(step) + this.#bytes;
+    this.#readBytes += estimateReplyBytes(step) + this.#argumentBytes;
     if (this.#readBytes > maxReadBytes) return false;
     // Blocked clients must get their items before this read, and only the leader knows those clients.
     this.#isTask ||= this.#filledKeys.length > 0 && this.#hasFilled(keysIn(step.command, step.args) ?? []);
@@ -104,7 +104,7 @@ export class BatchPlan {
   #add(step: Step, isMember: boolean): void {
     const { write } = step;
     if (!write) return;
-    this.#resultBytes += writeCount(write) * resultBytes + this.#valueBytes;
+    this.#resultBytes += writeCount(write) * resultOverheadBytes + this.#valueBytes;
     if (write.type === CommandType.update)
       this.#hasUnpredictableSize ||= write.update.type === UpdateType.setRange || write.update.type === UpdateType.move;
     else if (write.type === CommandType.setMany || write.type === CommandType.transaction) {

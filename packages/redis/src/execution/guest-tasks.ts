@@ -53,11 +53,11 @@ export class GuestTasks {
       return void end(tasks.map(({ version }, at) => [at, { outcomes: [] }, version]));
     const request = { nonce, number, term };
     const stops = tasks.map(() => new TaskStop());
-    const running = tasks.map((task, at) =>
+    const taskResults = tasks.map((task, at) =>
       this.#run({ ...task, fits: (bytes) => bytes <= task.maxBytes, stop: stops[at], guest: { request, at } }),
     );
     // Omit tasks with an unknown outcome. Their sender then finds the real outcome from the receipts in the log.
-    const settled = Promise.all(running).then((results) =>
+    const finalResults = Promise.all(taskResults).then((results) =>
       results.flatMap((result, at): Results => {
         const code = result instanceof DcacheError ? result.code : undefined;
         return code === 'unknown-outcome'
@@ -65,11 +65,11 @@ export class GuestTasks {
           : [[at, code === 'stopping' ? { outcomes: [] } : result, tasks[at]!.version]];
       }),
     );
-    const known: Request = { from, stops, end };
-    this.#requests.set(id, known);
-    void settled.then(async (results) => {
+    const activeRequest: Request = { from, stops, end };
+    this.#requests.set(id, activeRequest);
+    void finalResults.then(async (results) => {
       // Keep the request until its results are sent, or the reply to a cancellation could overtake them.
-      await known.end(results, results.length === tasks.length);
+      await activeRequest.end(results, results.length === tasks.length);
       this.#requests.delete(id);
     });
   }
@@ -80,10 +80,10 @@ export class GuestTasks {
   }
 
   #cancel(id: string, end: FinishRequest): void {
-    const known = this.#requests.get(id);
-    if (known) {
-      for (const signal of known.stops) signal.stop();
-      known.end = end;
+    const activeRequest = this.#requests.get(id);
+    if (activeRequest) {
+      for (const signal of activeRequest.stops) signal.stop();
+      activeRequest.end = end;
       return;
     }
     this.#cancelledIds.add(id);
@@ -95,8 +95,8 @@ export class GuestTasks {
 
 /** A receipt omits read replies if the task's replies total more than this. */
 const maxReadReceiptBytes = 8_192;
-const lostRead = withoutStack(new DcacheError('busy', 'the leader failed while running this read; send it again'));
-const lostReply = withoutStack(
+const lostReadError = withoutStack(new DcacheError('busy', 'the leader failed while running this read; send it again'));
+const lostReplyError = withoutStack(
   new DcacheError('unknown-outcome', 'the command ran, but its reply was lost when the leader failed'),
 );
 
@@ -112,19 +112,19 @@ interface CompletedTask {
  * Builds a transaction's receipts for tasks from other nodes. Receipts enlarge every node's log and are needed only
  * after a failure, so large replies are replaced with errors. The limit is lower for reads, which can be retried.
  */
-export function receiptsOf(completed: readonly CompletedTask[], server: RespServer): readonly Uint8Array[] {
+export function receiptsOf(completedTasks: readonly CompletedTask[], server: RespServer): readonly Uint8Array[] {
   const requests = new Map<NonNullable<LeaderTask['guest']>['request'], Results[number][]>();
-  for (const { queued, outcomes, bytes, hasEffect } of completed) {
+  for (const { queued, outcomes, bytes, hasEffect } of completedTasks) {
     const { guest, steps } = queued.task;
     if (!guest || !hasEffect) continue;
-    const kept = outcomes.map((outcome, at) => {
+    const receiptOutcomes = outcomes.map((outcome, at) => {
       const { kind, commands } = steps[at]!;
       const isRead = kind === 'single' && server.commandNamed(commands[0]!.args[0]!)?.kind === 'read';
-      if (isRead && bytes > maxReadReceiptBytes) return lostRead;
-      return bytes > unreservedBytes && typeof outcome === 'object' ? lostReply : outcome;
+      if (isRead && bytes > maxReadReceiptBytes) return lostReadError;
+      return bytes > unreservedBytes && typeof outcome === 'object' ? lostReplyError : outcome;
     });
     const results = requests.get(guest.request) ?? [];
-    results.push([guest.at, { outcomes: kept }, queued.task.version]);
+    results.push([guest.at, { outcomes: receiptOutcomes }, queued.task.version]);
     requests.set(guest.request, results);
   }
   return [...requests].map(([{ nonce, number }, results]) =>

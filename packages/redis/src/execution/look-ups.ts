@@ -5,7 +5,7 @@ import type { Arguments, Entries, Reading } from '../command/command.js';
 import type { Steps } from '../command/item-replies.js';
 
 /** Commands with more members than this look them up in steps of this size. */
-const stepItems = 1_000;
+const itemsPerStep = 1_000;
 
 /** The reply for one member. The collection is undefined if its key is missing. */
 type LookUp = (collection: Collection | undefined, member: Uint8Array, time: Pick<Entries, 'nowMs'>) => RespReply;
@@ -22,7 +22,7 @@ export function memberLookup(
       return membersOf(args).map((member) => lookUp(collection, member, entries));
     },
     combine: (args, entries) => {
-      if (args.length <= stepItems) return undefined;
+      if (args.length <= itemsPerStep) return undefined;
       const collections = [collectionOf(entries, args[1]!, type)];
       const members = membersOf(args);
       const time = { nowMs: entries.nowMs };
@@ -31,7 +31,7 @@ export function memberLookup(
         size: members.length,
         *toSteps([collection]): Steps {
           const replies: RespReply[] = [];
-          for (const member of members) if (replies.push(lookUp(collection, member, time)) % stepItems === 0) yield;
+          for (const member of members) if (replies.push(lookUp(collection, member, time)) % itemsPerStep === 0) yield;
           return replies;
         },
       };

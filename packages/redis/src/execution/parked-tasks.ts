@@ -23,8 +23,8 @@ export interface QueuedTask {
 export class ParkedTasks {
   readonly #server: () => RespServer;
   readonly #onReady: () => void;
-  readonly #byName = new TextMap<Set<QueuedTask>>();
-  #ready = new TextSet();
+  readonly #tasksByKey = new TextMap<Set<QueuedTask>>();
+  #readyKeys = new TextSet();
   #stopListening: (() => void) | undefined;
 
   /** `onReady` is called when an awaited key changes. It must not read the cache: a log entry may be half applied. */
@@ -34,40 +34,40 @@ export class ParkedTasks {
   }
 
   get isEmpty(): boolean {
-    return this.#byName.size === 0;
+    return this.#tasksByKey.size === 0;
   }
 
   get hasReady(): boolean {
-    return this.#ready.size > 0;
+    return this.#readyKeys.size > 0;
   }
 
   get all(): readonly QueuedTask[] {
-    return [...new Set([...this.#byName.values()].flatMap((tasks) => [...tasks]))];
+    return [...new Set([...this.#tasksByKey.values()].flatMap((tasks) => [...tasks]))];
   }
 
   of(name: string): ReadonlySet<QueuedTask> | undefined {
-    return this.#byName.get(name);
+    return this.#tasksByKey.get(name);
   }
 
-  add(queued: QueuedTask, plan: WaitPlan): void {
-    queued.plan = plan;
-    queued.isParked = true;
+  add(queuedTask: QueuedTask, plan: WaitPlan): void {
+    queuedTask.plan = plan;
+    queuedTask.isParked = true;
     for (const name of plan.keys.map(nameOf)) {
-      const tasks = this.#byName.get(name);
-      if (tasks) tasks.add(queued);
-      else this.#byName.set(name, new Set([queued]));
+      const tasks = this.#tasksByKey.get(name);
+      if (tasks) tasks.add(queuedTask);
+      else this.#tasksByKey.set(name, new Set([queuedTask]));
     }
     // The listener runs on every write, so register it only while tasks are waiting.
     this.#stopListening ??= this.#server().cache.listen((change) => this.#onChange(change));
   }
 
-  delete(queued: QueuedTask): void {
-    if (!queued.isParked) return;
-    queued.isParked = false;
-    for (const name of queued.plan!.keys.map(nameOf)) {
-      const tasks = this.#byName.get(name);
-      tasks?.delete(queued);
-      if (tasks?.size === 0) this.#byName.delete(name);
+  delete(queuedTask: QueuedTask): void {
+    if (!queuedTask.isParked) return;
+    queuedTask.isParked = false;
+    for (const name of queuedTask.plan!.keys.map(nameOf)) {
+      const tasks = this.#tasksByKey.get(name);
+      tasks?.delete(queuedTask);
+      if (tasks?.size === 0) this.#tasksByKey.delete(name);
     }
     if (!this.isEmpty) return;
     this.#stopListening?.();
@@ -76,19 +76,19 @@ export class ParkedTasks {
 
   /** Marks keys whose blocked tasks the next batch should try to serve. */
   markReady(names: Iterable<string>): void {
-    for (const name of names) if (this.#byName.has(name)) this.#ready.add(name);
+    for (const name of names) if (this.#tasksByKey.has(name)) this.#readyKeys.add(name);
     if (this.hasReady) this.#onReady();
   }
 
   /** Returns the names of the keys that have changed since the last call. */
   takeReady(): TextSet {
-    const ready = this.#ready;
-    this.#ready = new TextSet();
-    return ready;
+    const readyKeys = this.#readyKeys;
+    this.#readyKeys = new TextSet();
+    return readyKeys;
   }
 
   #onChange({ kind, key }: Change): void {
     // A change without a key affects a whole database, so every waiting task must be retried.
-    if (kind !== 'expire') this.markReady(key.length === 0 ? this.#byName.keys() : [nameOf(key)]);
+    if (kind !== 'expire') this.markReady(key.length === 0 ? this.#tasksByKey.keys() : [nameOf(key)]);
   }
 }

@@ -15,11 +15,11 @@ import { maxGroupedArguments, type Step } from './step.js';
 /** A read with more arguments than this is not grouped with other reads. */
 export const maxInlineArguments = 128;
 /** Commands that scan all keys run in steps if the cache has more entries than this. */
-const maxEntries = 10_000;
+const maxEntriesPerTurn = 10_000;
 /** How long an incremental command may run per event loop turn. */
-const stepsMs = 5;
+const turnBudgetMs = 5;
 /** Maximum number of steps in one turn. */
-const maxSteps = 50;
+const maxStepsPerTurn = 50;
 /** A group of reads is cut off once its replies exceed this size. */
 const maxGroupReplyBytes = 524_288;
 
@@ -34,7 +34,7 @@ function needsSteps({ command, args, owner }: Step): boolean {
   if (command.kind !== 'read' || !command.runInSteps) return false;
   return command.keys
     ? args.length > maxGroupedArguments
-    : owner.client.server.cache.usage.stats().entries > maxEntries;
+    : owner.client.server.cache.usage.stats().entries > maxEntriesPerTurn;
 }
 
 /** Runs a read synchronously, with its own memory allowance. Command errors are thrown. */
@@ -81,10 +81,10 @@ function readWithinLimits(steps: readonly Step[], find: Find): readonly (RespRep
   const { server } = steps[0]!.owner.client;
   const entries = entriesOf(server, find);
   const results: (RespReply | FailedRead)[] = [];
-  let allBytes = 0;
+  let totalBytes = 0;
   for (const step of steps) {
     if (
-      allBytes > maxGroupReplyBytes ||
+      totalBytes > maxGroupReplyBytes ||
       (isLong(step.command as ReadCommand) && !server.resources.slices.checkTimeLeft())
     )
       break;
@@ -94,7 +94,7 @@ function readWithinLimits(steps: readonly Step[], find: Find): readonly (RespRep
       const bytes = bytesOf(reply);
       // A large reply may have to wait for memory, in which case the command is retried.
       if (bytes > smallBytes && !step.openReplyMemory().fits(bytes)) break;
-      allBytes += bytes;
+      totalBytes += bytes;
       results.push(reply);
     } catch (error) {
       results.push(new FailedRead(error));
@@ -132,13 +132,13 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
 
 /** Returns the keys of the given reads, or undefined if any read may access other keys. */
 function keysOf(steps: readonly Step[]): readonly Uint8Array[] | undefined {
-  const all: Uint8Array[] = [];
+  const allKeys: Uint8Array[] = [];
   for (const { command, args } of steps) {
     const keys = command.runsScript || args.length > maxInlineArguments ? undefined : keysIn(command, args);
     if (!keys) return undefined;
-    all.push(...keys);
+    allKeys.push(...keys);
   }
-  return all;
+  return allKeys;
 }
 
 /** Ends a step with its result. Never rejects. */
@@ -179,9 +179,9 @@ export async function readAlone(step: Step): Promise<RespReply> {
   if (needsSteps(step)) return readInSteps(step);
   const memory = step.openReplyMemory();
   // A script must not be interrupted.
-  const isWhole = members !== undefined || command.runsScript;
+  const isUninterruptible = members !== undefined || command.runsScript;
   return memory.read((admit) =>
-    server.cache.readStore(isWhole ? {} : { admit }, (find) => {
+    server.cache.readStore(isUninterruptible ? {} : { admit }, (find) => {
       if (isLong(command)) memory.begin();
       const entries = entriesOf(server, find);
       // The members are reads, so none of them needs `apply`.
@@ -228,12 +228,14 @@ function readCollections(step: Step): Promise<RespReply> {
     const { work } = result;
     if ('toSteps' in work) {
       memory.begin();
-      return new DeferredRead(work.collections, async (kept) =>
-        encodeIfLarge(await combineInSteps(work, kept, version, nextTurn, allowance), version, nextTurn),
+      return new DeferredRead(work.collections, async (snapshots) =>
+        encodeIfLarge(await combineInSteps(work, snapshots, version, nextTurn, allowance), version, nextTurn),
       );
     }
     admit(listingBytes(work));
-    return new DeferredRead([work.collection], ([kept]) => encodeInSteps(work, kept!, version, nextTurn, allowance));
+    return new DeferredRead([work.collection], ([snapshots]) =>
+      encodeInSteps(work, snapshots!, version, nextTurn, allowance),
+    );
   };
   return memory.read(async (admit) => {
     let work: DeferredRead | undefined;
@@ -241,9 +243,9 @@ function readCollections(step: Step): Promise<RespReply> {
       const found = await server.cache.readStore({ admit, keys: () => keysOf([step]) }, (find) => {
         // If the read is being retried, release the previous attempt's snapshots.
         work?.release();
-        const started = begin(find, admit);
-        if (started instanceof DeferredRead) work = started;
-        return started;
+        const outcome = begin(find, admit);
+        if (outcome instanceof DeferredRead) work = outcome;
+        return outcome;
       });
       const reply = found instanceof DeferredRead ? await found.run(found.kept) : found;
       memory.hold(bytesOf(reply));
@@ -264,11 +266,11 @@ function readInSteps(step: Step): Promise<RespReply> {
   return memory.read(async (admit) => {
     memory.begin();
     const allowance = new Allowance(admit);
-    let current: Find = () => undefined;
+    let currentFind: Find = () => undefined;
     // Normally, a read that finds an expired entry is retried after the log removes it. A generator cannot rewind, so
     // the retry would move on to the next keys. Treat the entry as missing the first time instead.
     const nowMs = (): number => server.cache.nowMs();
-    const find: Find = (key) => unlessExpired(current(key), nowMs);
+    const find: Find = (key) => unlessExpired(currentFind(key), nowMs);
     // Suppress touches for each lookup, because the steps run after `runRead` has returned.
     const entries = entriesOf(
       server,
@@ -276,19 +278,19 @@ function readInSteps(step: Step): Promise<RespReply> {
     );
     const steps = runRead(step, entries, incrementalStrategy, allowance);
     let next: IteratorResult<undefined, RespReply> | undefined;
-    const runSome = (): IteratorResult<undefined, RespReply> => {
+    const runOneTurn = (): IteratorResult<undefined, RespReply> => {
       // The final read may also be retried, but a generator returns its result only once.
       if (next?.done) return next;
-      const untilMs = performance.now() + stepsMs;
+      const deadlineMs = performance.now() + turnBudgetMs;
       for (let count = 1; ; count++) {
         next = steps.next();
-        if (next.done || count === maxSteps || performance.now() >= untilMs) return next;
+        if (next.done || count === maxStepsPerTurn || performance.now() >= deadlineMs) return next;
       }
     };
     for (;;) {
       const { done, value } = await server.cache.readStore({}, (lookup) => {
-        current = lookup;
-        return allowance.run(runSome);
+        currentFind = lookup;
+        return allowance.run(runOneTurn);
       });
       if (done) {
         memory.hold(bytesOf(value));

@@ -41,7 +41,7 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
       result = await server.tasks.run(task);
       client.revision = Math.max(client.revision, result.revision ?? 0);
       const { outcomes } = result;
-      let allBytes = 0;
+      let totalReplyBytes = 0;
       for (let at = 0; at < outcomes.length; at++) {
         const outcome = outcomes[at];
         const round = roundResultOf(task.steps[at]!, outcome);
@@ -51,12 +51,12 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
           step.reply = Number(step.reply ?? 0) + round.count;
           if (round.isOver) step.end(step.reply);
         } else {
-          if (!(outcome instanceof DcacheError)) allBytes += bytesOf(outcome);
+          if (!(outcome instanceof DcacheError)) totalReplyBytes += bytesOf(outcome);
           endWithOutcome(steps[at]!, outcome);
         }
       }
-      if (allBytes > unreservedBytes / 2)
-        hints.replyBytes = Math.max(hints.replyBytes, Math.min(2 * allBytes, 2 ** 26));
+      if (totalReplyBytes > unreservedBytes / 2)
+        hints.replyBytes = Math.max(hints.replyBytes, Math.min(2 * totalReplyBytes, 2 ** 26));
     } finally {
       endTracking?.(result?.revisions ?? []);
     }
@@ -82,7 +82,7 @@ function toTaskStep(
     database: step.database,
     args:
       hasTexts && step.requested.name.startsWith('evalsha')
-        ? withText(step.requested.name, step.args, server)
+        ? withScriptSource(step.requested.name, step.args, server)
         : step.args,
   });
   if (members) return { kind: 'transaction', commands: members.map(toTaskCommand), watched, remember };
@@ -95,7 +95,7 @@ function toTaskStep(
  * Turns EVALSHA into EVAL. A restarted leader has lost its scripts, but the client relies on a script that this node
  * has confirmed.
  */
-function withText(name: string, args: Arguments, { scripts }: RespServer): Arguments {
+function withScriptSource(name: string, args: Arguments, { scripts }: RespServer): Arguments {
   const script = scripts.get(textOf(args[1]!));
   return script ? [Buffer.from(name.replace('sha', '')), script.text, ...args.slice(2)] : args;
 }

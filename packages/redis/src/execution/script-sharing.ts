@@ -9,18 +9,18 @@ import { textOf } from '../syntax/arguments.js';
 type Node = Pick<RespServer, 'scripts' | 'relay'>;
 
 /** Caches the owner ID of each client's read-only token, because hashing takes longer than a short script. */
-const readers = new WeakMap<object, { readonly authorization: string; readonly owner: Owner }>();
+const ownerCache = new WeakMap<object, { readonly authorization: string; readonly owner: Owner }>();
 
 /** Returns the owner ID for the scripts that a client stores. The ID is the same on all nodes. */
 export function ownerOf(client: Pick<RespClient, 'access' | 'authorization'>): Owner {
   const { access, authorization = '' } = client;
   if (access !== 'read') return writers;
-  let known = readers.get(client);
-  if (known?.authorization !== authorization) {
-    known = { authorization, owner: sha1(Buffer.from(authorization)).slice(0, 8) };
-    readers.set(client, known);
+  let state = ownerCache.get(client);
+  if (state?.authorization !== authorization) {
+    state = { authorization, owner: sha1(Buffer.from(authorization)).slice(0, 8) };
+    ownerCache.set(client, state);
   }
-  return known.owner;
+  return state.owner;
 }
 
 /** Stores a script on all nodes, given its source. Throws a `RespError` if its shebang line is invalid. */
@@ -40,17 +40,17 @@ export function share(script: Script, owner: Owner, { scripts, relay }: Node): S
 const confirmations = new WeakMap<Scripts, { sent: number; confirmed: number; confirmation: Promise<unknown> }>();
 
 function confirmationsOf(scripts: Scripts): NonNullable<ReturnType<typeof confirmations.get>> {
-  const known = confirmations.get(scripts) ?? { sent: 0, confirmed: 0, confirmation: Promise.resolve() };
-  confirmations.set(scripts, known);
-  return known;
+  const state = confirmations.get(scripts) ?? { sent: 0, confirmed: 0, confirmation: Promise.resolve() };
+  confirmations.set(scripts, state);
+  return state;
 }
 
 /** Resolves once all responsive nodes have this node's scripts. An empty query suffices, as delivery is ordered. */
 export function waitUntilShared({ scripts, relay }: Node): Promise<unknown> {
-  const known = confirmationsOf(scripts);
-  if (known.confirmed < known.sent) known.confirmation = relay.ask([]);
-  known.confirmed = known.sent;
-  return known.confirmation;
+  const state = confirmationsOf(scripts);
+  if (state.confirmed < state.sent) state.confirmation = relay.ask([]);
+  state.confirmed = state.sent;
+  return state.confirmation;
 }
 
 /** Stores a script that another node has sent. */

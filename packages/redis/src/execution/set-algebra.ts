@@ -18,7 +18,7 @@ import { Allowance } from '../node/allowance.js';
 import { syntaxError, word } from '../syntax/arguments.js';
 
 /** The number of items to process between time checks. */
-const stepItems = 1_000;
+const itemsPerStep = 1_000;
 
 /** In a difference, a set counts as small if the first set is at least this many times larger. */
 const smallSetRatio = 8;
@@ -45,14 +45,14 @@ export const aggregates: Readonly<Record<Combining['aggregate'], Aggregate>> = {
   max: (a, b) => (b > a ? b : a),
 };
 
-function scoreIn({ items, weight }: Operand, { score }: Item): number {
+function weightedScore({ items, weight }: Operand, { score }: Item): number {
   return nanToZero((items!.type === CollectionType.set ? 1 : score) * weight);
 }
 
 /** Calls `visit` for each item until it returns false. */
 function* forEach({ items }: Operand, visit: (item: Item) => boolean): Generator<undefined, void> {
-  for (let at = 0; items && at < items.size; at += stepItems) {
-    for (const current of items.range(at, stepItems)) if (!visit(current)) return;
+  for (let at = 0; items && at < items.size; at += itemsPerStep) {
+    for (const current of items.range(at, itemsPerStep)) if (!visit(current)) return;
     yield;
   }
 }
@@ -62,7 +62,7 @@ const unite: Combine = function* (operands, _, aggregate) {
   for (const operand of operands)
     yield* forEach(operand, (current) => {
       const name = nameOf(current.member);
-      const score = scoreIn(operand, current);
+      const score = weightedScore(operand, current);
       const old = found.get(name);
       found.set(name, item(current.member, undefined, old ? aggregate(old.score, score) : score));
       return true;
@@ -75,11 +75,11 @@ const intersect: Combine = function* (operands, maxCount, aggregate) {
   if (operands.some(({ items }) => !items)) return found;
   const [smallest, ...others] = [...operands].sort((a, b) => a.items!.size - b.items!.size);
   yield* forEach(smallest!, (candidate) => {
-    let score = scoreIn(smallest!, candidate);
+    let score = weightedScore(smallest!, candidate);
     for (const other of others) {
-      const same = other.items!.find(candidate.member);
-      if (!same) return true;
-      score = aggregate(score, scoreIn(other, same));
+      const match = other.items!.find(candidate.member);
+      if (!match) return true;
+      score = aggregate(score, weightedScore(other, match));
     }
     return found.push(item(candidate.member, undefined, score)) < maxCount;
   });
@@ -90,15 +90,15 @@ const subtract: Combine = function* ([first, ...others]) {
   const found: Item[] = [];
   // Scan small sets once, and probe large sets for each member. This bounds the work by the total number of items.
   const size = first!.items?.size ?? 0;
-  const large = others.filter(({ items }) => items && items.size * smallSetRatio > size);
-  const excluded = new TextSet();
+  const largeOperands = others.filter(({ items }) => items && items.size * smallSetRatio > size);
+  const excludedNames = new TextSet();
   for (const other of others)
     if (other.items && other.items.size * smallSetRatio <= size)
-      yield* forEach(other, ({ member }) => excluded.add(nameOf(member)).size > 0);
+      yield* forEach(other, ({ member }) => excludedNames.add(nameOf(member)).size > 0);
   yield* forEach(first!, (candidate) => {
-    const isExcluded = excluded.size > 0 && excluded.has(nameOf(candidate.member));
-    if (!isExcluded && large.every(({ items }) => !items!.has(candidate.member)))
-      found.push(item(candidate.member, undefined, scoreIn(first!, candidate)));
+    const isExcluded = excludedNames.size > 0 && excludedNames.has(nameOf(candidate.member));
+    if (!isExcluded && largeOperands.every(({ items }) => !items!.has(candidate.member)))
+      found.push(item(candidate.member, undefined, weightedScore(first!, candidate)));
     return true;
   });
   return found;
@@ -165,7 +165,7 @@ export function countIntersection(
 
 /** Whether combining the collections in one turn would delay other clients. */
 export function isLargeCombination({ collections, size }: Combination): boolean {
-  return (size ?? collections.reduce((sum, collection) => sum + (collection?.size ?? 0), 0)) > stepItems;
+  return (size ?? collections.reduce((sum, collection) => sum + (collection?.size ?? 0), 0)) > itemsPerStep;
 }
 
 /** Combines collections in steps, then releases them. `nextTurn` rejects if the client has disconnected. */

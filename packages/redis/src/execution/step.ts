@@ -20,7 +20,7 @@ export const maxGroupedArguments = 10_000;
 /** A `change` command that is converted to a plain write runs alone if its arguments exceed this size. */
 export const largeChangeBytes = 65_536;
 /** Converting a `change` command of this size to a write can take a second, so the node announces that it is busy. */
-const announcedBytes = 2_097_152;
+const busyThresholdBytes = 2_097_152;
 
 /** Clock values shared by commands that arrive together, since reading clocks costs as much as a simple command. */
 export class ClockReading {
@@ -74,6 +74,7 @@ export class Step {
   command: RespCommand;
   readonly args: Arguments;
   readonly database: number;
+  /** Records the keys that this step reads. Set only if the client uses CLIENT TRACKING. */
   readonly remember: TrackKeys | undefined;
   readonly startMs: number;
   /**
@@ -103,6 +104,7 @@ export class Step {
   /** The cause of an error reply. */
   error: unknown = undefined;
   isDone = false;
+  /** Whether CLIENT REPLY suppresses the reply. */
   isSilent = false;
   replyMemory: ReplyReservation | undefined = undefined;
 
@@ -145,7 +147,7 @@ export function classify(step: Step): Step {
   const { requested, args, database, owner } = step;
   for (const arg of args) step.bytes += arg.length;
   const { server } = owner.client;
-  if (step.bytes >= announcedBytes && requested.kind === 'change' && requested.asWrite && server.hasCache)
+  if (step.bytes >= busyThresholdBytes && requested.kind === 'change' && requested.asWrite && server.hasCache)
     server.cache.announceBusy?.();
   const command = requested.kind === 'change' ? plainForm(requested, args) : requested;
   step.command = command;
@@ -179,10 +181,11 @@ export function mayNeedTask({ write, command }: Step): boolean {
 
 /** Simplifies a `change` command to a plain read or write, if its arguments allow it. */
 function plainForm(command: RespCommand & { kind: 'change' }, args: Arguments): RespCommand {
-  const read = command.asRead?.(args);
-  if (read) return { ...command, ...read, run: read.read, kind: 'read', permission: 'read', toPlan: () => undefined };
-  const written = command.asWrite?.(args);
-  return written ? { ...command, ...written, kind: 'write', permission: 'write' } : command;
+  const readForm = command.asRead?.(args);
+  if (readForm)
+    return { ...command, ...readForm, run: readForm.read, kind: 'read', permission: 'read', toPlan: () => undefined };
+  const writeForm = command.asWrite?.(args);
+  return writeForm ? { ...command, ...writeForm, kind: 'write', permission: 'write' } : command;
 }
 
 /** The owner of steps whose replies become part of another reply. */

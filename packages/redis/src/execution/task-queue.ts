@@ -67,7 +67,7 @@ export class TaskQueue {
   run(task: LeaderTask): Promise<JobResult | DcacheError> {
     return new Promise((settle) => {
       const sinceMs = this.#server().clock.monotonicMs();
-      const queued: QueuedTask = {
+      const queuedTask: QueuedTask = {
         task,
         settle,
         sinceMs,
@@ -76,8 +76,8 @@ export class TaskQueue {
         isTaken: false,
         failures: 0,
       };
-      if (task.stop) task.stop.onStop = () => this.#stopWaiting(queued);
-      this.#tasks.push(queued);
+      if (task.stop) task.stop.onStop = () => this.#stopWaiting(queuedTask);
+      this.#tasks.push(queuedTask);
       this.#requestBatch();
     });
   }
@@ -87,14 +87,14 @@ export class TaskQueue {
    * because their log entry may still be committed.
    */
   releaseParked(): void {
-    for (const queued of this.#parked.all) if (!queued.isTaken) this.#settle(queued, notRun);
+    for (const queuedTask of this.#parked.all) if (!queuedTask.isTaken) this.#settle(queuedTask, notRun);
   }
 
   /** Requeues a task whose wait has ended. Replying immediately is unsafe: a deposed leader could miss newer items. */
-  #stopWaiting(queued: QueuedTask): void {
-    if (!queued.isParked || queued.isTaken) return;
-    this.#parked.delete(queued);
-    this.#tasks.push(queued);
+  #stopWaiting(queuedTask: QueuedTask): void {
+    if (!queuedTask.isParked || queuedTask.isTaken) return;
+    this.#parked.delete(queuedTask);
+    this.#tasks.push(queuedTask);
     this.#requestBatch();
   }
 
@@ -131,62 +131,66 @@ export class TaskQueue {
    * their clients chose to wait.
    */
   #dropOverdue(): void {
-    const dueMs = this.#server().clock.monotonicMs() - maxQueuedMs;
-    const isOverdue = ({ sinceMs, plan }: QueuedTask): boolean => sinceMs < dueMs && !plan;
-    if (!this.#tasks[0] || this.#tasks[0].sinceMs >= dueMs) return;
+    const cutoffAtMs = this.#server().clock.monotonicMs() - maxQueuedMs;
+    const isOverdue = ({ sinceMs, plan }: QueuedTask): boolean => sinceMs < cutoffAtMs && !plan;
+    if (!this.#tasks[0] || this.#tasks[0].sinceMs >= cutoffAtMs) return;
     const text = `the leader could not start the command within ${maxQueuedMs} ms; nothing was done`;
-    for (const queued of this.#tasks) if (isOverdue(queued)) this.#settle(queued, new DcacheError('busy', text));
-    this.#tasks = this.#tasks.filter((queued) => !isOverdue(queued));
+    for (const queuedTask of this.#tasks)
+      if (isOverdue(queuedTask)) this.#settle(queuedTask, new DcacheError('busy', text));
+    this.#tasks = this.#tasks.filter((queuedTask) => !isOverdue(queuedTask));
   }
 
   /**
-   * Returns the tasks that a batch did not reach to the front of the queue. `before` lists the tasks taken by its
+   * Returns the tasks that a batch did not reach to the front of the queue. `previousTasks` lists those taken by its
    * previous computation. `#stopWaiting` ignored them while they were taken, so it must be called again.
    */
-  #requeueUnreached(batch: TaskBatch, before: readonly BatchedTask[]): void {
-    const rest = batch.tasks.filter(({ isTaken, isParked }) => !isTaken && !isParked);
+  #requeueUnreached(batch: TaskBatch, previousTasks: readonly BatchedTask[]): void {
+    const unreachedTasks = batch.tasks.filter(({ isTaken, isParked }) => !isTaken && !isParked);
     batch.tasks = batch.tasks.filter(({ isTaken, isParked }) => isTaken && !isParked);
-    if (rest.length > 0) this.#tasks = [...rest, ...this.#tasks];
-    for (const { queued } of before) if (queued.task.stop?.isStopped) this.#stopWaiting(queued);
+    if (unreachedTasks.length > 0) this.#tasks = [...unreachedTasks, ...this.#tasks];
+    for (const { queued: queuedTask } of previousTasks)
+      if (queuedTask.task.stop?.isStopped) this.#stopWaiting(queuedTask);
     this.#parked.markReady(batch.unserved);
     if (this.#tasks.length > 0) this.#requestBatch();
   }
 
   #onApplied(batch: TaskBatch, reply: Reply | undefined): void {
-    const refused = new TextMap<Reply>();
+    const rejections = new TextMap<Reply>();
     const results = reply?.results ?? [];
     if (reply && reply.type !== ReplyType.ok) return this.#onChecksFailed(batch, reply);
     for (let at = 0; at < results.length; at++) {
       const write = batch.writes[at]!;
-      if (isRefused(results[at]!) && 'key' in write) refused.set(nameOf(write.key), results[at]!);
+      if (isRefused(results[at]!) && 'key' in write) rejections.set(nameOf(write.key), results[at]!);
     }
-    if (refused.size > 0) this.#parked.markReady(batch.names);
-    const isAllRefused = refused.size > 0 && results.every(isRefused);
+    if (rejections.size > 0) this.#parked.markReady(batch.names);
+    const isFullyRejected = rejections.size > 0 && results.every(isRefused);
     // A full cache judges a transaction by its first write. Retry separately, since a later step may only delete.
-    if (isAllRefused && batch.stepCount > 1) return this.#requeue(batch, batch.stepCount);
+    if (isFullyRejected && batch.stepCount > 1) return this.#requeue(batch, batch.stepCount);
     const { guard, cache, publisher } = this.#server();
     const runEffects = (): void => {
-      if (!isAllRefused) for (const effect of batch.effects) guard.run('client', effect);
+      if (!isFullyRejected) for (const effect of batch.effects) guard.run('client', effect);
     };
     if (batch.usesStream) publisher.commit(runEffects);
     else runEffects();
     const revision = reply?.revision ?? cache.revision;
-    for (const { queued, outcomes, written, neededBytes, lacksScript, hasPublished } of batch.taken) {
-      if (refused.size > 0)
-        for (const [at, names] of written.entries()) outcomes[at] = refusalOf(names, refused) ?? outcomes[at];
-      const revisions = queued.task.isAlone ? results.map((result) => result.revision) : undefined;
+    for (const { queued: queuedTask, outcomes, written, neededBytes, lacksScript, hasPublished } of batch.taken) {
+      if (rejections.size > 0)
+        for (const [at, names] of written.entries())
+          outcomes[at] = rejectionErrorFor(names, rejections) ?? outcomes[at];
+      const revisions = queuedTask.task.isAlone ? results.map((result) => result.revision) : undefined;
       const result = { outcomes, neededBytes, lacksScript, revision, revisions };
       // The client's next command can run on another node, and must not overtake the messages.
-      const confirmed = hasPublished ? publisher.confirm() : undefined;
-      if (confirmed) void confirmed.then(() => this.#settle(queued, result));
-      else this.#settle(queued, result);
+      const confirmation = hasPublished ? publisher.confirm() : undefined;
+      if (confirmation) void confirmation.then(() => this.#settle(queuedTask, result));
+      else this.#settle(queuedTask, result);
     }
   }
 
   #onChecksFailed(batch: TaskBatch, reply: Reply): void {
     if (reply.type !== ReplyType.preconditionFailed)
       return this.#onFailed(batch, new DcacheError('unknown-outcome', 'the response was lost'), false);
-    if (batch.taken.every(({ queued }) => ++queued.failures < maxFailures)) return this.#requeue(batch, 0);
+    if (batch.taken.every(({ queued: queuedTask }) => ++queuedTask.failures < maxFailures))
+      return this.#requeue(batch, 0);
     const message = `the command conflicted with other clients' writes ${maxFailures} times; nothing was done`;
     this.#onFailed(batch, new DcacheError('busy', message), false);
   }
@@ -201,9 +205,11 @@ export class TaskQueue {
     const mayConcernOneStep = isCausedByContent(error) || (error instanceof DcacheError && error.code === 'disk-full');
     if (batch.stepCount > 1 && mayConcernOneStep) return this.#requeue(batch, batch.stepCount);
     const result = error instanceof NotAppendedError ? notRun : toDcacheError(error);
-    const others = hasNotRun ? [...this.#tasks.splice(0), ...this.#parked.all.filter(({ isTaken }) => !isTaken)] : [];
-    for (const queued of [...batch.tasks, ...batch.taken.map((batched) => batched.queued), ...others])
-      this.#settle(queued, result);
+    const otherTasks = hasNotRun
+      ? [...this.#tasks.splice(0), ...this.#parked.all.filter(({ isTaken }) => !isTaken)]
+      : [];
+    for (const queuedTask of [...batch.tasks, ...batch.taken.map((batched) => batched.queued), ...otherTasks])
+      this.#settle(queuedTask, result);
     // Items taken by the failed batch may still be available to other parked tasks. Skip this on a node that rejects
     // every batch, because `markReady` requests another batch and would loop forever.
     if (!hasNotRun) this.#parked.markReady(batch.names);
@@ -217,21 +223,22 @@ export class TaskQueue {
     batch.release();
     this.#individualRetries += individualRetries;
     this.#tasks = [...batch.tasks, ...this.#tasks];
-    for (const { queued } of batch.taken) if (queued.task.stop?.isStopped) this.#stopWaiting(queued);
+    for (const { queued: queuedTask } of batch.taken)
+      if (queuedTask.task.stop?.isStopped) this.#stopWaiting(queuedTask);
     this.#parked.markReady(batch.names);
     if (this.#tasks.length > 0) this.#requestBatch();
   }
 
-  #settle(queued: QueuedTask, result: JobResult | DcacheError): void {
-    this.#parked.delete(queued);
-    queued.settle(result);
+  #settle(queuedTask: QueuedTask, result: JobResult | DcacheError): void {
+    this.#parked.delete(queuedTask);
+    queuedTask.settle(result);
   }
 }
 
 /** Returns the error for a step if the cache rejected a write to any of its keys. */
-function refusalOf(names: readonly string[], refused: TextMap<Reply>): RespError | undefined {
+function rejectionErrorFor(names: readonly string[], rejections: TextMap<Reply>): RespError | undefined {
   try {
-    for (const name of names) if (refused.has(name)) checkRefused(refused.get(name)!);
+    for (const name of names) if (rejections.has(name)) checkRefused(rejections.get(name)!);
   } catch (error) {
     if (error instanceof RespError) return error;
     throw error;

@@ -13,9 +13,10 @@ import { commandOf } from './task-step.js';
  * A blocking command that comes back unserved after this long is assumed to have been parked, and its timeout for
  * finding a leader restarts. Otherwise an hour-old BLPOP would fail as soon as an election began.
  */
-const parkedMs = 1_000;
+const parkedThresholdMs = 1_000;
 
-function hasRun(result: JobResult | DcacheError): boolean {
+/** Whether the task ran, failed, or needs reply memory or a script. If not, it must be routed again. */
+function wasHandled(result: JobResult | DcacheError): boolean {
   return (
     result instanceof DcacheError || result.outcomes.length > 0 || Boolean(result.neededBytes || result.lacksScript)
   );
@@ -25,6 +26,7 @@ function hasRun(result: JobResult | DcacheError): boolean {
 export class TaskRouter {
   readonly #server: () => RespServer;
   readonly #queue: TaskQueue;
+  /** The link to the leader and the tasks sent over it. Undefined if there are no other nodes. */
   readonly #cluster: { readonly link: TaskLink; readonly sent: SentTasks } | undefined;
 
   /** `link` is undefined if there are no other nodes. */
@@ -54,16 +56,16 @@ export class TaskRouter {
    */
   async run(task: LeaderTask): Promise<JobResult> {
     const { cache, clock } = this.#server();
-    let sinceMs = clock.monotonicMs();
+    let leaderWaitStartedAtMs = clock.monotonicMs();
     for (;;) {
-      const admitted = cache.admit?.();
-      if (admitted) {
-        const heldMs = clock.monotonicMs();
-        await admitted;
+      const admission = cache.admit?.();
+      if (admission) {
+        const admissionStartedAtMs = clock.monotonicMs();
+        await admission;
         // Waiting for admission does not count towards the timeout for finding a leader.
-        sinceMs += clock.monotonicMs() - heldMs;
+        leaderWaitStartedAtMs += clock.monotonicMs() - admissionStartedAtMs;
       }
-      const startMs = clock.monotonicMs();
+      const attemptStartedAtMs = clock.monotonicMs();
       const mayPark = task.stop?.isStopped === false;
       const leader = this.#cluster?.link.leader ?? 'self';
       let result: JobResult | DcacheError = notRun;
@@ -72,9 +74,10 @@ export class TaskRouter {
       if (result instanceof DcacheError) throw result;
       // A result without a revision is from a receipt in the log. The leader may not have numbered its messages yet.
       if (result.outcomes.length > 0 && !result.revision) await this.#server().relay.stream?.committedDelivered();
-      if (hasRun(result)) return result;
-      if (mayPark && clock.monotonicMs() - startMs > parkedMs) sinceMs = clock.monotonicMs();
-      await this.#cluster?.link.waitForLeader(sinceMs);
+      if (wasHandled(result)) return result;
+      if (mayPark && clock.monotonicMs() - attemptStartedAtMs > parkedThresholdMs)
+        leaderWaitStartedAtMs = clock.monotonicMs();
+      await this.#cluster?.link.waitForLeader(leaderWaitStartedAtMs);
     }
   }
 

@@ -23,8 +23,8 @@ export function lacksScript({ commands }: TrackedStep, server: RespServer): bool
  * after their transaction, so a write in the same transaction would overtake them. Consecutive scripts are exempt: some
  * job queues publish in every script, which would then cost one log entry per script.
  */
-export function waitsForMessages({ commands }: TrackedStep, before: TrackedStep, server: RespServer): boolean {
-  if (before.commands.some(({ args }) => server.commandNamed(args[0]!)?.group === 'pubsub')) return true;
+export function waitsForMessages({ commands }: TrackedStep, previousStep: TrackedStep, server: RespServer): boolean {
+  if (previousStep.commands.some(({ args }) => server.commandNamed(args[0]!)?.group === 'pubsub')) return true;
   return commands.some(({ args }) => {
     const command = server.commandNamed(args[0]!);
     return command?.kind !== 'read' && !command?.runsScript;

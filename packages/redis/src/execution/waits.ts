@@ -17,12 +17,12 @@ const halfCloseGraceMs = 100;
 export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
   const { client } = step.owner;
   const { cache, clock } = client.server;
-  const startMs = clock.monotonicMs();
+  const startedAtMs = clock.monotonicMs();
   const stop = new TaskStop();
   /** The reply if there are no items. */
   let emptyReply = nullArray as RespReply;
   /** Set once the client can no longer receive items. Any items in flight are then put back. */
-  let isGone = false;
+  let isClientGone = false;
   const finish = (reply: RespReply): void => {
     if (!stop.isStopped || reply === noReply) emptyReply = reply;
     stop.stop();
@@ -34,16 +34,16 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
     leave: (reason) => {
       // If items are available, Redis replies before it notices the end of input.
       const canReceiveReply =
-        reason === 'closing' || (reason === 'end-of-input' && clock.monotonicMs() - startMs < halfCloseGraceMs);
-      isGone ||= !canReceiveReply;
+        reason === 'closing' || (reason === 'end-of-input' && clock.monotonicMs() - startedAtMs < halfCloseGraceMs);
+      isClientGone ||= !canReceiveReply;
       finish(noReply);
     },
   };
   const cancel = plan.timeoutMs > 0 ? clock.after(plan.timeoutMs, () => finish(nullArray)) : undefined;
   try {
-    const reply = await awaitItems(step, plan, stop, () => isGone);
+    const reply = await awaitItems(step, plan, stop, () => isClientGone);
     if (reply === nullArray) return emptyReply;
-    if (!isGone || !plan.giveBack) {
+    if (!isClientGone || !plan.giveBack) {
       step.openReplyMemory().hold(bytesOf(reply));
       return reply;
     }
@@ -61,14 +61,14 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
 }
 
 /** Runs the command until it gets items. Returns `nullArray` if the wait ends first. */
-async function awaitItems(step: Step, plan: WaitPlan, stop: TaskStop, isGone: () => boolean): Promise<RespReply> {
+async function awaitItems(step: Step, plan: WaitPlan, stop: TaskStop, isClientGone: () => boolean): Promise<RespReply> {
   const { command, database, remember, owner } = step;
   const { server, writer } = owner.client;
   let { args } = step;
-  while (!isGone()) {
+  while (!isClientGone()) {
     // Try a blocking read locally first. It needs the leader only if it has to wait.
     if (command.kind === 'read') {
-      const [reply, fixed] = await step.openReplyMemory().read((admit) =>
+      const [reply, resolvedArgs] = await step.openReplyMemory().read((admit) =>
         server.cache.readStore({ admit }, (find) => {
           const entries = entriesOf(server, find);
           return [
@@ -78,7 +78,7 @@ async function awaitItems(step: Step, plan: WaitPlan, stop: TaskStop, isGone: ()
         }),
       );
       if (reply !== nullArray || stop.isStopped) return reply;
-      args = fixed;
+      args = resolvedArgs;
       owner.client.waiting!.isStarting = false;
     }
     // A popped item goes to one client, so the data size bounds its memory. A read is copied for every waiting client.

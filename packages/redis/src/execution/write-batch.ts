@@ -54,7 +54,7 @@ export class WriteBatch implements WriteReceiver {
   readonly #reads: Step[] = [];
   readonly #command: Command;
   /** Whether the batch has a single step, whose write is used directly as `#command`. */
-  readonly #isPlain: boolean;
+  readonly #isSingleWrite: boolean;
   readonly #onEnd: (reply: Reply | undefined, error?: unknown) => void;
   #endTracking: ((revisions: readonly number[]) => void) | undefined;
   #entries: ReadableEntries | undefined;
@@ -71,8 +71,8 @@ export class WriteBatch implements WriteReceiver {
     this.#steps = steps;
     this.order = order;
     this.#onEnd = onEnd;
-    this.#isPlain = steps.length === 1 && !first.members;
-    this.#command = this.#isPlain ? first.write! : this.#buildTransaction();
+    this.#isSingleWrite = steps.length === 1 && !first.members;
+    this.#command = this.#isSingleWrite ? first.write! : this.#buildTransaction();
     this.observe = this.#reads.length > 0 ? (...at) => this.#read(...at) : undefined;
   }
 
@@ -104,12 +104,12 @@ export class WriteBatch implements WriteReceiver {
   }
 
   /**
-   * Runs the reads that are due after `applied` writes. Their results are held so that all replies are sent together.
+   * Runs the reads due after `appliedCount` writes. Their results are held so that all replies are sent together.
    */
-  #read(...[applied, find, stampMs]: Parameters<WriteObserver>): void {
+  #read(...[appliedCount, find, stampMs]: Parameters<WriteObserver>): void {
     for (
       let step = this.#reads[this.#readCount];
-      step && step.writeIndex <= applied;
+      step && step.writeIndex <= appliedCount;
       step = this.#reads[++this.#readCount]
     ) {
       this.#entries ??= entriesOf(step.owner.client.server, metered(find), stampMs);
@@ -131,8 +131,8 @@ export class WriteBatch implements WriteReceiver {
     const first = this.#steps[0]!;
     const { client } = first.owner;
     client.revision = Math.max(client.revision, reply.revision);
-    if (this.#isPlain && reply.type === ReplyType.wrongType && mayNeedTask(first)) first.kind = 'task';
-    else if (this.#isPlain) endWrite(first, reply);
+    if (this.#isSingleWrite && reply.type === ReplyType.wrongType && mayNeedTask(first)) first.kind = 'task';
+    else if (this.#isSingleWrite) endWrite(first, reply);
     else {
       const { results = [] } = reply;
       try {
@@ -152,8 +152,8 @@ export class WriteBatch implements WriteReceiver {
   }
 
   reject(error: unknown): void {
-    const runsAgain = error instanceof NotAppendedError || (this.#steps.length > 1 && isCausedByContent(error));
-    if (!runsAgain) for (const step of this.#steps) step.fail(error);
+    const willRetry = error instanceof NotAppendedError || (this.#steps.length > 1 && isCausedByContent(error));
+    if (!willRetry) for (const step of this.#steps) step.fail(error);
     this.#endTracking?.([]);
     this.#onEnd(undefined, error);
   }
@@ -181,9 +181,10 @@ function endStep(step: Step, results: readonly Reply[]): void {
     for (const member of members) endStep(member, results);
     step.end(members.map(({ reply }) => reply));
   } else if (write?.type === CommandType.transaction || write?.type === CommandType.setMany) {
-    const own = results.slice(writeIndex, writeIndex + writeCount(write));
-    const refusal = write.type === CommandType.setMany ? own.find(({ type }) => type !== ReplyType.ok) : undefined;
-    endWrite(step, refusal ?? { type: ReplyType.ok, revision: 0, results: own });
+    const stepResults = results.slice(writeIndex, writeIndex + writeCount(write));
+    const refusal =
+      write.type === CommandType.setMany ? stepResults.find(({ type }) => type !== ReplyType.ok) : undefined;
+    endWrite(step, refusal ?? { type: ReplyType.ok, revision: 0, results: stepResults });
   } else if (write) endWrite(step, results[writeIndex]!);
   else if (step.error === undefined) step.end(step.reply);
   else step.fail(step.error);

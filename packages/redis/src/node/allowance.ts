@@ -6,7 +6,7 @@ import type { RespCache } from './cache.js';
 import { bytesOf, overheadBytes } from './reply-bytes.js';
 
 /** A request may copy this multiple of its memory limit in total, which bounds its running time. */
-const maxTurnover = 16;
+const maxCopyFactor = 16;
 /** `noteCollection` ignores collections below this size. */
 const largeCollectionBytes = 65_536;
 /** The number of bytes charged between heap checks. Small requests never pay for a check. */
@@ -31,7 +31,7 @@ export class Allowance implements Meter {
    * Large collections not yet added to the limit. This is deferred, because deduplicating is slow and rarely needed.
    */
   #uncountedCollections: [key: Uint8Array, bytes: number][] | undefined;
-  #counted: TextSet | undefined;
+  #countedKeys: TextSet | undefined;
   /**
    * The size of the values and changes that a transaction retains until it is in the log. It is checked against the
    * limit separately from the copies.
@@ -66,7 +66,7 @@ export class Allowance implements Meter {
   /** Counts a temporary copy. */
   copy(bytes: number): void {
     this.#totalBytes += bytes;
-    this.#check(this.#totalBytes / maxTurnover);
+    this.#check(this.#totalBytes / maxCopyFactor);
     this.#checkHeap(bytes);
   }
 
@@ -119,12 +119,12 @@ export class Allowance implements Meter {
   }
 
   #raiseLimit(): void {
-    this.#counted ??= new TextSet();
+    this.#countedKeys ??= new TextSet();
     for (const [key, bytes] of this.#uncountedCollections?.splice(0) ?? []) {
       const name = nameOf(key);
       // Allow twice the size: once for the items, and once for the result built from them.
-      if (!this.#counted.has(name)) this.#maxBytes += 2 * bytes;
-      this.#counted.add(name);
+      if (!this.#countedKeys.has(name)) this.#maxBytes += 2 * bytes;
+      this.#countedKeys.add(name);
     }
   }
 

@@ -44,16 +44,16 @@ interface RestoreOptions {
 const stringType = 0;
 
 function parseOptions(args: Arguments): RestoreOptions {
-  const words = new Set<string>();
+  const seenOptions = new Set<string>();
   for (let at = 4; at < args.length; at++) {
     const option = word(args[at]);
-    if (option === 'REPLACE' || option === 'ABSTTL') words.add(option);
+    if (option === 'REPLACE' || option === 'ABSTTL') seenOptions.add(option);
     // IDLETIME and FREQ are mutually exclusive eviction hints. They are validated, but otherwise ignored.
-    else if (option === 'IDLETIME' && at + 1 < args.length && !words.has('FREQ')) {
-      words.add(option);
+    else if (option === 'IDLETIME' && at + 1 < args.length && !seenOptions.has('FREQ')) {
+      seenOptions.add(option);
       if (integer(args[++at]) < 0n) throw new RespError('ERR Invalid IDLETIME value, must be >= 0');
-    } else if (option === 'FREQ' && at + 1 < args.length && !words.has('IDLETIME')) {
-      words.add(option);
+    } else if (option === 'FREQ' && at + 1 < args.length && !seenOptions.has('IDLETIME')) {
+      seenOptions.add(option);
       const frequency = integer(args[++at]);
       if (frequency < 0n || frequency > 255n) throw new RespError('ERR Invalid FREQ value, must be >= 0 and <= 255');
     } else throw syntaxError();
@@ -61,7 +61,7 @@ function parseOptions(args: Arguments): RestoreOptions {
   const ttl = integer(args[2]);
   if (ttl < 0n) throw new RespError('ERR Invalid TTL value, must be >= 0');
   const ttlMs = Math.min(Number(ttl), Number.MAX_SAFE_INTEGER);
-  return { replaces: words.has('REPLACE'), ttlMs, isAbsolute: words.has('ABSTTL') };
+  return { replaces: seenOptions.has('REPLACE'), ttlMs, isAbsolute: seenOptions.has('ABSTTL') };
 }
 
 const busyKeyError = (): RespError => new RespError('BUSYKEY Target key name already exists.');
@@ -72,16 +72,16 @@ function restore(args: Arguments, entries: Entries): RespReply {
   const expiresAtMs = ttlMs === 0 || isAbsolute ? ttlMs : Math.min(entries.nowMs + ttlMs, Number.MAX_SAFE_INTEGER);
   const exists = entries.find(key!) !== undefined;
   if (exists && !replaces) throw busyKeyError();
-  const dumped = parsePayload(payload!);
-  if (!hasExpired(expiresAtMs, entries.nowMs)) write(entries, key!, dumped, expiresAtMs);
+  const dump = parsePayload(payload!);
+  if (!hasExpired(expiresAtMs, entries.nowMs)) write(entries, key!, dump, expiresAtMs);
   else if (exists) entries.apply({ type: CommandType.delete, key: key! });
   return ok;
 }
 
 function parsePayload(payload: Uint8Array): Dumped {
   try {
-    const dumped = readDump(payload);
-    if (dumped) return dumped;
+    const dump = readDump(payload);
+    if (dump) return dump;
   } catch (error) {
     if (!(error instanceof PayloadError || error instanceof RespError)) throw error;
     throw new RespError(`ERR Bad data format: ${error.message}`);
@@ -90,24 +90,24 @@ function parsePayload(payload: Uint8Array): Dumped {
 }
 
 /** Replaces the key without deleting it first, because Redis does not emit a `del` event here. */
-function write(entries: Entries, key: Uint8Array, dumped: Dumped, expiresAtMs: number): void {
-  if ('value' in dumped) {
+function write(entries: Entries, key: Uint8Array, dump: Dumped, expiresAtMs: number): void {
+  if ('value' in dump) {
     const expiry = expiresAtMs === 0 ? defaultExpiry(entries, key) : atTime(expiresAtMs);
-    const update = { type: UpdateType.replace, value: dumped.value, flags: 0, expiry, event: 'restore' } as const;
+    const update = { type: UpdateType.replace, value: dump.value, flags: 0, expiry, event: 'restore' } as const;
     checkRefused(entries.apply(updateCommand(key, update)));
     return;
   }
-  checkRefused(entries.apply(restoreItemsCommand(key, dumped)));
+  checkRefused(entries.apply(restoreItemsCommand(key, dump)));
   if (expiresAtMs !== 0) entries.apply(expiryCommand(key, atTime(expiresAtMs)));
 }
 
-function restoreItemsCommand(key: Uint8Array, dumped: Exclude<Dumped, { readonly value: unknown }>): UpdateCommand {
-  if ('items' in dumped)
-    return collectionUpdate(key, dumped.collection, 'restore', restoring(dumped.collection, dumped.items), {
+function restoreItemsCommand(key: Uint8Array, dump: Exclude<Dumped, { readonly value: unknown }>): UpdateCommand {
+  if ('items' in dump)
+    return collectionUpdate(key, dump.collection, 'restore', restoring(dump.collection, dump.items), {
       replaces: true,
     });
   const stream = new Stream(undefined);
-  loadDumpedStream(stream, dumped.stream);
+  loadDumpedStream(stream, dump.stream);
   return collectionUpdate(key, CollectionType.stream, 'restore', put(stream.newItems), { replaces: true });
 }
 
@@ -123,8 +123,8 @@ function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
   const [, key, , payload] = args as [Uint8Array, Uint8Array, Uint8Array, Uint8Array];
   if (payload.length <= largeChangeBytes || payload[0] === stringType) return undefined;
   const read = (): UpdateCommand | undefined => {
-    const dumped = parsePayload(payload);
-    return 'value' in dumped ? undefined : restoreItemsCommand(key, dumped);
+    const dump = parsePayload(payload);
+    return 'value' in dump ? undefined : restoreItemsCommand(key, dump);
   };
   const options = ifValid(() => parseOptions(args));
   const restoreItems = options && ifValid(() => new Allowance().run(read));

@@ -23,8 +23,8 @@ import { collectionParts, defaultRdbVersion, fieldsVersion, typeByte } from './p
  */
 
 /** A chunk ends once it reaches either of these limits. */
-const chunkBytes = 65_536;
-const chunkParts = 4_096;
+const maxChunkBytes = 65_536;
+const maxChunkParts = 4_096;
 
 export interface FileContent {
   /** The source code of each function library. */
@@ -52,15 +52,15 @@ export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
   };
   for (const step of stepsOf(content)) {
     // A step that produced no bytes still took time.
-    if (step.length === 0) work += chunkParts / 16;
-    for (const whole of step)
-      for (let at = 0; at < whole.length; at += chunkBytes) {
-        const part = whole.length <= chunkBytes ? whole : whole.subarray(at, at + chunkBytes);
+    if (step.length === 0) work += maxChunkParts / 16;
+    for (const buffer of step)
+      for (let at = 0; at < buffer.length; at += maxChunkBytes) {
+        const part = buffer.length <= maxChunkBytes ? buffer : buffer.subarray(at, at + maxChunkBytes);
         parts.push(part);
         bytes += part.length;
-        if (bytes >= chunkBytes || ++work >= chunkParts) yield finishChunk();
+        if (bytes >= maxChunkBytes || ++work >= maxChunkParts) yield finishChunk();
       }
-    if (work >= chunkParts) yield finishChunk();
+    if (work >= maxChunkParts) yield finishChunk();
   }
   yield finishChunk();
   yield littleEndian(checksum);
@@ -75,15 +75,15 @@ function* stepsOf({
   yield [utf8(`REDIS${String(entries.hasExpiringFields ? fieldsVersion : defaultRdbVersion).padStart(4, '0')}`)];
   yield [Uint8Array.of(FileMark.about), ...stringParts(utf8('redis-ver')), ...stringParts(utf8(redisVersion))];
   for (const code of libraries) yield [Uint8Array.of(FileMark.library), ...stringParts(code)];
-  let selected: number | undefined;
+  let currentDatabase: number | undefined;
   for (const { key, value, flags, expiresAtMs, collection } of entries) {
     if (isLibrariesKey(key) || hasExpired(expiresAtMs, nowMs) || collection?.size === 0) {
       yield [];
       continue;
     }
     const database = databaseOf(key);
-    const head = database === selected ? [] : [Uint8Array.of(FileMark.database), lengthBytes(database)];
-    selected = database;
+    const head = database === currentDatabase ? [] : [Uint8Array.of(FileMark.database), lengthBytes(database)];
+    currentDatabase = database;
     if (expiresAtMs !== 0) head.push(Uint8Array.of(FileMark.expiry), littleEndian(BigInt(expiresAtMs)));
     yield [...head, typeByte(collection), ...stringParts(keyWithoutDatabase(key))];
     if (collection) yield* collectionParts(collection, hasShortBacklen);

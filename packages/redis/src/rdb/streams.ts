@@ -18,11 +18,11 @@ import type { Group, Pending, StreamEntry } from '../types/stream-items.js';
  */
 
 /** The maximum entry count and size of a stream node, as in Redis. */
-const nodeEntries = 100;
-const nodeBytes = 4_096;
+const maxNodeEntries = 100;
+const maxNodeBytes = 4_096;
 const idBytes = 16;
 /** The number of pending entries to encode between time checks. */
-const stepPending = 1_000;
+const pendingPerStep = 1_000;
 /** The value stored when a group's entries-read counter is unknown. */
 const unknownEntriesRead = lastSequence;
 
@@ -37,11 +37,11 @@ function rawId(id: StreamId): Uint8Array {
 /** Encodes a stream, yielding so that other clients can be served. */
 export function* dumpStream(stream: Stream, hasShortBacklen: boolean): Generator<undefined, readonly Uint8Array[]> {
   const nodes: Uint8Array[] = [];
-  const next = (from: StreamId): readonly StreamEntry[] =>
-    withTemporaryMemory(() => stream.entries(from, lastId, { maxCount: nodeEntries }));
-  for (let read = next(0n); read.length > 0; read = nextPage(read, next))
+  const readPage = (from: StreamId): readonly StreamEntry[] =>
+    withTemporaryMemory(() => stream.entries(from, lastId, { maxCount: maxNodeEntries }));
+  for (let read = readPage(0n); read.length > 0; read = nextPage(read, readPage))
     for (let at = 0; at < read.length; ) {
-      const entries = leadingEntries(read.slice(at), nodeBytes);
+      const entries = leadingEntries(read.slice(at), maxNodeBytes);
       const node = encodeNode(entries, hasShortBacklen);
       spend(node.length);
       nodes.push(...stringParts(rawId(entries[0]!.id)), ...stringParts(node));
@@ -52,9 +52,9 @@ export function* dumpStream(stream: Stream, hasShortBacklen: boolean): Generator
   const [first] = stream.entries(0n, lastId, { maxCount: 1 });
   const ids = [metadata.lastId, first?.id ?? 0n, metadata.highestDeletedId].flatMap(idParts);
   const parts = [lengthBytes(nodes.length / 4), ...nodes, lengthBytes(length), ...ids, lengthBytes(metadata.added)];
-  const all: (readonly Uint8Array[])[] = [parts, [lengthBytes(groups.length)]];
-  for (const group of groups) all.push(yield* groupParts(stream, group));
-  return all.flat();
+  const sections: (readonly Uint8Array[])[] = [parts, [lengthBytes(groups.length)]];
+  for (const group of groups) sections.push(yield* groupParts(stream, group));
+  return sections.flat();
 }
 
 /** Returns the page after `page`. `read` returns the page that starts at a given ID. */
@@ -84,8 +84,15 @@ function encodeNode(entries: readonly StreamEntry[], hasShortBacklen: boolean): 
     const hasSameFields =
       fields.length === firstFields.length && names.every((name, at) => Buffer.compare(name, fields[2 * at]!) === 0);
     const difference = [msOf(id) - msOf(first), BigInt.asIntN(64, sequenceOf(id) - sequenceOf(first))];
-    const own = hasSameFields ? fields.filter((_, at) => at % 2 === 1) : [BigInt(fields.length / 2), ...fields];
-    for (const element of [hasSameFields ? BigInt(sameFields) : 0n, ...difference, ...own, BigInt(own.length + 3)])
+    const entryElements = hasSameFields
+      ? fields.filter((_, at) => at % 2 === 1)
+      : [BigInt(fields.length / 2), ...fields];
+    for (const element of [
+      hasSameFields ? BigInt(sameFields) : 0n,
+      ...difference,
+      ...entryElements,
+      BigInt(entryElements.length + 3),
+    ])
       elements.push(element);
   }
   return encodeListpack(elements, hasShortBacklen);
@@ -93,21 +100,21 @@ function encodeNode(entries: readonly StreamEntry[], hasShortBacklen: boolean): 
 
 function* groupParts(stream: Stream, group: Group): Generator<undefined, readonly Uint8Array[]> {
   const consumers = stream.consumers(group);
-  const owned = new TextMap<Uint8Array[]>(consumers.map(({ name }) => [nameOf(name), []]));
+  const idsByConsumer = new TextMap<Uint8Array[]>(consumers.map(({ name }) => [nameOf(name), []]));
   const parts = [...stringParts(group.name), ...idParts(group.lastId), lengthBytes(group.read ?? unknownEntriesRead)];
   parts.push(lengthBytes(stream.pendingCount(group)));
-  const next = (from: StreamId): readonly Pending[] => stream.pending(group, from, lastId, stepPending);
-  for (let page = next(0n); page.length > 0; page = nextPage(page, next)) {
+  const readPage = (from: StreamId): readonly Pending[] => stream.pending(group, from, lastId, pendingPerStep);
+  for (let page = readPage(0n); page.length > 0; page = nextPage(page, readPage)) {
     for (const { id, consumer, deliveredMs, deliveries } of page) {
       const bytes = rawId(id);
       parts.push(bytes, timeBytes(deliveredMs), lengthBytes(deliveries));
-      owned.get(nameOf(consumer))?.push(bytes);
+      idsByConsumer.get(nameOf(consumer))?.push(bytes);
     }
     yield;
   }
   parts.push(lengthBytes(consumers.length));
   for (const { name, seenMs } of consumers) {
-    const ids = owned.get(nameOf(name))!;
+    const ids = idsByConsumer.get(nameOf(name))!;
     parts.push(...stringParts(name), timeBytes(seenMs), lengthBytes(ids.length));
     for (const id of ids) parts.push(id);
   }
@@ -119,9 +126,9 @@ export function loadDumpedStream(stream: Stream, { about, entries, groups }: Dum
   stream.metadata = { ...about, nextGroup: groups.length + 1 };
   for (const { id, fields } of entries) stream.putEntry(id, fields);
   for (const [at, { pending, consumers, ...group }] of groups.entries()) {
-    const numbered = { ...group, number: at + 1 };
-    stream.putGroup(numbered);
-    for (const consumer of consumers) stream.putConsumer(numbered, consumer);
-    for (const entry of pending) stream.putPending(numbered, entry);
+    const numberedGroup = { ...group, number: at + 1 };
+    stream.putGroup(numberedGroup);
+    for (const consumer of consumers) stream.putConsumer(numberedGroup, consumer);
+    for (const entry of pending) stream.putPending(numberedGroup, entry);
   }
 }

@@ -4,7 +4,7 @@ import { commands } from '../connection/table.js';
 /** A command's name and arguments as Latin-1 strings. */
 export type Words = readonly string[];
 
-const needsConnection = 'it changes connection state, which HTTP does not keep; use a Redis client';
+const needsConnectionReason = 'it changes connection state, which HTTP does not keep; use a Redis client';
 const withReason = (reason: string, names: string) => names.split(' ').map((name) => [name, reason] as const);
 
 /** Why each unsupported command is rejected. These need a connection, or do not have exactly one reply. */
@@ -17,8 +17,8 @@ const rejectionReasons: ReadonlyMap<string, string> = new Map([
   ...withReason('a subscription ends with its request', 'unsubscribe punsubscribe sunsubscribe'),
   ...withReason('request the path /-/redis/monitor', 'monitor'),
   ...withReason('it blocks; use a Redis client', 'wait waitaof'),
-  ...withReason(needsConnection, 'hello quit reset sync psync replconf asking readonly readwrite script|debug'),
-  ...withReason(needsConnection, 'client|reply client|tracking client|caching client|setname'),
+  ...withReason(needsConnectionReason, 'hello quit reset sync psync replconf asking readonly readwrite script|debug'),
+  ...withReason(needsConnectionReason, 'client|reply client|tracking client|caching client|setname'),
   // These words would make the Redis connection close, because it treats them as an HTTP request.
   ...withReason('there is no such command', 'post host:'),
 ]);
@@ -38,15 +38,17 @@ function hasBlockOption(words: Words): boolean {
 }
 
 /** Returns an error message if the command cannot run over HTTP. */
-function refusalOf(words: Words): string | undefined {
+function rejectionMessageFor(words: Words): string | undefined {
   if (words.length === 0) return 'ERR the command is empty';
   const name = lowerCase(words[0]);
-  const refused = (shown: string, reason: string): string => `ERR '${shown}' does not work over HTTP: ${reason}`;
+  const formatRejection = (displayName: string, reason: string): string =>
+    `ERR '${displayName}' does not work over HTTP: ${reason}`;
   for (const fullName of [name, `${name}|${lowerCase(words[1])}`])
-    if (rejectionReasons.has(fullName)) return refused(fullName, rejectionReasons.get(fullName)!);
+    if (rejectionReasons.has(fullName)) return formatRejection(fullName, rejectionReasons.get(fullName)!);
   if (!commands.get(name)?.canWait) return undefined;
-  if (!name.startsWith('xread')) return refused(name, 'it blocks; use the non-blocking variant, or a Redis client');
-  return hasBlockOption(words) ? refused(name, 'it blocks; omit BLOCK, or use a Redis client') : undefined;
+  if (!name.startsWith('xread'))
+    return formatRejection(name, 'it blocks; use the non-blocking variant, or a Redis client');
+  return hasBlockOption(words) ? formatRejection(name, 'it blocks; omit BLOCK, or use a Redis client') : undefined;
 }
 
 /** Encodes a command in RESP, as a Latin-1 string. */
@@ -73,8 +75,8 @@ export class RestBatch {
 
   /** Encodes a command or records its rejection. Yields so that other clients can be served. */
   *add(words: Words): Steps<void> {
-    const refusal = refusalOf(words);
-    if (refusal !== undefined) this.refusals.set(this.count, refusal);
+    const rejection = rejectionMessageFor(words);
+    if (rejection !== undefined) this.refusals.set(this.count, rejection);
     else {
       this.text += `*${words.length}\r\n`;
       for (let at = 0; at < words.length; at += stepWords) {

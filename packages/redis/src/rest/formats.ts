@@ -35,7 +35,7 @@ export class JsonFormat implements Format {
   /** The closing character for each open element, or an empty string if it needs none. */
   readonly #closers: string[] = [];
   #isFirst = true;
-  #results = 0;
+  #resultCount = 0;
 
   constructor(batch: Pick<RestBatch, 'count' | 'refusals'>, isBatch: boolean, isBase64: boolean) {
     this.#batch = batch;
@@ -43,7 +43,7 @@ export class JsonFormat implements Format {
     this.#isBase64 = isBase64;
     this.#decoder = new StringDecoder(isBase64 ? 'base64' : 'utf8');
     if (isBatch) this.text = '[';
-    this.#skipRefused();
+    this.#writeRejections();
   }
 
   open(kind: string, line: string, depth: number): void {
@@ -76,8 +76,8 @@ export class JsonFormat implements Format {
     this.text += closer[0] === '"' ? this.#decoder.end() + closer : closer;
     this.#isFirst = false;
     if (depth > 0) return;
-    this.#results++;
-    this.#skipRefused();
+    this.#resultCount++;
+    this.#writeRejections();
   }
 
   /** Encodes a status reply. In base64 mode, clients decode every string except a top-level OK. */
@@ -91,27 +91,27 @@ export class JsonFormat implements Format {
     else this.text += JSON.stringify({ error });
   }
 
-  #skipRefused(): void {
+  #writeRejections(): void {
     const { refusals, count } = this.#batch;
-    for (; refusals.has(this.#results); this.#results++) {
+    for (; refusals.has(this.#resultCount); this.#resultCount++) {
       if (!this.#isFirst) this.text += ',';
       this.#isFirst = false;
-      this.#addError(refusals.get(this.#results)!, 0);
+      this.#addError(refusals.get(this.#resultCount)!, 0);
     }
-    this.isDone = this.#results === count;
+    this.isDone = this.#resultCount === count;
     if (this.isDone) this.text += this.#isBatch ? ']\n' : '\n';
   }
 }
 
 /** Skips the replies to queued commands. The elements of the reply to EXEC are the results. */
 export class TransactionFormat extends JsonFormat {
-  #queued: number;
+  #repliesToSkip: number;
   /** The error from the first command that failed to queue. It is more informative than EXECABORT. */
   #cause: string | undefined;
 
   constructor(batch: Pick<RestBatch, 'count' | 'refusals'>, isBase64: boolean) {
     super(batch, true, isBase64);
-    this.#queued = batch.count;
+    this.#repliesToSkip = batch.count;
   }
 
   override open(kind: string, line: string, depth: number): void {
@@ -121,7 +121,7 @@ export class TransactionFormat extends JsonFormat {
 
   override close(depth: number): void {
     if (depth > 0) super.close(depth - 1);
-    else if (this.#queued-- === 0 && !this.isDone) {
+    else if (this.#repliesToSkip-- === 0 && !this.isDone) {
       this.error = this.#cause ?? 'EXECABORT the transaction was discarded';
       this.isDone = true;
     }
@@ -135,15 +135,15 @@ export class RespFormat implements Format {
   text = '';
   readonly #batch: Pick<RestBatch, 'count' | 'refusals'>;
   #isBulk = false;
-  #replies = 0;
+  #replyCount = 0;
 
   constructor(batch: Pick<RestBatch, 'count' | 'refusals'>) {
     this.#batch = batch;
-    this.#skipRefused();
+    this.#writeRejections();
   }
 
   get isDone(): boolean {
-    return this.#replies === this.#batch.count;
+    return this.#replyCount === this.#batch.count;
   }
 
   open(kind: string, line: string): void {
@@ -159,13 +159,13 @@ export class RespFormat implements Format {
     if (this.#isBulk) this.text += '\r\n';
     this.#isBulk = false;
     if (depth > 0) return;
-    this.#replies++;
-    this.#skipRefused();
+    this.#replyCount++;
+    this.#writeRejections();
   }
 
-  #skipRefused(): void {
+  #writeRejections(): void {
     const { refusals } = this.#batch;
-    while (refusals.has(this.#replies)) this.text += `-${refusals.get(this.#replies++)}\r\n`;
+    while (refusals.has(this.#replyCount)) this.text += `-${refusals.get(this.#replyCount++)}\r\n`;
   }
 }
 
@@ -179,7 +179,7 @@ export class EventFormat implements Format {
   /** Whether `text` ends in the middle of an event. */
   isInEvent = false;
   /** The last byte of the current element, or 0. */
-  #last = 0;
+  #lastByte = 0;
 
   get isDone(): boolean {
     return this.error !== undefined;
@@ -190,7 +190,7 @@ export class EventFormat implements Format {
     if (kind === '-' || kind === '*') return;
     this.text += this.isInEvent ? ',' : 'data: ';
     this.isInEvent = true;
-    this.#last = 0;
+    this.#lastByte = 0;
     if (kind !== '$') this.text += line === 'OK' ? '"OK"' : line;
   }
 
@@ -199,20 +199,21 @@ export class EventFormat implements Format {
    * space, so that a publisher cannot forge a message. Browsers join the lines and strip one leading space from each.
    */
   part(bytes: Buffer): void {
-    let last = this.#last;
-    this.#last = bytes.at(-1) ?? last;
+    let last = this.#lastByte;
+    this.#lastByte = bytes.at(-1) ?? last;
     if (!isBreak(last) && !bytes.includes(0x0a) && !bytes.includes(0x0d)) {
       this.text += bytes.toString('latin1');
       return;
     }
-    const lines = Buffer.allocUnsafe(nextLine.length * bytes.length);
+    const lines = Buffer.allocUnsafe(continuationPrefix.length * bytes.length);
     let end = 0;
     for (let at = 0; at < bytes.length; last = bytes[at++]!) {
       const byte = bytes[at]!;
       if (!isBreak(byte)) {
         if (byte === 0x20 && isBreak(last)) lines[end++] = byte;
         lines[end++] = byte;
-      } else if (byte === 0x0d || last !== 0x0d) for (let i = 0; i < nextLine.length; i++) lines[end++] = nextLine[i]!;
+      } else if (byte === 0x0d || last !== 0x0d)
+        for (let i = 0; i < continuationPrefix.length; i++) lines[end++] = continuationPrefix[i]!;
     }
     this.text += lines.toString('latin1', 0, end);
   }
@@ -224,7 +225,7 @@ export class EventFormat implements Format {
   }
 }
 
-const nextLine = Buffer.from('\ndata:');
+const continuationPrefix = Buffer.from('\ndata:');
 
 function isBreak(byte: number): boolean {
   return byte === 0x0a || byte === 0x0d;

@@ -19,14 +19,14 @@ const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false/y;
  */
 export function* readCommands(body: Buffer, isBatch: boolean, onCommand: (words: Words) => Steps<void>): Steps<void> {
   const json = new JsonTokenizer(body.toString('latin1'), isBatch);
-  let commands = 0;
-  let allWords = 0;
+  let commandCount = 0;
+  let wordCount = 0;
   let pauseAt = stepBytes;
   for (let hasCommand = !isBatch || json.openArray(); hasCommand; hasCommand = isBatch && json.nextElement()) {
-    if (++commands > maxCommands) throw tooMany(maxCommands, 'commands');
+    if (++commandCount > maxCommands) throw tooManyError(maxCommands, 'commands');
     const words: string[] = [];
     for (let hasWord = json.openArray(); hasWord; hasWord = json.nextElement()) {
-      if (++allWords > maxWords) throw tooMany(maxWords, 'arguments');
+      if (++wordCount > maxWords) throw tooManyError(maxWords, 'arguments');
       words.push(json.word());
       if (json.at < pauseAt) continue;
       pauseAt = json.at + stepBytes;
@@ -37,7 +37,7 @@ export function* readCommands(body: Buffer, isBatch: boolean, onCommand: (words:
   json.end();
 }
 
-function tooMany(maxCount: number, what: string): DcacheError {
+function tooManyError(maxCount: number, what: string): DcacheError {
   return new DcacheError(
     'too-large',
     `the request has more than ${maxCount} ${what}, so nothing was done; split the request`,
@@ -46,7 +46,8 @@ function tooMany(maxCount: number, what: string): DcacheError {
 
 /** Maps the character after a backslash to the byte that the escape represents. */
 const shortEscapes = new Uint8Array(256);
-for (const [at, sign] of [...'"\\/bfnrt'].entries()) shortEscapes[sign.charCodeAt(0)] = '"\\/\b\f\n\r\t'.charCodeAt(at);
+for (const [at, letter] of [...'"\\/bfnrt'].entries())
+  shortEscapes[letter.charCodeAt(0)] = '"\\/\b\f\n\r\t'.charCodeAt(at);
 const hexDigits = Int8Array.from({ length: 256 }, (_, code) =>
   '0123456789abcdef'.indexOf(String.fromCharCode(code).toLowerCase()),
 );

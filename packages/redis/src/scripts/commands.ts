@@ -18,10 +18,11 @@ function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: Table)
     return isReadOnly ? script : share(script, writers, server);
   };
   // Record the owner at admission. The client is unknown later, since the leader runs other nodes' transactions.
-  const onAdmit = ([, given]: Arguments, client: RespClient): void => {
+  const onAdmit = ([, sourceOrDigest]: Arguments, client: RespClient): void => {
     const { server } = client;
     try {
-      const script = name === 'eval' ? server.scripts.scriptOf(given!) : server.scripts.get(textOf(given!));
+      const script =
+        name === 'eval' ? server.scripts.scriptOf(sourceOrDigest!) : server.scripts.get(textOf(sourceOrDigest!));
       if (script) share(script, ownerOf(client), server);
     } catch (error) {
       // The command reports an invalid first line when it runs.
@@ -38,8 +39,13 @@ function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: Table)
     const end = name === 'evalsha' && args[1]!.length !== 40 ? 3 : 3 + parseKeyCount(args);
     const source = find(args, entries);
     const { flags } = source;
-    const allowed = flags ? permissionsFromFlags(flags, isReadOnly) : { isReadOnly, mayExceed: false };
-    return evaluate({ source, keys: args.slice(3, end), args: args.slice(end), allowed }, entries, database, table);
+    const permissions = flags ? permissionsFromFlags(flags, isReadOnly) : { isReadOnly, mayExceed: false };
+    return evaluate(
+      { source, keys: args.slice(3, end), args: args.slice(end), allowed: permissions },
+      entries,
+      database,
+      table,
+    );
   };
   const declaresNoWrites = ([, script]: Arguments, { scripts }: RespServer): boolean => {
     if (name === 'evalsha') return scripts.get(textOf(script!))?.flags?.includes('no-writes') ?? false;

@@ -59,13 +59,13 @@ function defineFcall(isReadOnly: boolean, table: Table): Definition {
     if (!found) throw new RespError('ERR Function not found');
     const [library, { name, flags }] = found;
     const end = 3 + parseKeyCount(args, 'ERR Bad number of keys provided');
-    const allowed = permissionsFromFlags(flags, isReadOnly);
+    const permissions = permissionsFromFlags(flags, isReadOnly);
     return evaluate(
       {
         source: { ...sourceFor(library), name },
         keys: args.slice(3, end),
         args: [...args.slice(end), Buffer.from(name.toLowerCase())],
-        allowed,
+        allowed: permissions,
       },
       entries,
       database,
@@ -123,15 +123,15 @@ function store({ all }: FunctionLibraries, entries: Entries): void {
 
 function loadLibrary(args: Arguments, entries: Entries, table: Table): RespReply {
   const options = args.slice(2, -1);
-  const unknown = options.find((option) => word(option) !== 'REPLACE');
-  if (unknown) throw new RespError(`ERR Unknown option given: ${textOf(unknown)}`);
+  const unknownOption = options.find((option) => word(option) !== 'REPLACE');
+  if (unknownOption) throw new RespError(`ERR Unknown option given: ${textOf(unknownOption)}`);
   const code = new Uint8Array(args.at(-1)!);
   const name = libraryName(code);
   const libraries = librariesOf(entries);
-  const replaces = options.length > 0;
-  if (!replaces && libraries.all.some((library) => library.name === name))
+  const mayReplace = options.length > 0;
+  if (!mayReplace && libraries.all.some((library) => library.name === name))
     throw new RespError(`ERR Library '${name}' already exists`);
-  store(libraries.with([load(code, name, entries, table)], replaces), entries);
+  store(libraries.with([load(code, name, entries, table)], mayReplace), entries);
   return name;
 }
 
@@ -153,8 +153,8 @@ function restore(args: Arguments, entries: Entries, table: Table): RespReply {
     if (!(error instanceof PayloadError)) throw error;
     throw new RespError(`ERR failed loading the given functions payload: ${error.message}`);
   }
-  const before = policy === 'FLUSH' ? new FunctionLibraries([]) : librariesOf(entries);
-  store(before.with(restored.all, policy === 'REPLACE'), entries);
+  const baseLibraries = policy === 'FLUSH' ? new FunctionLibraries([]) : librariesOf(entries);
+  store(baseLibraries.with(restored.all, policy === 'REPLACE'), entries);
   return ok;
 }
 
@@ -168,26 +168,26 @@ function flush(args: Arguments, entries: Entries): RespReply {
 
 function list(args: Arguments, libraries: FunctionLibraries): RespReply {
   let pattern: Uint8Array | undefined;
-  let hasCode = false;
+  let includesCode = false;
   for (let at = 2; at < args.length; at++) {
     const option = word(args[at]);
-    if (option === 'WITHCODE' && !hasCode) hasCode = true;
+    if (option === 'WITHCODE' && !includesCode) includesCode = true;
     else if (option === 'LIBRARYNAME' && !pattern) {
       pattern = args[++at];
       if (!pattern) throw new RespError('ERR library name argument was not given');
     } else throw new RespError(`ERR Unknown argument ${textOf(args[at]!)}`);
   }
   if (pattern) checkPattern(pattern);
-  const isWanted = pattern && limitedMatcher(Buffer.from(textOf(pattern).toLowerCase()), 'use a shorter pattern');
+  const matchesPattern = pattern && limitedMatcher(Buffer.from(textOf(pattern).toLowerCase()), 'use a shorter pattern');
   return libraries.all
-    .filter(({ name }) => !isWanted || isWanted(Buffer.from(name.toLowerCase())))
+    .filter(({ name }) => !matchesPattern || matchesPattern(Buffer.from(name.toLowerCase())))
     .map(
       ({ name, functions, code }) =>
         new RespMap([
           ['library_name', name],
           ['engine', 'LUA'],
           ['functions', functions.map(describeFunction)],
-          ...(hasCode ? [['library_code', code] as const] : []),
+          ...(includesCode ? [['library_code', code] as const] : []),
         ]),
     );
 }

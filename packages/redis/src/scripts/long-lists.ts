@@ -6,7 +6,7 @@ import { itemsOf, replyOf } from '../execution/listing.js';
 import { withTemporaryMemory } from '../node/allowance.js';
 import { writeReply } from '../shared/lua-values.js';
 
-const sliceItems = 1_000;
+const itemsPerSlice = 1_000;
 
 /**
  * A read strategy for RESP2 scripts. It writes a large listing directly to `result` in slices and returns undefined,
@@ -17,15 +17,15 @@ export function longListStrategy(result: LuaWriter): ReadStrategy<RespReply> {
     const listing = command.list?.(call.args, entries);
     if (!listing) return readWhole(command, call, entries);
     const { count, rankOf, toElements } = listing;
-    if (count <= sliceItems || rankOf) return replyOf(listing);
-    for (let done = 0; done < count; done += sliceItems) {
-      const before = result.length;
+    if (count <= itemsPerSlice || rankOf) return replyOf(listing);
+    for (let offset = 0; offset < count; offset += itemsPerSlice) {
+      const lengthBefore = result.length;
       const slice = withTemporaryMemory(() =>
-        itemsOf(listing, done, Math.min(sliceItems, count - done)).map(toElements),
+        itemsOf(listing, offset, Math.min(itemsPerSlice, count - offset)).map(toElements),
       );
-      if (done === 0) result.list(count * slice[0]!.length);
+      if (offset === 0) result.list(count * slice[0]!.length);
       for (const elements of slice) for (const element of elements) writeReply(result, element);
-      spend(result.length - before);
+      spend(result.length - lengthBefore);
     }
     return undefined;
   };

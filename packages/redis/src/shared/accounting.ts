@@ -8,7 +8,7 @@ import type { GetFastPath } from './get-fast-path.js';
 import { UnknownCommandError } from './unknown-commands.js';
 
 /** Maps Redis error prefixes to dcache error codes. Any other prefix counts as an invalid request. */
-const codes: Readonly<Record<string, ErrorCode>> = {
+const codeByPrefix: Readonly<Record<string, ErrorCode>> = {
   NOAUTH: 'unauthenticated',
   NOPERM: 'forbidden',
   OOM: 'full',
@@ -22,7 +22,7 @@ const probeReplies = /^(NOSCRIPT|BUSYGROUP|NOPROTO|MOVED) /i;
 const probedSubcommands: ReadonlySet<string> = new Set(['maint_notifications', 'capa']);
 
 /** Maximum number of distinct error prefixes to count. */
-const maxErrors = 128;
+const maxErrorPrefixes = 128;
 
 /** Call statistics for one command. */
 type Calls = Pick<Metrics['series'][number], 'verb' | 'count' | 'sumSeconds' | 'counts'>;
@@ -52,13 +52,13 @@ export class Accounting {
       .filter(({ protocol }) => protocol === 'resp')
       .map((series) => {
         const { verb, count, sumSeconds, counts } = series;
-        const before = this.#baseline.get(verb);
-        if (!before) return series;
+        const baseline = this.#baseline.get(verb);
+        if (!baseline) return series;
         return {
           verb,
-          count: count - before.count,
-          sumSeconds: sumSeconds - before.sumSeconds,
-          counts: counts.map((bucketCount, at) => bucketCount - before.counts[at]!),
+          count: count - baseline.count,
+          sumSeconds: sumSeconds - baseline.sumSeconds,
+          counts: counts.map((bucketCount, at) => bucketCount - baseline.counts[at]!),
         };
       })
       .filter(({ count }) => count > 0);
@@ -112,7 +112,8 @@ export class Accounting {
   countErrorReply({ message }: RespError): void {
     this.#metrics.noteError('resp', message);
     const name = /^[^\s:=,]{1,32}/.exec(message)?.[0] ?? 'ERR';
-    if (this.errors.has(name) || this.errors.size < maxErrors) this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
+    if (this.errors.has(name) || this.errors.size < maxErrorPrefixes)
+      this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
   }
 
   /** Records a command that was rejected before it started. */
@@ -130,5 +131,5 @@ function isProbeReply(thrown: unknown): boolean {
 function toMetricsError(thrown: unknown): DcacheError {
   if (!(thrown instanceof RespError)) return toDcacheError(thrown);
   const code = /^(?:EXECABORT [^:]*: )?(\w*)/.exec(thrown.message)![1]!;
-  return new DcacheError(codes[code] ?? 'bad-argument', thrown.message);
+  return new DcacheError(codeByPrefix[code] ?? 'bad-argument', thrown.message);
 }

@@ -42,7 +42,7 @@ export function hasShortBacklen(limits: EncodingLimits): boolean {
 }
 
 /** Whether a list fits in one listpack. A positive `limit` counts items, up to 8 KiB. -1 to -5 mean 4 to 64 KiB. */
-function isOneNode(list: Collection, limit: number): boolean {
+function fitsOneListpack(list: Collection, limit: number): boolean {
   const maxBytes = limit >= 0 ? 8_192 : 2_048 * 2 ** Math.min(-limit, 5);
   if (list.size > (limit >= 0 ? Math.max(1, limit) : maxBytes / 2)) return false;
   // A listpack has 7 bytes of fixed overhead, plus a length before and after each item.
@@ -68,12 +68,13 @@ function encodingOfItems(collection: Collection, limits: EncodingLimits): string
     case CollectionType.sortedSet:
       return isPacked('zset') ? 'listpack' : 'skiplist';
     case CollectionType.set: {
-      const isFew = size <= limits['set-max-intset-entries'];
-      const hasIntegers = isFew && collection.range(0, size).every(({ member }) => parseInteger(member) !== undefined);
+      const fitsIntset = size <= limits['set-max-intset-entries'];
+      const hasIntegers =
+        fitsIntset && collection.range(0, size).every(({ member }) => parseInteger(member) !== undefined);
       return hasIntegers ? 'intset' : isPacked('set') ? 'listpack' : 'hashtable';
     }
     case CollectionType.list:
-      return isOneNode(collection, limits['list-max-listpack-size']) ? 'listpack' : 'quicklist';
+      return fitsOneListpack(collection, limits['list-max-listpack-size']) ? 'listpack' : 'quicklist';
     case CollectionType.stream:
       return 'stream';
   }

@@ -14,7 +14,7 @@ import { textOf } from '../syntax/arguments.js';
  * settings (docs/design/capacity.md#settings).
  */
 
-const format = 1;
+const formatVersion = 1;
 /** Maximum number of libraries. Their total size is bounded by the value size limit. */
 const maxLibraries = 1_000;
 
@@ -78,10 +78,10 @@ export class FunctionLibraries {
   readonly #functions = new Map<string, readonly [FunctionLibrary, LibraryFunction]>();
 
   /** Indexes the libraries' functions. Throws a `RespError` if two functions have the same name. */
-  constructor(all: readonly FunctionLibrary[], settings: Iterable<readonly [string, string]> = []) {
-    this.all = all;
+  constructor(libraries: readonly FunctionLibrary[], settings: Iterable<readonly [string, string]> = []) {
+    this.all = libraries;
     this.settings = new Map(settings);
-    for (const library of all)
+    for (const library of libraries)
       for (const definition of library.functions) {
         const id = definition.name.toLowerCase();
         if (this.#functions.has(id)) throw new RespError(`ERR Function ${definition.name} already exists`);
@@ -98,26 +98,26 @@ export class FunctionLibraries {
   }
 
   /**
-   * Returns a copy with libraries added. Throws a `RespError` on a name conflict, but `replaces` allows overwriting a
+   * Returns a copy with libraries added. Throws a `RespError` on a name conflict, but `mayReplace` allows overwriting a
    * library of the same name.
    */
-  with(added: readonly FunctionLibrary[], replaces: boolean): FunctionLibraries {
-    const names = new Set(added.map(({ name }) => name));
+  with(newLibraries: readonly FunctionLibrary[], mayReplace: boolean): FunctionLibraries {
+    const names = new Set(newLibraries.map(({ name }) => name));
     const existing = this.all.find(({ name }) => names.has(name));
-    if (existing && !replaces) throw new RespError(`ERR Library ${existing.name} already exists`);
-    const all = [...this.all.filter(({ name }) => !names.has(name)), ...added];
-    if (all.length > maxLibraries) throw new RespError(`ERR there can be at most ${maxLibraries} libraries`);
-    return new FunctionLibraries(all);
+    if (existing && !mayReplace) throw new RespError(`ERR Library ${existing.name} already exists`);
+    const libraries = [...this.all.filter(({ name }) => !names.has(name)), ...newLibraries];
+    if (libraries.length > maxLibraries) throw new RespError(`ERR there can be at most ${maxLibraries} libraries`);
+    return new FunctionLibraries(libraries);
   }
 
   /** Returns a copy without the named library, or undefined if there is no such library. */
   without(name: string): FunctionLibraries | undefined {
-    const all = this.all.filter((library) => library.name !== name);
-    return all.length === this.all.length ? undefined : new FunctionLibraries(all);
+    const libraries = this.all.filter((library) => library.name !== name);
+    return libraries.length === this.all.length ? undefined : new FunctionLibraries(libraries);
   }
 
   encode(): Uint8Array {
-    const writer = new ByteWriter(1_024).u8(format).varint(this.all.length);
+    const writer = new ByteWriter(1_024).u8(formatVersion).varint(this.all.length);
     for (const { name, code, functions } of this.all) {
       writer.text(name).bytes(code).varint(functions.length);
       for (const { name: functionName, description, flags } of functions) {
@@ -138,19 +138,19 @@ export class FunctionLibraries {
     if (!bytes) return new FunctionLibraries([]);
     const reader = new ByteReader(bytes);
     const storedFormat = reader.u8();
-    if (storedFormat !== format)
+    if (storedFormat !== formatVersion)
       throw new Error(
         `the stored functions have unsupported format ${storedFormat}; a newer version wrote them, so run that version`,
       );
 
-    const all = reader.many(() => ({
+    const libraries = reader.many(() => ({
       name: reader.text(),
       code: reader.bytes(),
       functions: reader.many(readFunction),
     }));
     const settings: [string, string][] = [];
     while (reader.remaining > 0) settings.push([reader.text(), reader.text()]);
-    return new FunctionLibraries(all, settings);
+    return new FunctionLibraries(libraries, settings);
   }
 }
 

@@ -33,7 +33,7 @@ export class MasterWatch {
   readonly #server: () => WatchedServer;
   readonly #clock: Clock;
   #master: Endpoint | undefined;
-  #stop: (() => void) | undefined;
+  #stopPolling: (() => void) | undefined;
 
   constructor(server: () => WatchedServer, role: RespRole, clock: Clock) {
     this.#server = server;
@@ -64,12 +64,12 @@ export class MasterWatch {
   /** Starts reporting master changes. */
   start(): void {
     this.#master ??= sentinelEndpoints(this.#server(), this.role)[0];
-    this.#stop ??= this.#clock.every(pollIntervalMs, () => this.#poll());
+    this.#stopPolling ??= this.#clock.every(pollIntervalMs, () => this.#poll());
   }
 
   close(): void {
-    this.#stop?.();
-    this.#stop = () => {};
+    this.#stopPolling?.();
+    this.#stopPolling = () => {};
   }
 
   #poll(): void {
@@ -77,11 +77,11 @@ export class MasterWatch {
     // Wait out an election. Otherwise this node would announce itself, only to announce the winner moments later.
     if (server.status().leader === undefined) return;
     const [next] = sentinelEndpoints(server, this.role);
-    const last = this.#master!;
-    if (next.host === last.host && next.port === last.port) return;
+    const previous = this.#master!;
+    if (next.host === previous.host && next.port === previous.port) return;
     this.#master = next;
     for (const name of this.names) {
-      const message = Buffer.from(`${name} ${last.host} ${last.port} ${next.host} ${next.port}`);
+      const message = Buffer.from(`${name} ${previous.host} ${previous.port} ${next.host} ${next.port}`);
       server.subscriptions.deliver('channel', Buffer.from(switchChannel), message, this.role);
     }
   }

@@ -17,15 +17,15 @@ const keyspacePrefix = '__key';
 
 /** Disconnects the subscribers that may have missed something. As with Redis, that is how a client learns of a loss. */
 export function disconnectAfterGap({ clients, subscriptions, metrics, logger }: GapContext, missed: Missed): void {
-  const affected = [...clients.values()].filter(missed === 'messages' ? awaitsMessages : awaitsNotifications);
-  if (affected.length === 0) return;
-  for (const client of affected) {
+  const affectedClients = [...clients.values()].filter(missed === 'messages' ? awaitsMessages : awaitsNotifications);
+  if (affectedClients.length === 0) return;
+  for (const client of affectedClients) {
     subscriptions.deleteAll(client);
     client.dismiss();
   }
-  metrics.disconnectedSubscribers.gap += affected.length;
+  metrics.disconnectedSubscribers.gap += affectedClients.length;
   logger.warn(
-    { subscribers: affected.length },
+    { subscribers: affectedClients.length },
     `disconnected subscribers that may have missed ${missed}, because this node was too far behind or other nodes have failed; they must subscribe again`,
   );
 }

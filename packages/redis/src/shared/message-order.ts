@@ -32,9 +32,9 @@ export class MessageOrder {
   readonly #cache: Pick<RespCache, 'revision' | 'listen'> | undefined;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'after'>;
   readonly #limit: MessageOrderLimit;
-  #waiting: Waiting[] = [];
+  #queue: Waiting[] = [];
   #bytes = 0;
-  #barriers = 0;
+  #barrierCount = 0;
   /** Set while listening for changes that make messages due. */
   #stopListening: (() => void) | undefined;
   #isDeliveryScheduled = false;
@@ -59,7 +59,7 @@ export class MessageOrder {
     // An engine does not report its changes.
     if (!this.#cache) return () => {};
     return this.#cache.listen((change) => {
-      if (this.#waiting.length > 0) {
+      if (this.#queue.length > 0) {
         if (hidesWrites(change)) this.#holdForListeners();
         else this.#deliverUpTo(change.revision - 1);
       }
@@ -69,7 +69,7 @@ export class MessageOrder {
 
   /** Whether a message can be delivered now, given the revision of its publisher's last write. */
   isDue(revision: number): boolean {
-    return this.#waiting.length === 0 && (revision === 0 || !this.#cache || this.#cache.revision >= revision);
+    return this.#queue.length === 0 && (revision === 0 || !this.#cache || this.#cache.revision >= revision);
   }
 
   /** Calls `deliver` when the message is due. */
@@ -78,7 +78,7 @@ export class MessageOrder {
     if (this.isDue(revision)) return deliver();
     const untilMs = this.#clock.monotonicMs() + maxWaitMs;
     this.#bytes += bytes + overheadBytes;
-    this.#waiting.push({ revision, bytes, untilMs, deliver, isBarrier });
+    this.#queue.push({ revision, bytes, untilMs, deliver, isBarrier });
     if (this.#stopListening) return;
     this.#stopListening = this.listen(() => this.#deliverAfterWrite());
     this.#clock.after(1, this.#poll);
@@ -86,10 +86,10 @@ export class MessageOrder {
 
   /** Resolves once all currently waiting messages have been delivered or dropped. */
   drained(): Promise<void> {
-    this.#barriers++;
+    this.#barrierCount++;
     return new Promise((resolve) => {
       const pass = (): void => {
-        this.#barriers--;
+        this.#barrierCount--;
         resolve();
       };
       this.add(0, 0, pass, true);
@@ -98,7 +98,7 @@ export class MessageOrder {
 
   #drop(): void {
     this.#bytes = 0;
-    for (const { isBarrier, deliver } of this.#waiting.splice(0)) if (isBarrier) deliver();
+    for (const { isBarrier, deliver } of this.#queue.splice(0)) if (isBarrier) deliver();
     this.#limit.onDropped();
   }
 
@@ -129,19 +129,19 @@ export class MessageOrder {
   /** Enforces the timeout, and delivers messages if the revision advanced without a reported change. */
   readonly #poll = (): void => {
     this.#deliverUpTo(this.#cache!.revision);
-    if (this.#waiting[0] && this.#waiting[0].untilMs <= this.#clock.monotonicMs()) this.#drop();
+    if (this.#queue[0] && this.#queue[0].untilMs <= this.#clock.monotonicMs()) this.#drop();
     // A waiting SUBSCRIBE delays the PUBLISH commands of all clients, so it must not wait for a stuck node.
-    if (this.#barriers > 0 && this.#limit.isStuck?.()) this.#drop();
-    if (this.#waiting.length > 0) return void this.#clock.after(1, this.#poll);
+    if (this.#barrierCount > 0 && this.#limit.isStuck?.()) this.#drop();
+    if (this.#queue.length > 0) return void this.#clock.after(1, this.#poll);
     this.#stopListening!();
     this.#stopListening = undefined;
   };
 
   #deliverUpTo(revision: number): void {
     if (this.#isHeld) return;
-    const end = this.#waiting.findIndex((message) => message.revision > revision);
+    const end = this.#queue.findIndex((message) => message.revision > revision);
     if (end === 0) return;
-    for (const { bytes, deliver } of this.#waiting.splice(0, end === -1 ? this.#waiting.length : end)) {
+    for (const { bytes, deliver } of this.#queue.splice(0, end === -1 ? this.#queue.length : end)) {
       this.#bytes -= bytes + overheadBytes;
       deliver();
     }

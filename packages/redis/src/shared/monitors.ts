@@ -15,7 +15,7 @@ interface Monitored {
 }
 
 /** Commands that are hidden from monitors, as in Redis. Subcommands with the `admin` flag are also hidden. */
-const hidden: ReadonlySet<string> = new Set(['monitor', 'reset', 'sync', 'replconf']);
+const hiddenCommands: ReadonlySet<string> = new Set(['monitor', 'reset', 'sync', 'replconf']);
 
 const redacted = Buffer.from('(redacted)');
 /** The clients that have sent MONITOR. They see the commands from every client on this node. */
@@ -66,7 +66,7 @@ export class Monitors {
 }
 
 function isHidden(name: string, args: Arguments): boolean {
-  return hidden.has(name) || subcommandFlags(name, word(args[1]).toLowerCase()).includes('admin');
+  return hiddenCommands.has(name) || subcommandFlags(name, word(args[1]).toLowerCase()).includes('admin');
 }
 
 /** Redacts tokens in AUTH and HELLO. A malformed HELLO can have its token anywhere, so only safe words are kept. */
@@ -74,13 +74,13 @@ function withoutSecrets(args: Arguments): Arguments {
   const name = word(args[0]);
   if (name === 'AUTH') return [args[0]!, redacted];
   if (name !== 'HELLO') return args;
-  const shown = args.map((arg, at) => (at === 0 || (at === 1 && arg.length === 1) ? arg : redacted));
+  const safeArgs = args.map((arg, at) => (at === 0 || (at === 1 && arg.length === 1) ? arg : redacted));
   for (let at = 2; at < args.length; ) {
     const option = word(args[at]);
     if (option !== 'AUTH' && option !== 'SETNAME') break;
-    shown[at] = args[at]!;
-    if (option === 'SETNAME' && at + 1 < args.length) shown[at + 1] = args[at + 1]!;
+    safeArgs[at] = args[at]!;
+    if (option === 'SETNAME' && at + 1 < args.length) safeArgs[at + 1] = args[at + 1]!;
     at += option === 'AUTH' ? 3 : 2;
   }
-  return shown;
+  return safeArgs;
 }

@@ -9,7 +9,7 @@ const classes = 'g$lshzxetd';
 const letters = `${classes}nKEm`;
 
 /** Maps each supported event to its class. Unlisted events belong to the generic class, `g`. */
-const classOf: ReadonlyMap<string, string> = new Map(
+const classByEvent: ReadonlyMap<string, string> = new Map(
   Object.entries({
     $: ['set', 'incrby', 'incrbyfloat', 'append', 'setrange', 'setbit', 'pfadd'],
     x: ['expired'],
@@ -57,7 +57,7 @@ export class Notifications {
     maxWaitingBytes,
   );
   #flags: ReadonlySet<string> = new Set();
-  #stop: () => void = () => {};
+  #stopListening: () => void = () => {};
 
   constructor(
     subscriptions: Pick<Subscriptions, 'deliver' | 'isEmpty'>,
@@ -71,18 +71,18 @@ export class Notifications {
 
   /** The value of `notify-keyspace-events`, in Redis's order. */
   get flags(): string {
-    const known = [...letters].filter((letter) => this.#flags.has(letter));
-    const isAll = [...classes].every((letter) => this.#flags.has(letter));
-    if (!isAll) return known.join('');
-    return `A${known.filter((letter) => 'KEm'.includes(letter)).join('')}`;
+    const enabledFlags = [...letters].filter((letter) => this.#flags.has(letter));
+    const hasAllClasses = [...classes].every((letter) => this.#flags.has(letter));
+    if (!hasAllClasses) return enabledFlags.join('');
+    return `A${enabledFlags.filter((letter) => 'KEm'.includes(letter)).join('')}`;
   }
 
   /** Selects the events to publish. Throws a `RespError` for an unknown event class. */
   set flags(text: string) {
     this.#flags = new Set(parseFlags(text));
-    this.#stop();
+    this.#stopListening();
     // Listen only while notifications are enabled, so that changes otherwise cost nothing.
-    this.#stop = this.isOn ? this.#listen((change) => this.#onChange(change)) : () => {};
+    this.#stopListening = this.isOn ? this.#listen((change) => this.#onChange(change)) : () => {};
   }
 
   get isOn(): boolean {
@@ -95,7 +95,7 @@ export class Notifications {
     if (hidesWrites(change) && this.#onGap) queueMicrotask(this.#onGap);
     const database = databaseOf(change.key);
     for (const event of eventsOf(change)) {
-      if (!this.#flags.has(classOf.get(event) ?? 'g')) continue;
+      if (!this.#flags.has(classByEvent.get(event) ?? 'g')) continue;
       // Copy the key, because the change's buffer may be reused before the message is sent.
       const key = Buffer.from(keyWithoutDatabase(change.key));
       this.#deliveries.add({ key, texts: this.#textsOf(database, event) }, key.length + waitingOverheadBytes);
@@ -108,8 +108,8 @@ export class Notifications {
   }
 
   #textsOf(database: number, event: string): EventTexts {
-    const known = this.#texts.get(event);
-    if (known?.database === database) return known;
+    const cachedTexts = this.#texts.get(event);
+    if (cachedTexts?.database === database) return cachedTexts;
     const keyspace = Buffer.from(`__keyspace@${database}__:`);
     const channel = Buffer.from(`__keyevent@${database}__:${event}`);
     const texts = { database, name: Buffer.from(event), keyspace, channel };

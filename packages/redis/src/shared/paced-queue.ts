@@ -7,7 +7,7 @@ export class PacedQueue<Item> {
   readonly #maxPerTurn: number;
   readonly #maxBytes: number;
   /** The deferred items start at index `#head`. Items are deferred only once this turn's limit is reached. */
-  #waiting: { readonly item: Item; readonly bytes: number }[] = [];
+  #deferredItems: { readonly item: Item; readonly bytes: number }[] = [];
   #head = 0;
   #bytes = 0;
   #handledThisTurn = 0;
@@ -21,7 +21,7 @@ export class PacedQueue<Item> {
   /** Handles an item now or defers it. `bytes` is its memory use while deferred. */
   add(item: Item, bytes: number): void {
     if (this.#handledThisTurn < this.#maxPerTurn) return this.#run(item);
-    this.#waiting.push({ item, bytes });
+    this.#deferredItems.push({ item, bytes });
     this.#bytes += bytes;
     while (this.#bytes > this.#maxBytes) this.#runOldest();
   }
@@ -32,10 +32,10 @@ export class PacedQueue<Item> {
   }
 
   #runOldest(): void {
-    const { item, bytes } = this.#waiting[this.#head++]!;
+    const { item, bytes } = this.#deferredItems[this.#head++]!;
     this.#bytes -= bytes;
-    if (2 * this.#head >= this.#waiting.length) {
-      this.#waiting = this.#waiting.slice(this.#head);
+    if (2 * this.#head >= this.#deferredItems.length) {
+      this.#deferredItems = this.#deferredItems.slice(this.#head);
       this.#head = 0;
     }
     this.#run(item);
@@ -43,6 +43,6 @@ export class PacedQueue<Item> {
 
   #nextTurn(): void {
     this.#handledThisTurn = 0;
-    while (this.#handledThisTurn < this.#maxPerTurn && this.#head < this.#waiting.length) this.#runOldest();
+    while (this.#handledThisTurn < this.#maxPerTurn && this.#head < this.#deferredItems.length) this.#runOldest();
   }
 }

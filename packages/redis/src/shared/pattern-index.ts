@@ -1,11 +1,11 @@
 import { literalsOf, type MatchBudget } from '../syntax/glob.js';
 
 /** Maximum length of an anchor, in bytes. */
-const anchorBytes = 5;
+const maxAnchorBytes = 5;
 /** For this many patterns or fewer, testing them all is faster than searching the index. */
-const fewPatterns = 16;
+const maxLinearSearchPatterns = 16;
 /** The search cost per byte of text, in `MatchBudget` steps. */
-const byteSteps = 16;
+const stepsPerByte = 16;
 const filterBits = 20;
 
 /** Adds a byte to the hash of an anchor. */
@@ -53,14 +53,15 @@ export class PatternIndex {
     this.#filter![filterIndexOf(anchor)]!--;
   }
 
-  /** Returns a superset of the matching patterns. Returns all patterns if the search would exceed the `work` budget. */
-  candidates(text: string, work: MatchBudget = { left: Number.POSITIVE_INFINITY }): readonly string[] {
-    if (this.#anchors.size <= fewPatterns || byteSteps * text.length > work.left) return [...this.#anchors.keys()];
-    work.left -= byteSteps * text.length;
+  /** Returns a superset of the matching patterns. Returns all patterns if the search would exceed `budget`. */
+  candidates(text: string, budget: MatchBudget = { left: Number.POSITIVE_INFINITY }): readonly string[] {
+    if (this.#anchors.size <= maxLinearSearchPatterns || stepsPerByte * text.length > budget.left)
+      return [...this.#anchors.keys()];
+    budget.left -= stepsPerByte * text.length;
     const filter = this.#filter!;
     const groups = new Set([this.#patterns.get('')]);
     for (let from = 0; from < text.length; from++)
-      for (let to = from, hash = 0; to < text.length && to < from + anchorBytes; ) {
+      for (let to = from, hash = 0; to < text.length && to < from + maxAnchorBytes; ) {
         hash = extendHash(hash, text.charCodeAt(to++));
         if (filter[hash >>> (32 - filterBits)] !== 0) groups.add(this.#patterns.get(text.slice(from, to)));
       }
@@ -77,10 +78,10 @@ export class PatternIndex {
     // Search from the end, where patterns differ most. Limit the tries, because one command can add many patterns.
     let tries = 8;
     for (const [from, to] of literalsOf(bytes).toReversed())
-      for (let at = Math.max(from, to - anchorBytes); at >= from; at--) {
-        const anchor = pattern.slice(at, Math.min(to, at + anchorBytes));
+      for (let at = Math.max(from, to - maxAnchorBytes); at >= from; at--) {
+        const anchor = pattern.slice(at, Math.min(to, at + maxAnchorBytes));
         // Penalize short anchors, which occur in more texts.
-        const weight = sizeOf(this.#patterns.get(anchor)) + anchorBytes - anchor.length;
+        const weight = sizeOf(this.#patterns.get(anchor)) + maxAnchorBytes - anchor.length;
         if (weight < bestWeight) {
           best = anchor;
           bestWeight = weight;

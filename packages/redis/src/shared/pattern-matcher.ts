@@ -5,51 +5,51 @@ import { PatternIndex } from './pattern-index.js';
  * Pattern matching budgets, in steps (see `MatchBudget`). Each message has its own budget, enough for a few patterns.
  * Beyond that, it draws on a shared per-turn budget, because one write can cause many notifications.
  */
-const ownSteps = 2_000;
-const ownStepsPerByte = 16;
-const messageSteps = 20_000_000;
-const turnSteps = 60_000_000;
+const baseSteps = 2_000;
+const baseStepsPerByte = 16;
+const maxSharedStepsPerMessage = 20_000_000;
+const sharedStepsPerTurn = 60_000_000;
 /** The fixed cost of testing a pattern, on top of the per-byte cost. */
-const patternSteps = 64;
-const maxRecent = 32;
+const stepsPerPattern = 64;
+const maxCachedPatterns = 32;
 
 /** Matches channels against patterns within a work budget (docs/design/messages.md#pattern-matching). */
 export class PatternMatcher extends PatternIndex {
   /** Caches the bytes of recently used patterns, because one write can trigger thousands of messages for them. */
   readonly #recentBytes = new Map<string, Uint8Array>();
-  /** How much of the `turnSteps` budget has been spent. */
+  /** How much of the `sharedStepsPerTurn` budget has been spent. */
   #usedSteps = 0;
 
   /**
    * Finds the patterns that match a channel. If the budget runs out, retries once in the priority order from `rank`.
    */
   match(name: string, channel: Uint8Array, rank: (candidates: readonly string[]) => readonly string[]): Matched {
-    const own = ownSteps + ownStepsPerByte * channel.length;
-    const steps = own + Math.max(0, Math.min(messageSteps, turnSteps - this.#usedSteps));
-    const work: MatchBudget = { left: steps };
-    const candidates = this.candidates(name, work);
-    const first = this.#matchWithinBudget(candidates, channel, work);
-    this.#charge(steps - work.left - own);
-    if (first.untested.length === 0) return first;
+    const baseBudget = baseSteps + baseStepsPerByte * channel.length;
+    const steps = baseBudget + Math.max(0, Math.min(maxSharedStepsPerMessage, sharedStepsPerTurn - this.#usedSteps));
+    const budget: MatchBudget = { left: steps };
+    const candidates = this.candidates(name, budget);
+    const firstAttempt = this.#matchWithinBudget(candidates, channel, budget);
+    this.#charge(steps - budget.left - baseBudget);
+    if (firstAttempt.untested.length === 0) return firstAttempt;
     return this.#matchWithinBudget(rank(candidates), channel, { left: steps });
   }
 
-  #matchWithinBudget(patterns: readonly string[], channel: Uint8Array, work: MatchBudget): Matched {
+  #matchWithinBudget(patterns: readonly string[], channel: Uint8Array, budget: MatchBudget): Matched {
     const matching: string[] = [];
     for (const [at, pattern] of patterns.entries()) {
-      work.left -= patternSteps + (pattern.length >> 2);
-      const bytes = patterns.length > maxRecent ? scratchBytesOf(pattern) : this.bytesOf(pattern);
-      const isMatch = matches(bytes, channel, work);
-      if (work.left < 0) return { matching, untested: patterns.slice(at) };
+      budget.left -= stepsPerPattern + (pattern.length >> 2);
+      const bytes = patterns.length > maxCachedPatterns ? scratchBytesOf(pattern) : this.bytesOf(pattern);
+      const isMatch = matches(bytes, channel, budget);
+      if (budget.left < 0) return { matching, untested: patterns.slice(at) };
       if (isMatch) matching.push(pattern);
     }
     return { matching, untested: [] };
   }
 
   bytesOf(pattern: string): Uint8Array {
-    const known = this.#recentBytes.get(pattern);
-    if (known) return known;
-    if (this.#recentBytes.size === maxRecent) this.#recentBytes.clear();
+    const cachedBytes = this.#recentBytes.get(pattern);
+    if (cachedBytes) return cachedBytes;
+    if (this.#recentBytes.size === maxCachedPatterns) this.#recentBytes.clear();
     const bytes = Buffer.from(pattern, 'latin1');
     this.#recentBytes.set(pattern, bytes);
     return bytes;

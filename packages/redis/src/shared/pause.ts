@@ -3,8 +3,8 @@ import type { Clock } from '@dcache/base';
 /** CLIENT PAUSE: delays the commands of this node's clients. */
 export class Pause {
   readonly #clock: Pick<Clock, 'monotonicMs' | 'after'>;
-  readonly #waiting = new Set<() => void>();
-  #untilMs = 0;
+  readonly #waiters = new Set<() => void>();
+  #endsAtMs = 0;
   #stopTimer: () => void = () => {};
   /** Whether the pause applies to all commands. Otherwise it applies only to writes. */
   holdsAll = false;
@@ -18,27 +18,27 @@ export class Pause {
 
   /** Starts or extends the pause. Never shortens an existing pause. */
   begin(ms: number, holdsAll: boolean): void {
-    this.#untilMs = Math.max(this.#untilMs, this.#clock.monotonicMs() + ms);
+    this.#endsAtMs = Math.max(this.#endsAtMs, this.#clock.monotonicMs() + ms);
     this.holdsAll ||= holdsAll;
     this.isOn = true;
     this.onChange();
     this.#stopTimer();
-    this.#stopTimer = this.#clock.after(this.#untilMs - this.#clock.monotonicMs(), () => this.end());
+    this.#stopTimer = this.#clock.after(this.#endsAtMs - this.#clock.monotonicMs(), () => this.end());
   }
 
   end(): void {
     this.#stopTimer();
-    this.#untilMs = 0;
+    this.#endsAtMs = 0;
     this.holdsAll = false;
     this.isOn = false;
     this.onChange();
-    const waiting = [...this.#waiting];
-    this.#waiting.clear();
-    for (const run of waiting) run();
+    const waiters = [...this.#waiters];
+    this.#waiters.clear();
+    for (const run of waiters) run();
   }
 
   /** Calls `run` once, after the pause. */
   runAfterEnd(run: () => void): void {
-    this.#waiting.add(run);
+    this.#waiters.add(run);
   }
 }

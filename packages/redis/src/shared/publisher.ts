@@ -47,16 +47,16 @@ interface Publication {
 export class Publisher {
   readonly #context: PublisherContext;
   readonly #batchDelay: BatchDelay;
-  #waiting: Publication[] = [];
-  #waitingBytes = 0;
+  #queue: Publication[] = [];
+  #queuedBytes = 0;
   /** The publications in the in-flight request. */
-  #sent: readonly Publication[] = [];
+  #inFlight: readonly Publication[] = [];
   #isScheduled = false;
   /** The sequence numbers of the unreleased holds (see `holdMessages`), in ascending order. */
   readonly #holds = new Set<number>();
   #lastHold = 0;
   /** Collects messages while a log entry's effects run. */
-  #committed: Message[] | undefined;
+  #committedMessages: Message[] | undefined;
 
   constructor(context: PublisherContext) {
     this.#context = context;
@@ -65,7 +65,7 @@ export class Publisher {
     context.stream.listener = {
       count: (body) => this.#countAll(body),
       deliver: (body, counts) => this.#onBatch(body, counts),
-      fail: (failure) => this.#failSent(failure),
+      fail: (failure) => this.#failInFlight(failure),
       gap: context.onGap,
     };
   }
@@ -107,13 +107,13 @@ export class Publisher {
   #enqueue(messages: readonly Message[], lastHold: number): Promise<readonly number[]> {
     const bytes = sizeOfMessages(messages);
     return new Promise((resolve, reject) => {
-      if (bytes > 0 && this.#waitingBytes > 4 * this.#context.stream!.backlogBytes)
+      if (bytes > 0 && this.#queuedBytes > 4 * this.#context.stream!.backlogBytes)
         throw new DcacheError(
           'busy',
-          `${this.#waitingBytes} bytes of messages are waiting for the leader; try again in a moment`,
+          `${this.#queuedBytes} bytes of messages are waiting for the leader; try again in a moment`,
         );
-      this.#waiting.push({ messages, bytes, lastHold, resolve, reject });
-      this.#waitingBytes += bytes;
+      this.#queue.push({ messages, bytes, lastHold, resolve, reject });
+      this.#queuedBytes += bytes;
       this.#schedule();
     });
   }
@@ -153,16 +153,16 @@ export class Publisher {
   /** Publishes a message from a script or transaction, without making its client wait. */
   publishAsEffect(message: Message): void {
     if (!this.usesStream) this.publishDirectly(message);
-    else if (this.#committed) this.#committed.push(message);
+    else if (this.#committedMessages) this.#committedMessages.push(message);
     else this.publish(decodeBatch(encodeBatch([message]))).catch(this.#context.onGap);
   }
 
   /** Runs the effects of a log entry that carries the stream's `receipt`, and sequences their messages immediately. */
   commit(runEffects: () => void): void {
     const messages: Message[] = [];
-    this.#committed = messages;
+    this.#committedMessages = messages;
     runEffects();
-    this.#committed = undefined;
+    this.#committedMessages = undefined;
     this.#context.stream!.sendCommitted(encodeBatches(messages));
   }
 
@@ -184,30 +184,30 @@ export class Publisher {
   }
 
   #schedule(): void {
-    if (this.#isScheduled || this.#sent.length > 0 || this.#waiting.length === 0) return;
+    if (this.#isScheduled || this.#inFlight.length > 0 || this.#queue.length === 0) return;
     this.#isScheduled = true;
     setImmediate(() => this.#flush());
   }
 
   #flush(): void {
     this.#isScheduled = false;
-    if (this.#batchDelay.expectsMore(this.#waiting.length)) return this.#schedule();
+    if (this.#batchDelay.expectsMore(this.#queue.length)) return this.#schedule();
     const messages: Message[] = [];
     const [firstHold = Number.POSITIVE_INFINITY] = this.#holds;
-    const sent: Publication[] = [];
+    const batch: Publication[] = [];
     let bytes = 0;
-    this.#waiting = this.#waiting.filter((publication) => {
+    this.#queue = this.#queue.filter((publication) => {
       if (bytes >= maxBatchBytes || publication.lastHold >= firstHold) return true;
       bytes += publication.bytes;
       for (const message of publication.messages) messages.push(message);
-      sent.push(publication);
+      batch.push(publication);
       return false;
     });
-    if (sent.length === 0) return;
-    this.#sent = sent;
-    this.#waitingBytes -= bytes;
+    if (batch.length === 0) return;
+    this.#inFlight = batch;
+    this.#queuedBytes -= bytes;
     if (this.usesStream) this.#context.stream!.send(encodeBatch(messages));
-    else this.#resolveSent((message) => this.publishDirectly(message));
+    else this.#resolveInFlight((message) => this.publishDirectly(message));
   }
 
   #countAll(body: Uint8Array): Uint8Array {
@@ -226,16 +226,16 @@ export class Publisher {
     for (const message of decodeBatch(body)) this.deliver(message);
     if (!ownCounts) return;
     const counts = new ByteReader(ownCounts);
-    this.#resolveSent((message) => (counts.remaining > 0 ? counts.varint() : this.receivers(message)));
+    this.#resolveInFlight((message) => (counts.remaining > 0 ? counts.varint() : this.receivers(message)));
   }
 
-  #resolveSent(countOf: (message: Message) => number): void {
-    for (const { messages, resolve } of this.#sent) resolve(messages.map(countOf));
-    this.#sent = [];
+  #resolveInFlight(countOf: (message: Message) => number): void {
+    for (const { messages, resolve } of this.#inFlight) resolve(messages.map(countOf));
+    this.#inFlight = [];
     this.#schedule();
   }
 
-  #failSent(failure: StreamFailure): void {
+  #failInFlight(failure: StreamFailure): void {
     const error =
       failure === 'unknown'
         ? new DcacheError(
@@ -243,14 +243,14 @@ export class Publisher {
             'the leader has not confirmed the message; subscribers may have received it',
           )
         : new DcacheError('no-leader', 'no leader accepted the message in time; nothing was done');
-    const repeated: Publication[] = [];
-    for (const publication of this.#sent) {
-      if (failure === 'retry' || (failure === 'unknown' && publication.bytes === 0)) repeated.push(publication);
+    const retries: Publication[] = [];
+    for (const publication of this.#inFlight) {
+      if (failure === 'retry' || (failure === 'unknown' && publication.bytes === 0)) retries.push(publication);
       else publication.reject(error);
     }
-    for (const { bytes } of repeated) this.#waitingBytes += bytes;
-    this.#waiting = [...repeated, ...this.#waiting];
-    this.#sent = [];
+    for (const { bytes } of retries) this.#queuedBytes += bytes;
+    this.#queue = [...retries, ...this.#queue];
+    this.#inFlight = [];
     this.#schedule();
   }
 }

@@ -35,10 +35,10 @@ export class RemoteSubscribers {
   readonly #patterns = new PatternMatcher();
   /** True if every member is either sending its changes or silent, so that `update` can skip checking the members. */
   #isSettled = false;
-  #stop: (() => void) | undefined;
+  #stopTimer: (() => void) | undefined;
 
-  constructor(own: Subscriptions, links: RelayLinks, clock: Clock) {
-    this.feed = new SubscriberFeed(own, links);
+  constructor(localSubscriptions: Subscriptions, links: RelayLinks, clock: Clock) {
+    this.feed = new SubscriberFeed(localSubscriptions, links);
     this.#links = links;
     this.#clock = clock;
     links.onChange = (id, isUp) => {
@@ -55,7 +55,7 @@ export class RemoteSubscribers {
 
   /** Starts periodically repairing broken feeds and tracking membership changes. */
   start(): void {
-    this.#stop = this.#clock.every(retryMs, () => {
+    this.#stopTimer = this.#clock.every(retryMs, () => {
       this.#isSettled = false;
       const others = this.#links.others();
       for (const [id, peer] of this.#peers) {
@@ -72,7 +72,7 @@ export class RemoteSubscribers {
   }
 
   stop(): void {
-    this.#stop?.();
+    this.#stopTimer?.();
   }
 
   /**
@@ -95,15 +95,15 @@ export class RemoteSubscribers {
   update(): Promise<unknown> | undefined {
     if (this.#isSettled) return undefined;
     this.#isSettled = true;
-    const waits: Promise<void>[] = [];
+    const queries: Promise<void>[] = [];
     for (const id of this.#links.others()) {
       const peer = this.#ensurePeer(id);
       if (peer.isSilent || hasFeed(peer)) continue;
       this.#isSettled = false;
       const pendingQuery = this.#refresh(id, peer);
-      if (pendingQuery) waits.push(pendingQuery);
+      if (pendingQuery) queries.push(pendingQuery);
     }
-    return waits.length > 0 ? Promise.all(waits) : undefined;
+    return queries.length > 0 ? Promise.all(queries) : undefined;
   }
 
   /** Applies a message from a peer's feed. Throws a `BytesError`. */
@@ -123,12 +123,12 @@ export class RemoteSubscribers {
 
   #refresh(id: number, peer: Peer): Promise<void> | undefined {
     if (peer.validUntilMs > this.#clock.monotonicMs()) return undefined;
-    const end = (isSilent: boolean) => (): void => {
+    const finishQuery = (isSilent: boolean) => (): void => {
       peer.isSilent = isSilent;
       peer.pendingQuery = undefined;
       if (isSilent && !hasFeed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + retryAfterTimeoutMs;
     };
-    peer.pendingQuery ??= this.#requestFeed(id, peer).then(end(false), end(true));
+    peer.pendingQuery ??= this.#requestFeed(id, peer).then(finishQuery(false), finishQuery(true));
     return peer.pendingQuery;
   }
 

@@ -8,7 +8,7 @@ const extraMsPerKey = 0.03;
 /** Extra CPU time per item of the script's largest collection. Reading a million IDs into Lua takes seconds. */
 const extraMsPerItem = 0.005;
 /** Delay before the first CPU time reading, which costs as much as a short script. */
-const shortScriptMs = 1;
+const firstReadingDelayMs = 1;
 /** The interval between subsequent CPU time readings. */
 const readingIntervalMs = 5;
 /** How often to tell other nodes that this node is busy. */
@@ -36,29 +36,29 @@ export function startTimeLimit(
   largestSize: () => number = () => 0,
 ): () => void {
   const { monotonicMs, cpuMs = monotonicMs, timeoutMs = defaultScriptTimeoutMs, announceBusy } = options;
-  const startMs = monotonicMs();
-  let nextReadingMs = startMs + shortScriptMs;
-  let nextAnnouncementMs = startMs + announcementIntervalMs;
+  const startedAtMs = monotonicMs();
+  let nextReadingAtMs = startedAtMs + firstReadingDelayMs;
+  let nextAnnouncementAtMs = startedAtMs + announcementIntervalMs;
   let firstCpuMs: number | undefined;
-  let keys = 0;
-  let uncountedMs = 0;
+  let keyCount = 0;
+  let exemptMs = 0;
   return () => {
     const nowMs = monotonicMs();
-    if (nowMs < nextReadingMs) return;
-    nextReadingMs = nowMs + readingIntervalMs;
-    if (nowMs >= nextAnnouncementMs) {
-      nextAnnouncementMs = nowMs + announcementIntervalMs;
+    if (nowMs < nextReadingAtMs) return;
+    nextReadingAtMs = nowMs + readingIntervalMs;
+    if (nowMs >= nextAnnouncementAtMs) {
+      nextAnnouncementAtMs = nowMs + announcementIntervalMs;
       announceBusy?.();
     }
     firstCpuMs ??= cpuMs();
     // Cap at elapsed time, because the fallback, process-wide CPU time, can advance faster than the clock.
-    const usedMs = Math.min(cpuMs() - firstCpuMs, nowMs - startMs);
-    if (usedKeys() > keys) {
-      keys = usedKeys();
+    const usedMs = Math.min(cpuMs() - firstCpuMs, nowMs - startedAtMs);
+    if (usedKeys() > keyCount) {
+      keyCount = usedKeys();
       // Allow double the time: after its last key, a script may remove as many index members, or return what it read.
-      uncountedMs = Math.min(2 * usedMs, keys * extraMsPerKey);
+      exemptMs = Math.min(2 * usedMs, keyCount * extraMsPerKey);
     }
-    if (usedMs - uncountedMs > timeoutMs + largestSize() * extraMsPerItem)
+    if (usedMs - exemptMs > timeoutMs + largestSize() * extraMsPerItem)
       throw new DcacheError(
         'timeout',
         `the script ran for more than ${timeoutMs} ms and was terminated; nothing was done. Split its work, or raise ` +

@@ -8,7 +8,7 @@ import { ScriptCache, writers } from './script-cache.js';
 
 import { startTimeLimit, type TimeLimitOptions } from './script-time-limit.js';
 
-const noKeys = (): number => 0;
+const alwaysZero = (): number => 0;
 
 export interface Script extends LuaSource {
   /** The whole script. Unlike `source`, it includes the shebang line. */
@@ -22,13 +22,13 @@ export class Scripts {
   readonly cache: ScriptCache<Script> = new ScriptCache();
   /** The `performance.now()` time at which the interpreter finished loading, or 0 if it has not been loaded. */
   loadedMs = 0;
-  readonly #limit: TimeLimitOptions;
+  readonly #timeLimitOptions: TimeLimitOptions;
   #machine: LuaMachine<RespReply> | undefined;
   /** The most recently decoded libraries, cached with their encoded form. */
   #libraries: { readonly bytes: Uint8Array; readonly libraries: FunctionLibraries } | undefined;
 
   constructor(limit: TimeLimitOptions) {
-    this.#limit = limit;
+    this.#timeLimitOptions = limit;
   }
 
   /** The memory used by script sources, and by the interpreter with its compiled scripts. */
@@ -42,10 +42,10 @@ export class Scripts {
   }
 
   /** Returns the cached script with this text, or a new, uncached script. Throws a `RespError` for unknown flags. */
-  scriptOf(given: Uint8Array): Script {
-    const known = this.cache.find(given);
-    if (known) return known;
-    const text = new Uint8Array(given);
+  scriptOf(rawText: Uint8Array): Script {
+    const match = this.cache.find(rawText);
+    if (match) return match;
+    const text = new Uint8Array(rawText);
     const sha = sha1(text);
     return { sha, name: sha, text, ...parseShebang(text) };
   }
@@ -61,7 +61,7 @@ export class Scripts {
   /** Compiles a script. Throws a `RespError` that describes the syntax error. */
   check(script: Script): void {
     try {
-      this.#loadMachine().check(script.source, startTimeLimit(this.#limit, noKeys));
+      this.#loadMachine().check(script.source, startTimeLimit(this.#timeLimitOptions, alwaysZero));
     } catch (error) {
       throw translateError(error);
     }
@@ -76,11 +76,16 @@ export class Scripts {
     keys: readonly Uint8Array[],
     args: readonly Uint8Array[],
     host: LuaHost,
-    usedKeys: () => number = noKeys,
-    largestSize: () => number = noKeys,
+    usedKeys: () => number = alwaysZero,
+    largestSize: () => number = alwaysZero,
   ): RespReply {
     try {
-      return this.#loadMachine().run(script, { keys, args }, host, startTimeLimit(this.#limit, usedKeys, largestSize));
+      return this.#loadMachine().run(
+        script,
+        { keys, args },
+        host,
+        startTimeLimit(this.#timeLimitOptions, usedKeys, largestSize),
+      );
     } catch (error) {
       throw translateError(error);
     }
@@ -128,9 +133,9 @@ export function parseShebang(text: Uint8Array): Pick<Script, 'source' | 'flags'>
     if (!option.startsWith('flags=')) throw new RespError(`ERR Unknown lua shebang option: ${option}`);
     if (option === 'flags=') continue;
     for (const flag of option.slice(6).split(',')) {
-      const known = functionFlags.find((candidate) => candidate === flag);
-      if (!known) throw new RespError(`ERR Unexpected flag in script shebang: ${flag}`);
-      flags.push(known);
+      const match = functionFlags.find((candidate) => candidate === flag);
+      if (!match) throw new RespError(`ERR Unexpected flag in script shebang: ${flag}`);
+      flags.push(match);
     }
   }
   // Keep the line break so that errors report the right line numbers.

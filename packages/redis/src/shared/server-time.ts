@@ -3,7 +3,7 @@ import type { Clock } from '@dcache/base';
 /** Log time is considered to agree with the wall clock if they differ by less than this. */
 const toleranceMs = 5;
 /** A larger backward jump means that the clock was set deliberately, which only the test server allows. */
-const setBackUs = 1_000_000;
+const clockResetThresholdUs = 1_000_000;
 
 /**
  * Produces microsecond timestamps for TIME. They strictly increase, because scripts use them as unique names. Log time
@@ -23,7 +23,7 @@ export class ServerTime {
   nextUs(logMs: number): number {
     const wallMs = this.#exactWallMs();
     const nowUs = Math.floor(1_000 * (Math.abs(wallMs - logMs) < toleranceMs ? wallMs : logMs));
-    this.#lastUs = nowUs > this.#lastUs || nowUs < this.#lastUs - setBackUs ? nowUs : this.#lastUs + 1;
+    this.#lastUs = nowUs > this.#lastUs || nowUs < this.#lastUs - clockResetThresholdUs ? nowUs : this.#lastUs + 1;
     return this.#lastUs;
   }
 

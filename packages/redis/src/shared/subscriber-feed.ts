@@ -18,7 +18,7 @@ type Subscription = readonly [kind: SubscriptionKind, name: string];
 export type SubscriptionCount = readonly [...Subscription, count: number];
 
 /** The target size of a feed message. Other clients are served between messages. */
-const messageBytes = 65_536;
+const targetMessageBytes = 65_536;
 
 /** Decodes a feed message, skipping unknown subscription kinds. Throws a `BytesError`. */
 export function decodeCounts(bytes: Uint8Array): {
@@ -43,27 +43,27 @@ export class SubscriberFeed {
   readonly #links: RelayLinks;
   /** The peers whose feed is unbroken, each with the unsent remainder of its initial copy. */
   readonly #feeds = new Map<number, Iterator<Subscription>>();
-  #changed: Subscription[] = [];
-  /** The number of changes that have been taken from `#changed`. */
-  #sent = 0;
+  #unsentChanges: Subscription[] = [];
+  /** The number of changes that have been taken from `#unsentChanges`. */
+  #sentCount = 0;
   /** False until the first subscription, so that a node without subscribers opens no connections for the feed. */
-  #isUsed = false;
+  #hasHadSubscribers = false;
   #isScheduled = false;
 
   constructor(subscriptions: Subscriptions, links: RelayLinks) {
     this.#subscriptions = subscriptions;
     this.#links = links;
     subscriptions.onCount = (kind, name) => {
-      this.#isUsed = true;
-      if (this.#feeds.size > 0) this.#changed.push([kind, name]);
+      this.#hasHadSubscribers = true;
+      if (this.#feeds.size > 0) this.#unsentChanges.push([kind, name]);
       this.#sendSoon();
     };
   }
 
   /** Sends all changes made so far. */
   *sendInSteps(): Steps<void> {
-    const until = this.#sent + this.#changed.length;
-    for (this.send(); this.#sent < until; this.send()) yield;
+    const targetCount = this.#sentCount + this.#unsentChanges.length;
+    for (this.send(); this.#sentCount < targetCount; this.send()) yield;
   }
 
   /** Call when a peer may have missed a message, so that it gets a new copy. */
@@ -73,20 +73,20 @@ export class SubscriberFeed {
 
   /** Starts sending a new full copy to a node. */
   copyTo(id: number): void {
-    const rest = this.#subscriptions.all();
-    this.#feeds.set(id, rest);
-    this.#sendTo(id, this.#encode(rest, true).bytes);
+    const remainder = this.#subscriptions.all();
+    this.#feeds.set(id, remainder);
+    this.#sendTo(id, this.#encode(remainder, true).bytes);
   }
 
   /** Sends pending messages, continuing in later turns if needed. Failed peers are retried on the next call. */
   send(): void {
-    const changes = this.#encode(this.#changed.values(), false);
-    this.#changed = this.#changed.slice(changes.count);
-    this.#sent += changes.count;
-    if (this.#changed.length > 0) this.#sendSoon();
-    for (const [id, rest] of this.#feeds)
-      for (const { bytes, count } of [changes, this.#encode(rest, false)]) if (count > 0) this.#sendTo(id, bytes);
-    if (!this.#isUsed) return;
+    const changes = this.#encode(this.#unsentChanges.values(), false);
+    this.#unsentChanges = this.#unsentChanges.slice(changes.count);
+    this.#sentCount += changes.count;
+    if (this.#unsentChanges.length > 0) this.#sendSoon();
+    for (const [id, remainder] of this.#feeds)
+      for (const { bytes, count } of [changes, this.#encode(remainder, false)]) if (count > 0) this.#sendTo(id, bytes);
+    if (!this.#hasHadSubscribers) return;
     // Probe with an empty message first, to avoid encoding a copy for a node that is down.
     for (const id of this.#links.others())
       if (!this.#feeds.has(id) && this.#sendTo(id, Uint8Array.of(0))) this.copyTo(id);
@@ -95,7 +95,7 @@ export class SubscriberFeed {
   #sendTo(id: number, bytes: Uint8Array): boolean {
     const isSent = this.#links.send(id, { topic: RelayTopic.subscribers, parts: [bytes] });
     if (!isSent) this.forget(id);
-    else if (bytes.length >= messageBytes) this.#sendSoon();
+    else if (bytes.length >= targetMessageBytes) this.#sendSoon();
     return isSent;
   }
 
@@ -111,7 +111,7 @@ export class SubscriberFeed {
   #encode(names: Iterator<Subscription>, isFirst: boolean): { readonly bytes: Uint8Array; readonly count: number } {
     const writer = new ByteWriter(64).u8(Number(isFirst));
     let count = 0;
-    for (; writer.length < messageBytes; count++) {
+    for (; writer.length < targetMessageBytes; count++) {
       const { done, value } = names.next();
       if (done) break;
       const [kind, name] = value;

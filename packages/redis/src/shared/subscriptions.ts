@@ -22,7 +22,7 @@ export interface Subscriber {
 }
 
 /** The memory limit for the channel names and patterns that this node's clients subscribe to. */
-const maxNameBytes = hostLimits().tables.subscriptionBytes;
+const maxTotalNameBytes = hostLimits().tables.subscriptionBytes;
 const nameOverheadBytes = 200;
 /** `subscribeInSteps` yields to other clients after processing this many bytes of names. */
 const stepBytes = 524_288;
@@ -44,10 +44,10 @@ export class Subscriptions {
   };
   readonly #patterns = new PatternMatcher();
   /** Subscriptions that are not in effect yet. Later subscribers to the same name wait for the same promise. */
-  readonly #pending = new TextMap<Promise<void>>();
+  readonly #pendingConfirmations = new TextMap<Promise<void>>();
   /** The clients for which `subscribeInSteps` is running. */
-  readonly #subscribing = new Set<Subscriber>();
-  readonly #limit = new FairLimit(maxNameBytes);
+  readonly #subscribingClients = new Set<Subscriber>();
+  readonly #limit = new FairLimit(maxTotalNameBytes);
   /** Called before a name's subscriber count changes. */
   onCount: ((kind: SubscriptionKind, name: string) => void) | undefined;
   /** Called when a name gets its first subscriber or loses its last one. Resolves when the change is in effect. */
@@ -67,7 +67,7 @@ export class Subscriptions {
     const texts: string[] = [];
     const newNames = new TextSet();
     let bytes = 0;
-    this.#subscribing.add(client);
+    this.#subscribingClients.add(client);
     try {
       yield* this.#eachName(names, client, (name) => {
         const text = nameOf(name);
@@ -76,11 +76,11 @@ export class Subscriptions {
         if (!client.subscriptions[kind].has(text) && newNames.add(text).size > size)
           bytes += text.length + nameOverheadBytes;
       });
-      if (!this.#subscribing.has(client)) return;
+      if (!this.#subscribingClients.has(client)) return;
       this.#reserve(client, bytes);
       yield* this.#eachName(names, client, (name, at) => onAdded(name, this.#add(kind, texts[at]!, client)));
     } finally {
-      this.#subscribing.delete(client);
+      this.#subscribingClients.delete(client);
     }
   }
 
@@ -89,7 +89,7 @@ export class Subscriptions {
     client: Subscriber,
     visit: (name: Uint8Array, at: number) => void,
   ): Steps<void> {
-    for (let at = 0, bytes = 0; at < names.length && this.#subscribing.has(client); at++) {
+    for (let at = 0, bytes = 0; at < names.length && this.#subscribingClients.has(client); at++) {
       visit(names[at]!, at);
       bytes += names[at]!.length + nameOverheadBytes;
       if (bytes < stepBytes) continue;
@@ -101,30 +101,31 @@ export class Subscriptions {
   #reserve(client: Subscriber, bytes: number): void {
     if (this.#limit.take(client, bytes)) return;
     throw new RespError(
-      `ERR the new subscriptions need ${bytes} bytes, but clients are already using ${this.#limit.bytes} of ${maxNameBytes}, and one client may use only as much as it leaves free for others. Nothing was subscribed`,
+      `ERR the new subscriptions need ${bytes} bytes, but clients are already using ${this.#limit.bytes} of ${maxTotalNameBytes}, and one client may use only as much as it leaves free for others. Nothing was subscribed`,
     );
   }
 
   #add(kind: SubscriptionKind, name: string, client: Subscriber): Promise<void> | undefined {
-    const subscribed = client.subscriptions[kind];
-    if (subscribed.has(name)) return undefined;
-    subscribed.add(name);
+    const clientNames = client.subscriptions[kind];
+    if (clientNames.has(name)) return undefined;
+    clientNames.add(name);
     this.onCount?.(kind, name);
     const clients = this.#clients[kind].get(name);
     if (clients) {
       clients.add(client);
-      return this.#pending.get(`${kind} ${name}`);
+      return this.#pendingConfirmations.get(`${kind} ${name}`);
     }
     this.#clients[kind].set(name, new Set([client]));
     if (kind === 'pattern') this.#patterns.add(name);
     const confirmation = this.onInterest?.(kind, name, true);
     if (!confirmation) return undefined;
     const pendingKey = `${kind} ${name}`;
-    const waiting = confirmation.finally(() => {
-      if (this.#pending.get(pendingKey) === waiting) this.#pending.delete(pendingKey);
+    const pendingConfirmation = confirmation.finally(() => {
+      if (this.#pendingConfirmations.get(pendingKey) === pendingConfirmation)
+        this.#pendingConfirmations.delete(pendingKey);
     });
-    this.#pending.set(pendingKey, waiting);
-    return waiting;
+    this.#pendingConfirmations.set(pendingKey, pendingConfirmation);
+    return pendingConfirmation;
   }
 
   delete(kind: SubscriptionKind, name: string, client: Subscriber): void {
@@ -134,7 +135,7 @@ export class Subscriptions {
   }
 
   deleteAll(client: Subscriber): void {
-    this.#subscribing.delete(client);
+    this.#subscribingClients.delete(client);
     this.#limit.giveAll(client);
     for (const kind of subscriptionKinds) {
       for (const name of client.subscriptions[kind]) this.#remove(kind, name, client);
@@ -160,7 +161,7 @@ export class Subscriptions {
     const { matching, untested } = this.#patterns.match(name, channel, this.#rank);
     for (const pattern of matching) count += this.deliverTo('pattern', pattern, channel, message, role);
     for (const pattern of untested)
-      for (const client of this.#clients.pattern.get(pattern) ?? []) this.#dismiss(client);
+      for (const client of this.#clients.pattern.get(pattern) ?? []) this.#disconnect(client);
     return count;
   }
 
@@ -181,7 +182,7 @@ export class Subscriptions {
   };
 
   /** Disconnects a client that may have missed a message. */
-  #dismiss(client: Subscriber): void {
+  #disconnect(client: Subscriber): void {
     this.deleteAll(client);
     client.push(
       new RespError('ERR matching your patterns would block the node; subscribe to fewer or simpler patterns'),

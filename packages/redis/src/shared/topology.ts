@@ -32,10 +32,10 @@ export interface Topology {
 /** Returns the live nodes that have a port for this role, master first. This node must have such a port. */
 export function endpointsOf({ status, isAlive, portOf }: Topology, role: RespRole): readonly [Endpoint, ...Endpoint[]] {
   const { id: self, rpcAddr, leader, servers } = status();
-  const known = servers.filter(({ id }) => id === self || isAlive(id));
-  const all = known.some(({ id }) => id === self) ? known : [{ id: self, rpcAddr }, ...known];
+  const liveServers = servers.filter(({ id }) => id === self || isAlive(id));
+  const candidates = liveServers.some(({ id }) => id === self) ? liveServers : [{ id: self, rpcAddr }, ...liveServers];
   const rankOf = (name: string): number => (name === leader ? 0 : name === self ? 1 : 2);
-  const [first, ...rest] = all
+  const [first, ...rest] = candidates
     .flatMap(({ id: name, rpcAddr: address }): Endpoint[] => {
       const colon = address.lastIndexOf(':');
       const host = address.slice(0, colon).replace(/^\[|\]$/g, '');

@@ -19,7 +19,7 @@ const keyOverheadBytes = 250;
 /** Maximum number of a client's own writes whose changes have not arrived here yet. */
 const maxOwnRevisions = 10_000;
 /** The channel on which RESP2 clients receive invalidations. */
-const channel = '__redis__:invalidate';
+const invalidationChannel = '__redis__:invalidate';
 
 /** The options of CLIENT TRACKING. */
 export interface TrackingOptions {
@@ -72,11 +72,11 @@ export class Tracking {
   #stopListening: () => void = () => {};
   readonly #trackers = new Set<TrackedClient>();
   /** The clients whose `batches` are not empty. */
-  readonly #withBatches = new Set<TrackedClient>();
+  readonly #clientsWithBatches = new Set<TrackedClient>();
   /** Maps each key to the IDs of the clients that have read it. */
   readonly #readers = new TextMap<Set<number>>();
   #bytes = 0;
-  #items = 0;
+  #readerCount = 0;
   #maxKeys = 1_000_000;
 
   constructor(clients: ReadonlyMap<number, TrackedClient>, cache: Pick<RespCache, 'listen'>) {
@@ -104,7 +104,7 @@ export class Tracking {
 
   /** The total number of readers across all keys. */
   get items(): number {
-    return this.#items;
+    return this.#readerCount;
   }
 
   get prefixes(): number {
@@ -112,8 +112,8 @@ export class Tracking {
   }
 
   start(client: TrackedClient, options: TrackingOptions): void {
-    const fresh = { caching: undefined, writing: 0, held: [], own: new QueueSet<number>(), batches: new Map() };
-    client.tracking = { ...fresh, ...client.tracking, ...options };
+    const initialState = { caching: undefined, writing: 0, held: [], own: new QueueSet<number>(), batches: new Map() };
+    client.tracking = { ...initialState, ...client.tracking, ...options };
     this.#trackers.add(client);
     // Start listening only when the first client enables tracking, so that changes cost nothing until then.
     if (this.#trackers.size > 1) return;
@@ -131,7 +131,7 @@ export class Tracking {
   #clearReaders(): void {
     this.#readers.clear();
     this.#bytes = 0;
-    this.#items = 0;
+    this.#readerCount = 0;
   }
 
   /**
@@ -171,12 +171,12 @@ export class Tracking {
         if (readers.has(id)) continue;
         readers.add(id);
         this.#bytes += 16;
-        this.#items++;
+        this.#readerCount++;
         continue;
       }
       this.#readers.set(name, new Set([id]));
       this.#bytes += name.length + keyOverheadBytes;
-      this.#items++;
+      this.#readerCount++;
     }
     this.#trim();
   }
@@ -215,7 +215,7 @@ export class Tracking {
     if (!readers) return;
     this.#readers.delete(name);
     this.#bytes -= name.length + keyOverheadBytes + 16 * (readers.size - 1);
-    this.#items -= readers.size;
+    this.#readerCount -= readers.size;
     for (const id of readers) {
       const client = this.#clients.get(id);
       if (client?.tracking && !client.tracking.isBroadcast) this.#notify(client, change);
@@ -231,8 +231,8 @@ export class Tracking {
     else {
       const { batches } = tracking;
       const { name, prefix = '' } = change;
-      if (this.#withBatches.size === 0) process.nextTick(() => this.sendBatches());
-      this.#withBatches.add(client);
+      if (this.#clientsWithBatches.size === 0) process.nextTick(() => this.sendBatches());
+      this.#clientsWithBatches.add(client);
       const batch = batches.get(prefix);
       if (batch) batch.add(name);
       else batches.set(prefix, new TextSet([name]));
@@ -241,8 +241,8 @@ export class Tracking {
 
   /** Sends the `BCAST` invalidations that have been batched during this turn. */
   sendBatches(): void {
-    for (const client of this.#withBatches) {
-      this.#withBatches.delete(client);
+    for (const client of this.#clientsWithBatches) {
+      this.#clientsWithBatches.delete(client);
       if (!client.tracking) continue;
       const { batches } = client.tracking;
       for (const prefix of [...batches.keys()].sort())
@@ -260,8 +260,8 @@ export class Tracking {
     if (!target || !mayRedirect(client, target)) {
       if (client.writer.version === 3) client.push(new RespPush(['tracking-redir-broken', redirect]));
     } else if (target.writer.version === 3) target.push(new RespPush(['invalidate', keys]));
-    else if (redirect !== 0 && target.subscriptions.channel.has(channel))
-      target.push(new RespPush(['message', channel, keys]));
+    else if (redirect !== 0 && target.subscriptions.channel.has(invalidationChannel))
+      target.push(new RespPush(['message', invalidationChannel, keys]));
   }
 }
 
@@ -271,20 +271,20 @@ export class Tracking {
  */
 export function mayRedirect(client: TrackedClient, target: TrackedClient): boolean {
   if (client.access === 'write' || target === client) return true;
-  const acceptsInvalidations = target.writer.version === 2 || target.subscriptions.channel.has(channel);
+  const acceptsInvalidations = target.writer.version === 2 || target.subscriptions.channel.has(invalidationChannel);
   return acceptsInvalidations && target.authorization === client.authorization;
 }
 
 /** Finds a key's prefix by binary search. Prefixes do not overlap, so only the greatest one <= `key` can match. */
-function prefixOf(key: string, sorted: readonly string[]): string | undefined {
+function prefixOf(key: string, sortedPrefixes: readonly string[]): string | undefined {
   let low = 0;
-  let high = sorted.length;
+  let high = sortedPrefixes.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (sorted[middle]! <= key) low = middle + 1;
+    if (sortedPrefixes[middle]! <= key) low = middle + 1;
     else high = middle;
   }
-  return low > 0 && key.startsWith(sorted[low - 1]!) ? sorted[low - 1] : undefined;
+  return low > 0 && key.startsWith(sortedPrefixes[low - 1]!) ? sortedPrefixes[low - 1] : undefined;
 }
 
 /** Returns the revisions that a command produced. Its changes have consecutive revisions. */

@@ -21,12 +21,12 @@ export class Traffic {
   #closedTotals: TrafficBytes = { received: 0, sent: 0 };
   /** The sample at the start of the averaging window. */
   #windowStart: Sample;
-  #last: Sample;
+  #nextWindowStart: Sample;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock;
-    this.#last = { received: 0, sent: 0, commands: 0, atMs: clock.monotonicMs() };
-    this.#windowStart = this.#last;
+    this.#nextWindowStart = { received: 0, sent: 0, commands: 0, atMs: clock.monotonicMs() };
+    this.#windowStart = this.#nextWindowStart;
   }
 
   /** Adds a closed connection's traffic to the totals. */
@@ -36,21 +36,21 @@ export class Traffic {
 
   /** Returns the totals, and the per-second rates over the current window. */
   read(
-    open: Iterable<TrafficBytes>,
+    openConnections: Iterable<TrafficBytes>,
     commands: number,
   ): TrafficBytes & { readonly perSecond: TrafficBytes & { readonly commands: number } } {
     let { received, sent } = this.#closedTotals;
-    for (const connection of open) {
+    for (const connection of openConnections) {
       received += connection.received;
       sent += connection.sent;
     }
-    const now = { received, sent, commands, atMs: this.#clock.monotonicMs() };
-    if (now.atMs - this.#last.atMs >= minWindowMs) {
-      this.#windowStart = this.#last;
-      this.#last = now;
+    const sample = { received, sent, commands, atMs: this.#clock.monotonicMs() };
+    if (sample.atMs - this.#nextWindowStart.atMs >= minWindowMs) {
+      this.#windowStart = this.#nextWindowStart;
+      this.#nextWindowStart = sample;
     }
-    const seconds = Math.max(minWindowMs, now.atMs - this.#windowStart.atMs) / 1_000;
-    const rate = (name: 'received' | 'sent' | 'commands'): number => (now[name] - this.#windowStart[name]) / seconds;
+    const seconds = Math.max(minWindowMs, sample.atMs - this.#windowStart.atMs) / 1_000;
+    const rate = (name: 'received' | 'sent' | 'commands'): number => (sample[name] - this.#windowStart[name]) / seconds;
     return {
       received,
       sent,

@@ -12,20 +12,20 @@ export class UnknownCommandError extends RespError {}
 export class UnknownCommands {
   readonly #metrics: Pick<Metrics, 'failed'>;
   readonly #logger: Pick<Logger, 'warn'>;
-  readonly #names = new Set<string>();
+  readonly #loggedNames = new Set<string>();
 
   constructor(metrics: Pick<Metrics, 'failed'>, logger: Pick<Logger, 'warn'>) {
     this.#metrics = metrics;
     this.#logger = logger;
   }
 
-  add(given: string): void {
-    const name = given.slice(0, 32).toUpperCase();
+  add(rawName: string): void {
+    const name = rawName.slice(0, 32).toUpperCase();
     // This error is expected: a Redis replica always tries PSYNC first, then falls back to SYNC.
     if (name === 'PSYNC') return;
     this.#metrics.failed('resp', 'unknown-command');
-    if (this.#names.has(name) || this.#names.size === maxNames) return;
-    this.#names.add(name);
+    if (this.#loggedNames.has(name) || this.#loggedNames.size === maxNames) return;
+    this.#loggedNames.add(name);
     this.#logger.warn({ command: name }, 'a client sent an unknown command');
   }
 }

@@ -80,11 +80,11 @@ const isOptional = ({ flags }: Argument): boolean => flags.includes('optional');
 const isRepeated = ({ flags }: Argument): boolean => flags.includes('multiple');
 
 /** The smallest number of words that an argument takes. */
-function sizeOf(argument: Argument): number {
+function minWordCount(argument: Argument): number {
   const { type, token, parts } = argument;
   if (isOptional(argument)) return 0;
   if (type === 'pure-token') return 1;
-  const sizes = parts?.map(sizeOf) ?? [1];
+  const sizes = parts?.map(minWordCount) ?? [1];
   const size = type === 'oneof' ? Math.min(...sizes) : sizes.reduce((sum, partSize) => sum + partSize, 0);
   return size + Number(token !== undefined);
 }
@@ -92,12 +92,12 @@ function sizeOf(argument: Argument): number {
 function isFixed(argument: Argument): boolean {
   const { type, parts } = argument;
   if (isOptional(argument) || isRepeated(argument) || !(parts?.every(isFixed) ?? true)) return false;
-  return type !== 'oneof' || new Set(parts!.map(sizeOf)).size === 1;
+  return type !== 'oneof' || new Set(parts!.map(minWordCount)).size === 1;
 }
 
 /** Derives `CommandSpec.arity` from the syntax. */
 export function arityOf(parts: readonly Argument[]): number {
-  const minCount = parts.reduce((sum, part) => sum + sizeOf(part), 1);
+  const minCount = parts.reduce((sum, part) => sum + minWordCount(part), 1);
   return parts.every(isFixed) ? minCount : -minCount;
 }
 
@@ -111,31 +111,34 @@ export function keyRangeOf(parts: readonly Argument[]): KeyRange | undefined {
   const at = parts.findIndex(isKey);
   const before = parts.slice(0, at);
   if (at === -1 || !before.every(isFixed) || before.some(({ name }) => name === 'numkeys')) return undefined;
-  const first = before.reduce((sum, part) => sum + sizeOf(part), 1);
+  const first = before.reduce((sum, part) => sum + minWordCount(part), 1);
   let count = 1;
   while (!isRepeated(parts[at + count - 1]!) && parts[at + count] && isKey(parts[at + count]!)) count++;
   const last = parts[at + count - 1]!;
   if (!isRepeated(last)) return [first, first + count - 1, 1];
-  const trailing = parts.slice(at + count).reduce((sum, part) => sum + sizeOf(part), 0);
-  return [first, -1 - trailing, last.parts ? sizeOf(last) : 1];
+  const trailing = parts.slice(at + count).reduce((sum, part) => sum + minWordCount(part), 0);
+  return [first, -1 - trailing, last.parts ? minWordCount(last) : 1];
 }
 
 /** Derives `CommandSpec.keysAt` for commands with `numkeys`. Returns undefined for other commands. */
 export function keysAtOf(parts: readonly Argument[]): CommandSpec['keysAt'] {
   const at = parts.findIndex(({ name }) => name === 'numkeys') + 1;
   if (at === 0) return undefined;
-  const fixed = parts.slice(0, at - 1).flatMap((part, index) => (isKey(part) ? [index + 1] : []));
+  const fixedKeyPositions = parts.slice(0, at - 1).flatMap((part, index) => (isKey(part) ? [index + 1] : []));
   // Each key may be followed by a value.
-  const step = parts[at]?.type === 'block' && isKey(parts[at]!) ? sizeOf(parts[at]!) : 1;
+  const step = parts[at]?.type === 'block' && isKey(parts[at]!) ? minWordCount(parts[at]!) : 1;
   return (args) => {
-    const given = args[at];
+    const countArgument = args[at];
     // Fast path for a single-digit count.
-    const digit = given?.length === 1 ? given[0]! - 0x30 : -1;
-    const count = digit >= 0 && digit <= 9 ? digit : Number(given && textOf(given));
+    const digit = countArgument?.length === 1 ? countArgument[0]! - 0x30 : -1;
+    const count = digit >= 0 && digit <= 9 ? digit : Number(countArgument && textOf(countArgument));
     if (!(Number.isInteger(count) && count > 0 && step * count < args.length - at)) return undefined;
-    const positions = new Array<number>(fixed.length + count);
+    const positions = new Array<number>(fixedKeyPositions.length + count);
     for (let index = 0; index < positions.length; index++)
-      positions[index] = index < fixed.length ? fixed[index]! : at + 1 + step * (index - fixed.length);
+      positions[index] =
+        index < fixedKeyPositions.length
+          ? fixedKeyPositions[index]!
+          : at + 1 + step * (index - fixedKeyPositions.length);
     return positions;
   };
 }

@@ -2,7 +2,7 @@ import { RespError, withoutZeros } from '@dcache/protocol/commands';
 import { textOf } from './arguments.js';
 
 /** Number of digits after the decimal point in a sum. */
-const maxFraction = 17;
+const maxFractionDigits = 17;
 /** Size of the significand of an 80-bit float, in bits. */
 const significandBits = 64;
 /** An 80-bit float is less than 2 to the power of this number. */
@@ -65,23 +65,23 @@ function parse(text: string): Float | 'infinite' {
   if (Math.abs(scale) > maxPower) throw notNumber();
   const factor = (decimal ? 10n : 2n) ** BigInt(Math.abs(scale));
   const value = scale < 0 ? nearestFloat(digits, factor) : nearestFloat(digits * factor, 1n);
-  if (isTooLarge(value) || bitsOf(value.digits) + value.exponent <= minExponent) throw notNumber();
+  if (isTooLarge(value) || bitLength(value.digits) + value.exponent <= minExponent) throw notNumber();
   return sign === '-' ? { digits: -value.digits, exponent: value.exponent } : value;
 }
 
 function isTooLarge({ digits, exponent }: Float): boolean {
-  return bitsOf(digits) + exponent > maxExponent;
+  return bitLength(digits) + exponent > maxExponent;
 }
 
-function bitsOf(value: bigint): number {
+function bitLength(value: bigint): number {
   return value === 0n ? 0 : (value < 0n ? -value : value).toString(2).length;
 }
 
 /** Rounds a fraction to the nearest 80-bit float. */
 function nearestFloat(numerator: bigint, denominator: bigint): Float {
-  const shift = Math.max(0, significandBits + 1 + bitsOf(denominator) - bitsOf(numerator));
+  const shift = Math.max(0, significandBits + 1 + bitLength(denominator) - bitLength(numerator));
   const scaled = numerator << BigInt(shift);
-  const surplus = Math.max(0, bitsOf(scaled / denominator) - significandBits);
+  const surplus = Math.max(0, bitLength(scaled / denominator) - significandBits);
   return { digits: divideToEven(scaled, denominator << BigInt(surplus)), exponent: surplus - shift };
 }
 
@@ -89,15 +89,17 @@ function nearestFloat(numerator: bigint, denominator: bigint): Float {
 function divideToEven(numerator: bigint, denominator: bigint): bigint {
   if (numerator < 0n) return -divideToEven(-numerator, denominator);
   const quotient = numerator / denominator;
-  const twice = 2n * (numerator % denominator);
-  return twice > denominator || (twice === denominator && quotient % 2n === 1n) ? quotient + 1n : quotient;
+  const doubledRemainder = 2n * (numerator % denominator);
+  return doubledRemainder > denominator || (doubledRemainder === denominator && quotient % 2n === 1n)
+    ? quotient + 1n
+    : quotient;
 }
 
 function formatFloat({ digits, exponent }: Float): string {
-  const scaled = digits * 10n ** BigInt(maxFraction);
+  const scaled = digits * 10n ** BigInt(maxFractionDigits);
   const units = exponent < 0 ? divideToEven(scaled, 1n << BigInt(-exponent)) : scaled << BigInt(exponent);
   if (units === 0n) return '0';
-  const text = String(units < 0n ? -units : units).padStart(maxFraction + 1, '0');
-  const cut = text.length - maxFraction;
-  return withoutZeros(`${units < 0n ? '-' : ''}${text.slice(0, cut)}.${text.slice(cut)}`);
+  const text = String(units < 0n ? -units : units).padStart(maxFractionDigits + 1, '0');
+  const pointAt = text.length - maxFractionDigits;
+  return withoutZeros(`${units < 0n ? '-' : ''}${text.slice(0, pointAt)}.${text.slice(pointAt)}`);
 }

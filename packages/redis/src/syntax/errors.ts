@@ -27,7 +27,7 @@ export class UnknownOutcomeError extends OutageError {}
 /** The error for a call from a script that was rejected before the command started. */
 export class RefusedCallError extends RespError {}
 
-const outages: ReadonlySet<ErrorCode> = new Set([
+const outageCodes: ReadonlySet<ErrorCode> = new Set([
   'no-leader',
   'not-leader',
   'not-ready',
@@ -43,15 +43,16 @@ export function toError(thrown: unknown): RespError {
   // Check the cause too, because a sliced command reports an unknown outcome regardless of what stopped it.
   const { code } = error.cause instanceof DcacheError ? error.cause : error;
   const message = `${errorTable[error.code].resp} ${error.message}`;
-  if (!outages.has(error.code) || !outages.has(code) || error.cause instanceof RespError) return new RespError(message);
+  if (!outageCodes.has(error.code) || !outageCodes.has(code) || error.cause instanceof RespError)
+    return new RespError(message);
   return isUnknownOutcome(error.code) ? new UnknownOutcomeError(message) : new OutageError(message);
 }
 
 /** Error codes that mean a write failed because of the cluster's state, rather than its arguments or the data. */
-const unavailable: ReadonlySet<ErrorCode> = new Set([...outages, 'busy', 'overloaded', 'disk-full']);
+const unavailableCodes: ReadonlySet<ErrorCode> = new Set([...outageCodes, 'busy', 'overloaded', 'disk-full']);
 
 export function isUnavailable(error: unknown): boolean {
-  return error instanceof DcacheError && unavailable.has(error.code);
+  return error instanceof DcacheError && unavailableCodes.has(error.code);
 }
 
 /** Whether the leader rejected a transaction because of its content. Its writes may still succeed individually. */

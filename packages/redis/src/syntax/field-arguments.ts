@@ -16,10 +16,10 @@ import { expireConditions, expiryFromAmount, invalidTimeError, isExpiryWord, nev
 /** The latest field expiry time that Redis allows, which is in the year 4199. */
 const maxTimeMs = 2n ** 46n - 1n;
 
-const noFields = (): RespError =>
+const missingFieldsError = (): RespError =>
   new RespError('ERR Mandatory argument FIELDS is missing or not at the right position');
-const notPositive = 'ERR Number of fields must be a positive integer';
-const mismatch = 'ERR The `numfields` parameter must match the number of arguments';
+const notPositiveMessage = 'ERR Number of fields must be a positive integer';
+const countMismatchMessage = 'ERR The `numfields` parameter must match the number of arguments';
 
 /** The layout of a command's field list, and the errors to report if it is malformed. */
 interface ListForm {
@@ -33,9 +33,9 @@ interface ListForm {
 
 const namesForm: ListForm = {
   width: 1,
-  badCount: notPositive,
-  tooFew: mismatch,
-  unknown: (_, isAfter) => (isAfter ? new RespError(mismatch) : noFields()),
+  badCount: notPositiveMessage,
+  tooFew: countMismatchMessage,
+  unknown: (_, isAfter) => (isAfter ? new RespError(countMismatchMessage) : missingFieldsError()),
 };
 
 const pairsForm: ListForm = {
@@ -71,7 +71,7 @@ function parseFieldList(
     if (consumed === 0) throw form.unknown(textOf(args[at]!.subarray(0, 128)), list !== undefined);
     at += consumed;
   }
-  if (!list) throw noFields();
+  if (!list) throw missingFieldsError();
   return list;
 }
 
@@ -95,10 +95,10 @@ export function parseExpireOptions(args: Arguments): { readonly fields: Argument
   let only: ExpireOnly = ExpireOnly.always;
   const form = { ...namesForm, badCount: 'ERR Parameter `numFields` should be greater than 0' };
   const fields = parseFieldList(args, 3, form, (at) => {
-    const given = expireConditions.get(word(args[at]));
-    if (given === undefined) return 0;
-    if (only !== ExpireOnly.always && only !== given) throw new RespError('ERR Multiple condition flags specified');
-    only = given;
+    const condition = expireConditions.get(word(args[at]));
+    if (condition === undefined) return 0;
+    if (only !== ExpireOnly.always && only !== condition) throw new RespError('ERR Multiple condition flags specified');
+    only = condition;
     return 1;
   });
   return { fields, only };

@@ -11,7 +11,7 @@ const dash = 0x2d;
 /** The maximum pattern length. */
 const maxPatternBytes = 1_024;
 /** Backtracking is used as long as the pattern length times the text length is within this limit. */
-const simpleSteps = 65_536;
+const maxBacktrackingSteps = 65_536;
 
 /** Throws a `RespError` for a pattern that is too long. */
 export function checkPattern(pattern: Uint8Array): void {
@@ -26,14 +26,14 @@ export interface MatchBudget {
 }
 
 /** The pattern matching budget for one command. */
-const commandSteps = 60_000_000;
+const maxStepsPerCommand = 60_000_000;
 
 /** Returns a matcher whose calls share one work budget. When that runs out, it throws a `RespError` with `advice`. */
 export function limitedMatcher(pattern: Uint8Array, advice: string): (bytes: Uint8Array) => boolean {
-  const work: MatchBudget = { left: commandSteps };
+  const budget: MatchBudget = { left: maxStepsPerCommand };
   return (bytes) => {
-    const isMatch = matches(pattern, bytes, work);
-    if (work.left < 0) throw new RespError(`ERR matching the pattern would block the node; ${advice}`);
+    const isMatch = matches(pattern, bytes, budget);
+    if (budget.left < 0) throw new RespError(`ERR matching the pattern would block the node; ${advice}`);
     return isMatch;
   };
 }
@@ -45,16 +45,16 @@ export function limitedMatcher(pattern: Uint8Array, advice: string): (bytes: Uin
 export function matches(
   pattern: Uint8Array,
   bytes: Uint8Array,
-  work: MatchBudget = { left: Number.POSITIVE_INFINITY },
+  budget: MatchBudget = { left: Number.POSITIVE_INFINITY },
 ): boolean {
-  if (pattern.length * bytes.length <= simpleSteps) return matchesByBacktracking(pattern, bytes, work);
+  if (pattern.length * bytes.length <= maxBacktrackingSteps) return matchesByBacktracking(pattern, bytes, budget);
   let automaton = automata.get(pattern);
   if (!automaton) {
     automaton = new Automaton(pattern);
     automata.set(pattern, automaton);
-    work.left -= 512 * pattern.length;
+    budget.left -= 512 * pattern.length;
   }
-  return automaton.matches(bytes, work);
+  return automaton.matches(bytes, budget);
 }
 
 /** Returns the bounds of each run of literal bytes in a pattern. Any matching text contains all of these runs. */
@@ -77,7 +77,7 @@ export function literalsOf(pattern: Uint8Array): readonly (readonly [from: numbe
 }
 
 /** Matches by backtracking to the last star only, so the cost is at most the product of the two lengths. */
-function matchesByBacktracking(pattern: Uint8Array, bytes: Uint8Array, work: MatchBudget): boolean {
+function matchesByBacktracking(pattern: Uint8Array, bytes: Uint8Array, budget: MatchBudget): boolean {
   let at = 0;
   let position = 0;
   let steps = 0;
@@ -101,7 +101,7 @@ function matchesByBacktracking(pattern: Uint8Array, bytes: Uint8Array, work: Mat
     } else break;
   }
   for (; pattern[at] === star; at++) steps++;
-  work.left -= steps;
+  budget.left -= steps;
   return at >= pattern.length && (position === bytes.length || starAt === at);
 }
 
@@ -113,17 +113,17 @@ const automata = new WeakMap<Uint8Array, Automaton>();
  * a byte.
  */
 class Automaton {
-  readonly #words: number;
-  readonly #last: number;
+  readonly #wordCount: number;
+  readonly #finalState: number;
   /** For each byte, the states that advance. */
   readonly #accepts: Int32Array;
   /** The states with a star, which stay active on any byte. */
   readonly #starStates: Int32Array;
 
   constructor(pattern: Uint8Array) {
-    this.#words = (pattern.length >> 5) + 1;
-    this.#accepts = new Int32Array(256 * this.#words);
-    this.#starStates = new Int32Array(this.#words);
+    this.#wordCount = (pattern.length >> 5) + 1;
+    this.#accepts = new Int32Array(256 * this.#wordCount);
+    this.#starStates = new Int32Array(this.#wordCount);
     let state = 0;
     for (let at = 0; at < pattern.length; ) {
       const bit = 1 << (state & 31);
@@ -136,7 +136,7 @@ class Automaton {
       for (let byte = 0; byte < 256; byte++) {
         const end = matchOne(pattern, at, byte);
         if (end < 0) continue;
-        this.#accepts[byte * this.#words + (state >> 5)]! |= bit;
+        this.#accepts[byte * this.#wordCount + (state >> 5)]! |= bit;
         next = end;
       }
       // No byte matches a class such as `[]`.
@@ -147,35 +147,35 @@ class Automaton {
       at = next;
       state++;
     }
-    this.#last = state;
+    this.#finalState = state;
   }
 
-  matches(bytes: Uint8Array, work: MatchBudget): boolean {
-    const words = this.#words;
+  matches(bytes: Uint8Array, budget: MatchBudget): boolean {
+    const words = this.#wordCount;
     const accepts = this.#accepts;
     const starStates = this.#starStates;
     const states = new Int32Array(words);
     states[0] = 1;
-    const lastWord = this.#last >> 5;
-    const lastBit = 1 << (this.#last & 31);
+    const lastWord = this.#finalState >> 5;
+    const lastBit = 1 << (this.#finalState & 31);
     // If the pattern ends with a star, the rest of the text does not matter.
     const finalBit = starStates[lastWord]! & lastBit;
-    const end = Math.min(bytes.length, Math.max(0, Math.floor(work.left / (words + 1))) + 1);
+    const end = Math.min(bytes.length, Math.max(0, Math.floor(budget.left / (words + 1))) + 1);
     let position = 0;
     while (position < end && (states[lastWord]! & finalBit) === 0) {
       const byte = bytes[position++]!;
       let carry = 0;
-      let isAlive = 0;
+      let activeStates = 0;
       for (let word = 0, at = byte * words; word < words; word++, at++) {
         const before = states[word]!;
         const moved = before & accepts[at]!;
         states[word] = (moved << 1) | carry | (before & starStates[word]!);
         carry = moved >>> 31;
-        isAlive |= states[word]!;
+        activeStates |= states[word]!;
       }
-      if (isAlive === 0) break;
+      if (activeStates === 0) break;
     }
-    work.left -= position * (words + 1);
+    budget.left -= position * (words + 1);
     return (states[lastWord]! & lastBit) !== 0;
   }
 }
@@ -191,19 +191,19 @@ function matchOne(pattern: Uint8Array, at: number, byte: number): number {
 
 function matchClass(pattern: Uint8Array, from: number, byte: number): number {
   const isNegated = pattern[from] === caret;
-  let isIn = false;
+  let isInClass = false;
   let at = isNegated ? from + 1 : from;
   while (at < pattern.length && pattern[at] !== closeBracket) {
     if (pattern[at] === backslash && at + 1 < pattern.length) {
       at++;
-      isIn ||= pattern[at] === byte;
+      isInClass ||= pattern[at] === byte;
     } else if (pattern[at + 1] === dash && at + 2 < pattern.length) {
       const low = pattern[at]!;
       const high = pattern[at + 2]!;
-      isIn ||= byte >= Math.min(low, high) && byte <= Math.max(low, high);
+      isInClass ||= byte >= Math.min(low, high) && byte <= Math.max(low, high);
       at += 2;
-    } else isIn ||= pattern[at] === byte;
+    } else isInClass ||= pattern[at] === byte;
     at++;
   }
-  return Math.min(at + 1, pattern.length) * (isIn !== isNegated ? 1 : -1);
+  return Math.min(at + 1, pattern.length) * (isInClass !== isNegated ? 1 : -1);
 }

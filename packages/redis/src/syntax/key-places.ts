@@ -30,10 +30,10 @@ export function firstKey({ keys, keysAt }: CommandSpec, args: Arguments): Uint8A
   return at === undefined ? undefined : args[at];
 }
 
-/** Returns the arguments with each key replaced by the result of `change`. */
-export function withKeys(command: CommandSpec, args: Arguments, change: (key: Uint8Array) => Uint8Array): Arguments {
-  const changed = [...args];
-  return forEachKey(command, args, (at) => (changed[at] = change(args[at]!))) ? changed : args;
+/** Returns the arguments with each key replaced by the result of `mapKey`. */
+export function withKeys(command: CommandSpec, args: Arguments, mapKey: (key: Uint8Array) => Uint8Array): Arguments {
+  const newArgs = [...args];
+  return forEachKey(command, args, (at) => (newArgs[at] = mapKey(args[at]!))) ? newArgs : args;
 }
 
 function hasDatabase(key: Uint8Array): boolean {

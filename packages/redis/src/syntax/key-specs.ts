@@ -38,87 +38,104 @@ const many = (
 });
 const counted = (flags: string, first = 1): KeySpec => ({ flags, first, find: 'counted' });
 
-const reads = 'RO access';
-const writes = 'OW update';
-const changes = 'RW access update';
-const pops = 'RW access delete';
-const adds = 'RW insert';
-const removes = 'RW delete';
+const readFlags = 'RO access';
+const overwriteFlags = 'OW update';
+const updateFlags = 'RW access update';
+const popFlags = 'RW access delete';
+const insertFlags = 'RW insert';
+const deleteFlags = 'RW delete';
 
 /** How commands use their keys. Commands with subcommands are last. */
 const table: readonly (readonly [names: string, ...specs: readonly KeySpec[]])[] = [
   [
     'get getrange substr getbit bitcount bitpos bitfield_ro hget hmget hgetall hkeys hvals hrandfield hscan',
-    single(reads),
+    single(readFlags),
   ],
   [
     'smismember smembers srandmember sscan zscore zmscore zrank zrevrank zcount zlexcount zrange zrevrange',
-    single(reads),
+    single(readFlags),
   ],
-  ['zrangebyscore zrevrangebyscore zrangebylex zrevrangebylex zrandmember zscan geodist geohash geopos', single(reads)],
-  ['georadius_ro georadiusbymember_ro geosearch lindex lrange lpos xrange xrevrange xpending ttl pttl', single(reads)],
-  ['expiretime pexpiretime dump httl hpttl hexpiretime hpexpiretime', single(reads)],
+  [
+    'zrangebyscore zrevrangebyscore zrangebylex zrevrangebylex zrandmember zscan geodist geohash geopos',
+    single(readFlags),
+  ],
+  [
+    'georadius_ro georadiusbymember_ro geosearch lindex lrange lpos xrange xrevrange xpending ttl pttl',
+    single(readFlags),
+  ],
+  ['expiretime pexpiretime dump httl hpttl hexpiretime hpexpiretime', single(readFlags)],
   ['strlen hlen hexists hstrlen scard sismember zcard llen xlen type', single('RO')],
-  ['getset incr decr incrby decrby incrbyfloat setbit hincrby hincrbyfloat zincrby move getex hgetex', single(changes)],
-  ['set bitfield', single(`${changes} variable_flags`)],
-  ['setex psetex restore', single(writes)],
+  [
+    'getset incr decr incrby decrby incrbyfloat setbit hincrby hincrbyfloat zincrby move getex hgetex',
+    single(updateFlags),
+  ],
+  ['set bitfield', single(`${updateFlags} variable_flags`)],
+  ['setex psetex restore', single(overwriteFlags)],
   ['setnx', single('OW insert')],
-  ['getdel hgetdel delifeq spop zpopmin zpopmax lpop rpop', single(pops)],
-  ['append pfadd hsetnx sadd lpush rpush lpushx rpushx linsert', single(adds)],
+  ['getdel hgetdel delifeq spop zpopmin zpopmax lpop rpop', single(popFlags)],
+  ['append pfadd hsetnx sadd lpush rpush lpushx rpushx linsert', single(insertFlags)],
   ['setrange hset hmset zadd geoadd lset xsetid xack xclaim expire pexpire expireat pexpireat', single('RW update')],
   ['persist xadd hexpire hpexpire hexpireat hpexpireat hpersist hsetex', single('RW update')],
-  ['hdel srem zrem zremrangebyrank zremrangebyscore zremrangebylex ltrim lrem xtrim xdel xautoclaim', single(removes)],
-  ['xdelex', single(removes)],
+  [
+    'hdel srem zrem zremrangebyrank zremrangebyscore zremrangebylex ltrim lrem xtrim xdel xautoclaim',
+    single(deleteFlags),
+  ],
+  ['xdelex', single(deleteFlags)],
   ['xackdel', single('RW update delete')],
-  ['mget sinter sunion sdiff', many(reads)],
-  ['mset', many(writes, 1, { step: 2 })],
-  ['msetex', { flags: writes, first: 1, find: 'pairs' }],
-  ['delex', single(`${removes} variable_flags`)],
+  ['mget sinter sunion sdiff', many(readFlags)],
+  ['mset', many(overwriteFlags, 1, { step: 2 })],
+  ['msetex', { flags: overwriteFlags, first: 1, find: 'pairs' }],
+  ['delex', single(`${deleteFlags} variable_flags`)],
   ['msetnx', many('OW insert', 1, { step: 2 })],
-  ['lcs', many(reads, 1, { last: 1 })],
+  ['lcs', many(readFlags, 1, { last: 1 })],
   ['pfcount', many('RW access')],
   ['del unlink', many('RM delete')],
   ['exists touch watch', many('RO')],
-  ['blpop brpop bzpopmin bzpopmax', many(pops, 1, { last: -2 })],
-  ['sintercard zunion zinter zdiff zintercard', counted(reads)],
-  ['zmpop lmpop', counted(pops)],
-  ['blmpop bzmpop', counted(pops, 2)],
-  ['eval evalsha fcall', counted(changes, 2)],
-  ['eval_ro evalsha_ro fcall_ro', counted(reads, 2)],
-  ['bitop', single(writes, 2), many(reads, 3)],
-  ['pfmerge', single('RW access insert'), many(reads, 2)],
-  ['smove lmove rpoplpush blmove brpoplpush', single(pops), single(adds, 2)],
-  ['sinterstore', single('OW update'), many(reads, 2)],
-  ['sunionstore sdiffstore', single(writes), many(reads, 2)],
-  ['zrangestore geosearchstore', single(writes), single(reads, 2)],
-  ['zunionstore zinterstore zdiffstore', single(writes), counted(reads, 2)],
-  ['georadius', single(reads), single(writes, ['STORE', 6]), single(writes, ['STOREDIST', 6])],
-  ['georadiusbymember', single(reads), single(writes, ['STORE', 5]), single(writes, ['STOREDIST', 5])],
-  ['sort', single(reads), single(reads, 'unknown'), single(writes, 'unknown')],
-  ['sort_ro', single(reads), single(reads, 'unknown')],
-  ['rename', single(pops), single(writes, 2)],
-  ['renamenx', single(pops), single('OW insert', 2)],
-  ['copy', single(reads), single(writes, 2)],
-  ['xread', many(reads, ['STREAMS', 1], { limit: 2 })],
-  ['xreadgroup', many(reads, ['STREAMS', 4], { limit: 2 })],
+  ['blpop brpop bzpopmin bzpopmax', many(popFlags, 1, { last: -2 })],
+  ['sintercard zunion zinter zdiff zintercard', counted(readFlags)],
+  ['zmpop lmpop', counted(popFlags)],
+  ['blmpop bzmpop', counted(popFlags, 2)],
+  ['eval evalsha fcall', counted(updateFlags, 2)],
+  ['eval_ro evalsha_ro fcall_ro', counted(readFlags, 2)],
+  ['bitop', single(overwriteFlags, 2), many(readFlags, 3)],
+  ['pfmerge', single('RW access insert'), many(readFlags, 2)],
+  ['smove lmove rpoplpush blmove brpoplpush', single(popFlags), single(insertFlags, 2)],
+  ['sinterstore', single('OW update'), many(readFlags, 2)],
+  ['sunionstore sdiffstore', single(overwriteFlags), many(readFlags, 2)],
+  ['zrangestore geosearchstore', single(overwriteFlags), single(readFlags, 2)],
+  ['zunionstore zinterstore zdiffstore', single(overwriteFlags), counted(readFlags, 2)],
+  ['georadius', single(readFlags), single(overwriteFlags, ['STORE', 6]), single(overwriteFlags, ['STOREDIST', 6])],
+  [
+    'georadiusbymember',
+    single(readFlags),
+    single(overwriteFlags, ['STORE', 5]),
+    single(overwriteFlags, ['STOREDIST', 5]),
+  ],
+  ['sort', single(readFlags), single(readFlags, 'unknown'), single(overwriteFlags, 'unknown')],
+  ['sort_ro', single(readFlags), single(readFlags, 'unknown')],
+  ['rename', single(popFlags), single(overwriteFlags, 2)],
+  ['renamenx', single(popFlags), single('OW insert', 2)],
+  ['copy', single(readFlags), single(overwriteFlags, 2)],
+  ['xread', many(readFlags, ['STREAMS', 1], { limit: 2 })],
+  ['xreadgroup', many(readFlags, ['STREAMS', 4], { limit: 2 })],
   ['ssubscribe sunsubscribe', many('not_key')],
   ['spublish', single('not_key')],
-  ['xgroup|delconsumer xgroup|destroy', single(removes, 2)],
-  ['xgroup|createconsumer xgroup|create', single(adds, 2)],
+  ['xgroup|delconsumer xgroup|destroy', single(deleteFlags, 2)],
+  ['xgroup|createconsumer xgroup|create', single(insertFlags, 2)],
   ['xgroup|setid', single('RW update', 2)],
-  ['xinfo|stream xinfo|consumers xinfo|groups', single(reads, 2)],
+  ['xinfo|stream xinfo|consumers xinfo|groups', single(readFlags, 2)],
   ['memory|usage object|freq object|idletime object|encoding object|refcount', single('RO', 2)],
 ];
 
-const specs: ReadonlyMap<string, readonly KeySpec[]> = new Map(
-  table.flatMap(([names, ...all]) => names.split(' ').map((name) => [name, all] as const)),
+const specsByCommand: ReadonlyMap<string, readonly KeySpec[]> = new Map(
+  table.flatMap(([names, ...keySpecs]) => names.split(' ').map((name) => [name, keySpecs] as const)),
 );
 
 const isKey = ({ flags }: KeySpec): boolean => flags !== 'not_key';
 
 /** Whether a command, or a subcommand such as `object|freq`, has keys. */
 export function hasKeys(name: string): boolean {
-  return specs.get(name)?.some(isKey) ?? false;
+  return specsByCommand.get(name)?.some(isKey) ?? false;
 }
 
 function firstAt(first: FirstKey, args: Arguments): number | undefined {
@@ -152,15 +169,15 @@ function positionsOf({ first, find }: KeySpec, args: Arguments): readonly number
 
 /** Commands whose use of the key depends on the arguments. */
 const variableFlags: Readonly<Record<string, (args: Arguments) => string>> = {
-  set: (args) => (args.slice(3).some((arg) => word(arg) === 'GET') ? changes : writes),
-  delex: (args) => (args.length > 2 ? removes : 'RM delete'),
+  set: (args) => (args.slice(3).some((arg) => word(arg) === 'GET') ? updateFlags : overwriteFlags),
+  delex: (args) => (args.length > 2 ? deleteFlags : 'RM delete'),
   bitfield: (args) => {
     for (let at = 2; at < args.length; ) {
       const size = { GET: 3, OVERFLOW: 2 }[word(args[at])];
-      if (size === undefined || at + size > args.length) return changes;
+      if (size === undefined || at + size > args.length) return updateFlags;
       at += size;
     }
-    return reads;
+    return readFlags;
   },
 };
 
@@ -171,9 +188,9 @@ export function keyUses(
   args: Arguments,
 ): readonly (readonly [key: Uint8Array, flags: string])[] | undefined {
   // SORT's STORE key can be at any position.
-  if (name === 'sort') return keysAt!(args)?.map((at) => [args[at]!, at === 1 ? reads : writes]);
+  if (name === 'sort') return keysAt!(args)?.map((at) => [args[at]!, at === 1 ? readFlags : overwriteFlags]);
   const uses: (readonly [Uint8Array, string])[] = [];
-  for (const spec of specs.get(name)?.filter(isKey) ?? []) {
+  for (const spec of specsByCommand.get(name)?.filter(isKey) ?? []) {
     const positions = positionsOf(spec, args);
     if (!positions) return undefined;
     for (const at of positions) uses.push([args[at]!, variableFlags[name]?.(args) ?? spec.flags]);
@@ -224,9 +241,9 @@ function findKeysOf({ first, find }: KeySpec): RespReply {
 
 /** Formats a command's key specifications for the COMMAND reply. */
 export function keySpecsOf(name: string): RespReply {
-  const all = specs.get(name) ?? [];
+  const keySpecs = specsByCommand.get(name) ?? [];
   return new RespSet(
-    all.map(
+    keySpecs.map(
       (spec) =>
         new RespMap([
           ['flags', flagSet(spec.flags)],

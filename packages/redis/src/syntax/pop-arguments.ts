@@ -33,9 +33,9 @@ export function parsePopArguments(args: Arguments, at: number, sides: Readonly<R
 
 /** Parses the count of LPOP, SPOP and ZPOPMIN. Throws a `RespError`. */
 export function parsePopCount(argument: Uint8Array): number {
-  const wanted = Number(parseInteger(argument) ?? -1n);
-  if (wanted < 0) throw new RespError('ERR value is out of range, must be positive');
-  return Math.min(wanted, Number.MAX_SAFE_INTEGER);
+  const popCount = Number(parseInteger(argument) ?? -1n);
+  if (popCount < 0) throw new RespError('ERR value is out of range, must be positive');
+  return Math.min(popCount, Number.MAX_SAFE_INTEGER);
 }
 
 /** Parses a count that can be negative, such as HRANDFIELD's count or LPOS's rank. Throws a `RespError`. */

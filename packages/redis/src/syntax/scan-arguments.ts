@@ -5,7 +5,7 @@ import type { Arguments } from './command-spec.js';
 import { checkPattern, limitedMatcher } from './glob.js';
 
 /** Maximum COUNT for one page of SCAN and related commands. */
-const maxScanned = 10_000;
+const maxPageSize = 10_000;
 
 export interface ScanOptions {
   /** Tests the pattern, if there is one. Throws a `RespError` if the page takes too long. */
@@ -50,7 +50,7 @@ export function parseScanOptions(args: Arguments, from: number, extraOption?: 'T
     }
   }
   const isMatch = pattern && limitedMatcher(pattern, 'use a smaller COUNT or a shorter pattern');
-  return { isMatch, count: Math.min(count, maxScanned), type, omitsValues };
+  return { isMatch, count: Math.min(count, maxPageSize), type, omitsValues };
 }
 
 /** Implements HSCAN, SSCAN and ZSCAN. `toReplies` converts an item to reply elements. */
@@ -68,6 +68,6 @@ export function scanItems(
     collection.type === CollectionType.hash ? 'NOVALUES' : undefined,
   );
   const { items, next } = collection.scan(cursor, count);
-  const found = isMatch ? items.filter(({ member }) => isMatch(member)) : items;
-  return [String(next), omitsValues ? found.map(({ member }) => member) : found.flatMap(toReplies)];
+  const matchingItems = isMatch ? items.filter(({ member }) => isMatch(member)) : items;
+  return [String(next), omitsValues ? matchingItems.map(({ member }) => member) : matchingItems.flatMap(toReplies)];
 }

@@ -15,6 +15,7 @@ export interface SetOptions {
   readonly expiry: Expiry;
   readonly condition: Condition | undefined;
   readonly compared: Comparison | undefined;
+  /** Set by the GET option, which returns the old value. */
   readonly wantsOld: boolean;
 }
 
@@ -25,7 +26,7 @@ export function matchesComparison({ value, isEqual }: Comparison, old: Uint8Arra
 
 /** Parses SET options, starting at `from`. If an option is repeated, the last one wins. Throws a `RespError`. */
 export function parseSetOptions(command: 'set' | 'msetex', args: Arguments, from: number, nowMs: number): SetOptions {
-  let lifetime = '';
+  let expiryOption = '';
   let condition = '';
   let time: Uint8Array | undefined;
   let compared: Comparison | undefined;
@@ -39,14 +40,14 @@ export function parseSetOptions(command: 'set' | 'msetex', args: Arguments, from
     else if ((option === 'NX' || option === 'XX' || isComparison) && (condition === '' || condition === option)) {
       condition = option;
       if (isComparison) compared = { value: args[++at]!, isEqual: option === 'IFEQ' };
-    } else if (option === 'KEEPTTL' && (lifetime === '' || lifetime === option)) lifetime = option;
-    else if (isExpiryWord(option) && (lifetime === '' || lifetime === option) && hasValue) {
-      lifetime = option;
+    } else if (option === 'KEEPTTL' && (expiryOption === '' || expiryOption === option)) expiryOption = option;
+    else if (isExpiryWord(option) && (expiryOption === '' || expiryOption === option) && hasValue) {
+      expiryOption = option;
       time = args[++at];
     } else throw syntaxError();
   }
   return {
-    expiry: time ? parseExpiry(command, lifetime, time, nowMs) : lifetime === 'KEEPTTL' ? keepExpiry : never,
+    expiry: time ? parseExpiry(command, expiryOption, time, nowMs) : expiryOption === 'KEEPTTL' ? keepExpiry : never,
     condition: condition === 'NX' ? ifAbsent : condition === 'XX' ? ifPresent : undefined,
     compared,
     wantsOld,

@@ -19,10 +19,10 @@ export function hasArity(arity: number, { length }: Arguments): boolean {
 /** Validates the subcommand's name and argument count. Throws a `RespError`. */
 export function checkSubcommand({ name, subcommands }: CommandSpec, args: Arguments): void {
   if (!subcommands || args.length < 2) return;
-  const requested = textOf(args[1]!);
-  const known = subcommands.get(requested.toLowerCase());
-  if (!known) throw new UnknownSubcommandError(name, requested.slice(0, 128));
-  if (!hasArity(known.arity, args)) throw wrongArity(`${name}|${requested.toLowerCase()}`);
+  const requestedName = textOf(args[1]!);
+  const subcommand = subcommands.get(requestedName.toLowerCase());
+  if (!subcommand) throw new UnknownSubcommandError(name, requestedName.slice(0, 128));
+  if (!hasArity(subcommand.arity, args)) throw wrongArity(`${name}|${requestedName.toLowerCase()}`);
 }
 
 /** No subcommand name is longer than this. */
@@ -32,8 +32,8 @@ const maxNameBytes = 32;
 export function fullName({ name, subcommands }: CommandSpec, args: Arguments): string {
   const first = args[1];
   if (!subcommands || !first || first.length > maxNameBytes) return name;
-  const requested = textOf(first).toLowerCase();
-  return subcommands.has(requested) ? `${name}|${requested}` : name;
+  const requestedName = textOf(first).toLowerCase();
+  return subcommands.has(requestedName) ? `${name}|${requestedName}` : name;
 }
 
 /** Redis's generic error for a subcommand with the wrong arguments. */

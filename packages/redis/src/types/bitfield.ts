@@ -75,26 +75,26 @@ function spanOf({ offset, bits }: Operation): Span & { readonly trailingBits: bi
 
 /** A value overlaid with one command's changes. Only the bytes that the command accesses are copied. */
 class PatchedValue {
-  readonly #found: Found | undefined;
-  readonly #changed = new Map<number, number>();
+  readonly #entry: Found | undefined;
+  readonly #patches = new Map<number, number>();
   /** The length before the changes. */
   readonly length: number;
 
   constructor(found: Found | undefined) {
-    this.#found = found;
+    this.#entry = found;
     this.length = valueLength(found);
   }
 
   /** Returns a byte range with the changes applied, zero-padded beyond the end of the value. */
   bytes(from: number, to: number): Uint8Array {
     const bytes = new Uint8Array(to - from);
-    bytes.set(valuePart(this.#found, from, to));
-    for (let at = from; at < to; at++) bytes[at - from] = this.#changed.get(at) ?? bytes[at - from]!;
+    bytes.set(valuePart(this.#entry, from, to));
+    for (let at = from; at < to; at++) bytes[at - from] = this.#patches.get(at) ?? bytes[at - from]!;
     return bytes;
   }
 
   set(at: number, byte: number): void {
-    this.#changed.set(at, byte);
+    this.#patches.set(at, byte);
   }
 }
 
@@ -121,8 +121,8 @@ function applyOverflow(number: bigint, { isSigned, bits, overflow }: Operation):
 function write(value: PatchedValue, operation: Operation, number: bigint): void {
   const { from, to, trailingBits } = spanOf(operation);
   const mask = ((1n << BigInt(operation.bits)) - 1n) << trailingBits;
-  let all = (numberIn(value, from, to) & ~mask) | ((number << trailingBits) & mask);
-  for (let at = to - 1; at >= from; at--, all >>= 8n) value.set(at, Number(all & 0xffn));
+  let spanBits = (numberIn(value, from, to) & ~mask) | ((number << trailingBits) & mask);
+  for (let at = to - 1; at >= from; at--, spanBits >>= 8n) value.set(at, Number(spanBits & 0xffn));
 }
 
 export function bitfield(args: Arguments, entries: Entries): RespReply {
@@ -131,21 +131,21 @@ export function bitfield(args: Arguments, entries: Entries): RespReply {
   const value = new PatchedValue(entries.find(key));
   const writes = operations.filter(({ name }) => name !== 'GET');
   const length = writes.reduce((max, operation) => Math.max(max, spanOf(operation).to), value.length);
-  const changed: Span[] = length > value.length ? [{ from: length - 1, to: length }] : [];
+  const changedSpans: Span[] = length > value.length ? [{ from: length - 1, to: length }] : [];
   const replies = operations.map((operation) => {
-    const before = read(value, operation);
-    if (operation.name === 'GET') return before;
+    const oldValue = read(value, operation);
+    if (operation.name === 'GET') return oldValue;
     const { amount, isSigned, name } = operation;
-    const wanted = name === 'INCRBY' ? before + amount : isSigned ? amount : BigInt.asUintN(64, amount);
-    const after = applyOverflow(wanted, operation);
-    if (after === undefined) return undefined;
-    if (after !== before) {
-      write(value, operation, after);
-      changed.push(spanOf(operation));
+    const rawResult = name === 'INCRBY' ? oldValue + amount : isSigned ? amount : BigInt.asUintN(64, amount);
+    const newValue = applyOverflow(rawResult, operation);
+    if (newValue === undefined) return undefined;
+    if (newValue !== oldValue) {
+      write(value, operation, newValue);
+      changedSpans.push(spanOf(operation));
     }
-    return name === 'SET' ? before : after;
+    return name === 'SET' ? oldValue : newValue;
   });
-  for (const { from, to } of mergeSpans(changed)) writePart(entries, key, from, value.bytes(from, to));
+  for (const { from, to } of mergeSpans(changedSpans)) writePart(entries, key, from, value.bytes(from, to));
   return replies;
 }
 

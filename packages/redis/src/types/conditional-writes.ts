@@ -15,12 +15,12 @@ import { ifValid, word, wrongArity, wrongType } from '../syntax/arguments.js';
 import { matchesComparison, parseSetOptions, type SetOptions } from '../syntax/set-arguments.js';
 import { okIfWritten, replaceAny, setMany } from './strings.js';
 
-function deleteIf(entries: Entries, key: Uint8Array, isWanted: boolean): RespReply {
-  if (isWanted) entries.apply({ type: CommandType.delete, key });
-  return Number(isWanted);
+function deleteIf(entries: Entries, key: Uint8Array, shouldDelete: boolean): RespReply {
+  if (shouldDelete) entries.apply({ type: CommandType.delete, key });
+  return Number(shouldDelete);
 }
 
-function deleteCompared(args: Arguments, entries: Entries): RespReply {
+function compareAndDelete(args: Arguments, entries: Entries): RespReply {
   const [, key, option, value] = args;
   if (args.length !== 2 && args.length !== 4) throw wrongArity('delex');
   const found = entries.find(key!);
@@ -60,7 +60,7 @@ export const conditionalCommands: readonly RespCommand[] = define('string', [
     syntax: 'delex key [IFEQ ifeq-value | IFNE ifne-value]',
     flags: 'write fast',
     summary: 'Deletes a key, optionally depending on its value.',
-    change: deleteCompared,
+    change: compareAndDelete,
   },
   {
     syntax: 'delifeq key value',

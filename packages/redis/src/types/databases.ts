@@ -61,18 +61,18 @@ function checkFlushMode(args: Arguments): void {
 }
 
 function copy(args: Arguments, entries: Parameters<typeof copyEntry>[0], database: number): RespReply {
-  let replaces = false;
-  let to = database;
+  let replacesTarget = false;
+  let targetDatabase = database;
   for (let at = 3; at < args.length; at++) {
     const option = word(args[at]);
-    if (option === 'REPLACE') replaces = true;
+    if (option === 'REPLACE') replacesTarget = true;
     else if (option !== 'DB' || at + 1 >= args.length) throw syntaxError();
-    else to = parseDatabase(args[++at]);
+    else targetDatabase = parseDatabase(args[++at]);
   }
   const from = args[1]!;
-  const target = keyIn(to, keyWithoutDatabase(args[2]!));
+  const target = keyIn(targetDatabase, keyWithoutDatabase(args[2]!));
   if (Buffer.compare(from, target) === 0) throw new RespError('ERR source and destination objects are the same');
-  if (!entries.find(from) || (!replaces && entries.find(target))) return 0;
+  if (!entries.find(from) || (!replacesTarget && entries.find(target))) return 0;
   copyEntry(entries, from, target);
   return 1;
 }
@@ -147,9 +147,9 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     summary: 'Moves a key to another database.',
     group: 'generic',
     change: ([, from, index], entries, database) => {
-      const to = parseDatabase(index);
-      if (to === database) throw new RespError('ERR source and destination objects are the same');
-      const target = keyIn(to, keyWithoutDatabase(from!));
+      const targetDatabase = parseDatabase(index);
+      if (targetDatabase === database) throw new RespError('ERR source and destination objects are the same');
+      const target = keyIn(targetDatabase, keyWithoutDatabase(from!));
       if (!entries.find(from!) || entries.find(target)) return 0;
       moveEntry(entries, from!, target);
       return 1;

@@ -5,11 +5,11 @@ import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
 import { parseScore } from '../syntax/scores.js';
 import { type Coordinates, decodeGeohash, distanceOf, isValidLocation, rangesAround } from './geohash.js';
 
-const units: Readonly<Record<string, number>> = { M: 1, KM: 1_000, FT: 0.3048, MI: 1_609.34 };
+const metersPerUnit: Readonly<Record<string, number>> = { M: 1, KM: 1_000, FT: 0.3048, MI: 1_609.34 };
 
 /** Parses a distance unit and returns its length in meters. Throws a `RespError`. */
 export function parseUnit(argument: Uint8Array | undefined): number {
-  const meters = units[word(argument)];
+  const meters = metersPerUnit[word(argument)];
   if (meters === undefined) throw new RespError('ERR unsupported unit provided. please use M, KM, FT, MI');
   return meters;
 }
@@ -29,6 +29,7 @@ export interface Search {
   box: readonly [width: number, height: number] | undefined;
   unit: number;
   count: number;
+  /** Set by ANY: the search stops at the first `count` matches, which may not be the nearest. */
   isAny: boolean;
   order: 'ASC' | 'DESC' | undefined;
   readonly replyOptions: Set<string>;
@@ -90,26 +91,26 @@ export function readOptions(
   for (let at = first; at < args.length; at++) {
     const option = word(args[at]);
     seen.add(option);
-    const left = args.length - at - 1;
+    const remaining = args.length - at - 1;
     if (option === 'WITHDIST' || option === 'WITHHASH' || option === 'WITHCOORD') search.replyOptions.add(option);
     else if (option === 'ANY') search.isAny = true;
     else if (option === 'ASC' || option === 'DESC') search.order = option;
-    else if (option === 'COUNT' && left >= 1) {
+    else if (option === 'COUNT' && remaining >= 1) {
       search.count = Number(integer(args[++at]));
       if (search.count <= 0) throw new RespError('ERR COUNT must be > 0');
-    } else if (canStore && (option === 'STORE' || option === 'STOREDIST') && left >= 1) {
+    } else if (canStore && (option === 'STORE' || option === 'STOREDIST') && remaining >= 1) {
       search.target = args[++at]!;
       search.storesDistance = option === 'STOREDIST';
     } else if (isStoring && option === 'STOREDIST') search.storesDistance = true;
-    else if (isSearch && option === 'FROMMEMBER' && left >= 1 && !seen.has('FROMLONLAT'))
+    else if (isSearch && option === 'FROMMEMBER' && remaining >= 1 && !seen.has('FROMLONLAT'))
       search.center = coordinatesOfMember(collection, args[++at]!);
-    else if (isSearch && option === 'FROMLONLAT' && left >= 2 && !seen.has('FROMMEMBER')) {
+    else if (isSearch && option === 'FROMLONLAT' && remaining >= 2 && !seen.has('FROMMEMBER')) {
       search.center = parseCoordinates(args[at + 1]!, args[at + 2]!);
       at += 2;
-    } else if (isSearch && option === 'BYRADIUS' && left >= 2 && !seen.has('BYBOX')) {
+    } else if (isSearch && option === 'BYRADIUS' && remaining >= 2 && !seen.has('BYBOX')) {
       readRadius(search, args, at + 1);
       at += 2;
-    } else if (isSearch && option === 'BYBOX' && left >= 3 && !seen.has('BYRADIUS')) {
+    } else if (isSearch && option === 'BYBOX' && remaining >= 3 && !seen.has('BYRADIUS')) {
       const width = parseScore(args[at + 1], 'ERR need numeric width');
       const height = parseScore(args[at + 2], 'ERR need numeric height');
       if (width < 0 || height < 0) throw new RespError('ERR height or width cannot be negative');

@@ -31,21 +31,27 @@ const { sortedSet } = CollectionType;
 const unit = '(M | KM | FT | MI)';
 const searchOptions = '[WITHCOORD] [WITHDIST] [WITHHASH] [COUNT count [ANY]] [ASC | DESC]';
 const storeOptions = '[STORE key | STOREDIST key]';
-const area = `(FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius ${unit} | BYBOX width height ${unit})`;
+const areaSyntax = `(FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius ${unit} | BYBOX width height ${unit})`;
 
-const rules: Readonly<Record<string, number>> = { NX: PutRule.absent, XX: PutRule.present, CH: PutRule.countsChanged };
+const rulesByOption: Readonly<Record<string, number>> = {
+  NX: PutRule.absent,
+  XX: PutRule.present,
+  CH: PutRule.countsChanged,
+};
 
 function parseGeoadd(args: Arguments): ReturnType<typeof put> {
-  let allowed = 0;
+  let ruleBits = 0;
   let at = 2;
-  for (; at < args.length && Object.hasOwn(rules, word(args[at])); at++) allowed |= rules[word(args[at])]!;
-  const both = PutRule.absent | PutRule.present;
-  if ((args.length - at) % 3 !== 0 || at === args.length || (allowed & both) === both) throw syntaxError();
+  for (; at < args.length && Object.hasOwn(rulesByOption, word(args[at])); at++)
+    ruleBits |= rulesByOption[word(args[at])]!;
+  const conflictingRules = PutRule.absent | PutRule.present;
+  if ((args.length - at) % 3 !== 0 || at === args.length || (ruleBits & conflictingRules) === conflictingRules)
+    throw syntaxError();
   const items = Array.from({ length: (args.length - at) / 3 }, (_, i) => {
     const [longitude, latitude, member] = args.slice(at + 3 * i, at + 3 * i + 3);
     return item(member!, undefined, encodeGeohash(parseCoordinates(longitude!, latitude!)));
   });
-  return put(items, allowed);
+  return put(items, ruleBits);
 }
 
 /** As in Redis, coordinates have up to 17 decimals. */
@@ -53,11 +59,11 @@ function coordinatesReply({ longitude, latitude }: Coordinates): RespReply {
   return [longitude, latitude].map((degrees) => new RespDouble(degrees, withoutZeros(degrees.toFixed(17))));
 }
 
-function searchReply(found: readonly GeoMatch[], { replyOptions, unit: meters }: Search): RespReply {
+function searchReply(found: readonly GeoMatch[], { replyOptions, unit: metersPerUnit }: Search): RespReply {
   if (replyOptions.size === 0) return found.map(({ member }) => member);
   return found.map(({ member, distance, hash, location }) => {
     const parts: RespReply[] = [member];
-    if (replyOptions.has('WITHDIST')) parts.push((distance / meters).toFixed(4));
+    if (replyOptions.has('WITHDIST')) parts.push((distance / metersPerUnit).toFixed(4));
     if (replyOptions.has('WITHHASH')) parts.push(Math.floor(hash));
     if (replyOptions.has('WITHCOORD')) parts.push(coordinatesReply(location));
     return parts;
@@ -108,8 +114,8 @@ function readOnlySearch(parseRequest: (args: Arguments, entries: Pick<Entries, '
       return {
         collections: [collection],
         size: countCandidates(collection, search),
-        *toSteps([kept]) {
-          return searchReply(yield* findMatches(kept, search), search);
+        *toSteps([snapshot]) {
+          return searchReply(yield* findMatches(snapshot, search), search);
         },
       };
     },
@@ -177,13 +183,13 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
     syntax: 'geodist key member1 member2 [M | KM | FT | MI]',
     summary: 'Returns the distance between two locations.',
     read: ([, key, from, to, unit, ...extra], entries) => {
-      const meters = unit ? parseUnit(unit) : 1;
+      const metersPerUnit = unit ? parseUnit(unit) : 1;
       if (extra.length > 0) throw syntaxError();
       const collection = collectionOf(entries, key!, sortedSet);
       const start = collection?.find(from!);
       const end = collection?.find(to!);
       if (!start || !end) return undefined;
-      return (distanceOf(decodeGeohash(start.score), decodeGeohash(end.score)) / meters).toFixed(4);
+      return (distanceOf(decodeGeohash(start.score), decodeGeohash(end.score)) / metersPerUnit).toFixed(4);
     },
   },
   defineLookup('geohash', 'Returns locations as geohashes.', (location) => location && formatGeohash(location)),
@@ -203,7 +209,7 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
     3,
   ),
   {
-    syntax: `geosearch key ${area} ${searchOptions}`,
+    syntax: `geosearch key ${areaSyntax} ${searchOptions}`,
     summary: 'Returns the locations in an area.',
     ...readOnlySearch((args, entries) => {
       const collection = collectionOf(entries, args[1]!, sortedSet);
@@ -213,7 +219,7 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
     }),
   },
   {
-    syntax: `geosearchstore destination source ${area} [COUNT count [ANY]] [ASC | DESC] [STOREDIST]`,
+    syntax: `geosearchstore destination source ${areaSyntax} [COUNT count [ANY]] [ASC | DESC] [STOREDIST]`,
     flags: 'write denyoom',
     summary: 'Stores the locations in an area.',
     change: (args, entries) => {

@@ -30,33 +30,39 @@ import {
 const { hash } = CollectionType;
 const hashOf = collectionFinder(hash);
 
-const fieldList = 'FIELDS (numfields field ...)';
+const fieldListSyntax = 'FIELDS (numfields field ...)';
 const timeOptions = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds';
 
 /** Redis's reply codes for a missing field and for a field without a TTL. */
-const missing = -2;
-const noExpiry = -1;
+const missingFieldCode = -2;
+const noExpiryCode = -1;
 
-function expire(key: Uint8Array, members: Arguments, expiry: Expiry, only: ExpireOnly, isReturned = false): Command {
+function expireCommand(
+  key: Uint8Array,
+  members: Arguments,
+  expiry: Expiry,
+  only: ExpireOnly,
+  isReturned = false,
+): Command {
   return collectionUpdate(key, hash, 'hexpire', { type: ItemsOperationType.expire, members, expiry, only, isReturned });
 }
 
-/** Converts per-field outcomes to Redis's codes. `unchanged` is the code for a field whose condition failed. */
-function outcomesOf(reply: Reply | undefined, unchanged: number): RespReply {
+/** Converts per-field outcomes to Redis's codes. `unchangedCode` is the code for a field whose condition failed. */
+function outcomesOf(reply: Reply | undefined, unchangedCode: number): RespReply {
   return Array.from(checkAccepted(reply).value!, (outcome) =>
-    outcome === FieldOutcome.missing ? missing : outcome === FieldOutcome.unchanged ? unchanged : outcome,
+    outcome === FieldOutcome.missing ? missingFieldCode : outcome === FieldOutcome.unchanged ? unchangedCode : outcome,
   );
 }
 
 function defineExpire(name: string, unit: string, time: string, summary: string): Definition {
   return {
-    syntax: `${name} key ${time} [NX | XX | GT | LT] ${fieldList}`,
+    syntax: `${name} key ${time} [NX | XX | GT | LT] ${fieldListSyntax}`,
     flags: 'write fast',
     summary,
     toCommand: (args, { nowMs }) => {
       const expiry = parseFieldExpiry(name, unit, args[2], nowMs);
       const { fields, only } = parseExpireOptions(args);
-      return expire(args[1]!, fields, expiry, only);
+      return expireCommand(args[1]!, fields, expiry, only);
     },
     toReply: (reply) => outcomesOf(reply, 0),
   };
@@ -65,14 +71,14 @@ function defineExpire(name: string, unit: string, time: string, summary: string)
 /** Defines a command that returns field TTLs or expiry times. As in Redis, seconds are rounded up. */
 function defineTtl(name: string, unitMs: number, isAbsolute: boolean, summary: string): Definition {
   return {
-    syntax: `${name} key ${fieldList}`,
+    syntax: `${name} key ${fieldListSyntax}`,
     flags: 'readonly fast',
     summary,
     ...memberLookup(
       hash,
       (found, field, { nowMs }) => {
         const atMs = found?.expiryOf(field) ?? 0;
-        if (atMs === 0) return found?.has(field) ? noExpiry : missing;
+        if (atMs === 0) return found?.has(field) ? noExpiryCode : missingFieldCode;
         return Math.ceil(Math.max(0, atMs - (isAbsolute ? 0 : Math.floor(nowMs))) / unitMs);
       },
       parseFields,
@@ -97,7 +103,7 @@ function getEach(args: Arguments, entries: Entries): RespReply {
   const { fields, expiry } = parseFieldOptions('hgetex', args, entries.nowMs);
   const values = fields.map((field) => found?.find(field)?.value);
   if (!expiry) return values;
-  const reply = checkAccepted(entries.apply(expire(key, fields, expiry, conditionFor(expiry))));
+  const reply = checkAccepted(entries.apply(expireCommand(key, fields, expiry, conditionFor(expiry))));
   // If a field is listed twice, its first occurrence may already have deleted it.
   return values.map((value, at) => (reply.value![at] === FieldOutcome.missing ? undefined : value));
 }
@@ -106,7 +112,7 @@ const conditionFor = ({ type }: Expiry): ExpireOnly =>
   type === ExpiryType.never ? ExpireOnly.ifSome : ExpireOnly.always;
 
 /** Parses HGETEX's options without regard to the current time. Returns undefined if they are invalid. */
-function validOptions(args: Arguments): FieldOptions | undefined {
+function tryParseOptions(args: Arguments): FieldOptions | undefined {
   return ifValid(() => parseFieldOptions('hgetex', args, 0));
 }
 
@@ -120,37 +126,37 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
   defineTtl('hexpiretime', 1_000, true, 'Returns the expiry time of fields in seconds.'),
   defineTtl('hpexpiretime', 1, true, 'Returns the expiry time of fields in milliseconds.'),
   {
-    syntax: `hpersist key ${fieldList}`,
+    syntax: `hpersist key ${fieldListSyntax}`,
     flags: 'write fast',
     summary: 'Removes the TTL of fields.',
-    toCommand: (args) => expire(args[1]!, parseFields(args), never, ExpireOnly.ifSome),
-    toReply: (reply) => outcomesOf(reply, noExpiry),
+    toCommand: (args) => expireCommand(args[1]!, parseFields(args), never, ExpireOnly.ifSome),
+    toReply: (reply) => outcomesOf(reply, noExpiryCode),
   },
   {
-    syntax: `hgetdel key ${fieldList}`,
+    syntax: `hgetdel key ${fieldListSyntax}`,
     flags: 'write fast',
     summary: 'Returns the values of fields and deletes them.',
-    toCommand: (args) => expire(args[1]!, parseFields(args), atTime(1), ExpireOnly.always, true),
+    toCommand: (args) => expireCommand(args[1]!, parseFields(args), atTime(1), ExpireOnly.always, true),
     toReply: (reply, args) => valuesOf(reply, parseFields(args)),
   },
   {
-    syntax: `hgetex key [${timeOptions} | PERSIST] ${fieldList}`,
+    syntax: `hgetex key [${timeOptions} | PERSIST] ${fieldListSyntax}`,
     flags: 'write fast',
     summary: 'Returns the values of fields and changes their expiry.',
     toCommand: (args, { nowMs }) => {
       const { fields, expiry } = parseFieldOptions('hgetex', args, nowMs);
-      return expire(args[1]!, fields, expiry!, conditionFor(expiry!), true);
+      return expireCommand(args[1]!, fields, expiry!, conditionFor(expiry!), true);
     },
-    toReply: (reply, args) => valuesOf(reply, validOptions(args)!.fields),
+    toReply: (reply, args) => valuesOf(reply, tryParseOptions(args)!.fields),
     divide: (args) => {
-      const fields = validOptions(args)?.fields;
+      const fields = tryParseOptions(args)?.fields;
       const from = fields ? args.indexOf(fields[0]!, 3) : 0;
       return fields && { from, to: from + fields.length, isCounted: true };
     },
     // Repeated fields need `getEach`: the log's reply has each value only once, so that it never exceeds the hash's
     // size.
     fallbackFor: (args) => {
-      const options = validOptions(args);
+      const options = tryParseOptions(args);
       return options?.expiry && new TextSet(options.fields.map(nameOf)).size === options.fields.length
         ? undefined
         : getEach;

@@ -19,19 +19,20 @@ interface Match {
  * `LCS key1 key2 [LEN] [IDX] [MINMATCHLEN n] [WITHMATCHLEN]`: the longest common subsequence, by dynamic programming.
  */
 export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply {
-  let isLength = false;
-  let isIndex = false;
+  let returnsLength = false;
+  let returnsIndexes = false;
   let withLength = false;
   let minLength = 0;
   for (let at = 3; at < args.length; at++) {
     const option = word(args[at]);
-    if (option === 'LEN') isLength = true;
-    else if (option === 'IDX') isIndex = true;
+    if (option === 'LEN') returnsLength = true;
+    else if (option === 'IDX') returnsIndexes = true;
     else if (option === 'WITHMATCHLEN') withLength = true;
     else if (option === 'MINMATCHLEN' && at + 1 < args.length) minLength = Math.max(0, count(args[++at]));
     else throw syntaxError();
   }
-  if (isLength && isIndex) throw new RespError('ERR If you want both the length and indexes, please just use IDX.');
+  if (returnsLength && returnsIndexes)
+    throw new RespError('ERR If you want both the length and indexes, please just use IDX.');
   const found = [find(args[1]!), find(args[2]!)];
   if (found.some((entry) => entry?.collection))
     throw new RespError('ERR The specified keys must contain string values');
@@ -50,15 +51,15 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
           ? lengths[(i - 1) * width + j - 1]! + 1
           : Math.max(lengths[(i - 1) * width + j]!, lengths[i * width + j - 1]!);
   const total = lengths[a.length * width + b.length]!;
-  if (isLength) return total;
-  const common = new Uint8Array(total);
+  if (returnsLength) return total;
+  const subsequence = new Uint8Array(total);
   const matches: Match[] = [];
   let i = a.length;
   let j = b.length;
-  let left = total;
-  while (i > 0 && j > 0 && left > 0) {
+  let remaining = total;
+  while (i > 0 && j > 0 && remaining > 0) {
     if (a[i - 1] === b[j - 1]) {
-      common[--left] = a[i - 1]!;
+      subsequence[--remaining] = a[i - 1]!;
       i--;
       j--;
       const last = matches.at(-1);
@@ -68,12 +69,12 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
     } else if (lengths[(i - 1) * width + j]! > lengths[i * width + j - 1]!) i--;
     else j--;
   }
-  if (!isIndex) return common;
-  const shown = matches
+  if (!returnsIndexes) return subsequence;
+  const matchReplies = matches
     .filter(({ a: [from, to] }) => to - from + 1 >= minLength)
     .map((match) => [match.a, match.b, ...(withLength ? [match.a[1] - match.a[0] + 1] : [])]);
   return new RespMap([
-    ['matches', shown],
+    ['matches', matchReplies],
     ['len', total],
   ]);
 }

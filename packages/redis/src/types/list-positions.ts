@@ -23,16 +23,16 @@ function findPositions(
 ): number[] {
   const step = isReverse ? -1 : 1;
   const first = isReverse ? list.size - 1 : 0;
-  const found: number[] = [];
-  let left = skipCount;
-  for (let at = first; found.length < maxCount; at += step) {
+  const positions: number[] = [];
+  let remainingSkips = skipCount;
+  for (let at = first; positions.length < maxCount; at += step) {
     const next = list.search(element, at, step, maxComparisons - Math.abs(at - first));
     if (next === undefined) break;
     at = next;
-    if (left > 0) left--;
-    else found.push(at);
+    if (remainingSkips > 0) remainingSkips--;
+    else positions.push(at);
   }
-  return found;
+  return positions;
 }
 
 /** `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]` */

@@ -93,8 +93,8 @@ export const setCommands: readonly RespCommand[] = define('set', [
     summary: 'Removes random members and returns them.',
     toCommand: (args) => {
       if (args.length > 3) throw syntaxError();
-      const wanted = args[2] ? parsePopCount(args[2]) : 1;
-      return collectionUpdate(args[1]!, set, 'spop', cut(randomRange(wanted), { isReturned: true }));
+      const count = args[2] ? parsePopCount(args[2]) : 1;
+      return collectionUpdate(args[1]!, set, 'spop', cut(randomRange(count), { isReturned: true }));
     },
     toReply: (reply, args) => {
       const items = itemsIn(reply, set);
@@ -112,7 +112,7 @@ export const setCommands: readonly RespCommand[] = define('set', [
     syntax: 'smismember key member ...',
     flags: 'readonly fast',
     summary: 'Returns whether a set contains each of the given members.',
-    ...memberLookup(CollectionType.set, (found, member) => Number(found?.has(member) ?? false)),
+    ...memberLookup(CollectionType.set, (collection, member) => Number(collection?.has(member) ?? false)),
   },
   defineListing({ syntax: 'smembers key', summary: 'Returns all members.' }, ([, key], entries) =>
     createListing(setOf(entries, key), 'set', ({ member }) => [member]),

@@ -6,7 +6,7 @@ import { Allowance } from '../node/allowance.js';
 const star = 0x2a;
 const hash = 0x23;
 const dash = 0x2d;
-const greater = 0x3e;
+const greaterThan = 0x3e;
 
 /** Key names and sort weights up to this length are free, because the reply size already limits how many there are. */
 const freeBytes = 64;
@@ -29,7 +29,7 @@ export interface Source {
 }
 
 /** The key name length at which a lookup takes twice as long. */
-const costlyBytes = 512;
+const bytesPerCostUnit = 512;
 
 /** A BY or GET pattern for SORT, such as `weight_*` or `object_*->name`. `#` stands for the element itself. */
 export class SortPattern {
@@ -43,7 +43,7 @@ export class SortPattern {
     this.#text = text;
     this.#starAt = text.indexOf(star);
     let at = this.hasStar ? this.#starAt + 1 : text.length;
-    while (at < text.length && (text[at] !== dash || text[at + 1] !== greater)) at++;
+    while (at < text.length && (text[at] !== dash || text[at + 1] !== greaterThan)) at++;
     this.#keyEnd = at + 2 < text.length ? at : text.length;
   }
 
@@ -53,7 +53,7 @@ export class SortPattern {
 
   /** Estimates the relative cost of `lookUp` for an element of this length. A short name costs about 1. */
   costOf(elementBytes: number): number {
-    return this.hasStar ? 1 + (this.#text.length + elementBytes) / costlyBytes : 1;
+    return this.hasStar ? 1 + (this.#text.length + elementBytes) / bytesPerCostUnit : 1;
   }
 
   /**

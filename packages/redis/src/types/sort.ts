@@ -97,7 +97,7 @@ const redisSortRules: SortRules = {
  * The charge per stored item, because STORE writes them all in one turn. It allows about half a million items more than
  * the source has elements.
  */
-const storedBytes = 4_096;
+const chargePerStoredItem = 4_096;
 
 function* sort(
   collection: Collection | undefined,
@@ -123,7 +123,7 @@ function* sort(
       const value = withTemporaryMemory(() => pattern.lookUp(element, source));
       // Charge even for missing values and for `#`, which involve no copy and would otherwise be free.
       spend((value?.length ?? 0) + overheadBytes);
-      if (target) Allowance.current?.copy(storedBytes);
+      if (target) Allowance.current?.copy(chargePerStoredItem);
       found.push(value);
       cost += pattern.costOf(element.length);
       if (cost < stepCost) continue;
@@ -187,18 +187,18 @@ const spec = {
 function combine(args: Arguments, entries: EntryLookup): Combination {
   const options = parseOptions(args, false);
   const database = databaseOf(args[1]!);
-  const sorted = findSortable(entries, args[1]!);
-  const { size = 0, bytes = 0 } = sorted ?? {};
+  const sourceCollection = findSortable(entries, args[1]!);
+  const { size = 0, bytes = 0 } = sourceCollection ?? {};
   const patterns = options.by?.hasStar ? [options.by, ...options.getPatterns] : options.getPatterns;
-  const lookUps = patterns.reduce((sum, pattern) => sum + pattern.costOf(bytes / (size || 1)), 0);
+  const costPerElement = patterns.reduce((sum, pattern) => sum + pattern.costOf(bytes / (size || 1)), 0);
   return {
-    collections: [sorted],
-    size: size * Math.max(1, lookUps),
+    collections: [sourceCollection],
+    size: size * Math.max(1, costPerElement),
     toSteps: ([collection]) => sort(collection, options, entries, database),
   };
 }
 
-const reading: Reading = {
+const readHandlers: Reading = {
   combine,
   read: (args, entries, database) => sortNow(args, entries, parseOptions(args, false), database),
 };
@@ -209,8 +209,8 @@ export const sortCommands: readonly Definition[] = [
     syntax: `sort ${syntax} [STORE destination]`,
     flags: 'write denyoom movablekeys',
     change: sortAndStore,
-    asRead: (args) => (keyPositions(args).length === 1 ? reading : undefined),
+    asRead: (args) => (keyPositions(args).length === 1 ? readHandlers : undefined),
     asWrite: storeAsWrite,
   },
-  { ...spec, ...reading, syntax: `sort_ro ${syntax}`, flags: 'readonly movablekeys' },
+  { ...spec, ...readHandlers, syntax: `sort_ro ${syntax}`, flags: 'readonly movablekeys' },
 ];

@@ -32,7 +32,7 @@ export function parseRankRange(from: Uint8Array, to: Uint8Array): ItemRange {
   return { by: 'rank', from: count(from), to: count(to) };
 }
 
-const toRange = { rank: parseRankRange, score: parseScoreRange, member: parseMemberRange };
+const rangeParsers = { rank: parseRankRange, score: parseScoreRange, member: parseMemberRange };
 
 /** Parses the range bounds starting at index `at`, and the options that follow. Throws a `RespError`. */
 function parseSelection(args: Arguments, at: number, variant: RangeVariant): Selection {
@@ -61,16 +61,16 @@ function parseSelection(args: Arguments, at: number, variant: RangeVariant): Sel
     throw new RespError('ERR syntax error, WITHSCORES not supported in combination with BYLEX');
   const isSwapped = isReverse && by !== 'rank';
   const [min, max] = isSwapped ? [args[at + 1]!, args[at]!] : [args[at]!, args[at + 1]!];
-  return { range: toRange[by](min, max) as Selection['range'], offset, maxCount, isReverse, withScores };
+  return { range: rangeParsers[by](min, max) as Selection['range'], offset, maxCount, isReverse, withScores };
 }
 
 function select(entries: Pick<Entries, 'find'>, key: Uint8Array, selection: Selection): Listing {
-  const found = collectionOf(entries, key, sortedSet);
+  const collection = collectionOf(entries, key, sortedSet);
   const [shape, toElements] = scoredShape(selection.withScores);
-  if (!found) return createListing(found, shape, toElements);
+  if (!collection) return createListing(collection, shape, toElements);
   const { offset, maxCount, isReverse } = selection;
-  const part = partOf(selectedRanks(found, selection), { offset, most: maxCount, isReverse });
-  return createListing(found, shape, toElements, part);
+  const part = partOf(selectedRanks(collection, selection), { offset, most: maxCount, isReverse });
+  return createListing(collection, shape, toElements, part);
 }
 
 function defineRange(name: string, syntax: string, summary: string, variant: RangeVariant): Definition {
@@ -79,11 +79,11 @@ function defineRange(name: string, syntax: string, summary: string, variant: Ran
   );
 }
 
-const limit = '[LIMIT (offset count)]';
-const options = `[BYSCORE | BYLEX] [REV] ${limit}`;
+const limitSyntax = '[LIMIT (offset count)]';
+const optionsSyntax = `[BYSCORE | BYLEX] [REV] ${limitSyntax}`;
 
 export const rangeCommands: readonly Definition[] = [
-  defineRange('zrange', `start stop ${options} [WITHSCORES]`, 'Returns members by rank, score or name.', {
+  defineRange('zrange', `start stop ${optionsSyntax} [WITHSCORES]`, 'Returns members by rank, score or name.', {
     allowsScores: true,
   }),
   defineRange('zrevrange', 'start stop [WITHSCORES]', 'Returns members by rank, highest score first.', {
@@ -91,26 +91,26 @@ export const rangeCommands: readonly Definition[] = [
     isReverse: true,
     allowsScores: true,
   }),
-  defineRange('zrangebyscore', `min max [WITHSCORES] ${limit}`, 'Returns the members with a score in a range.', {
+  defineRange('zrangebyscore', `min max [WITHSCORES] ${limitSyntax}`, 'Returns the members with a score in a range.', {
     by: 'score',
     allowsScores: true,
   }),
-  defineRange('zrevrangebyscore', `max min [WITHSCORES] ${limit}`, 'Like ZRANGEBYSCORE, but in reverse order.', {
+  defineRange('zrevrangebyscore', `max min [WITHSCORES] ${limitSyntax}`, 'Like ZRANGEBYSCORE, but in reverse order.', {
     by: 'score',
     isReverse: true,
     allowsScores: true,
   }),
-  defineRange('zrangebylex', `min max ${limit}`, 'Returns the members in a lexicographic range.', {
+  defineRange('zrangebylex', `min max ${limitSyntax}`, 'Returns the members in a lexicographic range.', {
     by: 'member',
     allowsScores: false,
   }),
-  defineRange('zrevrangebylex', `max min ${limit}`, 'Like ZRANGEBYLEX, but in reverse order.', {
+  defineRange('zrevrangebylex', `max min ${limitSyntax}`, 'Like ZRANGEBYLEX, but in reverse order.', {
     by: 'member',
     isReverse: true,
     allowsScores: false,
   }),
   {
-    syntax: `zrangestore destination source min max ${options}`,
+    syntax: `zrangestore destination source min max ${optionsSyntax}`,
     flags: 'write denyoom',
     summary: 'Stores the result of ZRANGE.',
     toCommand: (args) => {

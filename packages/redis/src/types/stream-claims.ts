@@ -24,8 +24,8 @@ function afterClaim(old: Pending, consumer: Uint8Array, claim: Claim): Pending {
 }
 
 /** Whether a pending entry was delivered too recently to be claimed. Always false for a deleted entry. */
-function isTooRecent(stream: Stream, { id, deliveredMs }: Pending, sinceMs: number): boolean {
-  return deliveredMs > sinceMs && stream.hasEntry(id);
+function isTooRecent(stream: Stream, { id, deliveredMs }: Pending, cutoffAtMs: number): boolean {
+  return deliveredMs > cutoffAtMs && stream.hasEntry(id);
 }
 
 /** Assigns a pending entry to a consumer. Returns its reply, or undefined if the entry was deleted. */
@@ -55,12 +55,12 @@ function claim(args: Arguments, entries: Entries): RespReply {
   const [, key, name, consumer, idle, ...rest] = args as [Uint8Array, ...Uint8Array[]];
   const [stream, group] = requireGroup(entries, key!, name!);
   const minIdleMs = Math.max(0, parseNumber(idle, 'min-idle-time argument for XCLAIM'));
-  const first = rest.findIndex(isOption);
-  const ids = (first < 0 ? rest : rest.slice(0, first)).map((id) => parseId(id));
+  const firstOptionAt = rest.findIndex(isOption);
+  const ids = (firstOptionAt < 0 ? rest : rest.slice(0, firstOptionAt)).map((id) => parseId(id));
   const { nowMs } = entries;
   let claimOptions: Claim = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isJustId: false };
   let last: StreamId | undefined;
-  for (let at = first < 0 ? rest.length : first; at < rest.length; at++) {
+  for (let at = firstOptionAt < 0 ? rest.length : firstOptionAt; at < rest.length; at++) {
     const option = word(rest[at]);
     const value = rest[at + 1];
     if (option === 'FORCE') claimOptions = { ...claimOptions, isForced: true };
@@ -84,9 +84,9 @@ function claim(args: Arguments, entries: Entries): RespReply {
   if (last !== undefined && last > group.lastId) stream.putGroup({ ...group, lastId: last });
   const replies: RespReply[] = [];
   // Track claims here, because an ID may be repeated and the stream does not reflect changes until it is saved.
-  const claimed = new IdMap<Pending>();
+  const claimsById = new IdMap<Pending>();
   for (const id of ids) {
-    const old = claimed.get(id) ?? stream.pendingEntry(group, id);
+    const old = claimsById.get(id) ?? stream.pendingEntry(group, id);
     if (!old && !claimOptions.isForced) continue;
     if (old && isTooRecent(stream, old, nowMs - minIdleMs)) continue;
     if (!old && !stream.entry(id)) continue;
@@ -94,7 +94,7 @@ function claim(args: Arguments, entries: Entries): RespReply {
     const reply = claimOne(stream, group, pending, consumer!, claimOptions, !old);
     if (reply === undefined) continue;
     replies.push(reply);
-    claimed.set(id, afterClaim(pending, consumer!, claimOptions));
+    claimsById.set(id, afterClaim(pending, consumer!, claimOptions));
   }
   saveConsumer(stream, group, consumer!, entries, key!, replies.length > 0 ? 'served' : 'empty');
   return replies;
@@ -120,14 +120,14 @@ export function saveConsumer(
   const { nowMs } = entries;
   if (entries.exceed && entries.written.bytes === 0 && isAlmostFull(entries)) entries.exceed();
   const old = stream.consumer(group, name);
-  const isSeen = outcome !== 'empty' || old === undefined || nowMs - old.seenMs >= seenIntervalMs;
-  if (isSeen)
+  const shouldRecordActivity = outcome !== 'empty' || old === undefined || nowMs - old.seenMs >= seenIntervalMs;
+  if (shouldRecordActivity)
     stream.putConsumer(group, { name, seenMs: nowMs, activeMs: outcome === 'served' ? nowMs : old?.activeMs });
   stream.save(entries, key, old ? 'quiet' : 'xgroup-createconsumer');
 }
 
 /** An upper bound on the store memory for the pending entries that one command creates. */
-const deliveryBytes = 8 * 1_048_576;
+const maxDeliveryBytes = 8 * 1_048_576;
 
 /**
  * Whether a delivery may need to exceed the memory limit. That costs a separate log entry, so it is avoided if
@@ -135,7 +135,7 @@ const deliveryBytes = 8 * 1_048_576;
  */
 function isAlmostFull({ server }: Entries): boolean {
   const { eviction, usage } = server.data;
-  return canBeFull(eviction) && (usage.keptBytes?.() ?? 0) + deliveryBytes > usage.stats().maxBytes;
+  return canBeFull(eviction) && (usage.keptBytes?.() ?? 0) + maxDeliveryBytes > usage.stats().maxBytes;
 }
 
 /**
@@ -146,8 +146,8 @@ export function maxDelivered(consumer: Uint8Array): number {
   return Math.min(10_000, Math.ceil(1_900_000 / (consumer.length + 140)));
 }
 
-function parseNumber(argument: Uint8Array | undefined, what: string): number {
-  return Number(integer(argument, `ERR Invalid ${what}`));
+function parseNumber(argument: Uint8Array | undefined, description: string): number {
+  return Number(integer(argument, `ERR Invalid ${description}`));
 }
 
 function autoClaim(args: Arguments, entries: Entries): RespReply {
@@ -167,24 +167,24 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
   const [stream, group] = requireGroup(entries, key!, name!);
   const { nowMs } = entries;
   const claimOptions = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isJustId };
-  const found: RespReply[] = [];
+  const replies: RespReply[] = [];
   const deleted: RespReply[] = [];
   maxCount = Math.min(maxCount, maxDelivered(consumer!));
   // As in Redis, scan at most ten times as many entries as were requested.
-  let visited = 0;
+  let scannedCount = 0;
   let next = 0n;
   for (const old of stream.searchPending(group, { from, to: lastId })) {
-    if (found.length + deleted.length === maxCount || visited++ === 10 * maxCount) {
+    if (replies.length + deleted.length === maxCount || scannedCount++ === 10 * maxCount) {
       next = old.id;
       break;
     }
     if (isTooRecent(stream, old, nowMs - minIdleMs)) continue;
     const reply = claimOne(stream, group, old, consumer!, claimOptions);
     if (reply === undefined) deleted.push(utf8(idText(old.id)));
-    else found.push(reply);
+    else replies.push(reply);
   }
-  saveConsumer(stream, group, consumer!, entries, key!, found.length > 0 ? 'served' : 'empty');
-  return [utf8(idText(next)), found, deleted];
+  saveConsumer(stream, group, consumer!, entries, key!, replies.length > 0 ? 'served' : 'empty');
+  return [utf8(idText(next)), replies, deleted];
 }
 
 export const streamClaimCommands: readonly RespCommand[] = define('stream', [

@@ -44,20 +44,20 @@ function divideIds(firstOption: number): Divide {
   };
 }
 
-/** Deletes entries. If a group `name` is given (XACKDEL), acknowledges and deletes only its pending entries. */
-function remove(key: Uint8Array, name: Uint8Array | undefined, options: Arguments, entries: Entries): RespReply {
+/** Deletes entries. If a group `groupName` is given (XACKDEL), acknowledges and deletes only its pending entries. */
+function remove(key: Uint8Array, groupName: Uint8Array | undefined, options: Arguments, entries: Entries): RespReply {
   const stream = Stream.find(entries, key);
   const { mode, ids } = parse(options);
-  const ackGroup = name && stream?.group(name);
-  if (!stream || (name && !ackGroup)) return ids.map(() => Outcome.missing);
+  const ackGroup = groupName && stream?.group(groupName);
+  if (!stream || (groupName && !ackGroup)) return ids.map(() => Outcome.missing);
   const groups = mode === 'KEEPREF' ? [] : stream.groups;
-  const others = groups.filter(({ number }) => number !== ackGroup?.number);
+  const otherGroups = groups.filter(({ number }) => number !== ackGroup?.number);
   const pendingIn = (id: StreamId): readonly (readonly [Group, Pending])[] =>
-    others.flatMap((group) => {
+    otherGroups.flatMap((group) => {
       const pending = stream.pendingEntry(group, id);
       return pending ? [[group, pending] as const] : [];
     });
-  const deleted: StreamId[] = [];
+  const deletedIds: StreamId[] = [];
   const removeOne = (id: StreamId): number => {
     const pending = ackGroup && stream.pendingEntry(ackGroup, id);
     if (ackGroup && !pending) return Outcome.missing;
@@ -66,7 +66,7 @@ function remove(key: Uint8Array, name: Uint8Array | undefined, options: Argument
       return Outcome.stillReferenced;
     if (mode === 'DELREF') for (const [group, reference] of pendingIn(id)) stream.removePending(group, reference);
     const exists = stream.hasEntry(id);
-    if (exists) deleted.push(id);
+    if (exists) deletedIds.push(id);
     return exists || ackGroup ? Outcome.deleted : Outcome.missing;
   };
   // Track outcomes here, because an ID may be repeated and the stream does not reflect changes until it is saved.
@@ -74,15 +74,15 @@ function remove(key: Uint8Array, name: Uint8Array | undefined, options: Argument
   const outcomes = ids
     .map((arg) => parseId(arg))
     .map((id) => {
-      const earlier = outcomeById.get(id);
-      if (earlier !== undefined)
-        return !ackGroup && earlier === Outcome.stillReferenced ? Outcome.stillReferenced : Outcome.missing;
+      const earlierOutcome = outcomeById.get(id);
+      if (earlierOutcome !== undefined)
+        return !ackGroup && earlierOutcome === Outcome.stillReferenced ? Outcome.stillReferenced : Outcome.missing;
       const outcome = removeOne(id);
       outcomeById.set(id, outcome);
       return outcome;
     });
-  removeEntries(stream, deleted);
-  stream.save(entries, key, deleted.length > 0 ? 'xdel' : 'quiet');
+  removeEntries(stream, deletedIds);
+  stream.save(entries, key, deletedIds.length > 0 ? 'xdel' : 'quiet');
   return outcomes;
 }
 

@@ -13,16 +13,16 @@ const missingKeyError = (): RespError =>
   );
 
 /** Formats a key for an error message. */
-function nameOfKey(key: Uint8Array): string {
+function formatKey(key: Uint8Array): string {
   return textOf(keyWithoutDatabase(key));
 }
 
 function missingKeyOrGroupError(key: Uint8Array, group: Uint8Array, suffix = ''): RespError {
-  return new RespError(`NOGROUP No such key '${nameOfKey(key)}' or consumer group '${textOf(group)}'${suffix}`);
+  return new RespError(`NOGROUP No such key '${formatKey(key)}' or consumer group '${textOf(group)}'${suffix}`);
 }
 
 export function missingGroupError(key: Uint8Array, group: Uint8Array): RespError {
-  return new RespError(`NOGROUP No such consumer group '${textOf(group)}' for key name '${nameOfKey(key)}'`);
+  return new RespError(`NOGROUP No such consumer group '${textOf(group)}' for key name '${formatKey(key)}'`);
 }
 
 /** Looks up a stream and a consumer group. Throws a `RespError` if either is missing. */
@@ -61,23 +61,23 @@ export function hasGapAfter(stream: Stream, id: StreamId): boolean {
   return first !== undefined && highestDeletedId >= first.id && highestDeletedId >= id;
 }
 
-function changeGroups(args: Arguments, entries: Entries): RespReply {
+function runXgroup(args: Arguments, entries: Entries): RespReply {
   const [, , key, name, argument, ...options] = args as [Uint8Array, ...Uint8Array[]];
   const subcommand = word(args[1]);
   const isCreating = subcommand === 'CREATE';
-  let makesStream = false;
-  let read: number | undefined;
+  let createsStream = false;
+  let entriesRead: number | undefined;
   if (isCreating || subcommand === 'SETID')
     for (let at = 0; at < options.length; at++) {
       const option = word(options[at]);
-      if (option === 'MKSTREAM' && isCreating) makesStream = true;
+      if (option === 'MKSTREAM' && isCreating) createsStream = true;
       else if (option === 'ENTRIESREAD' && at + 1 < options.length) {
-        read = Number(integer(options[++at]));
-        if (read < -1) throw new RespError('ERR value for ENTRIESREAD must be positive or -1');
+        entriesRead = Number(integer(options[++at]));
+        if (entriesRead < -1) throw new RespError('ERR value for ENTRIESREAD must be positive or -1');
       } else throw syntaxError();
     }
   const found = Stream.find(entries, key!);
-  if (!found && !makesStream) throw missingKeyError();
+  if (!found && !createsStream) throw missingKeyError();
   const stream = found ?? new Stream(undefined);
   const group = stream.group(name!);
   if (!isCreating && !group && subcommand !== 'DESTROY') throw missingGroupError(key!, name!);
@@ -89,8 +89,9 @@ function changeGroups(args: Arguments, entries: Entries): RespReply {
         textOf(argument!) === '$' ? stream.metadata.lastId : (isCreating ? parseId : parseGroupPosition)(argument!);
       const number = group?.number ?? stream.metadata.nextGroup;
       if (!group) stream.metadata = { ...stream.metadata, nextGroup: number + 1 };
-      read = read === undefined || read < 0 ? undefined : Math.min(read, stream.metadata.added);
-      stream.putGroup({ name: name!, number, lastId: id, read });
+      entriesRead =
+        entriesRead === undefined || entriesRead < 0 ? undefined : Math.min(entriesRead, stream.metadata.added);
+      stream.putGroup({ name: name!, number, lastId: id, read: entriesRead });
       stream.save(entries, key!, isCreating ? 'xgroup-create' : 'xgroup-setid');
       return ok;
     }
@@ -119,7 +120,7 @@ function existingGroup([, , key, name]: Arguments, entries: Entries): readonly [
 }
 
 /** The number of pending entries that `XGROUP DELCONSUMER` removes per round. */
-const roundEntries = 1_000;
+const entriesPerRound = 1_000;
 
 /** Removes up to `maxCount` of a consumer's pending entries, and the consumer itself once none remain. */
 function deleteConsumer(
@@ -203,9 +204,9 @@ export const streamGroupCommands: readonly RespCommand[] = define('stream', [
       destroy: 'key group',
       setid: 'key group (id | $) [ENTRIESREAD entries-read]',
     },
-    change: changeGroups,
+    change: runXgroup,
     hasRounds: (args) => word(args[1]) === 'DELCONSUMER',
-    runRound: (args, entries) => deleteConsumer(args, entries, roundEntries),
+    runRound: (args, entries) => deleteConsumer(args, entries, entriesPerRound),
   },
   {
     syntax: 'xack key group id ...',

@@ -11,9 +11,9 @@ import type { Group, Pending } from './stream-items.js';
 import { entryReply } from './streams.js';
 
 /** Redis keeps about this many entries in a node of its tree. */
-const nodeEntries = 100;
+const entriesPerNode = 100;
 /** The number of entries and pending entries that FULL returns by default. */
-const maxListed = 10;
+const defaultFullCount = 10;
 
 const idReply = (id: StreamId): Uint8Array => utf8(idText(id));
 
@@ -24,13 +24,13 @@ function lagOf(stream: Stream, { lastId: last, read }: Group): number | undefine
   if (!first) return 0;
   // The group has all remaining entries ahead of it, whatever its counter says.
   if (last < first.id && highestDeletedId < first.id) return stream.length;
-  const known = read !== undefined && !hasGapAfter(stream, last) ? read : entriesReadAt(stream, last);
-  return known === undefined ? undefined : added - known;
+  const entriesRead = read !== undefined && !hasGapAfter(stream, last) ? read : entriesReadAt(stream, last);
+  return entriesRead === undefined ? undefined : added - entriesRead;
 }
 
 function describeStream(stream: Stream): [RespReply, RespReply][] {
   const { length, metadata } = stream;
-  const nodes = Math.ceil(length / nodeEntries);
+  const nodes = Math.ceil(length / entriesPerNode);
   const [first] = stream.entries(0n, lastId, { maxCount: 1 });
   return [
     ['length', length],
@@ -44,9 +44,13 @@ function describeStream(stream: Stream): [RespReply, RespReply][] {
 }
 
 function describeGroup(stream: Stream, group: Group, maxCount: number): RespReply {
-  const listed = maxCount === 0 ? Number.POSITIVE_INFINITY : maxCount;
-  const times = ({ id, deliveredMs, deliveries }: Pending): RespReply[] => [idReply(id), deliveredMs, deliveries];
-  const pending = stream.pending(group, 0n, lastId, listed);
+  const limit = maxCount === 0 ? Number.POSITIVE_INFINITY : maxCount;
+  const toDeliveryReply = ({ id, deliveredMs, deliveries }: Pending): RespReply[] => [
+    idReply(id),
+    deliveredMs,
+    deliveries,
+  ];
+  const pending = stream.pending(group, 0n, lastId, limit);
   const countOf = stream.pendingCounts(group);
   return new RespMap([
     ['name', group.name],
@@ -59,13 +63,18 @@ function describeGroup(stream: Stream, group: Group, maxCount: number): RespRepl
       'consumers',
       stream.consumers(group).map(({ name, seenMs, activeMs }) => {
         const count = countOf(name);
-        const own = pendingOf(stream, group, { from: 0n, to: lastId, consumer: name }, Math.min(count, listed));
+        const consumerPending = pendingOf(
+          stream,
+          group,
+          { from: 0n, to: lastId, consumer: name },
+          Math.min(count, limit),
+        );
         return new RespMap([
           ['name', name],
           ['seen-time', seenMs],
           ['active-time', activeMs ?? -1],
           ['pel-count', count],
-          ['pending', own.map(times)],
+          ['pending', consumerPending.map(toDeliveryReply)],
         ]);
       }),
     ],
@@ -81,7 +90,7 @@ function runXinfo(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
   if (subcommand === 'STREAM' && argument && !isFull) throw subcommandUsageError(args);
   if (isFull && options.length > 0 && (options.length !== 2 || word(options[0]) !== 'COUNT'))
     throw subcommandUsageError(args);
-  const maxCount = options[1] ? Math.max(0, Number(integer(options[1]))) : maxListed;
+  const maxCount = options[1] ? Math.max(0, Number(integer(options[1]))) : defaultFullCount;
   if (subcommand === 'GROUPS')
     return stream.groups.map(
       (group) =>
@@ -110,9 +119,9 @@ function runXinfo(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
   }
   const summary = describeStream(stream);
   if (isFull) {
-    const listed = stream.entries(0n, lastId, maxCount === 0 ? {} : { maxCount });
+    const streamEntries = stream.entries(0n, lastId, maxCount === 0 ? {} : { maxCount });
     const groups = stream.groups.map((group) => describeGroup(stream, group, maxCount));
-    return new RespMap([...summary, ['entries', listed.map(entryReply)], ['groups', groups]]);
+    return new RespMap([...summary, ['entries', streamEntries.map(entryReply)], ['groups', groups]]);
   }
   const [first] = stream.entries(0n, lastId, { maxCount: 1 });
   const [last] = stream.entries(0n, lastId, { maxCount: 1, isReverse: true });

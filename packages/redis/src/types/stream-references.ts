@@ -10,9 +10,9 @@ export const modeSyntax = '[KEEPREF | DELREF | ACKED]';
 export function removeOldest(stream: Stream, mode: string | undefined, count: number, to: StreamId): number {
   const groups = mode === 'ACKED' || mode === 'DELREF' ? stream.groups : [];
   if (mode === 'ACKED' && groups.length > 0) return removeAcknowledged(stream, count, to);
-  let left = count;
+  let remaining = count;
   for (const id of groups.length > 0 ? stream.ids(0n, to) : []) {
-    if (left-- === 0) break;
+    if (remaining-- === 0) break;
     for (const group of groups) {
       const pending = stream.pendingEntry(group, id);
       if (pending) stream.removePending(group, pending);

@@ -61,16 +61,16 @@ function hasOption(args: Arguments, ...options: readonly string[]): boolean {
  * one log command cannot express.
  */
 function setAfterRead(args: Arguments, entries: Entries): RespReply {
-  const { expiry, condition, compared, wantsOld } = parseSetOptions('set', args, 3, entries.nowMs);
+  const { expiry, condition, compared: comparison, wantsOld } = parseSetOptions('set', args, 3, entries.nowMs);
   const [, key, value] = args;
   const found = entries.find(key!);
-  if ((wantsOld || compared) && found?.collection) throw wrongType();
-  const old = wantsOld || compared ? found?.value : undefined;
-  const isWanted =
+  if ((wantsOld || comparison) && found?.collection) throw wrongType();
+  const old = wantsOld || comparison ? found?.value : undefined;
+  const shouldWrite =
     (!condition || (found === undefined) === (condition === ifAbsent)) &&
-    (!compared || matchesComparison(compared, old));
-  if (isWanted) replaceAny(entries, key!, value!, expiry);
-  return wantsOld ? old : isWanted ? ok : undefined;
+    (!comparison || matchesComparison(comparison, old));
+  if (shouldWrite) replaceAny(entries, key!, value!, expiry);
+  return wantsOld ? old : shouldWrite ? ok : undefined;
 }
 
 /** Overwrites a key of any type with a string. */
@@ -160,16 +160,16 @@ export function setMany(args: Arguments, condition?: Condition, ttlMs = 0): Comm
   let sets = times(args.length >> 1, (at) => {
     return { key: args[2 * at + 1]!, value: args[2 * at + 2]!, ttlMs, flags: 0, condition };
   });
-  if (mayRepeat(sets)) sets = [...new TextMap(sets.map((set) => [nameOf(set.key), set])).values()];
+  if (mayHaveDuplicateKeys(sets)) sets = [...new TextMap(sets.map((set) => [nameOf(set.key), set])).values()];
   return { type: CommandType.setMany, sets, session: undefined };
 }
 
 /** For this many keys or fewer, pairwise comparison finds duplicates faster than a map. */
-const maxCompared = 16;
+const maxPairwiseKeys = 16;
 
 /** Returns false only if all keys are distinct. Compares last bytes first, where similar keys usually differ. */
-function mayRepeat(sets: SetManyCommand['sets']): boolean {
-  if (sets.length > maxCompared) return true;
+function mayHaveDuplicateKeys(sets: SetManyCommand['sets']): boolean {
+  if (sets.length > maxPairwiseKeys) return true;
   for (let at = 1; at < sets.length; at++) {
     const { key } = sets[at]!;
     for (let before = 0; before < at; before++) {
@@ -243,15 +243,15 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     summary: 'Returns the value of a key and changes its expiry.',
     change: (args, entries) => {
       const option = word(args[2]);
-      const persists = option === 'PERSIST';
+      const isPersist = option === 'PERSIST';
       // An option may be repeated, and the last one wins.
-      for (let at = 2; at < args.length; at += persists ? 1 : 2)
-        if (word(args[at]) !== option || !(persists || (isExpiryWord(option) && args[at + 1]))) throw syntaxError();
+      for (let at = 2; at < args.length; at += isPersist ? 1 : 2)
+        if (word(args[at]) !== option || !(isPersist || (isExpiryWord(option) && args[at + 1]))) throw syntaxError();
       const value = valueToSend(entries.find(args[1]!));
       // As in Redis, the time is only checked if the key exists.
       if (!value || args.length === 2) return value;
-      const expiry = persists ? never : parseExpiry('getex', option, args.at(-1)!, entries.nowMs);
-      const only = persists ? ExpireOnly.ifSome : ExpireOnly.always;
+      const expiry = isPersist ? never : parseExpiry('getex', option, args.at(-1)!, entries.nowMs);
+      const only = isPersist ? ExpireOnly.ifSome : ExpireOnly.always;
       entries.apply(updateCommand(args[1]!, { type: UpdateType.expire, expiry, only }));
       return value;
     },

@@ -33,9 +33,9 @@ export class CopyOutput {
     const { server, buffered } = this.#client;
     const { clock, resources } = server;
     if (!resources.slices.checkTimeLeft()) await resources.slices.next();
-    const untilMs = clock.monotonicMs() + maxStalledMs;
+    const deadlineMs = clock.monotonicMs() + maxStalledMs;
     while (buffered().replies > maxUnreadBytes) {
-      if (clock.monotonicMs() > untilMs)
+      if (clock.monotonicMs() > deadlineMs)
         throw new CopyAbortedError(`the client has read nothing for ${maxStalledMs} ms`);
       await pause(clock, pollIntervalMs);
       this.#push([]);

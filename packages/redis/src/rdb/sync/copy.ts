@@ -10,7 +10,7 @@ import { ChangedKeys } from './changed-keys.js';
 import { CopyOutput } from './copy-output.js';
 
 /** PING interval while idle, because a replica treats silence as a failure. */
-const pingMs = 1_000;
+const pingIntervalMs = 1_000;
 
 /** The options that a client has requested with REPLCONF. */
 export interface CopyOptions {
@@ -29,7 +29,7 @@ export class Copy {
   readonly #server: RespServer;
   readonly #options: CopyOptions;
   readonly #output: CopyOutput;
-  readonly #changed = new ChangedKeys();
+  readonly #changedKeys = new ChangedKeys();
   #database: number | undefined;
   #isAcknowledged = false;
 
@@ -45,26 +45,26 @@ export class Copy {
     const { isFileOnly, omitsEntries, omitsFunctions } = this.#options;
     await cache.readStore({}, () => undefined);
     const libraries = scripts.libraries(omitsFunctions ? undefined : cache.store.get(librariesKey)?.value);
-    const frozen: FrozenEntries | undefined = omitsEntries ? undefined : cache.store.freeze();
-    const stop = isFileOnly ? undefined : cache.listen((change) => this.#changed.add(change));
+    const snapshot: FrozenEntries | undefined = omitsEntries ? undefined : cache.store.freeze();
+    const stopListening = isFileOnly ? undefined : cache.listen((change) => this.#changedKeys.add(change));
     try {
       const content = {
         libraries: libraries.all.map(({ code }) => code),
-        entries: frozen ?? [],
+        entries: snapshot ?? [],
         nowMs: cache.nowMs(),
         hasShortBacklen: hasShortBacklen(encodingLimits),
       };
       // The file's length is not known in advance, so a random marker ends it. `redis-cli --cluster backup` accepts
       // this, even though it does not advertise support with `REPLCONF capa eof`.
-      const mark = randomBytes(20).toString('hex');
-      await this.#output.send(utf8(`$EOF:${mark}\r\n`));
+      const endMarker = randomBytes(20).toString('hex');
+      await this.#output.send(utf8(`$EOF:${endMarker}\r\n`));
       for (const chunk of fileChunks(content)) await this.#output.send(chunk);
-      await this.#output.send(utf8(mark));
-      frozen?.close();
+      await this.#output.send(utf8(endMarker));
+      snapshot?.close();
       if (!isFileOnly) await this.#streamChanges();
     } finally {
-      frozen?.close();
-      stop?.();
+      snapshot?.close();
+      stopListening?.();
     }
   }
 
@@ -75,38 +75,38 @@ export class Copy {
   acknowledge(): void {
     if (this.#isAcknowledged) return;
     this.#isAcknowledged = true;
-    this.#changed.onChange();
+    this.#changedKeys.onChange();
   }
 
   async #streamChanges(): Promise<never> {
     // An empty send detects whether the client has disconnected.
     for (; !this.#isAcknowledged; await this.#waitForChange()) await this.#output.send(noBytes);
     for (;;) {
-      const key = this.#changed.take();
+      const key = this.#changedKeys.take();
       if (key) await this.#sendKey(key);
       else if (!(await this.#waitForChange())) await this.#sendCommand('PING');
     }
   }
 
-  /** Resolves with true on the next change, or with false after `pingMs`. */
+  /** Resolves with true on the next change, or with false after `pingIntervalMs`. */
   #waitForChange(): Promise<boolean> {
     return new Promise((resolve) => {
-      const cancel = this.#server.clock.after(pingMs, () => resolve(false));
-      this.#changed.onChange = () => {
-        this.#changed.onChange = () => {};
+      const cancel = this.#server.clock.after(pingIntervalMs, () => resolve(false));
+      this.#changedKeys.onChange = () => {
+        this.#changedKeys.onChange = () => {};
         cancel();
         resolve(true);
       };
     });
   }
 
-  async #sendKey(stored: Uint8Array): Promise<void> {
-    const database = databaseOf(stored);
-    const key = keyWithoutDatabase(stored);
+  async #sendKey(storedKey: Uint8Array): Promise<void> {
+    const database = databaseOf(storedKey);
+    const key = keyWithoutDatabase(storedKey);
     if (database !== this.#database) await this.#sendCommand('SELECT', String(database));
     this.#database = database;
     const words = await this.#server.cache.readStore({ level: 'local' }, (find) => {
-      const found = this.#server.cache.store.withoutTouches(() => find(stored));
+      const found = this.#server.cache.store.withoutTouches(() => find(storedKey));
       if (!found) return ['DEL', key];
       const { collection, expiresAtMs } = found;
       if (collection)
@@ -118,15 +118,15 @@ export class Copy {
 
   async #dump(collection: Collection): Promise<Uint8Array> {
     const { slices } = this.#server.resources;
-    const kept = collection.keep();
+    const snapshot = collection.keep();
     try {
-      for (const steps = dumpCollection(kept, hasShortBacklen(this.#server.encodingLimits)); ; ) {
+      for (const steps = dumpCollection(snapshot, hasShortBacklen(this.#server.encodingLimits)); ; ) {
         const { done, value } = steps.next();
         if (done) return value;
         if (!slices.checkTimeLeft()) await slices.next();
       }
     } finally {
-      kept.release();
+      snapshot.release();
     }
   }
 

@@ -7,7 +7,7 @@ import { quote } from '../../syntax/quoted.js';
 /** The maximum total size of the lines in one reply. */
 export const maxOutputBytes = 1_048_576;
 /** The estimated memory overhead per line. */
-const lineBytes = 32;
+const lineOverheadBytes = 32;
 /** The maximum number of arguments shown per command. */
 const maxShownArguments = 10;
 
@@ -39,8 +39,8 @@ export class DebugOutput {
 
   /** Returns the collected lines followed by `last`, which is included even if the output was truncated. */
   toReply(...last: readonly string[]): RespSimple[] {
-    const cut = this.#isFull ? [`<hint> The output was truncated after ${maxOutputBytes} bytes.`] : [];
-    return [...this.#lines, ...[...cut, ...last].map(toLine)];
+    const truncationHint = this.#isFull ? [`<hint> The output was truncated after ${maxOutputBytes} bytes.`] : [];
+    return [...this.#lines, ...[...truncationHint, ...last].map(toLine)];
   }
 
   /** The maximum number of bytes of a value that can be shown. */
@@ -55,29 +55,29 @@ export class DebugOutput {
   add(text: string): void {
     if (this.#isFull) return;
     this.#lines.push(toLine(text.slice(0, maxOutputBytes - this.#bytes)));
-    this.#bytes += text.length + lineBytes;
+    this.#bytes += text.length + lineOverheadBytes;
   }
 
   /** Adds a line, truncated to the `maxlen` setting. */
   addValue(text: string): void {
     const { maxLength } = this.#view;
-    const isCut = maxLength > 0 && text.length > maxLength;
-    this.add(isCut ? `${text.slice(0, maxLength)} ...` : text);
-    if (!isCut || this.#view.knowsMaxLength) return;
+    const isTruncated = maxLength > 0 && text.length > maxLength;
+    this.add(isTruncated ? `${text.slice(0, maxLength)} ...` : text);
+    if (!isTruncated || this.#view.knowsMaxLength) return;
     this.#view.knowsMaxLength = true;
     this.add("<hint> This value was truncated. Use 'maxlen 0' to show complete values.");
   }
 
-  /** Adds the source lines within `distance` of line `around`. `current` is the next line to run. */
-  addSource(around: number, distance: number, current: number): void {
+  /** Adds the source lines within `distance` of line `around`. `currentLine` is the next line to run. */
+  addSource(around: number, distance: number, currentLine: number): void {
     const last = Math.min(around + distance, this.#view.lines.length);
     for (let line = Math.max(1, around - distance); line <= last && !this.#isFull; line++)
-      this.add(this.sourceLine(line, current));
+      this.add(this.sourceLine(line, currentLine));
   }
 
-  sourceLine(line: number, current: number): string {
+  sourceLine(line: number, currentLine: number): string {
     const { breakpoints, lines } = this.#view;
-    const marks = `${line === current ? '->' : '  '}${breakpoints.has(line) ? '#' : ' '}`;
+    const marks = `${line === currentLine ? '->' : '  '}${breakpoints.has(line) ? '#' : ' '}`;
     return `${marks}${String(line).padEnd(3)} ${lines[line - 1] ?? '<out of range source code line>'}`;
   }
 

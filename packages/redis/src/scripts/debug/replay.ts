@@ -25,7 +25,7 @@ export interface DebugTarget {
 export type Goal = 'step' | 'continue' | Arguments;
 
 /** Thrown through the interpreter to end a run. */
-const stopped = Symbol('the script has stopped');
+const stopSignal = Symbol('the script has stopped');
 
 /**
  * One run of a debugged script. It replays recorded replies up to the previous stop, then runs live until the next
@@ -53,19 +53,19 @@ export class Replay implements LuaHost, LuaDebugger {
   readonly #target: DebugTarget;
   readonly #goal: Goal;
   readonly #entries: Entries;
-  readonly #selected: { database: number };
+  readonly #selection: { database: number };
   #isLive: boolean;
   #isResp3 = false;
   #hasBreakpoint = false;
   /** The number of recorded calls replayed so far, and the number of requests replayed at this position. */
-  #usedCalls = 0;
-  #usedRequests = 0;
+  #replayedCalls = 0;
+  #replayedRequests = 0;
 
   constructor(target: DebugTarget, goal: Goal, entries: Entries) {
     this.#target = target;
     this.#goal = goal;
     this.#entries = entries;
-    this.#selected = { database: target.database };
+    this.#selection = { database: target.database };
     this.#isLive = target.recording.position === 0;
     this.seed = target.recording.seed;
     this.output = new DebugOutput(target.view);
@@ -77,7 +77,7 @@ export class Replay implements LuaHost, LuaDebugger {
     try {
       this.end = { reply: this.#entries.server.scripts.run(source, keys.map(keyWithoutDatabase), args, this) };
     } catch (error) {
-      if (error !== stopped) throw error;
+      if (error !== stopSignal) throw error;
     }
   }
 
@@ -89,10 +89,10 @@ export class Replay implements LuaHost, LuaDebugger {
       if (this.#hasBreakpoint) this.reason = 'redis.breakpoint() called';
       else if (view.breakpoints.has(line)) this.reason = 'break point';
       else if (this.#goal === 'step') this.reason = 'step over';
-      if (this.reason) throw stopped;
+      if (this.reason) throw stopSignal;
       return false;
     }
-    this.#usedRequests = 0;
+    this.#replayedRequests = 0;
     if (recording.requests.has(this.position)) return true;
     if (this.position < recording.position) return false;
     this.#isLive = typeof this.#goal === 'string';
@@ -101,18 +101,18 @@ export class Replay implements LuaHost, LuaDebugger {
 
   call(args: Arguments, result: LuaWriter): boolean {
     const { table, recording } = this.#target;
-    const recorded = recording.calls[this.#usedCalls];
+    const recorded = recording.calls[this.#replayedCalls];
     // SELECT and PUBLISH change no entries. They run each time, so that the last run has their effects.
-    const isRepeated = table().named(args[0]!)?.kind === 'session';
+    const runsOnEveryReplay = table().named(args[0]!)?.kind === 'session';
     if (recorded) {
-      this.#usedCalls++;
-      if (isRepeated) this.#run(args, this.messages, []);
+      this.#replayedCalls++;
+      if (runsOnEveryReplay) this.#run(args, this.messages, []);
       applyWrites(recorded, this.#entries);
       result.encoded(recorded.reply);
       return recorded.isError;
     }
     const writes: Uint8Array[] = [];
-    const reply = this.#run(args, isRepeated ? this.messages : this.reports, writes);
+    const reply = this.#run(args, runsOnEveryReplay ? this.messages : this.reports, writes);
     if (this.#isResp3) writeTypedReply(result, reply);
     else writeReply(result, reply);
     this.bytes += writes.reduce((sum, write) => sum + write.length + overheadBytes, result.length + overheadBytes);
@@ -153,9 +153,9 @@ export class Replay implements LuaHost, LuaDebugger {
   /** Returns the inspector's next request, or undefined to resume the script. */
   #nextRequest(): Arguments | undefined {
     // This run's request has completed, so stop here.
-    if (this.#isLive) throw stopped;
+    if (this.#isLive) throw stopSignal;
     const { position, requests } = this.#target.recording;
-    const recorded = requests.get(this.position)?.[this.#usedRequests++];
+    const recorded = requests.get(this.position)?.[this.#replayedRequests++];
     if (recorded || this.position < position) return recorded;
     this.#isLive = true;
     return typeof this.#goal === 'string' ? undefined : this.#goal;
@@ -176,7 +176,7 @@ export class Replay implements LuaHost, LuaDebugger {
       },
     };
     try {
-      return callCommand(args, entries, script.allowed.isReadOnly, table, this.#selected);
+      return callCommand(args, entries, script.allowed.isReadOnly, table, this.#selection);
     } catch (error) {
       return failureOf(error);
     }

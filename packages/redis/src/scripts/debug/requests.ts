@@ -26,20 +26,20 @@ Functions for the script:
 redis.debug(...)      Shows its arguments here.
 redis.breakpoint()    Stops before the next line.`;
 
-const names = 'step next continue list whole print break trace eval redis maxlen abort help'.split(' ');
+const commandNames = 'step next continue list whole print break trace eval redis maxlen abort help'.split(' ');
 
 /**
  * Interprets a debugger command. If the script need not run, writes the reply to `output` and returns undefined.
- * `current` is the line at which the script is paused.
+ * `currentLine` is the line at which the script is paused.
  */
 export function interpret(
   args: Arguments,
   view: SourceView,
-  current: number,
+  currentLine: number,
   output: DebugOutput,
 ): Goal | 'abort' | undefined {
-  const [given = '', ...words] = args.map(nameOf);
-  const name = names.find((candidate) => [candidate, candidate[0]].includes(given.toLowerCase()));
+  const [rawName = '', ...words] = args.map(nameOf);
+  const name = commandNames.find((candidate) => [candidate, candidate[0]].includes(rawName.toLowerCase()));
   const request = (...parts: readonly string[]): Arguments => parts.map((part) => Buffer.from(part, 'latin1'));
   const [first, second] = words.slice(0, 2).map((word) => Number.parseInt(word, 10) || 0);
   switch (name) {
@@ -56,14 +56,14 @@ export function interpret(
     case 'eval':
       return request(name, words.join(' '));
     case 'list':
-      output.addSource(first || current, second ?? listDistance, current);
+      output.addSource(first || currentLine, second ?? listDistance, currentLine);
       break;
     case 'whole':
-      output.addSource(1, view.lines.length, current);
+      output.addSource(1, view.lines.length, currentLine);
       break;
     case 'break':
-      if (words.length === 0) listBreakpoints(view, current, output);
-      for (const word of words) changeBreakpoint(word, view, current, output);
+      if (words.length === 0) listBreakpoints(view, currentLine, output);
+      for (const word of words) changeBreakpoint(word, view, currentLine, output);
       break;
     case 'maxlen':
       if (first !== undefined) view.maxLength = first <= 0 ? 0 : Math.max(first, minLength);
@@ -79,16 +79,16 @@ export function interpret(
   return undefined;
 }
 
-function listBreakpoints({ breakpoints }: SourceView, current: number, output: DebugOutput): void {
+function listBreakpoints({ breakpoints }: SourceView, currentLine: number, output: DebugOutput): void {
   const { size } = breakpoints;
   output.add(size === 0 ? "No breakpoints set. Use 'b <line>' to add one." : `${size} breakpoints set:`);
-  for (const line of breakpoints) output.addSource(line, 0, current);
+  for (const line of breakpoints) output.addSource(line, 0, currentLine);
 }
 
 function changeBreakpoint(
   word: string,
   { breakpoints, lines }: SourceView,
-  current: number,
+  currentLine: number,
   output: DebugOutput,
 ): void {
   const line = Number(word);
@@ -101,6 +101,6 @@ function changeBreakpoint(
     output.add('All breakpoints removed.');
   } else {
     breakpoints.add(line);
-    output.addSource(line, 1, current);
+    output.addSource(line, 1, currentLine);
   }
 }

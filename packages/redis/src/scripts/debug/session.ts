@@ -55,17 +55,19 @@ export class DebugSession {
   }
 
   /** Runs EVAL or EVAL_RO up to the first line. */
-  begin(given: Arguments, isReadOnly: boolean): Promise<RespReply> {
+  begin(rawArgs: Arguments, isReadOnly: boolean): Promise<RespReply> {
     return this.#respond(() => {
       const { server, database } = this.#client;
-      const end = 3 + parseKeyCount(given);
+      const end = 3 + parseKeyCount(rawArgs);
       const recording = new Recording();
-      const args = recording.keep(given);
+      const args = recording.keep(rawArgs);
       const source = server.scripts.scriptOf(args[1]!);
-      const allowed = source.flags ? permissionsFromFlags(source.flags, isReadOnly) : { isReadOnly, mayExceed: false };
+      const permissions = source.flags
+        ? permissionsFromFlags(source.flags, isReadOnly)
+        : { isReadOnly, mayExceed: false };
       const view = new SourceView(source.text);
       recording.bytes += source.text.length + view.lines.length * lineBytes;
-      const script = { source, keys: args.slice(3, end), args: args.slice(end), allowed };
+      const script = { source, keys: args.slice(3, end), args: args.slice(end), allowed: permissions };
       this.#target = { script, database, table: this.#table, recording, view };
       return this.#advance('step');
     });
