@@ -14,26 +14,28 @@ export interface InterfaceAddress {
 
 /**
  * Chooses the address that a node initially announces if it listens on all interfaces. Undefined if the machine has
- * only a loopback interface. Set `preferred` if the socket accepts only one address family.
+ * only a loopback interface. Set `preferredFamily` if the socket accepts only one address family.
  *
  * A link-local address is the last resort, because platforms use it for their metadata and do not route it. Among the
  * others, the default route distinguishes the real network from bridges and tunnels.
  */
 export function announcedAddress(
-  preferred?: Family,
+  preferredFamily?: Family,
   addresses: readonly InterfaceAddress[] = interfaceAddresses(),
 ): string | undefined {
   // Sort keys, most significant first. The lower value, or false, wins.
-  const ranks: ((candidate: InterfaceAddress) => number | boolean)[] = [
+  const sortKeys: ((candidate: InterfaceAddress) => number | boolean)[] = [
     ({ address }) => address.startsWith('169.254.'),
-    ({ family }) => family !== (preferred ?? family),
+    ({ family }) => family !== (preferredFamily ?? family),
     ({ routeMetric }) => routeMetric === undefined,
     ({ family }) => family === 'IPv6',
     ({ routeMetric }) => routeMetric ?? 0,
   ];
   // A link-local IPv6 address needs a zone, which gossip cannot carry.
-  const usable = addresses.filter(({ address }) => !/^fe[89ab].:/i.test(address));
-  return usable.sort((a, b) => ranks.map((rank) => Number(rank(a)) - Number(rank(b))).find(Boolean) ?? 0)[0]?.address;
+  const candidates = addresses.filter(({ address }) => !/^fe[89ab].:/i.test(address));
+  return candidates.sort(
+    (a, b) => sortKeys.map((sortKey) => Number(sortKey(a)) - Number(sortKey(b))).find(Boolean) ?? 0,
+  )[0]?.address;
 }
 
 /**
@@ -45,15 +47,19 @@ export function announcedAddress(
  * also reach its other addresses.
  */
 export function otherAddresses(
-  announced: string,
+  currentAddress: string,
   addresses: readonly InterfaceAddress[] = interfaceAddresses(),
 ): string[] {
-  const own = addresses.find(({ address }) => address === announced);
+  const announcedInterface = addresses.find(({ address }) => address === currentAddress);
   const isStable = ({ address, family }: InterfaceAddress): boolean =>
     family === 'IPv4' ? !address.startsWith('169.254.') : /^f[cd]..:/i.test(address);
   return addresses
     .filter(({ name = '' }) => !/^(docker|br-|virbr|lx[cd]br|podman|cni|bridge\d|vmnet|vboxnet)/.test(name))
-    .filter((candidate) => isStable(candidate) && (candidate.name !== own?.name || candidate.family !== own?.family))
+    .filter(
+      (candidate) =>
+        isStable(candidate) &&
+        (candidate.name !== announcedInterface?.name || candidate.family !== announcedInterface?.family),
+    )
     .map(({ address }) => address);
 }
 

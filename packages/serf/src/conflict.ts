@@ -35,7 +35,7 @@ export interface ConflictVoteSetup {
 }
 
 /** A known conflict is logged again after this time, in milliseconds. */
-const logAgainMs = 300_000;
+const relogIntervalMs = 300_000;
 /** The maximum number of logged conflicts to remember. */
 const maxLogged = 64;
 /**
@@ -55,7 +55,7 @@ export class ConflictVote {
   readonly #setup: ConflictVoteSetup;
   /** When each conflict was last logged. */
   readonly #loggedAtMs = new Map<string, number>();
-  #running = false;
+  #isVoting = false;
 
   constructor(setup: ConflictVoteSetup) {
     this.#setup = setup;
@@ -71,36 +71,37 @@ export class ConflictVote {
       );
     const report = { ...conflict, tags };
     this.#setup.report(report);
-    if (!mine || this.#running || this.#setup.keepsName(report)) return;
-    this.#running = true;
+    if (!mine || this.#isVoting || this.#setup.keepsName(report)) return;
+    this.#isVoting = true;
     this.#vote(report, event.other)
       .catch((error: Error) =>
         this.#setup.logger.error({ error: error.message }, 'failed to resolve the name conflict'),
       )
       .finally(() => {
-        this.#running = false;
+        this.#isVoting = false;
       });
   }
 
   /** Whether to log this conflict now. If both members stay, it is reported again with every push/pull. */
-  #shouldLog(line: string): boolean {
+  #shouldLog(conflictKey: string): boolean {
     const nowMs = this.#setup.nowMs();
-    for (const [old, atMs] of this.#loggedAtMs) if (nowMs - atMs >= logAgainMs) this.#loggedAtMs.delete(old);
-    if (this.#loggedAtMs.has(line) || this.#loggedAtMs.size >= maxLogged) return false;
-    this.#loggedAtMs.set(line, nowMs);
+    for (const [loggedKey, atMs] of this.#loggedAtMs)
+      if (nowMs - atMs >= relogIntervalMs) this.#loggedAtMs.delete(loggedKey);
+    if (this.#loggedAtMs.has(conflictKey) || this.#loggedAtMs.size >= maxLogged) return false;
+    this.#loggedAtMs.set(conflictKey, nowMs);
     return true;
   }
 
   async #vote(report: ConflictReport, other: Endpoint): Promise<void> {
     const { name } = report;
     const { keepsName, onLost, isReachable, nowMs } = this.#setup;
-    const sinceMs = nowMs();
+    const startedAtMs = nowMs();
     for (;;) {
       const fault = await this.#collectVotes(name);
       // Check `keepsName` again, because its result may have changed during the vote.
       if (fault === undefined || keepsName(report)) return;
       // The loop needs no delay, because each vote takes a few seconds.
-      if ((await isReachable(other, name)) || nowMs() - sinceMs >= detectionMs)
+      if ((await isReachable(other, name)) || nowMs() - startedAtMs >= detectionMs)
         return onLost(new SerfError('conflict', fault));
     }
   }
@@ -108,7 +109,7 @@ export class ConflictVote {
   /** Returns why this member loses its name, or undefined if it keeps it. */
   async #collectVotes(name: string): Promise<string | undefined> {
     const { query, endpoint, logger } = this.#setup;
-    const own = endpoint();
+    const localEndpoint = endpoint();
     const isNewcomer = this.#setup.isNewcomer();
     let answers = 0;
     let matching = 0;
@@ -117,7 +118,7 @@ export class ConflictVote {
       try {
         const votedEndpoint = decodeConflictResponse(item.payload);
         answers++;
-        if (votedEndpoint !== undefined && sameEndpoint(votedEndpoint, own)) matching++;
+        if (votedEndpoint !== undefined && sameEndpoint(votedEndpoint, localEndpoint)) matching++;
       } catch (error) {
         if (!(error instanceof WireError)) throw error;
         logger.warn({ from: item.from, error: error.message }, 'failed to decode a name conflict vote');

@@ -19,6 +19,7 @@ export interface DriverSetup extends PacketOptions {
   readonly transport: Transport;
   /** Undefined if this member's address was configured explicitly. */
   readonly addressChoice: AddressChoice | undefined;
+  /** Decides whether a node belongs to this pool. If undefined, every node is accepted. */
   readonly poolRule: PoolRule | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -30,7 +31,9 @@ export interface DriverSetup extends PacketOptions {
 interface PushPullOptions {
   /** Applies the pool rule, if there is one, before this member reveals its state. */
   readonly checksPool?: boolean | undefined;
+  /** Timeout for each exchange. Default: twice `streamTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
+  /** Called when the peer has accepted a connection. */
   readonly onConnect?: (() => void) | undefined;
   /** Whether to skip user events that predate the exchange. Default false. */
   readonly ignoreOldEvents?: boolean;
@@ -50,17 +53,17 @@ export interface DriverCounters {
 }
 
 /** If a timer is late by more than this, there may be unread packets. */
-const lateMs = 50;
+const pauseThresholdMs = 50;
 /** Timeout for pinging a member that uses this member's name, in milliseconds. */
-const pingTimeoutMs = 1_000;
+const conflictPingTimeoutMs = 1_000;
 /** libuv reads at most this many datagrams in one turn. After that many, more may be waiting. */
-const burst = 16;
+const datagramsPerTurn = 16;
 const maxDrainTurns = 64;
 
 /** Runs the core: passes time and messages to it, and processes its effects. Everything runs on the event loop. */
 export class Driver {
   readonly #setup: DriverSetup;
-  readonly #guard: PoolGuard | undefined;
+  readonly #poolGuard: PoolGuard | undefined;
   readonly counters: DriverCounters = {
     packetsIn: 0,
     packetsOut: 0,
@@ -71,13 +74,16 @@ export class Driver {
     pushPulls: 0,
   };
   #cancelTimer: (() => void) | undefined;
-  #timerMs = Number.POSITIVE_INFINITY;
-  #isRunning = false;
-  #stopped = false;
+  /** Monotonic deadline for which the timer was set, including any allowed delay. */
+  #timerAtMs = Number.POSITIVE_INFINITY;
+  /** Re-entrancy guard: only the outermost `run` call processes effects. */
+  #isInsideRun = false;
+  #isStopped = false;
 
   constructor(setup: DriverSetup) {
     this.#setup = setup;
-    this.#guard = setup.poolRule && new PoolGuard(setup.core, setup.poolRule, (to) => this.#contact(to, true));
+    this.#poolGuard =
+      setup.poolRule && new PoolGuard(setup.core, setup.poolRule, (to) => this.#backgroundPushPull(to, true));
   }
 
   get nowMs(): number {
@@ -85,34 +91,34 @@ export class Driver {
   }
 
   /** Calls the core, processes the effects, and sets the timer. */
-  run<Result>(act: (core: SerfCore, nowMs: number) => Result): Result {
+  run<Result>(action: (core: SerfCore, nowMs: number) => Result): Result {
     // A listener may call the node again. The outer call then processes those effects too, in order.
-    const isOuter = !this.#isRunning;
-    this.#isRunning = true;
+    const isOutermostCall = !this.#isInsideRun;
+    this.#isInsideRun = true;
     try {
-      return act(this.#setup.core, this.nowMs);
+      return action(this.#setup.core, this.nowMs);
     } finally {
-      if (isOuter) {
-        if (!this.#stopped) this.#flush();
-        this.#isRunning = false;
+      if (isOutermostCall) {
+        if (!this.#isStopped) this.#processEffects();
+        this.#isInsideRun = false;
       }
     }
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     this.#cancelTimer?.();
   }
 
   onPacket(from: Endpoint, bytes: Uint8Array): void {
-    if (this.#stopped) return;
+    if (this.#isStopped) return;
     this.counters.packetsIn++;
     try {
       const { messages, faults } = decodePacket(bytes, this.#setup);
       for (const fault of faults) this.onFault('packet', fault, from);
       this.run((core, nowMs) => {
         for (const message of messages)
-          if (message.type !== 'alive' || this.#guard?.admits(message) !== false) core.step(nowMs, from, message);
+          if (message.type !== 'alive' || this.#poolGuard?.admits(message) !== false) core.step(nowMs, from, message);
       });
     } catch (error) {
       this.onFault('packet', error as Error, from);
@@ -123,13 +129,13 @@ export class Driver {
 
   /** Responds to a message on a stream. Throws a `WireError`, whose message is sent to the peer. */
   onStream(message: StreamMessage, ends: ConnectionEnds): Uint8Array | undefined {
-    if (this.#stopped) return undefined;
+    if (this.#isStopped) return undefined;
     this.counters.streamsIn++;
     const { core } = this.#setup;
     switch (message.type) {
       case 'push-pull': {
         // The response contains the state before the merge, as in memberlist.
-        const reply = this.#stateFor(ends, message.state.join);
+        const reply = this.#encodeLocalState(ends, message.state.join);
         this.#merge(message.state, false);
         return reply;
       }
@@ -140,40 +146,43 @@ export class Driver {
         }
         return encodeMessage({ type: 'ack', seqNo: message.seqNo });
       case 'user':
-        this.run((running, nowMs) => running.step(nowMs, { addr: new Uint8Array(4), port: 0 }, message));
+        this.run((core, nowMs) => core.step(nowMs, { addr: new Uint8Array(4), port: 0 }, message));
         return undefined;
       default:
         throw new WireError(`unexpected ${message.type} message at the start of a stream`);
     }
   }
 
-  onFault(where: 'packet' | 'stream', error: Error, from?: Endpoint): void {
-    if (where === 'packet') this.counters.packetFaults++;
+  /** Counts and logs a packet or stream that could not be processed. */
+  onFault(channel: 'packet' | 'stream', error: Error, from?: Endpoint): void {
+    if (channel === 'packet') this.counters.packetFaults++;
     else this.counters.streamFaults++;
     const peer = from === undefined ? {} : { from: describe(from) };
-    this.#setup.logger.debug({ ...peer, error: error.message }, `dropped a ${where}`);
+    this.#setup.logger.debug({ ...peer, error: error.message }, `dropped a ${channel}`);
   }
 
-  /** Exchanges the complete state with a member. Rejects with a `SerfError`. */
-  async pushPull(to: Endpoint, join: boolean, options: PushPullOptions = {}): Promise<void> {
+  /** Exchanges the complete state with a member. `isJoin` is false for periodic syncs. Rejects with a `SerfError`. */
+  async pushPull(to: Endpoint, isJoin: boolean, options: PushPullOptions = {}): Promise<void> {
     const { ignoreOldEvents = false, signal, onResponse, onConnect, timeoutMs } = options;
     const { transport, streamTimeoutMs, addressChoice = { pendingExchanges: 0 } } = this.#setup;
-    if (options.checksPool && this.#guard) await this.#checkPool(this.#guard, to, options);
+    if (options.checksPool && this.#poolGuard) await this.#checkPool(this.#poolGuard, to, options);
     this.counters.streamsOut++;
     let isSent = false;
-    const request = (ends: ConnectionEnds): Uint8Array => {
-      const state = this.#stateFor(ends, join);
+    const buildRequest = (ends: ConnectionEnds): Uint8Array => {
+      const state = this.#encodeLocalState(ends, isJoin);
       isSent = true;
       onConnect?.();
       addressChoice.pendingExchanges++;
       return state;
     };
-    const response = await transport.exchange(to, request, timeoutMs ?? 2 * streamTimeoutMs, signal).finally(() => {
-      if (isSent) addressChoice.pendingExchanges--;
-    });
+    const response = await transport
+      .exchange(to, buildRequest, timeoutMs ?? 2 * streamTimeoutMs, signal)
+      .finally(() => {
+        if (isSent) addressChoice.pendingExchanges--;
+      });
     if (response.type !== 'push-pull')
       throw new SerfError('protocol', `${describe(to)} responded to a push/pull with ${response.type}`);
-    if (this.#stopped) throw new SerfError('not-running', 'the node has stopped');
+    if (this.#isStopped) throw new SerfError('not-running', 'the node has stopped');
     this.counters.pushPulls++;
     this.#merge(response.state, ignoreOldEvents, onResponse);
   }
@@ -181,29 +190,29 @@ export class Driver {
   /** Reads a node's member list by sending an empty list, so that the node does not learn about this pool. */
   async #checkPool(guard: PoolGuard, to: Endpoint, { onConnect, timeoutMs, signal }: PushPullOptions): Promise<void> {
     const { transport, streamTimeoutMs } = this.#setup;
-    const request = (): Uint8Array => {
+    const buildRequest = (): Uint8Array => {
       onConnect?.();
       return encodePushPull({ join: false, nodes: [] });
     };
     this.counters.streamsOut++;
-    const reply = await transport.exchange(to, request, timeoutMs ?? 2 * streamTimeoutMs, signal);
-    if (this.#stopped) throw new SerfError('not-running', 'the node has stopped');
+    const reply = await transport.exchange(to, buildRequest, timeoutMs ?? 2 * streamTimeoutMs, signal);
+    if (this.#isStopped) throw new SerfError('not-running', 'the node has stopped');
     if (reply.type === 'push-pull' && guard.accepts(to, reply.state.nodes)) return;
     this.run((_, nowMs) => guard.failMembersAt(nowMs, to));
     throw new SerfError('refused', `the node at ${describe(to)} belongs to another pool`);
   }
 
   /** Starts a push/pull that the application did not request. Never rejects. */
-  #contact(to: Endpoint, join: boolean): Promise<void> {
-    return this.pushPull(to, join, { checksPool: true }).catch((error: Error) =>
+  #backgroundPushPull(to: Endpoint, isJoin: boolean): Promise<void> {
+    return this.pushPull(to, isJoin, { checksPool: true }).catch((error: Error) =>
       this.#setup.logger.debug({ to: describe(to), error: error.message }, 'push/pull failed'),
     );
   }
 
   /** Encodes this member's state for a push/pull, after using the connection to correct a guessed address. */
-  #stateFor(ends: ConnectionEnds, join: boolean): Uint8Array {
+  #encodeLocalState(ends: ConnectionEnds, isJoin: boolean): Uint8Array {
     const { core, addressChoice, logger } = this.#setup;
-    const addr = this.#stopped ? undefined : addressChoice?.choose(ends);
+    const addr = this.#isStopped ? undefined : addressChoice?.choose(ends);
     if (addr) {
       this.run((_, nowMs) => core.setAddress(nowMs, addr));
       logger.info(
@@ -211,7 +220,7 @@ export class Driver {
         'advertising the local address of a connection with another host',
       );
     }
-    return encodePushPull(core.localState(join));
+    return encodePushPull(core.localState(isJoin));
   }
 
   #merge(state: PushPullState, ignoreOldEvents: boolean, onResponse?: () => void): void {
@@ -224,10 +233,10 @@ export class Driver {
     this.run((core, nowMs) => core.merge(nowMs, state, ignoreOldEvents));
   }
 
-  #flush(): void {
+  #processEffects(): void {
     const { core, codec, transport, onEvent, logger } = this.#setup;
-    let failure: { readonly error: unknown } | undefined;
-    while (core.hasEffects && !this.#stopped) {
+    let listenerFailure: { readonly error: unknown } | undefined;
+    while (core.hasEffects && !this.#isStopped) {
       const { sends, streamPings, pushPulls, events } = core.take();
       for (const { to, messages, checksum } of sends) {
         const bytes = messages.map((message: SwimMessage) => codec.bytesOf(message));
@@ -237,20 +246,20 @@ export class Driver {
       for (const ping of streamPings) this.#streamPing(ping);
       for (const { to, node, join } of pushPulls) {
         logger.debug({ node, to: describe(to) }, join ? 'trying to reach a failed member' : 'push/pull');
-        void this.#contact(to, join);
+        void this.#backgroundPushPull(to, join);
       }
       for (const event of events) {
         try {
           onEvent(event);
         } catch (error) {
           // An error in a listener must not affect the protocol. Process the other effects, then throw it.
-          failure ??= { error };
+          listenerFailure ??= { error };
         }
       }
     }
-    this.#arm();
-    if (failure !== undefined) {
-      const { error } = failure;
+    this.#scheduleTick();
+    if (listenerFailure !== undefined) {
+      const { error } = listenerFailure;
       queueMicrotask(() => {
         throw error;
       });
@@ -259,9 +268,9 @@ export class Driver {
 
   /** Whether a member with this name responds at an address. */
   async isReachable(to: Endpoint, node: string): Promise<boolean> {
-    const ping = encodeMessage({ type: 'ping', seqNo: 0, node, ...this.#source() });
+    const ping = encodeMessage({ type: 'ping', seqNo: 0, node, ...this.#pingSource() });
     this.counters.streamsOut++;
-    return this.#setup.transport.exchange(to, ping, pingTimeoutMs).then(
+    return this.#setup.transport.exchange(to, ping, conflictPingTimeoutMs).then(
       ({ type }) => type === 'ack',
       () => false,
     );
@@ -269,18 +278,18 @@ export class Driver {
 
   #streamPing({ to, node, seqNo, timeoutMs }: StreamPing): void {
     const { transport } = this.#setup;
-    const ping = encodeMessage({ type: 'ping', seqNo, node, ...this.#source() });
+    const ping = encodeMessage({ type: 'ping', seqNo, node, ...this.#pingSource() });
     this.counters.streamsOut++;
     transport.exchange(to, ping, timeoutMs).then(
       (response) => {
-        if (response.type === 'ack' && response.seqNo === seqNo && !this.#stopped)
+        if (response.type === 'ack' && response.seqNo === seqNo && !this.#isStopped)
           this.run((core, nowMs) => core.streamAck(nowMs, seqNo));
       },
       (error: Error) => this.#setup.logger.debug({ node, error: error.message }, 'stream ping failed'),
     );
   }
 
-  #source(): { source: Endpoint; sourceNode: string } {
+  #pingSource(): { source: Endpoint; sourceNode: string } {
     const { name } = this.#setup.core.self;
     const { addr, port } = this.#setup.core.record(name)!;
     return { source: { addr, port }, sourceNode: name };
@@ -290,38 +299,41 @@ export class Driver {
    * Sets the timer for the core's next deadline. To save wake-ups, it prefers the clock's shared periodic timer
    * (`beat`).
    */
-  #arm(): void {
+  #scheduleTick(): void {
     const { core, clock } = this.#setup;
     const { beat } = clock;
-    const dueMs = core.planTick();
+    const dueAtMs = core.planTick();
     const slackMs = beat && core.slackMs >= beat.intervalMs ? beat.intervalMs : 0;
-    if (dueMs + slackMs === this.#timerMs && this.#cancelTimer !== undefined) return;
+    if (dueAtMs + slackMs === this.#timerAtMs && this.#cancelTimer !== undefined) return;
     this.#cancelTimer?.();
-    this.#timerMs = dueMs + slackMs;
+    this.#timerAtMs = dueAtMs + slackMs;
     // A timer can fire a fraction of a millisecond too early. A delay of less than one millisecond does not matter.
-    const delayMs = Math.min(0x7fff_ffff, Math.max(1, Math.ceil(dueMs - clock.monotonicMs())));
+    const delayMs = Math.min(0x7fff_ffff, Math.max(1, Math.ceil(dueAtMs - clock.monotonicMs())));
     const tick = (): void => {
       this.#cancelTimer = undefined;
-      if (this.nowMs - dueMs - slackMs > lateMs) this.#drain(0);
-      else this.run((running, nowMs) => running.tick(nowMs));
+      if (this.nowMs - dueAtMs - slackMs > pauseThresholdMs) this.#drainSocketsThenTick(0);
+      else this.run((core, nowMs) => core.tick(nowMs));
     };
     // Wake at the last shared beat before the deadline. An exact timer follows if necessary, but most deadlines are
     // cancelled before then.
-    const latestMs = delayMs + slackMs;
+    const maxDelayMs = delayMs + slackMs;
     this.#cancelTimer =
-      beat && latestMs > beat.intervalMs ? beat.near(latestMs - beat.intervalMs / 2, tick) : clock.after(delayMs, tick);
+      beat && maxDelayMs > beat.intervalMs
+        ? beat.near(maxDelayMs - beat.intervalMs / 2, tick)
+        : clock.after(delayMs, tick);
   }
 
   /**
    * Called after the process was paused. Timers fire before sockets are read. A tick would now suspect members whose
    * responses are still unread, so read the sockets first.
    */
-  #drain(turn: number): void {
+  #drainSocketsThenTick(turn: number): void {
     const { transport } = this.#setup;
-    const before = transport.received;
+    const receivedBefore = transport.received;
     setImmediate(() => {
-      if (this.#stopped) return;
-      if (transport.received - before >= burst && turn < maxDrainTurns) this.#drain(turn + 1);
+      if (this.#isStopped) return;
+      if (transport.received - receivedBefore >= datagramsPerTurn && turn < maxDrainTurns)
+        this.#drainSocketsThenTick(turn + 1);
       else this.run((core, nowMs) => core.tick(nowMs));
     });
   }

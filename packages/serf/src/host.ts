@@ -72,8 +72,8 @@ function isLoopback(addr: Uint8Array): boolean {
 const lookups = new Map<string, Promise<LookupAddress[]>>();
 
 export function lookUp(host: string): Promise<LookupAddress[]> {
-  const known = lookups.get(host);
-  if (known !== undefined) return known;
+  const existingLookup = lookups.get(host);
+  if (existingLookup !== undefined) return existingLookup;
   const pending = lookup(host, { all: true }).finally(() => lookups.delete(host));
   lookups.set(host, pending);
   return pending;
@@ -85,9 +85,9 @@ export function isUnspecified(addr: Uint8Array): boolean {
 }
 
 /** The address to announce for a socket that is bound to this unspecified address. */
-export function interfaceAddress(bound: Uint8Array): Uint8Array {
-  const chosen = announcedAddress(bound.length === 4 ? 'IPv4' : undefined);
-  const addr = chosen === undefined ? undefined : parseAddress(chosen);
+export function interfaceAddress(boundAddress: Uint8Array): Uint8Array {
+  const address = announcedAddress(boundAddress.length === 4 ? 'IPv4' : undefined);
+  const addr = address === undefined ? undefined : parseAddress(address);
   if (addr === undefined)
     throw new SerfError('address', 'no network interface has an address to advertise; set advertise to host:port');
   return addr;

@@ -41,7 +41,7 @@ export function handleInternalQuery(query: IncomingQuery, context: InternalQuery
     case '_serf_remove-key':
     case '_serf_list-keys':
       keys.answer(query.name, query.payload).then(
-        (response) => respond(query, fit(response, context.responseBytes), logger),
+        (response) => respond(query, encodeToFit(response, context.responseBytes), logger),
         (error: Error) => logger.warn({ query: query.name, error: error.message }, 'failed to respond to a key query'),
       );
       break;
@@ -51,14 +51,14 @@ export function handleInternalQuery(query: IncomingQuery, context: InternalQuery
 }
 
 /** Encodes a key response, dropping keys from the end until it fits. The response's message notes any truncation. */
-function fit(response: KeyResponse, responseBytes: number): Uint8Array {
-  let kept = response.keys.length;
+function encodeToFit(response: KeyResponse, responseBytes: number): Uint8Array {
+  let keyCount = response.keys.length;
   for (;;) {
     const message =
-      kept === response.keys.length ? response.message : `truncated to ${kept} of ${response.keys.length}`;
-    const payload = encodeKeyResponse({ ...response, keys: response.keys.slice(0, kept), message });
-    if (payload.length + responseOverheadBytes <= responseBytes || kept === 0) return payload;
-    kept--;
+      keyCount === response.keys.length ? response.message : `truncated to ${keyCount} of ${response.keys.length}`;
+    const payload = encodeKeyResponse({ ...response, keys: response.keys.slice(0, keyCount), message });
+    if (payload.length + responseOverheadBytes <= responseBytes || keyCount === 0) return payload;
+    keyCount--;
   }
 }
 

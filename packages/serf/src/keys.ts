@@ -36,7 +36,7 @@ export interface KeyManagerSetup {
 export class KeyManager {
   readonly #setup: KeyManagerSetup;
   /** The most recent write to the keyring file. Writes are serialized. */
-  #saving: Promise<void> = Promise.resolve();
+  #lastSave: Promise<void> = Promise.resolve();
 
   constructor(setup: KeyManagerSetup) {
     this.#setup = setup;
@@ -90,8 +90,8 @@ export class KeyManager {
   #save(keyring: Keyring): Promise<void> {
     const { file } = this.#setup;
     if (file === undefined) return Promise.resolve();
-    const save = this.#saving.then(() => writeKeyring(keyring, file));
-    this.#saving = save.catch(() => {});
+    const save = this.#lastSave.then(() => writeKeyring(keyring, file));
+    this.#lastSave = save.catch(() => {});
     return save;
   }
 
@@ -124,21 +124,24 @@ export class KeyManager {
   }
 }
 
-/** Loads the keys from the file. If it does not exist, creates it with the keys in `option`. */
-export async function loadKeyring(option: Keyring | undefined, file: string | undefined): Promise<Keyring | undefined> {
-  if (file === undefined) return option;
+/** Loads the keys from the file. If it does not exist, creates it with the keys in `configuredKeyring`. */
+export async function loadKeyring(
+  configuredKeyring: Keyring | undefined,
+  file: string | undefined,
+): Promise<Keyring | undefined> {
+  if (file === undefined) return configuredKeyring;
   let text: string;
   try {
     text = await readFile(file, 'utf8');
   } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code !== 'ENOENT' || option === undefined)
+    if ((cause as NodeJS.ErrnoException).code !== 'ENOENT' || configuredKeyring === undefined)
       throw new SerfError(
         'keyring',
         `cannot read the keyring file ${file}: ${(cause as Error).message}; ${fileRemedy(cause as Error)}`,
         { cause },
       );
-    await writeKeyring(option, file);
-    return option;
+    await writeKeyring(configuredKeyring, file);
+    return configuredKeyring;
   }
   let keys: unknown;
   try {
@@ -156,10 +159,10 @@ export async function loadKeyring(option: Keyring | undefined, file: string | un
 }
 
 async function writeKeyring(keyring: Keyring, file: string): Promise<void> {
-  const draft = `${file}.new`;
+  const temporaryFile = `${file}.new`;
   try {
-    await writeFile(draft, `${JSON.stringify(keyring.toBase64(), null, 2)}\n`, { mode: 0o600, flush: true });
-    await rename(draft, file);
+    await writeFile(temporaryFile, `${JSON.stringify(keyring.toBase64(), null, 2)}\n`, { mode: 0o600, flush: true });
+    await rename(temporaryFile, file);
   } catch (cause) {
     throw new SerfError(
       'keyring',

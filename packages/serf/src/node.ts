@@ -54,10 +54,10 @@ export class Serf extends EventEmitter<SerfEvents> {
   #conflictingAddress: string | undefined;
   #tags: ReadonlyMap<string, string>;
   #state: State = 'new';
-  #running: RunningNode | undefined;
+  #components: RunningNode | undefined;
   #onLeft: (() => void) | undefined;
   /** When this member last joined others while it was alone. */
-  #joinedMs = Number.NEGATIVE_INFINITY;
+  #joinedAtMs = Number.NEGATIVE_INFINITY;
 
   /** Creates a node without starting it. Throws a `TypeError` that names an invalid option. */
   constructor(options: SerfOptions) {
@@ -65,11 +65,11 @@ export class Serf extends EventEmitter<SerfEvents> {
     this.#options = resolveOptions(options);
     this.#queries = new OpenQueries(this.#options.timing.querySizeBytes);
     this.#tags = this.#options.tags;
-    this.#checkMeta(this.#tags);
+    this.#checkTagsSize(this.#tags);
     this.#vote = new ConflictVote({
       query: (name, payload) => this.query(name, payload),
       endpoint: () => this.#requireRunning().endpoint,
-      isNewcomer: () => this.#options.clock.monotonicMs() - this.#joinedMs < newcomerMs,
+      isNewcomer: () => this.#options.clock.monotonicMs() - this.#joinedAtMs < newcomerMs,
       isReachable: (to, name) => this.#requireRunning().driver.isReachable(to, name),
       keepsName: this.#options.keepsName,
       report: (report) => this.emit('conflict', report),
@@ -181,10 +181,10 @@ export class Serf extends EventEmitter<SerfEvents> {
   /** Replaces this member's tags. Resolves when they have been gossiped, or after `broadcastTimeoutMs`. */
   async setTags(tags: Readonly<Record<string, string>> | ReadonlyMap<string, string>): Promise<void> {
     const { driver, core } = this.#requireRunning();
-    const checked = checkTags(tags);
-    this.#checkMeta(checked);
-    this.#tags = checked;
-    await this.#waitForGossip((done) => driver.run((_, nowMs) => core.setTags(nowMs, checked, done)));
+    const validTags = checkTags(tags);
+    this.#checkTagsSize(validTags);
+    this.#tags = validTags;
+    await this.#waitForGossip((done) => driver.run((_, nowMs) => core.setTags(nowMs, validTags, done)));
   }
 
   get tags(): ReadonlyMap<string, string> {
@@ -231,7 +231,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       this.#onLeft = resolve;
       driver.run((_, nowMs) => core.leave(nowMs));
     });
-    this.#running?.snapshot?.left();
+    this.#components?.snapshot?.left();
     await this.#close('left');
   }
 
@@ -270,7 +270,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     const onResponse = (): void => {
       // Called before the response is merged, because the response may contain a conflict over this member's name. A
       // member that already knows others does not count as new: it has found a lost member, or is extending its pool.
-      if (core.roster.size === 1) this.#joinedMs = this.#options.clock.monotonicMs();
+      if (core.roster.size === 1) this.#joinedAtMs = this.#options.clock.monotonicMs();
     };
     const faults = await Promise.all(addresses.map((address) => joinAddress(address, node, options, onResponse)));
     const failures = faults.filter((fault) => fault !== undefined);
@@ -290,7 +290,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       query: (query, payload) => this.query(query, payload),
     });
     const { core, driver, snapshot, endpoint } = node;
-    this.#running = node;
+    this.#components = node;
     this.#state = 'running';
     driver.run(() => {});
     snapshot?.start({
@@ -383,17 +383,17 @@ export class Serf extends EventEmitter<SerfEvents> {
     this.#stopSeekers();
     this.#queries.finish();
     this.#onLeft?.();
-    if (this.#running === undefined) return;
-    this.#running.driver.stop();
-    await this.#running.snapshot?.close();
-    await this.#running.transport.close();
+    if (this.#components === undefined) return;
+    this.#components.driver.stop();
+    await this.#components.snapshot?.close();
+    await this.#components.transport.close();
   }
 
   #stopSeekers(): void {
     for (const seeker of this.#seekers) seeker.stop();
   }
 
-  #checkMeta(tags: ReadonlyMap<string, string>): void {
+  #checkTagsSize(tags: ReadonlyMap<string, string>): void {
     const { length } = encodeTags(tags);
     if (length > maxMetaBytes)
       throw new SerfError('too-large', `the encoded tags are ${length} bytes; the limit is ${maxMetaBytes}`);
@@ -401,18 +401,18 @@ export class Serf extends EventEmitter<SerfEvents> {
 
   /** Returns the node's components. Throws unless the node is running. */
   #requireRunning(): RunningNode {
-    if (this.#running === undefined || this.#state !== 'running')
+    if (this.#components === undefined || this.#state !== 'running')
       throw new SerfError(
         this.#state === 'left' ? 'left' : 'not-running',
         `the node is ${this.#state}; call this method after start() and before leave() or stop()`,
       );
-    return this.#running;
+    return this.#components;
   }
 
   /** Like `#requireRunning`, but also works after the node has stopped, so that its last state stays readable. */
   #requireStarted(): RunningNode {
-    if (this.#running === undefined) throw new SerfError('not-running', 'the node was never started');
-    return this.#running;
+    if (this.#components === undefined) throw new SerfError('not-running', 'the node was never started');
+    return this.#components;
   }
 }
 

@@ -28,14 +28,14 @@ export class OpenQueries {
     if (size > this.#maxBytes)
       throw new SerfError('too-large', `query ${name} is ${size} bytes; the limit is ${this.#maxBytes}`);
     // The handle is registered before the query runs, because this member may respond to itself within the call.
-    let sent = { lTime: 0, id: 0 };
+    let queryId = { lTime: 0, id: 0 };
     const handle = new QueryHandle(() => {
-      this.#handles.delete(keyOf(sent));
-      core.closeQuery(sent.lTime);
+      this.#handles.delete(keyOf(queryId));
+      core.closeQuery(queryId.lTime);
     });
     driver.run((_, nowMs) => {
-      sent = core.query(nowMs, request);
-      this.#handles.set(keyOf(sent), handle);
+      queryId = core.query(nowMs, request);
+      this.#handles.set(keyOf(queryId), handle);
     });
     return handle;
   }

@@ -33,7 +33,7 @@ export class PoolGuard {
   readonly #core: SerfCore;
   readonly #rule: PoolRule;
   readonly #check: (to: Endpoint) => Promise<void>;
-  readonly #checking = new Set<string>();
+  readonly #addressesBeingChecked = new Set<string>();
 
   /** `check` exchanges the state with a node, if `accepts` approves of its members. It must not reject. */
   constructor(core: SerfCore, rule: PoolRule, check: (to: Endpoint) => Promise<void>) {
@@ -67,9 +67,9 @@ export class PoolGuard {
     if (sameEndpoint(claim, this.#core.endpoint)) return claim.node === this.#core.self.name;
     if (this.#rule.isOwnMember({ name: claim.node, tags: decodeTags(claim.meta) })) return true;
     const address = describe(claim);
-    if (!this.#checking.has(address) && this.#checking.size < maxChecks) {
-      this.#checking.add(address);
-      void this.#check(claim).then(() => this.#checking.delete(address));
+    if (!this.#addressesBeingChecked.has(address) && this.#addressesBeingChecked.size < maxChecks) {
+      this.#addressesBeingChecked.add(address);
+      void this.#check(claim).then(() => this.#addressesBeingChecked.delete(address));
     }
     return false;
   }

@@ -34,10 +34,10 @@ export interface QueryAnswer {
  * `close()`, or when the loop exits. Unread items are buffered; the buffer is bounded by the number of members.
  */
 export class QueryHandle implements AsyncIterableIterator<QueryAck | QueryAnswer> {
-  readonly #waiting: (QueryAck | QueryAnswer)[] = [];
+  readonly #unreadItems: (QueryAck | QueryAnswer)[] = [];
   readonly #onClose: () => void;
   #wake: (() => void) | undefined;
-  #closed = false;
+  #isClosed = false;
 
   constructor(onClose: () => void) {
     this.#onClose = onClose;
@@ -45,16 +45,16 @@ export class QueryHandle implements AsyncIterableIterator<QueryAck | QueryAnswer
 
   /** Ends the query. */
   close(): void {
-    if (this.#closed) return;
+    if (this.#isClosed) return;
     this.#onClose();
     this.finish();
   }
 
   async next(): Promise<IteratorResult<QueryAck | QueryAnswer, undefined>> {
     for (;;) {
-      const value = this.#waiting.shift();
+      const value = this.#unreadItems.shift();
       if (value !== undefined) return { done: false, value };
-      if (this.#closed) return { done: true, value: undefined };
+      if (this.#isClosed) return { done: true, value: undefined };
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
@@ -63,7 +63,7 @@ export class QueryHandle implements AsyncIterableIterator<QueryAck | QueryAnswer
 
   return(): Promise<IteratorResult<QueryAck | QueryAnswer, undefined>> {
     this.close();
-    this.#waiting.length = 0;
+    this.#unreadItems.length = 0;
     return Promise.resolve({ done: true, value: undefined });
   }
 
@@ -73,14 +73,14 @@ export class QueryHandle implements AsyncIterableIterator<QueryAck | QueryAnswer
 
   /** @internal */
   push(item: QueryAck | QueryAnswer): void {
-    if (this.#closed) return;
-    this.#waiting.push(item);
+    if (this.#isClosed) return;
+    this.#unreadItems.push(item);
     this.#wake?.();
   }
 
   /** @internal */
   finish(): void {
-    this.#closed = true;
+    this.#isClosed = true;
     this.#wake?.();
   }
 }

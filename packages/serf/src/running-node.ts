@@ -72,9 +72,11 @@ export async function createRunningNode({ options, codec, tags, onEvent, query }
   try {
     // One address for both protocols, because a name such as localhost may have several.
     const port = await transport.bind(await listenAddresses(bind.host), bind.port ?? 0);
-    const given = await givenEndpoint(options, port);
-    const isGuessed = isUnspecified(given.addr);
-    const endpoint = isGuessed ? { ...given, addr: interfaceAddress(given.addr) } : given;
+    const configuredEndpoint = await resolveConfiguredEndpoint(options, port);
+    const isGuessed = isUnspecified(configuredEndpoint.addr);
+    const endpoint = isGuessed
+      ? { ...configuredEndpoint, addr: interfaceAddress(configuredEndpoint.addr) }
+      : configuredEndpoint;
     const core = new SerfCore({
       name,
       endpoint,
@@ -87,7 +89,7 @@ export async function createRunningNode({ options, codec, tags, onEvent, query }
       packetOverheadBytes: () => overheadBytes,
       nowMs: clock.monotonicMs(),
     });
-    const addressChoice = isGuessed ? new AddressChoice(core, given.addr.length > 4) : undefined;
+    const addressChoice = isGuessed ? new AddressChoice(core, configuredEndpoint.addr.length > 4) : undefined;
     driver = new Driver({
       addressChoice,
       poolRule: options.poolRule,
@@ -113,7 +115,7 @@ export async function createRunningNode({ options, codec, tags, onEvent, query }
   }
 }
 
-async function givenEndpoint({ bind, advertise }: ResolvedOptions, port: number): Promise<Endpoint> {
+async function resolveConfiguredEndpoint({ bind, advertise }: ResolvedOptions, port: number): Promise<Endpoint> {
   const from = advertise ?? bind;
   const [first] = await resolveEndpoints(`${bracketed(from.host)}:${advertise?.port || port}`, port);
   if (first === undefined) throw new SerfError('address', `${from.host} has no address`);

@@ -107,7 +107,7 @@ export class Seeker {
   start(): Promise<readonly string[]> {
     return new Promise((resolve) => {
       this.#onJoined = () => resolve([]);
-      void Promise.all(this.#targets.map((target) => this.#try(target))).then((faults) => {
+      void Promise.all(this.#targets.map((target) => this.#attemptJoin(target))).then((faults) => {
         resolve(faults.filter((fault) => fault !== undefined));
         this.#options.onAllTried();
       });
@@ -136,19 +136,19 @@ export class Seeker {
   }
 
   /** Tries once to join a target. Returns the error message, or undefined on success. */
-  async #try(target: Target): Promise<string | undefined> {
+  async #attemptJoin(target: Target): Promise<string | undefined> {
     target.state = 'trying';
     const { isSelf, isMember, onFault } = this.#options;
     const abort = new AbortController();
     // Each endpoint of a name adds listeners.
     setMaxListeners(0, abort.signal);
-    const connected = new Set<string>();
-    const cancelTimeout = this.#startTimeout(target, abort, connected);
+    const connectedEndpoints = new Set<string>();
+    const cancelTimeout = this.#startTimeout(target, abort, connectedEndpoints);
     target.cancel = () => {
       cancelTimeout();
       abort.abort(new Error('peer discovery was stopped'));
     };
-    const error = await this.#reach(target, abort.signal, connected);
+    const error = await this.#reach(target, abort.signal, connectedEndpoints);
     const fault = error?.message;
     cancelTimeout();
     if (this.#isStopped) return fault;
@@ -172,16 +172,16 @@ export class Seeker {
   }
 
   /**
-   * Aborts an attempt at its time limit. `connected` contains the endpoints that accepted the connection but have not
-   * replied. Returns a function that cancels the timeout.
+   * Aborts an attempt at its time limit. `connectedEndpoints` contains the endpoints that accepted the connection but
+   * have not replied. Returns a function that cancels the timeout.
    */
-  #startTimeout({ address }: Target, abort: AbortController, connected: ReadonlySet<string>): () => void {
+  #startTimeout({ address }: Target, abort: AbortController, connectedEndpoints: ReadonlySet<string>): () => void {
     const { clock, tryMs, slowMs } = this.#options;
     const wait = (totalMs: number): (() => void) => {
       // A timer that fires more than 10% late indicates that this process stalled.
-      const lateMs = clock.monotonicMs() + tryMs * 1.1;
+      const stalledAtMs = clock.monotonicMs() + tryMs * 1.1;
       return clock.after(tryMs, () => {
-        const isSlow = connected.size > 0 || clock.monotonicMs() > lateMs;
+        const isSlow = connectedEndpoints.size > 0 || clock.monotonicMs() > stalledAtMs;
         if (isSlow && totalMs < slowMs) cancel = wait(totalMs + tryMs);
         else
           abort.abort(
@@ -208,7 +208,7 @@ export class Seeker {
       target.endpoints.every((endpoint) => isSelf(endpoint) || isMember(endpoint))
     )
       return;
-    target.cancel = clock.after(repeatMs * (0.5 + random.next() / 2), () => void this.#try(target));
+    target.cancel = clock.after(repeatMs * (0.5 + random.next() / 2), () => void this.#attemptJoin(target));
   }
 
   #scheduleRetry(target: Target): void {
@@ -218,12 +218,12 @@ export class Seeker {
     // Back off as far as `repeatMs` if the address led to this member, because nodes often list their own address.
     const maxMs = target.isSelf && repeatMs !== Number.POSITIVE_INFINITY ? repeatMs : lastWaitMs;
     const waitMs = Math.min(maxMs, target.waitMs);
-    target.cancel = clock.after(waitMs * (0.5 + random.next() / 2), () => void this.#try(target));
+    target.cancel = clock.after(waitMs * (0.5 + random.next() / 2), () => void this.#attemptJoin(target));
     target.waitMs = waitMs * 2;
   }
 
   /** Resolves a target and joins each endpoint that is not yet a member. Returns the error if it was not reached. */
-  async #reach(target: Target, signal: AbortSignal, connected: Set<string>): Promise<SerfError | undefined> {
+  async #reach(target: Target, signal: AbortSignal, connectedEndpoints: Set<string>): Promise<SerfError | undefined> {
     const { resolve, join, isSelf, isMember, onFound, repeatMs } = this.#options;
     try {
       // Resolve the name again, because it may have another address now.
@@ -231,21 +231,21 @@ export class Seeker {
       target.isSelf = true;
       const faults = await Promise.all(
         target.endpoints.map(async (endpoint) => {
-          let found: 'self' | 'other' = isSelf(endpoint) ? 'self' : 'other';
-          if (found === 'other' && !isMember(endpoint)) {
+          let responder: 'self' | 'other' = isSelf(endpoint) ? 'self' : 'other';
+          if (responder === 'other' && !isMember(endpoint)) {
             try {
-              const joining = join(endpoint, signal, () => connected.add(endpoint));
-              const result = await untilAborted(joining, signal);
-              if (result === 'self' && repeatMs !== Number.POSITIVE_INFINITY) found = 'self';
+              const joinPromise = join(endpoint, signal, () => connectedEndpoints.add(endpoint));
+              const result = await untilAborted(joinPromise, signal);
+              if (result === 'self' && repeatMs !== Number.POSITIVE_INFINITY) responder = 'self';
             } catch (error) {
               return error as Error;
             } finally {
-              connected.delete(endpoint);
+              connectedEndpoints.delete(endpoint);
             }
-            if (found === 'other') this.#onJoined();
+            if (responder === 'other') this.#onJoined();
           }
-          if (found === 'other') target.isSelf = false;
-          if (!this.#isStopped) onFound(target.address, found);
+          if (responder === 'other') target.isSelf = false;
+          if (!this.#isStopped) onFound(target.address, responder);
           return undefined;
         }),
       );

@@ -14,7 +14,7 @@ import type { ResolvedOptions } from './options.js';
  *
  * Other lines are ignored, including those that start with "#" or "coordinate:".
  */
-const flushMs = 1_000;
+const flushIntervalMs = 1_000;
 const clockCheckMs = 1_000;
 const minCompactBytes = 128 * 1024;
 const compactBytesPerMember = 256;
@@ -40,15 +40,15 @@ export class Snapshot {
   readonly #logger: Logger;
   #file: FileHandle;
   #bytes: number;
-  #pending: string[] = [];
-  #writing: Promise<void> = Promise.resolve();
-  #compactWanted = false;
+  #pendingLines: string[] = [];
+  #lastWrite: Promise<void> = Promise.resolve();
+  #needsCompaction = false;
   #host: SnapshotHost | undefined;
   #cancel: (() => void)[] = [];
-  #last: ClockTimes = { member: 0, event: 0, query: 0 };
+  #recordedClocks: ClockTimes = { member: 0, event: 0, query: 0 };
   #hasLeft = false;
   /** The `host:port` of each member that was alive in the previous run, by name. */
-  readonly #known: ReadonlyMap<string, string>;
+  readonly #previousMembers: ReadonlyMap<string, string>;
   readonly clocks: ClockTimes;
 
   private constructor(path: string, logger: Logger, file: FileHandle, bytes: number, replayed: Replayed) {
@@ -56,7 +56,7 @@ export class Snapshot {
     this.#logger = logger;
     this.#file = file;
     this.#bytes = bytes;
-    this.#known = replayed.alive;
+    this.#previousMembers = replayed.alive;
     this.clocks = replayed.clocks;
   }
 
@@ -81,7 +81,7 @@ export class Snapshot {
     this.#host = host;
     this.#cancel = [
       host.clock.every(clockCheckMs, () => this.#checkClocks()),
-      host.clock.every(flushMs, () => this.#flush()),
+      host.clock.every(flushIntervalMs, () => this.#flush()),
     ];
     this.#rejoin(host).catch((error: Error) =>
       this.#logger.warn({ error: error.message }, 'failed to rejoin the previous pool'),
@@ -104,12 +104,12 @@ export class Snapshot {
     for (const cancel of this.#cancel) cancel();
     if (!this.#hasLeft) this.#checkClocks();
     this.#flush();
-    await this.#writing;
+    await this.#lastWrite;
     await this.#file.close();
   }
 
   async #rejoin(host: SnapshotHost): Promise<void> {
-    for (const [name, address] of this.#known) {
+    for (const [name, address] of this.#previousMembers) {
       if (!host.isRunning()) return;
       if (name === host.name) continue;
       try {
@@ -126,30 +126,30 @@ export class Snapshot {
   }
 
   #checkClocks(): void {
-    const now = this.#host?.clocks();
-    if (now === undefined) return;
+    const currentClocks = this.#host?.clocks();
+    if (currentClocks === undefined) return;
     // The clocks show the next time, so the last one seen is one less.
-    if (now.member !== this.#last.member) this.#append(`clock: ${now.member - 1}`);
-    if (now.event !== this.#last.event) this.#append(`event-clock: ${now.event - 1}`);
-    if (now.query !== this.#last.query) this.#append(`query-clock: ${now.query - 1}`);
-    this.#last = now;
+    if (currentClocks.member !== this.#recordedClocks.member) this.#append(`clock: ${currentClocks.member - 1}`);
+    if (currentClocks.event !== this.#recordedClocks.event) this.#append(`event-clock: ${currentClocks.event - 1}`);
+    if (currentClocks.query !== this.#recordedClocks.query) this.#append(`query-clock: ${currentClocks.query - 1}`);
+    this.#recordedClocks = currentClocks;
   }
 
   #append(line: string): void {
     // A name with a line break would be read as another line.
     if (this.#hasLeft || line.includes('\n')) return;
-    if (this.#pending.length >= maxPendingLines) {
-      this.#pending = [];
-      this.#compactWanted = true;
+    if (this.#pendingLines.length >= maxPendingLines) {
+      this.#pendingLines = [];
+      this.#needsCompaction = true;
     }
-    this.#pending.push(`${line}\n`);
+    this.#pendingLines.push(`${line}\n`);
   }
 
   #flush(): void {
-    if (this.#pending.length === 0) return;
-    const text = this.#pending.join('');
-    this.#pending = [];
-    this.#writing = this.#writing
+    if (this.#pendingLines.length === 0) return;
+    const text = this.#pendingLines.join('');
+    this.#pendingLines = [];
+    this.#lastWrite = this.#lastWrite
       .then(() => this.#write(text))
       .catch((error: Error) => {
         this.#logger.error({ path: this.#path, error: error.message }, 'failed to write the snapshot');
@@ -161,27 +161,27 @@ export class Snapshot {
     this.#bytes += Buffer.byteLength(text);
     const members = this.#host?.alive() ?? [];
     const limit = Math.max(minCompactBytes, compactBytesPerMember * members.length);
-    if ((this.#bytes > limit || this.#compactWanted) && !this.#hasLeft) await this.#compact(members);
+    if ((this.#bytes > limit || this.#needsCompaction) && !this.#hasLeft) await this.#compact(members);
   }
 
   /** Writes the current state to a new file, which then replaces the old one. */
   async #compact(members: readonly Member[]): Promise<void> {
-    const { member, event, query } = this.#last;
+    const { member, event, query } = this.#recordedClocks;
     const lines = [...members.map(aliveLine), `clock: ${member - 1}`, `event-clock: ${event - 1}`];
     const text = `${[...lines, `query-clock: ${query - 1}`].join('\n')}\n`;
-    const draft = await open(`${this.#path}.compact`, 'w', 0o600);
+    const temporaryFile = await open(`${this.#path}.compact`, 'w', 0o600);
     try {
-      await draft.appendFile(text);
+      await temporaryFile.appendFile(text);
       await inheritOwnership(`${this.#path}.compact`);
-      await syncFile(draft);
+      await syncFile(temporaryFile);
     } finally {
-      await draft.close();
+      await temporaryFile.close();
     }
     await this.#file.close();
     await rename(`${this.#path}.compact`, this.#path);
     this.#file = await open(this.#path, 'a', 0o600);
     this.#bytes = Buffer.byteLength(text);
-    this.#compactWanted = false;
+    this.#needsCompaction = false;
   }
 }
 

@@ -55,9 +55,9 @@ export class Transport {
   async bind(hosts: readonly string[], port: number): Promise<number> {
     for (let attempt = 1; ; attempt++) {
       try {
-        let bound = port;
-        for (const host of hosts) bound = await this.#bindBoth(host, bound);
-        return bound;
+        let boundPort = port;
+        for (const host of hosts) boundPort = await this.#bindBoth(host, boundPort);
+        return boundPort;
       } catch (error) {
         await this.close();
         // With port 0, the free TCP port may be in use for UDP, so try another one. A fixed port will not become free.
@@ -69,9 +69,9 @@ export class Transport {
   async #bindBoth(host: string, port: number): Promise<number> {
     const server = await this.#listen(host, port);
     this.#tcp.push(server);
-    const bound = (server.address() as AddressInfo).port;
-    this.#udp.push({ socket: await this.#bindUdp(host, bound), isV6: host.includes(':') });
-    return bound;
+    const boundPort = (server.address() as AddressInfo).port;
+    this.#udp.push({ socket: await this.#bindUdp(host, boundPort), isV6: host.includes(':') });
+    return boundPort;
   }
 
   send(to: Endpoint, bytes: Uint8Array): void {
@@ -203,20 +203,20 @@ export class Transport {
     const reader = new StreamReader(this.#setup, maxStreamBytes, 'request');
     let receivedBytes = 0;
     const cancel = clock.after(2 * streamTimeoutMs, () => socket.destroy());
-    const forget = (): void => {
+    const releaseStream = (): void => {
       cancel();
       this.#inboundStreams--;
       this.#inboundBytes -= receivedBytes;
       this.#streams.delete(socket);
     };
     const fail = (error: Error): void => onFault('stream', error);
-    socket.on('close', forget);
+    socket.on('close', releaseStream);
     socket.on('error', fail);
     const onData = (chunk: Buffer): void => {
       if (receivedBytes === 0 && guest?.firstBytes.includes(chunk[0]!)) {
         // `removeAllListeners('data')` would lose the bytes that are put back.
-        socket.off('close', forget).off('error', fail).off('data', onData);
-        forget();
+        socket.off('close', releaseStream).off('error', fail).off('data', onData);
+        releaseStream();
         socket.pause();
         socket.unshift(chunk);
         guest.accept(socket);

@@ -40,19 +40,20 @@ export interface FastifyBcacheOptions extends CacheOptions {
  * ```
  */
 export async function fastifyBcache(server: Instance, options: FastifyBcacheOptions): Promise<void> {
-  const { cache: given, decorator = 'cache', prefix, logLevel, logSerializers, ...rest } = options;
-  const [unused] = given === undefined ? [] : (Object.entries(rest).find(([, value]) => value !== undefined) ?? []);
-  if (unused !== undefined)
+  const { cache: existingCache, decorator = 'cache', prefix, logLevel, logSerializers, ...cacheOptions } = options;
+  const [conflictingOption] =
+    existingCache === undefined ? [] : (Object.entries(cacheOptions).find(([, value]) => value !== undefined) ?? []);
+  if (conflictingOption !== undefined)
     throw new ArgumentError(
-      `fastifyBcache cannot combine cache with ${unused}; these options apply only to a new cache`,
+      `fastifyBcache cannot combine cache with ${conflictingOption}; these options apply only to a new cache`,
     );
   // Check this before opening the cache, which would otherwise be left listening.
   if (server.hasDecorator(decorator))
     throw new ArgumentError(
       `the server already has a '${decorator}' decorator; set the decorator option to another name`,
     );
-  const cache = given ?? (await createCache(rest));
-  if (given === undefined) server.addHook('onClose', () => cache.close({ timeout: '1s' }));
+  const cache = existingCache ?? (await createCache(cacheOptions));
+  if (existingCache === undefined) server.addHook('onClose', () => cache.close({ timeout: '1s' }));
   server.decorate(decorator, cache);
 }
 

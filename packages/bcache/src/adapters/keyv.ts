@@ -51,9 +51,9 @@ export class KeyvBcache extends EventEmitter {
   }
 
   async getMany<T>(keys: readonly string[]): Promise<Stored<T>[]> {
-    const names = keys.map((key) => this.#keyOf(key));
-    const values = await this.#cache.async.getMany(names);
-    return names.map((name) => values.get(name) as Stored<T>);
+    const cacheKeys = keys.map((key) => this.#keyOf(key));
+    const values = await this.#cache.async.getMany(cacheKeys);
+    return cacheKeys.map((cacheKey) => values.get(cacheKey) as Stored<T>);
   }
 
   /** Stores a value. `ttl` is in milliseconds; if you omit it, the value never expires. */
@@ -83,8 +83,8 @@ export class KeyvBcache extends EventEmitter {
    * any.
    */
   async deleteMany(keys: readonly string[]): Promise<boolean | boolean[]> {
-    const deleted = keys.map((key) => this.#cache.delete(this.#keyOf(key)));
-    return this.#isVersion6 ? deleted : deleted.includes(true);
+    const results = keys.map((key) => this.#cache.delete(this.#keyOf(key)));
+    return this.#isVersion6 ? results : results.includes(true);
   }
 
   async clear(): Promise<void> {

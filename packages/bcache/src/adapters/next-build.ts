@@ -26,7 +26,7 @@ export class NextBuild {
   readonly builtMs: number = 0;
   readonly #directory: string;
   readonly #revalidationSecret: string | undefined;
-  readonly #replaced = new Set<string>();
+  readonly #replacedKeys = new Set<string>();
   #FileCache: FileCache | null | undefined;
 
   constructor({ serverDistDir = '', dev }: NextSetup) {
@@ -56,13 +56,13 @@ export class NextBuild {
   }
 
   isReplaced(key: string): boolean {
-    return this.#replaced.has(key) || existsSync(this.#markerOf(key));
+    return this.#replacedKeys.has(key) || existsSync(this.#markerOf(key));
   }
 
   /** Records on disk that a prerendered page is outdated, so that it does not return after all servers restart. */
   async setReplaced({ flushToDisk }: NextSetup, key: string): Promise<void> {
-    if (this.#replaced.has(key)) return;
-    this.#replaced.add(key);
+    if (this.#replacedKeys.has(key)) return;
+    this.#replacedKeys.add(key);
     if (!flushToDisk) return;
     const marker = this.#markerOf(key);
     try {

@@ -17,10 +17,10 @@ export interface NextCache {
 }
 
 /** The open caches by source, so that an application's two handlers share one cache. */
-const opened = new WeakMap<NextCacheSource, Promise<NextCache>>();
+const cachesBySource = new WeakMap<NextCacheSource, Promise<NextCache>>();
 
 /** The entries of a build expire if no server reads them for this long. That removes the entries of retired builds. */
-const idleMs = 7 * 86_400_000;
+const idleTtlMs = 7 * 86_400_000;
 const maxPlainKeyLength = 512;
 
 /** Whether this process is a worker of `next build` or `next dev`. */
@@ -32,18 +32,18 @@ export function isNextWorker(): boolean {
  * Returns the cache for a handler. Workers are short-lived and must not use the site's data, so their cache is local.
  */
 export function openNextCache(source: NextCacheSource): Promise<NextCache> {
-  const opening = opened.get(source) ?? open(source);
+  const cachePromise = cachesBySource.get(source) ?? open(source);
   // The callers of the handler receive this error.
-  opening.catch(() => {});
-  opened.set(source, opening);
-  return opening;
+  cachePromise.catch(() => {});
+  cachesBySource.set(source, cachePromise);
+  return cachePromise;
 }
 
 async function open(source: NextCacheSource): Promise<NextCache> {
   if (source instanceof Namespace) return { cache: source, tags: new NextTags(source), synced: Promise.resolve() };
-  const local = Object.entries(source).filter(([name]) => !(name in networkNames || name === 'bus'));
+  const localOptions = Object.entries(source).filter(([name]) => !(name in networkNames || name === 'bus'));
   let tags!: NextTags;
-  const root = await Cache.open(isNextWorker() ? Object.fromEntries(local) : source, (cache) => {
+  const root = await Cache.open(isNextWorker() ? Object.fromEntries(localOptions) : source, (cache) => {
     tags = new NextTags(cache.namespace('next'));
   });
   return { cache: root.namespace('next'), tags, synced: root.ready({ timeout: '5s' }).catch(() => {}) };
@@ -63,13 +63,13 @@ export function digestOf(text: string): string {
 
 /** Returns the TTL for an entry that belongs to one build. */
 export function idleTtl(expiresAtMs: number): Duration {
-  return exactMs(Math.max(0, Math.min(expiresAtMs - Date.now(), idleMs)));
+  return exactMs(Math.max(0, Math.min(expiresAtMs - Date.now(), idleTtlMs)));
 }
 
 /** Extends the TTL of an entry that is still in use, at most once a day. */
 export function renew<V>(entries: Namespace<V>, key: string, expiresAtMs: number): void {
-  const leftMs = entries.ttl(key) ?? idleMs;
+  const leftMs = entries.ttl(key) ?? idleTtlMs;
   // The margin allows for clock differences between servers.
   const expiresEarly = leftMs < expiresAtMs - Date.now() - 3_600_000;
-  if (expiresEarly && leftMs < idleMs - 86_400_000) entries.touch(key, idleTtl(expiresAtMs));
+  if (expiresEarly && leftMs < idleTtlMs - 86_400_000) entries.touch(key, idleTtl(expiresAtMs));
 }

@@ -19,46 +19,46 @@ export const pageTag = (cacheKey: string): string => `_bcache_${shortKey(cacheKe
 export class NextPages {
   readonly #build: NextBuild;
   readonly #next: NextCache;
-  readonly #rendered: Namespace<StoredEntry>;
+  readonly #renderedPages: Namespace<StoredEntry>;
   /**
    * Cached copies of prerendered files. They have their own namespace, so that a slow read cannot overwrite a newer
    * page.
    */
   readonly #copies: Namespace<StoredEntry>;
   /** The keys for which this process has seen a prerendered page. */
-  readonly #prerendered = new Set<string>();
+  readonly #prerenderedKeys = new Set<string>();
 
   constructor(next: NextCache, build: NextBuild) {
     this.#next = next;
     this.#build = build;
-    this.#rendered = next.cache.namespace('isr-pages');
+    this.#renderedPages = next.cache.namespace('isr-pages');
     this.#copies = next.cache.namespace('isr-prerendered');
   }
 
   async get(setup: NextSetup, cacheKey: string, context: NextContext): Promise<StoredEntry | undefined> {
     const key = this.#keyOf(cacheKey);
     // The files must not be used before this server knows what has been revalidated.
-    if (this.#rendered.ttl(key) === undefined) await this.#next.synced;
+    if (this.#renderedPages.ttl(key) === undefined) await this.#next.synced;
     const isReplaced = this.#next.tags.markedAt(`replaced:${key}`) !== undefined;
     if (isReplaced) await this.#build.setReplaced(setup, key);
-    const stored = this.#rendered.get(key);
-    if (stored !== undefined) renew(this.#rendered, key, expiresAtMs(stored));
-    if (stored !== undefined || isReplaced) return stored;
+    const entry = this.#renderedPages.get(key);
+    if (entry !== undefined) renew(this.#renderedPages, key, expiresAtMs(entry));
+    if (entry !== undefined || isReplaced) return entry;
     // Next.js reads fewer files for a fallback.
     const copyKey = context.isFallback ? `fallback:${key}` : key;
     const copy = this.#copies.get(copyKey) ?? (await this.#load(setup, cacheKey, context, copyKey));
     if (copy === undefined) return undefined;
-    this.#prerendered.add(key);
+    this.#prerenderedKeys.add(key);
     return copy;
   }
 
-  async set(setup: NextSetup, cacheKey: string, stored: StoredEntry): Promise<void> {
+  async set(setup: NextSetup, cacheKey: string, entry: StoredEntry): Promise<void> {
     const { tags } = this.#next;
     const key = this.#keyOf(cacheKey);
-    if (this.#build.isOnDemand(setup)) tags.revalidate([pageTag(cacheKey)], undefined, stored.lastModified - 1);
-    this.#rendered.set(key, stored, { ttl: idleTtl(expiresAtMs(stored)) });
-    if (!this.#prerendered.delete(key)) return;
-    tags.mark(`replaced:${key}`, stored.lastModified);
+    if (this.#build.isOnDemand(setup)) tags.revalidate([pageTag(cacheKey)], undefined, entry.lastModified - 1);
+    this.#renderedPages.set(key, entry, { ttl: idleTtl(expiresAtMs(entry)) });
+    if (!this.#prerenderedKeys.delete(key)) return;
+    tags.mark(`replaced:${key}`, entry.lastModified);
     this.#copies.deleteMany([key, `fallback:${key}`]);
     await this.#build.setReplaced(setup, key);
   }
@@ -72,8 +72,8 @@ export class NextPages {
     const page = (await this.#build.readPage(setup, cacheKey, context)) as Omit<StoredEntry, 'tags'> | null | undefined;
     if (!page) return undefined;
     const key = this.#keyOf(cacheKey);
-    const builtMs = this.#builtMs();
-    this.#prerendered.add(key);
+    const builtMs = this.#builtAtMs();
+    this.#prerenderedKeys.add(key);
     if (this.#build.isReplaced(key) || !this.#next.tags.remembers(builtMs)) return undefined;
     const copy = { ...toStoredEntry(page.value, page, page.lastModified), builtMs };
     try {
@@ -85,11 +85,11 @@ export class NextPages {
   }
 
   /** The earliest time that any server has seen for this build, because a deployment may reset file times. */
-  #builtMs(): number {
+  #builtAtMs(): number {
     const { id, builtMs } = this.#build;
-    const knownMs = this.#next.tags.markedAt(`build:${id}`) ?? Number.POSITIVE_INFINITY;
-    if (builtMs < knownMs) this.#next.tags.mark(`build:${id}`, builtMs);
-    return Math.min(builtMs, knownMs);
+    const recordedAtMs = this.#next.tags.markedAt(`build:${id}`) ?? Number.POSITIVE_INFINITY;
+    if (builtMs < recordedAtMs) this.#next.tags.mark(`build:${id}`, builtMs);
+    return Math.min(builtMs, recordedAtMs);
   }
 
   #keyOf(cacheKey: string): string {

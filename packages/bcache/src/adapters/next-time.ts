@@ -7,18 +7,18 @@ function nextNowMs(): number {
 }
 
 /** Smaller clock differences are not caused by a suspension. They are ignored, so that timestamps stay exact. */
-const suspendedMs = 1_000;
+const minSuspensionMs = 1_000;
 
-function behindMs(): number {
+function clockLagMs(): number {
   const ms = Date.now() - nextNowMs();
-  return Math.abs(ms) < suspendedMs ? 0 : ms;
+  return Math.abs(ms) < minSuspensionMs ? 0 : ms;
 }
 
 /** Converts a wall-clock time to the equivalent time on Next.js's clock. */
 export function toNextMs(wallMs: number): number {
-  return wallMs - behindMs();
+  return wallMs - clockLagMs();
 }
 
 export function toWallMs(nextMs: number): number {
-  return nextMs + behindMs();
+  return nextMs + clockLagMs();
 }

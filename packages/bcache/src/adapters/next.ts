@@ -51,37 +51,37 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
     tags,
   }));
   stores.catch(() => {});
-  const pending = new Map<string, Promise<void>>();
+  const pendingWrites = new Map<string, Promise<void>>();
 
   return {
     async get(cacheKey, softTags) {
-      await pending.get(cacheKey);
+      await pendingWrites.get(cacheKey);
       const { entries, tags } = await stores;
       const key = shortKey(cacheKey);
-      const stored = entries.get(key);
+      const entry = entries.get(key);
       // After `revalidate`, Next.js serves the entry and refreshes it in the background.
-      if (stored === undefined || Date.now() >= expiresAtMs(stored)) return undefined;
-      const state = tags.freshnessOf([...stored.tags, ...softTags], stored.timestamp);
+      if (entry === undefined || Date.now() >= expiresAtMs(entry)) return undefined;
+      const state = tags.freshnessOf([...entry.tags, ...softTags], entry.timestamp);
       if (state === 'expired') return undefined;
-      renew(entries, key, expiresAtMs(stored));
-      const { bytes, ...rest } = stored;
-      const revalidate = state === 'stale' ? -1 : stored.revalidate;
+      renew(entries, key, expiresAtMs(entry));
+      const { bytes, ...rest } = entry;
+      const revalidate = state === 'stale' ? -1 : entry.revalidate;
       return {
         ...rest,
-        timestamp: toNextMs(stored.timestamp),
+        timestamp: toNextMs(entry.timestamp),
         revalidate,
-        tags: [...stored.tags],
+        tags: [...entry.tags],
         value: streamOf(bytes),
       };
     },
 
     async set(cacheKey, pendingEntry) {
       const write = stores.then(({ entries }) => storeEntry(entries, cacheKey, pendingEntry));
-      pending.set(cacheKey, write);
+      pendingWrites.set(cacheKey, write);
       try {
         await write;
       } finally {
-        if (pending.get(cacheKey) === write) pending.delete(cacheKey);
+        if (pendingWrites.get(cacheKey) === write) pendingWrites.delete(cacheKey);
       }
     },
 
@@ -108,8 +108,8 @@ async function storeEntry(
   try {
     const { value, ...rest } = await pendingEntry;
     const bytes = new Uint8Array(await new Response(value).arrayBuffer());
-    const stored = { ...rest, timestamp: toWallMs(rest.timestamp), tags: [...rest.tags], bytes };
-    entries.set(shortKey(cacheKey), stored, { ttl: idleTtl(expiresAtMs(stored)) });
+    const entry = { ...rest, timestamp: toWallMs(rest.timestamp), tags: [...rest.tags], bytes };
+    entries.set(shortKey(cacheKey), entry, { ttl: idleTtl(expiresAtMs(entry)) });
   } catch {
     // Next.js renders the entry again when it is needed.
   }

@@ -110,7 +110,7 @@ export function fastifyRateLimitStore(
   options: object,
 ) => FastifyRateLimitStore {
   // Create the counters now, so that an invalid name fails at startup.
-  const shared = new RateCounters(cache, name);
+  const globalCounters = new RateCounters(cache, name);
   return class Store implements FastifyRateLimitStore {
     readonly #counters: RateCounters;
     readonly #isBanning: boolean;
@@ -121,7 +121,8 @@ export function fastifyRateLimitStore(
         throw new ArgumentError(
           'fastifyRateLimitStore supports only fixed-length windows; remove continueExceeding and exponentialBackoff',
         );
-      this.#counters = routeInfo === undefined ? shared : new RateCounters(cache, `${name}:${limiterName(options)}`);
+      this.#counters =
+        routeInfo === undefined ? globalCounters : new RateCounters(cache, `${name}:${limiterName(options)}`);
       this.#isBanning = ban >= 0;
     }
 

@@ -40,8 +40,8 @@ export class PubSub {
   readonly #onFailure: (error: Error) => void;
   #isClosed = false;
 
-  constructor(given: RedisBusClient, onFailure: (error: Error) => void) {
-    const client = given as unknown as Client;
+  constructor(applicationClient: RedisBusClient, onFailure: (error: Error) => void) {
+    const client = applicationClient as unknown as Client;
     this.#isIoredis = 'publishBuffer' in client;
     this.#onFailure = (error) => void (this.#isClosed || onFailure(error));
     const options = this.#isIoredis

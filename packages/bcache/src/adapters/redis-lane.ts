@@ -21,13 +21,13 @@ export class Lane {
   readonly #publish: (frame: Frame) => void;
   readonly #queue: { readonly bytes: Uint8Array; readonly isExempt: boolean }[] = [];
   #queuedBytes = 0;
-  #exempt = 0;
+  #exemptCount = 0;
   /** How many bytes of the first queued message have been sent. */
   #offset = 0;
   /** Positions in bytes. Invariant: acknowledged <= sent. */
-  #sent = 0;
-  #probed = 0;
-  #acknowledged = 0;
+  #sentPosition = 0;
+  #probedPosition = 0;
+  #acknowledgedPosition = 0;
 
   constructor(kind: Part['kind'], maxBytes: number, publish: (frame: Frame) => void) {
     this.#kind = kind;
@@ -41,8 +41,8 @@ export class Lane {
 
   /** Queues a message. Returns false if the queue is full. */
   send(bytes: Uint8Array): boolean {
-    const isExempt = this.#kind === 'direct' && bytes.length > partBytes && this.#exempt < exemptMessages;
-    if (isExempt) this.#exempt++;
+    const isExempt = this.#kind === 'direct' && bytes.length > partBytes && this.#exemptCount < exemptMessages;
+    if (isExempt) this.#exemptCount++;
     else if (this.#queuedBytes > this.#maxBytes) return false;
     else this.#queuedBytes += bytes.length + overheadBytes;
     this.#queue.push({ bytes, isExempt });
@@ -51,7 +51,7 @@ export class Lane {
   }
 
   acknowledge(position: number): void {
-    if (position <= this.#sent) this.#acknowledged = Math.max(this.#acknowledged, position);
+    if (position <= this.#sentPosition) this.#acknowledgedPosition = Math.max(this.#acknowledgedPosition, position);
     this.#drain();
   }
 
@@ -64,29 +64,29 @@ export class Lane {
   }
 
   #probe(): void {
-    this.#probed = this.#sent;
-    this.#publish({ kind: 'probe', position: this.#sent });
+    this.#probedPosition = this.#sentPosition;
+    this.#publish({ kind: 'probe', position: this.#sentPosition });
   }
 
   #drain(): void {
-    let done = 0;
-    while (done < this.#queue.length && this.#sent - this.#acknowledged < windowBytes) {
-      const { bytes: whole, isExempt } = this.#queue[done]!;
+    let completedCount = 0;
+    while (completedCount < this.#queue.length && this.#sentPosition - this.#acknowledgedPosition < windowBytes) {
+      const { bytes: message, isExempt } = this.#queue[completedCount]!;
       const offset = this.#offset;
-      const bytes = whole.subarray(offset, offset + partBytes);
-      this.#publish({ kind: this.#kind, position: this.#sent - offset, size: whole.length, offset, bytes });
-      this.#sent += bytes.length;
+      const bytes = message.subarray(offset, offset + partBytes);
+      this.#publish({ kind: this.#kind, position: this.#sentPosition - offset, size: message.length, offset, bytes });
+      this.#sentPosition += bytes.length;
       this.#offset += bytes.length;
-      if (this.#offset === whole.length) {
-        done++;
+      if (this.#offset === message.length) {
+        completedCount++;
         this.#offset = 0;
-        this.#sent += overheadBytes;
-        if (isExempt) this.#exempt--;
-        else this.#queuedBytes -= whole.length + overheadBytes;
+        this.#sentPosition += overheadBytes;
+        if (isExempt) this.#exemptCount--;
+        else this.#queuedBytes -= message.length + overheadBytes;
       }
-      if (this.#sent - this.#probed >= windowBytes / 4) this.#probe();
+      if (this.#sentPosition - this.#probedPosition >= windowBytes / 4) this.#probe();
     }
-    if (done > 0) this.#queue.splice(0, done);
+    if (completedCount > 0) this.#queue.splice(0, completedCount);
   }
 }
 
@@ -94,7 +94,10 @@ const maxPendingBytes = 256 * 1024 * 1024;
 
 /** Reassembles the messages of all senders. A message with a missing part is dropped. */
 export class Assembler {
-  readonly #pending = new Map<string, { readonly position: number; readonly buffer: Uint8Array; filled: number }>();
+  readonly #partialMessages = new Map<
+    string,
+    { readonly position: number; readonly buffer: Uint8Array; filled: number }
+  >();
   #bytes = 0;
 
   /** Adds a part. Once the message is complete, returns it in a newly allocated buffer. */
@@ -105,9 +108,9 @@ export class Assembler {
       this.#drop(lane);
       if (this.#bytes + size > maxPendingBytes) return undefined;
       this.#bytes += size;
-      this.#pending.set(lane, { position, buffer: new Uint8Array(size), filled: 0 });
+      this.#partialMessages.set(lane, { position, buffer: new Uint8Array(size), filled: 0 });
     }
-    const message = this.#pending.get(lane);
+    const message = this.#partialMessages.get(lane);
     const isNext = message?.position === position && message.filled === offset && message.buffer.length === size;
     if (isNext) {
       message.buffer.set(bytes, offset);
@@ -123,7 +126,7 @@ export class Assembler {
   }
 
   #drop(lane: string): void {
-    this.#bytes -= this.#pending.get(lane)?.buffer.length ?? 0;
-    this.#pending.delete(lane);
+    this.#bytes -= this.#partialMessages.get(lane)?.buffer.length ?? 0;
+    this.#partialMessages.delete(lane);
   }
 }

@@ -32,7 +32,7 @@ export class Session {
   readonly #byInstance = new Map<string, Peer>();
   readonly #byId = new Map<string, Peer>();
   /** Broadcasts are paced by this node's own subscription, so that a slow peer does not delay the others. */
-  readonly #shared: Lane;
+  readonly #broadcastLane: Lane;
   readonly #assembler = new Assembler();
   /** Positive while a newer process is using this node's ID. */
   #replacedTicks = 0;
@@ -40,7 +40,7 @@ export class Session {
   constructor(setup: SessionSetup) {
     const { maxQueueBytes, instance, publish } = setup;
     this.#setup = setup;
-    this.#shared = new Lane('shared', maxQueueBytes, (frame) =>
+    this.#broadcastLane = new Lane('shared', maxQueueBytes, (frame) =>
       publish(frame.kind === 'probe' ? instance : everyone, frame),
     );
   }
@@ -50,20 +50,20 @@ export class Session {
   }
 
   get isFlushed(): boolean {
-    return this.#shared.isEmpty && [...this.#byId.values()].every(({ lane }) => lane.isEmpty);
+    return this.#broadcastLane.isEmpty && [...this.#byId.values()].every(({ lane }) => lane.isEmpty);
   }
 
   /** Sends to one member, or to all members if `to` is undefined. */
   send(to: string | undefined, bytes: Uint8Array): void {
-    const lane = to === undefined ? this.#shared : this.#byId.get(to)?.lane;
+    const lane = to === undefined ? this.#broadcastLane : this.#byId.get(to)?.lane;
     if (this.#byId.size > 0 && lane?.send(bytes) === false) this.#setup.stats.overflows++;
   }
 
   tick(): void {
-    const { publish, own, instance } = this.#setup;
+    const { publish, own: localMember, instance } = this.#setup;
     if (this.#replacedTicks > 0) this.#replacedTicks--;
-    publish(this.#replacedTicks > 0 ? instance : everyone, { kind: 'heartbeat', member: own });
-    this.#shared.tick();
+    publish(this.#replacedTicks > 0 ? instance : everyone, { kind: 'heartbeat', member: localMember });
+    this.#broadcastLane.tick();
     for (const peer of this.#byId.values()) {
       if (++peer.silentTicks > maxSilentTicks) this.#remove(peer, 'member-failed');
       else peer.lane.tick();
@@ -72,7 +72,7 @@ export class Session {
 
   step(from: string, frame: Frame): void {
     if (from === this.#setup.instance) {
-      if (frame.kind === 'probe') this.#shared.acknowledge(frame.position);
+      if (frame.kind === 'probe') this.#broadcastLane.acknowledge(frame.position);
       return;
     }
     const peer = this.#byInstance.get(from);
@@ -103,12 +103,12 @@ export class Session {
   }
 
   #add(instance: string, member: BusMember): void {
-    const { own, handlers, maxQueueBytes, publish } = this.#setup;
+    const { own: localMember, handlers, maxQueueBytes, publish } = this.#setup;
     // If two processes share an ID, the newer one wins.
     const isNewerThan = (other: BusMember, otherInstance: string): boolean =>
       member.startedMs === other.startedMs ? instance > otherInstance : member.startedMs! > other.startedMs!;
-    if (member.id === own.id && isNewerThan(own, this.#setup.instance)) this.#onDuplicateId();
-    if (member.id === own.id || this.#replacedTicks > 0) return;
+    if (member.id === localMember.id && isNewerThan(localMember, this.#setup.instance)) this.#onDuplicateId();
+    if (member.id === localMember.id || this.#replacedTicks > 0) return;
     const existing = this.#byId.get(member.id);
     if (existing === undefined ? this.#byId.size >= maxPeers : !isNewerThan(existing.member, existing.instance)) return;
     if (existing !== undefined) this.#remove(existing, 'member-failed');
@@ -129,8 +129,8 @@ export class Session {
   }
 
   #onDuplicateId(): void {
-    const { own, handlers } = this.#setup;
-    const message = `another node uses the id '${own.id}'. This node runs standalone until that node stops; give each node its own peerId`;
+    const { own: localMember, handlers } = this.#setup;
+    const message = `another node uses the id '${localMember.id}'. This node runs standalone until that node stops; give each node its own peerId`;
     if (this.#replacedTicks === 0) handlers.error(new CacheError('duplicate-id', message));
     this.#replacedTicks = maxSilentTicks;
     this.dropPeers();

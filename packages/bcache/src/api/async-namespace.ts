@@ -31,17 +31,17 @@ export class AsyncNamespace<V> {
   async get<T extends V = V>(key: string): Promise<T | undefined> {
     const cached = this.#memory.get(key);
     if (isComplete(cached)) return cached as T;
-    const recovered = await this.#recover([key]);
-    return (recovered.has(key) ? recovered.get(key) : cached) as T | undefined;
+    const tierValues = await this.#recover([key]);
+    return (tierValues.has(key) ? tierValues.get(key) : cached) as T | undefined;
   }
 
   /** Returns a Map of keys to values. Missing keys are omitted. */
   async getMany(keys: Iterable<string>): Promise<Map<string, V>> {
-    const all = typeof keys === 'string' ? keys : [...new Set(keys)];
-    const cached = this.#memory.getMany(all);
-    const recovered = await this.#recover([...all].filter((key) => !isComplete(cached.get(key))));
-    const present = [...all].filter((key) => recovered.has(key) || cached.has(key));
-    return new Map(present.map((key) => [key, (recovered.has(key) ? recovered : cached).get(key)!]));
+    const uniqueKeys = typeof keys === 'string' ? keys : [...new Set(keys)];
+    const cached = this.#memory.getMany(uniqueKeys);
+    const tierValues = await this.#recover([...uniqueKeys].filter((key) => !isComplete(cached.get(key))));
+    const foundKeys = [...uniqueKeys].filter((key) => tierValues.has(key) || cached.has(key));
+    return new Map(foundKeys.map((key) => [key, (tierValues.has(key) ? tierValues : cached).get(key)!]));
   }
 
   /** Returns whether the key has an unexpired value. */

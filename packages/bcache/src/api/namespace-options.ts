@@ -41,8 +41,10 @@ export const namespaceNames: Known<NamespaceOptions> = {
 };
 
 /** Converts the last argument of `getOrSet` and similar methods, which can be a time to live instead of options. */
-export function fillOptions<O extends object>(given: O | Duration | undefined): O | undefined {
-  return typeof given === 'string' || typeof given === 'number' ? ({ ttl: given } as unknown as O) : given;
+export function fillOptions<O extends object>(optionsOrTtl: O | Duration | undefined): O | undefined {
+  return typeof optionsOrTtl === 'string' || typeof optionsOrTtl === 'number'
+    ? ({ ttl: optionsOrTtl } as unknown as O)
+    : optionsOrTtl;
 }
 
 export function invalidKeyError(key: unknown): ArgumentError {

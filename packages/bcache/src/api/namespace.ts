@@ -52,12 +52,12 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
    */
   update<T extends V = V>(key: string, updater: SureUpdater<T>, options?: UpdateOptions | Duration): Promise<T>;
   update<T extends V = V>(key: string, updater: Updater<T>, options?: UpdateOptions | Duration): Promise<T | undefined>;
-  async update(key: string, updater: Updater<V>, given: UpdateOptions | Duration = {}): Promise<V | undefined> {
+  async update(key: string, updater: Updater<V>, optionsOrTtl: UpdateOptions | Duration = {}): Promise<V | undefined> {
     this.check(key);
     if (typeof updater !== 'function')
       throw new ArgumentError(`updater must be a function that returns the new value, got ${kindOf(updater)}`);
     this.checkReplicated('update');
-    const options = typeof given === 'object' ? given : { ttl: given };
+    const options = typeof optionsOrTtl === 'object' ? optionsOrTtl : { ttl: optionsOrTtl };
     const { ttlMs, graceMs, tags, hardTimeoutMs } = resolveFill(options, this.defaults, updateNames, 'update');
     const overrides = {
       ...(options.ttl === undefined ? {} : { ttlMs }),
@@ -73,12 +73,12 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     this.check(key);
     this.checkReplicated('a rate limit');
     this.driver.advance();
-    const counted = await this.driver.parts.coordinator.count(this.name, key, change);
-    if (counted === undefined)
+    const result = await this.driver.parts.coordinator.count(this.name, key, change);
+    if (result === undefined)
       throw new ArgumentError(
         `a rate limit key must hold a number, but '${redactKey(key)}' holds ${kindOf(this.peek(key))}`,
       );
-    return counted;
+    return result;
   }
 
   /**
@@ -100,8 +100,8 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     filler: Filler<T>,
     options?: FillOptions | Duration,
   ): Promise<Filled<V, T> | undefined>;
-  getOrSet(key: string, filler: Filler<V>, given?: FillOptions | Duration): Promise<V | undefined> {
-    const options = fillOptions(given);
+  getOrSet(key: string, filler: Filler<V>, optionsOrTtl?: FillOptions | Duration): Promise<V | undefined> {
+    const options = fillOptions(optionsOrTtl);
     let value: V | undefined;
     try {
       value = this.get(key);
@@ -126,21 +126,28 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
   async getOrSetMany(
     keys: Iterable<string>,
     filler: ManyFiller<V>,
-    given?: FillOptions | Duration,
+    optionsOrTtl?: FillOptions | Duration,
   ): Promise<Map<string, V>> {
-    const options = fillOptions(given);
-    const all = [...new Set(iterable('getOrSetMany', 'keys', keys))];
-    for (const key of all) this.check(key);
+    const options = fillOptions(optionsOrTtl);
+    const uniqueKeys = [...new Set(iterable('getOrSetMany', 'keys', keys))];
+    for (const key of uniqueKeys) this.check(key);
     if (typeof filler !== 'function')
       throw new ArgumentError(`the getOrSetMany filler must be a function, got ${kindOf(filler)}`);
     const fill = resolveFill(options, this.defaults, fillNames, 'getOrSetMany');
-    const values = this.getMany(all);
-    const missing = all.filter((key) => !values.has(key));
+    const values = this.getMany(uniqueKeys);
+    const missingKeys = uniqueKeys.filter((key) => !values.has(key));
     if (fill.refreshAhead > 0) this.driver.parts.loader.refreshManyAhead(this.space, [...values.keys()], filler, fill);
-    if (missing.length === 0) return values;
-    const loaded = await this.driver.parts.loader.loadMany(this.space, missing, filler, fill, options?.signal);
-    for (const [index, key] of missing.entries()) if (loaded[index] !== undefined) values.set(key, loaded[index]);
-    return new Map(all.flatMap((key) => (values.has(key) ? [[key, values.get(key)!]] : [])));
+    if (missingKeys.length === 0) return values;
+    const loadedValues = await this.driver.parts.loader.loadMany(
+      this.space,
+      missingKeys,
+      filler,
+      fill,
+      options?.signal,
+    );
+    for (const [index, key] of missingKeys.entries())
+      if (loadedValues[index] !== undefined) values.set(key, loadedValues[index]);
+    return new Map(uniqueKeys.flatMap((key) => (values.has(key) ? [[key, values.get(key)!]] : [])));
   }
 
   /** Like `getOrSet`, but accepts a TTL instead of options. */

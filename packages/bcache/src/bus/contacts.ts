@@ -21,8 +21,8 @@ interface Contact {
 }
 
 /** Within this time, a new member should have responded or been reported as failed by gossip. */
-const silentMs = 10_000;
-const maxSilent = 1_000;
+const responseTimeoutMs = 10_000;
+const maxPendingContacts = 1_000;
 
 /**
  * Detects members that appear in gossip but never respond on a stream. Gossip needs only UDP in one direction, so such
@@ -30,7 +30,7 @@ const maxSilent = 1_000;
  */
 export class Contacts {
   readonly #options: ContactsOptions;
-  readonly #silent = new Map<string, Contact>();
+  readonly #pendingContacts = new Map<string, Contact>();
 
   constructor(options: ContactsOptions) {
     this.#options = options;
@@ -38,24 +38,24 @@ export class Contacts {
 
   /** Starts watching a new member. */
   joined(member: BusMember): void {
-    if (this.#silent.has(member.id)) return;
-    const cancel = this.#options.clock.after(silentMs, () => {
+    if (this.#pendingContacts.has(member.id)) return;
+    const cancel = this.#options.clock.after(responseTimeoutMs, () => {
       const fault = this.#errorFor(member.id);
       if (fault !== undefined) this.#options.onSilent(fault);
     });
-    this.#silent.set(member.id, { member, cancel, isReached: false, fault: undefined });
-    if (this.#silent.size > maxSilent) this.#forget(this.#silent.keys().next().value!);
+    this.#pendingContacts.set(member.id, { member, cancel, isReached: false, fault: undefined });
+    if (this.#pendingContacts.size > maxPendingContacts) this.#forget(this.#pendingContacts.keys().next().value!);
   }
 
   /** Records that a stream to the member has opened. */
   reached(id: string): void {
-    const contact = this.#silent.get(id);
+    const contact = this.#pendingContacts.get(id);
     if (contact !== undefined) contact.isReached = true;
   }
 
   /** Records why a stream to the member failed to open. */
   failed(id: string, fault: Error): void {
-    const contact = this.#silent.get(id);
+    const contact = this.#pendingContacts.get(id);
     if (contact !== undefined) contact.fault = fault;
   }
 
@@ -69,21 +69,21 @@ export class Contacts {
 
   /** An error that explains why the first unresponsive member has not responded, if there is such a member. */
   get fault(): CacheError | undefined {
-    const [id] = this.#silent.keys();
+    const [id] = this.#pendingContacts.keys();
     return id === undefined ? undefined : this.#errorFor(id);
   }
 
   close(): void {
-    for (const id of [...this.#silent.keys()]) this.#forget(id);
+    for (const id of [...this.#pendingContacts.keys()]) this.#forget(id);
   }
 
   #forget(id: string): void {
-    this.#silent.get(id)?.cancel();
-    this.#silent.delete(id);
+    this.#pendingContacts.get(id)?.cancel();
+    this.#pendingContacts.delete(id);
   }
 
   #errorFor(id: string): CacheError | undefined {
-    const contact = this.#silent.get(id);
+    const contact = this.#pendingContacts.get(id);
     if (contact === undefined) return undefined;
     const { member, isReached, fault } = contact;
     const location = member.streams ?? member.address;
@@ -92,10 +92,10 @@ export class Contacts {
     const summary = `peer '${id}'${location === '' ? '' : ` at ${location}`} is a member, but does not exchange data with this node`;
     if (isReached || fault === undefined) {
       const { streams, address } = this.#options.own();
-      const own = streams ?? address;
+      const localAddress = streams ?? address;
       return new CacheError(
         code,
-        `${summary}. It probably cannot reach this node${own === '' ? '' : `, which advertises ${own}`}; check the advertise option, or open that TCP port (streamPort) in the firewall`,
+        `${summary}. It probably cannot reach this node${localAddress === '' ? '' : `, which advertises ${localAddress}`}; check the advertise option, or open that TCP port (streamPort) in the firewall`,
         cause,
       );
     }

@@ -10,11 +10,11 @@ import { type Bus, noStats } from './bus.js';
  * process.
  */
 export function guardBus(bus: Bus, onFault: (error: Error) => void): Bus {
-  let reported = '';
+  let lastErrorMessage = '';
   const report = (fault: unknown): void => {
     const error = toError(fault);
-    if (error.message !== reported) onFault(error);
-    reported = error.message;
+    if (error.message !== lastErrorMessage) onFault(error);
+    lastErrorMessage = error.message;
   };
   return {
     // Errors from `start` are propagated, because the cache needs a running bus.

@@ -19,23 +19,23 @@ export class MemoryHub {
 
   /** Moves a member to the other side of a simulated network partition. */
   cut(id: string): void {
-    this.#change(() => this.#partitioned.add(id));
+    this.#changeMembership(() => this.#partitioned.add(id));
   }
 
   /** Reconnects a member that was isolated with `cut`. */
   heal(id: string): void {
-    this.#change(() => this.#partitioned.delete(id));
+    this.#changeMembership(() => this.#partitioned.delete(id));
   }
 
   enter(bus: MemoryBus, handlers: BusHandlers): void {
     this.#replace(bus.id);
     const isFirst = this.#buses.size === 0;
-    this.#change(() => this.#buses.set(bus.id, { bus, handlers }));
+    this.#changeMembership(() => this.#buses.set(bus.id, { bus, handlers }));
     if (isFirst) handlers.alone();
   }
 
   leave(bus: MemoryBus): void {
-    if (this.holds(bus)) this.#change(() => this.#buses.delete(bus.id));
+    if (this.holds(bus)) this.#changeMembership(() => this.#buses.delete(bus.id));
   }
 
   /** Disconnects the bus that has this ID, if any. As on a real network, the newer node keeps a duplicate ID. */
@@ -70,11 +70,11 @@ export class MemoryHub {
     });
   }
 
-  #change(change: () => void): void {
-    const before = new Map([...this.#buses.keys()].map((id) => [id, this.others(id)]));
+  #changeMembership(change: () => void): void {
+    const previousPeersById = new Map([...this.#buses.keys()].map((id) => [id, this.others(id)]));
     change();
     for (const [id, { handlers }] of this.#buses) {
-      const previous = before.get(id) ?? [];
+      const previous = previousPeersById.get(id) ?? [];
       const current = this.others(id);
       handlers.peers(current);
       for (const other of current.filter((name) => !previous.includes(name))) {

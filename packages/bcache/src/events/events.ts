@@ -75,7 +75,7 @@ export class Events extends EventEmitter<CacheEvents> {
   /** Whether reads must check for events: there are listeners for reads or recorded events, or the cache is closed. */
   watchesReads = false;
   #isClosed = false;
-  #waiting: PendingEvent[] = [];
+  #pendingEvents: PendingEvent[] = [];
   #isEmitting = false;
   /** The number of events that listeners may still cause. */
   #cascadeBudget = 0;
@@ -102,19 +102,19 @@ export class Events extends EventEmitter<CacheEvents> {
   note<E extends keyof CacheEvents>(type: E, event: CacheEvents[E][0]): void {
     if (this.listenerCount(type) === 0 || (this.#isClosed && 'namespace' in event)) return;
     if (this.#isEmitting && this.#cascadeBudget-- <= 0) return;
-    this.#waiting.push({ type, event });
+    this.#pendingEvents.push({ type, event });
     this.watchesReads = true;
   }
 
   /** Calls the listeners for all recorded events. Call it when the change is complete. */
   settle(): void {
-    if (this.#isEmitting || this.#waiting.length === 0) return;
+    if (this.#isEmitting || this.#pendingEvents.length === 0) return;
     this.#isEmitting = true;
-    this.#cascadeBudget = this.#waiting.length * cascadeLimitPerEvent + baseCascadeLimit;
+    this.#cascadeBudget = this.#pendingEvents.length * cascadeLimitPerEvent + baseCascadeLimit;
     let last: PendingEvent | undefined;
-    while (this.#waiting.length > 0) {
-      const batch = this.#waiting;
-      this.#waiting = [];
+    while (this.#pendingEvents.length > 0) {
+      const batch = this.#pendingEvents;
+      this.#pendingEvents = [];
       for (const pending of batch) this.#callListeners(pending);
       last = batch.at(-1);
     }
@@ -142,6 +142,6 @@ export class Events extends EventEmitter<CacheEvents> {
 
   #updateWatchesReads(): void {
     this.watchesReads =
-      this.#isClosed || this.#waiting.length > 0 || this.listenerCount('hit') + this.listenerCount('miss') > 0;
+      this.#isClosed || this.#pendingEvents.length > 0 || this.listenerCount('hit') + this.listenerCount('miss') > 0;
   }
 }

@@ -21,7 +21,7 @@ export interface ReportFields {
 
 /** How long startup errors are held back, so that the application can add a listener and other nodes can appear. */
 const startupDelayMs = 2_000;
-const maxEarly = 100;
+const maxStartupErrors = 100;
 /** Errors that the application's developer can fix, and that therefore deserve a process warning. */
 const warnedCodes: ReadonlySet<unknown> = new Set<CacheErrorCode>([
   'join-failed',
@@ -38,13 +38,13 @@ const warnedCodes: ReadonlySet<unknown> = new Set<CacheErrorCode>([
  */
 export class Reporter {
   readonly #options: ReporterOptions;
-  readonly #warned = new Set<unknown>();
+  readonly #issuedWarnings = new Set<unknown>();
   #isStarted = false;
   /** Startup errors that have not been emitted yet. */
-  #early: Error[] = [];
+  #startupErrors: Error[] = [];
   /** The error from the last search, if it found no other node. */
   joinFault: Error | undefined;
-  #cancel: () => void = () => {};
+  #cancelStartupTimer: () => void = () => {};
 
   constructor(options: ReporterOptions) {
     this.#options = options;
@@ -55,7 +55,7 @@ export class Reporter {
     this.log(error, fields);
     if (codeOf(error) === 'join-failed') this.joinFault = error;
     if (this.#isStarted) this.#emit(error, fields);
-    else if (this.#early.length < maxEarly) this.#early.push(error);
+    else if (this.#startupErrors.length < maxStartupErrors) this.#startupErrors.push(error);
   }
 
   /** Reports an error that will persist until the application or network is fixed. */
@@ -71,7 +71,7 @@ export class Reporter {
 
   started(): void {
     this.#isStarted = true;
-    this.#cancel = this.#options.clock.after(startupDelayMs, () => this.#emitEarly());
+    this.#cancelStartupTimer = this.#options.clock.after(startupDelayMs, () => this.#emitStartupErrors());
   }
 
   /** Reports that another node was found, if `join-failed` was reported before. */
@@ -79,14 +79,15 @@ export class Reporter {
     if (this.joinFault === undefined) return;
     this.joinFault = undefined;
     this.#options.logger.info({ peer: id, address }, 'discovered another node');
-    if (this.#warned.delete('join-failed')) warn('peer-found', `discovered another node: '${id}' at ${address}`);
+    if (this.#issuedWarnings.delete('join-failed'))
+      warn('peer-found', `discovered another node: '${id}' at ${address}`);
   }
 
   /** Warns once that the application stored the same frozen object that it read, possibly after trying to modify it. */
   unchanged(key: string): void {
     const code = 'unchanged-value';
-    if (this.#warned.has(code)) return;
-    this.#warned.add(code);
+    if (this.#issuedWarnings.has(code)) return;
+    this.#issuedWarnings.add(code);
     const message = `set(${show(redactKey(key))}) received a frozen object returned by the cache. Changes to it have no effect; store a copy such as { ...value }, or set copy: 'clone'. To extend only the TTL, use touch`;
     advise(this.#options.logger, code, message);
   }
@@ -95,8 +96,8 @@ export class Reporter {
    * Warns that a call probably does not do what was intended. Each message is reported once, so it must be a constant.
    */
   mistakenCall(message: string): void {
-    if (this.#warned.has(message)) return;
-    this.#warned.add(message);
+    if (this.#issuedWarnings.has(message)) return;
+    this.#issuedWarnings.add(message);
     advise(this.#options.logger, 'mistaken-call', message);
   }
 
@@ -116,14 +117,15 @@ export class Reporter {
   }
 
   close(): void {
-    this.#cancel();
-    this.#emitEarly();
+    this.#cancelStartupTimer();
+    this.#emitStartupErrors();
   }
 
-  #emitEarly(): void {
-    const early = this.#early;
-    this.#early = [];
-    for (const error of early) if (codeOf(error) !== 'join-failed' || this.#options.isAlone()) this.#emit(error, {});
+  #emitStartupErrors(): void {
+    const startupErrors = this.#startupErrors;
+    this.#startupErrors = [];
+    for (const error of startupErrors)
+      if (codeOf(error) !== 'join-failed' || this.#options.isAlone()) this.#emit(error, {});
   }
 
   #emit(error: Error, { key }: ReportFields): void {
@@ -141,8 +143,8 @@ export class Reporter {
   /** Warns once for each code. */
   #warn(error: Error, details = ''): void {
     const code = codeOf(error) as string;
-    if (this.#warned.has(code)) return;
-    this.#warned.add(code);
+    if (this.#issuedWarnings.has(code)) return;
+    this.#issuedWarnings.add(code);
     warn(code, error.message + details);
   }
 }

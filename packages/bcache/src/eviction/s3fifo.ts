@@ -46,19 +46,19 @@ export class S3FifoPolicy implements Policy {
     marks[slot]! &= ~(readBit | mainBit);
   }
 
-  victim(written: number): number {
+  victim(writtenSlot: number): number {
     const { marks } = this.#slots;
     // Recompute the target each time, because the entry count varies under `maxBytes`. Exclude the entry that was just
     // written, which cannot be evicted.
     const entries = this.#small.length + this.#main.length - 1;
     const smallTarget = Math.max(1, Math.floor(entries * smallShare));
     for (;;) {
-      const isMainExhausted = this.#main.length === 0 || (this.#main.length === 1 && this.#main.head === written);
+      const isMainExhausted = this.#main.length === 0 || (this.#main.length === 1 && this.#main.head === writtenSlot);
       if (isMainExhausted || this.#small.length > smallTarget) {
         const slot = this.#small.head;
-        if (slot === written) this.#small.moveToTail(slot);
+        if (slot === writtenSlot) this.#small.moveToTail(slot);
         else if ((marks[slot]! & readBit) === 0) {
-          this.#remember(this.#slots.hashes[slot]!, entries - smallTarget);
+          this.#addGhost(this.#slots.hashes[slot]!, entries - smallTarget);
           return slot;
         } else {
           this.#small.remove(slot);
@@ -66,8 +66,8 @@ export class S3FifoPolicy implements Policy {
         }
       } else {
         const slot = this.#main.head;
-        if (slot !== written && (marks[slot]! & readBit) === 0) return slot;
-        if (slot !== written) marks[slot]! &= ~readBit;
+        if (slot !== writtenSlot && (marks[slot]! & readBit) === 0) return slot;
+        if (slot !== writtenSlot) marks[slot]! &= ~readBit;
         this.#main.moveToTail(slot);
       }
     }
@@ -78,7 +78,7 @@ export class S3FifoPolicy implements Policy {
     this.#main.pushTail(slot);
   }
 
-  #remember(hash: number, max: number): void {
+  #addGhost(hash: number, max: number): void {
     this.#ghosts.delete(hash);
     this.#ghosts.add(hash);
     this.#ghosts.trim(Math.max(1, max));

@@ -90,11 +90,11 @@ export class TinyLfuPolicy implements Policy {
     this.#setRegion(slot, Region.window);
   }
 
-  victim(written: number): number {
+  victim(writtenSlot: number): number {
     const victim = this.#choose();
-    if (victim !== written) return victim;
+    if (victim !== writtenSlot) return victim;
     for (const list of [this.#probation, this.#protected, this.#window]) {
-      const other = list.head === written ? list.next(written) : list.head;
+      const other = list.head === writtenSlot ? list.next(writtenSlot) : list.head;
       if (other >= 0) return other;
     }
     return victim;
@@ -160,11 +160,11 @@ export class TinyLfuPolicy implements Policy {
     this.#lastHitRatio = hitRatio;
     this.#hits = 0;
     this.#misses = 0;
-    const highest = Math.max(1, Math.floor(this.#capacity * protectedShare));
-    const wanted = Math.round(this.#windowTarget + direction);
-    this.#windowTarget = Math.min(highest, Math.max(1, wanted));
+    const maxWindowSize = Math.max(1, Math.floor(this.#capacity * protectedShare));
+    const proposedWindowSize = Math.round(this.#windowTarget + direction);
+    this.#windowTarget = Math.min(maxWindowSize, Math.max(1, proposedWindowSize));
     // Reverse direction at either end of the range.
-    if (this.#windowTarget !== wanted) this.#step = -this.#step;
+    if (this.#windowTarget !== proposedWindowSize) this.#step = -this.#step;
     this.#demote();
   }
 

@@ -17,7 +17,7 @@ export type ManyFiller<V> = (
   context: ManyContext,
 ) => Iterable<readonly [key: string, value: V]> | Promise<Iterable<readonly [key: string, value: V]>>;
 
-const unrequestedKeys =
+const unrequestedKeysWarning =
   'the getOrSetMany filler returned keys that were not requested, and their values are discarded. Return each key as the string that the filler received, and store other keys with setMany';
 
 interface Member {
@@ -33,12 +33,12 @@ interface Member {
  */
 export class Batch<V> {
   readonly span: FillSpan | undefined;
-  readonly #undecided: Set<string>;
+  readonly #undecidedKeys: Set<string>;
   readonly #filler: ManyFiller<V>;
   readonly #activities: Activities;
   readonly #reporter: Reporter;
   #members: Member[] = [];
-  #reported: unknown;
+  #lastReportedError: unknown;
 
   constructor(
     keys: Iterable<string>,
@@ -49,15 +49,15 @@ export class Batch<V> {
   ) {
     this.span = span;
     this.#reporter = reporter;
-    this.#undecided = new Set(keys);
+    this.#undecidedKeys = new Set(keys);
     this.#filler = span?.around(filler) ?? filler;
     this.#activities = activities;
   }
 
   /** Records an error, and returns whether it repeats the previous one. A single error can affect many keys. */
   isReported(error: unknown): boolean {
-    const isKnown = this.#reported === error;
-    this.#reported = error;
+    const isKnown = this.#lastReportedError === error;
+    this.#lastReportedError = error;
     return isKnown;
   }
 
@@ -65,14 +65,14 @@ export class Batch<V> {
   join(key: string, flight: Flight): Promise<V | undefined> {
     return new Promise((settle) => {
       this.#members.push({ key, flight, settle: settle as (value: unknown) => void });
-      this.#undecided.delete(key);
-      if (this.#undecided.size === 0) this.#call();
+      this.#undecidedKeys.delete(key);
+      if (this.#undecidedKeys.size === 0) this.#call();
     });
   }
 
   /** Excludes a key from the upcoming filler call. */
   leave(key: string): void {
-    if (this.#undecided.delete(key) && this.#undecided.size === 0) this.#call();
+    if (this.#undecidedKeys.delete(key) && this.#undecidedKeys.size === 0) this.#call();
   }
 
   #call(): void {
@@ -84,21 +84,21 @@ export class Batch<V> {
     for (const other of members.slice(1)) other.flight.follow(flight);
     const signal = signalAfterAll(members.map((member) => member.flight.signal));
     const keys = members.map(({ key }) => key);
-    const filled = this.#activities.run(flight, async () => {
+    const valuesPromise = this.#activities.run(flight, async () => {
       const values = valuesOf(await this.#filler(keys, { signal }));
       if (values.size > members.filter(({ key }) => values.has(key)).length)
-        this.#reporter.mistakenCall(unrequestedKeys);
+        this.#reporter.mistakenCall(unrequestedKeysWarning);
       return values;
     });
-    for (const { key, settle } of members) settle(filled.then((values) => values.get(key)));
+    for (const { key, settle } of members) settle(valuesPromise.then((values) => values.get(key)));
   }
 }
 
-function valuesOf<V>(given: Iterable<readonly [string, V]>): ReadonlyMap<string, V> {
-  if (given instanceof Map) return given as Map<string, V>;
-  const isList = typeof given === 'object' && typeof given?.[Symbol.iterator] === 'function';
-  const pairs: unknown[] = isList ? Array.from(given as Iterable<unknown>) : [];
-  const invalid = isList ? pairs.find((pair) => !Array.isArray(pair) || typeof pair[0] !== 'string') : given;
+function valuesOf<V>(fillerResult: Iterable<readonly [string, V]>): ReadonlyMap<string, V> {
+  if (fillerResult instanceof Map) return fillerResult as Map<string, V>;
+  const isList = typeof fillerResult === 'object' && typeof fillerResult?.[Symbol.iterator] === 'function';
+  const pairs: unknown[] = isList ? Array.from(fillerResult as Iterable<unknown>) : [];
+  const invalid = isList ? pairs.find((pair) => !Array.isArray(pair) || typeof pair[0] !== 'string') : fillerResult;
   if (!isList || invalid !== undefined)
     throw new ArgumentError(`the getOrSetMany filler must return a Map or [key, value] pairs, got ${kindOf(invalid)}`);
   return new Map(pairs as [string, V][]);
@@ -106,11 +106,11 @@ function valuesOf<V>(given: Iterable<readonly [string, V]>): ReadonlyMap<string,
 
 /** Returns a signal that aborts once all of `signals` have aborted, with the last one's reason. */
 function signalAfterAll(signals: readonly AbortSignal[]): AbortSignal {
-  const all = new AbortController();
-  let waiting = signals.length;
+  const controller = new AbortController();
+  let remainingSignals = signals.length;
   const onAbort = (event: Event): void => {
-    if (--waiting === 0) all.abort((event.target as AbortSignal).reason);
+    if (--remainingSignals === 0) controller.abort((event.target as AbortSignal).reason);
   };
   for (const signal of signals) signal.addEventListener('abort', onAbort, { once: true });
-  return all.signal;
+  return controller.signal;
 }

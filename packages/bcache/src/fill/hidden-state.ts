@@ -27,11 +27,11 @@ export function findExtraProperty(value: object): string | undefined {
     // Listing the keys would create a string for each element.
     const { buffer, byteOffset, length } = value as Uint8Array;
     const kind = globalThis[(value as Uint8Array)[Symbol.toStringTag]];
-    const bare = Object.setPrototypeOf(
+    const plainView = Object.setPrototypeOf(
       new kind(buffer as ArrayBuffer, byteOffset, length),
       Object.getPrototypeOf(value),
     );
-    return isDeepStrictEqual(value, bare) ? undefined : 'a typed array with extra properties';
+    return isDeepStrictEqual(value, plainView) ? undefined : 'a typed array with extra properties';
   }
   const keys = Reflect.ownKeys(value);
   if (!Array.isArray(value)) {
@@ -57,11 +57,11 @@ export function findHiddenClassState(prototype: object | null): string | undefin
 }
 
 function findInPrototype(prototype: object): string | undefined {
-  const own = Object.getOwnPropertyDescriptors(prototype);
+  const descriptors = Object.getOwnPropertyDescriptors(prototype);
   const type: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value;
   if (typeof type !== 'function') {
-    const inherited = Object.keys(prototype).find((key) => typeof own[key]!.value !== 'function');
-    return inherited === undefined ? undefined : `the inherited property ${inherited}`;
+    const inheritedKey = Object.keys(prototype).find((key) => typeof descriptors[key]!.value !== 'function');
+    return inheritedKey === undefined ? undefined : `the inherited property ${inheritedKey}`;
   }
   if (type === Buffer) return undefined;
   if (isNative(type)) return knownNatives.test(type.name) ? undefined : `a ${type.name}`;

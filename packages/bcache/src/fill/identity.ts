@@ -17,18 +17,18 @@ const maxDepth = 100;
 
 /**
  * Returns an identity for a function that is the same on all nodes, based on its name and source. Functions with the
- * same source can still capture different variables, so this throws if `wrapped` already has a different function with
- * that identity.
+ * same source can still capture different variables, so this throws if `functionsByIdentity` already has a different
+ * function with that identity.
  */
-export function identityOf(load: LoadFunction, wrapped: Map<string, LoadFunction>): string {
+export function identityOf(load: LoadFunction, functionsByIdentity: Map<string, LoadFunction>): string {
   if (load.name === '') throw new ArgumentError('wrap requires the key or name option for an anonymous function');
   const identity = `${load.name}#${digest(Function.prototype.toString.call(load)).slice(0, 10)}`;
-  const known = wrapped.get(identity);
-  if (known !== undefined && known !== load)
+  const previousEntry = functionsByIdentity.get(identity);
+  if (previousEntry !== undefined && previousEntry !== load)
     throw new ArgumentError(
       `wrap requires the key or name option for '${load.name}': a function with the same name and source is already wrapped, and the two would share cached values`,
     );
-  wrapped.set(identity, load);
+  functionsByIdentity.set(identity, load);
   return identity;
 }
 
@@ -37,8 +37,8 @@ export function identityOf(load: LoadFunction, wrapped: Map<string, LoadFunction
  * ignored. Throws an `ArgumentError` if an argument cannot be serialized uniquely.
  */
 export function textOf(name: string, args: readonly unknown[], classes: Classes = new Map()): string {
-  const given = args.slice(0, args.findLastIndex((arg) => arg !== undefined) + 1);
-  const text = given.map((arg, index) => serialize(arg, { name, index, classes, ancestors: [] })).join();
+  const significantArgs = args.slice(0, args.findLastIndex((arg) => arg !== undefined) + 1);
+  const text = significantArgs.map((arg, index) => serialize(arg, { name, index, classes, ancestors: [] })).join();
   return text.length > maxTextLength ? `[#${digest(text)}]` : `[${text}]`;
 }
 
@@ -79,12 +79,13 @@ function serializeObject(value: object, context: ArgumentContext): string {
   if (ancestors.length > maxDepth)
     throw unsupportedArgumentError(context, `an object nested more than ${maxDepth} levels deep`);
   const inner: ArgumentContext = { ...context, ancestors: [...ancestors, value] };
-  const list = (values: Iterable<unknown>): string => Array.from(values, (item) => serialize(item, inner)).join();
+  const serializeList = (values: Iterable<unknown>): string =>
+    Array.from(values, (item) => serialize(item, inner)).join();
   const rejectIf = (problem: string | undefined): void => {
     if (problem !== undefined) throw unsupportedArgumentError(context, problem);
   };
   const prototype = Object.getPrototypeOf(value) as object | null;
-  const fields = (): string => {
+  const serializeFields = (): string => {
     rejectIf(findHiddenProperty(value));
     return Object.keys(value)
       .sort()
@@ -96,12 +97,12 @@ function serializeObject(value: object, context: ArgumentContext): string {
     if (prototype !== Array.prototype && !isNative(prototype?.constructor))
       rejectIf('an instance of a subclass of Array');
     rejectIf(findExtraProperty(value));
-    return `[${list(value)}]`;
+    return `[${serializeList(value)}]`;
   }
-  if (prototype === Object.prototype || prototype === null) return `{${fields()}}`;
+  if (prototype === Object.prototype || prototype === null) return `{${serializeFields()}}`;
   const type = (value.constructor as { name?: string } | undefined)?.name ?? 'object';
   rejectIf(findClassConflict(type, prototype, context.classes));
-  const content = contentOf(value, list);
+  const content = contentOf(value, serializeList);
   if (content !== undefined) {
     rejectIf(findExtraProperty(value) ?? findHiddenClassState(prototype));
     return `${type}(${content})`;
@@ -116,13 +117,13 @@ function serializeObject(value: object, context: ArgumentContext): string {
   // An instance without own properties keeps its data where serialization cannot see it.
   if (Object.keys(value).length === 0) rejectIf(`a ${type} without fields`);
   rejectIf(findHiddenClassState(prototype));
-  return `${type}{${fields()}}`;
+  return `${type}{${serializeFields()}}`;
 }
 
 /** Serializes the content of a built-in container. Returns undefined for other objects. */
-function contentOf(value: object, list: (values: Iterable<unknown>) => string): string | undefined {
-  if (value instanceof Map) return Array.from(value, (pair) => list(pair)).join(';');
-  if (value instanceof Set) return list(value);
+function contentOf(value: object, serializeList: (values: Iterable<unknown>) => string): string | undefined {
+  if (value instanceof Map) return Array.from(value, (pair) => serializeList(pair)).join(';');
+  if (value instanceof Set) return serializeList(value);
   if (value instanceof Date) return `${value.getTime()}`;
   if (value instanceof RegExp) return `${value}`;
   if (ArrayBuffer.isView(value))
@@ -132,11 +133,11 @@ function contentOf(value: object, list: (values: Iterable<unknown>) => string): 
 
 /** Detects a second class with the same name. Built-in classes from different realms count as the same class. */
 function findClassConflict(type: string, prototype: object, classes: Classes): string | undefined {
-  const known = classes.get(type);
-  if (known === prototype) return undefined;
+  const previousEntry = classes.get(type);
+  if (previousEntry === prototype) return undefined;
   const identity = isNative(prototype.constructor) ? 'native' : prototype;
-  if (known === undefined) classes.set(type, identity);
-  return known === undefined || known === identity
+  if (previousEntry === undefined) classes.set(type, identity);
+  return previousEntry === undefined || previousEntry === identity
     ? undefined
     : `an instance of a second class with the name '${type}'`;
 }

@@ -46,17 +46,17 @@ export class Retries {
   }
 
   /** Records a failed refresh. Returns whether it is the first known failure for this value. */
-  failed(space: string, key: string, expired: Expired = this.#options.expiredOf(space, key)): boolean {
-    const { stamp, graceMs } = expired;
-    const known = this.#failureOf(space, key, stamp);
-    const count = (known?.count ?? 0) + 1;
-    const firstMs = graceMs > 0 ? Math.min(firstDelayMs, graceMs / 8) : firstDelayMs;
+  failed(space: string, key: string, staleEntry: Expired = this.#options.expiredOf(space, key)): boolean {
+    const { stamp, graceMs } = staleEntry;
+    const previousFailure = this.#failureOf(space, key, stamp);
+    const count = (previousFailure?.count ?? 0) + 1;
+    const baseDelayMs = graceMs > 0 ? Math.min(firstDelayMs, graceMs / 8) : firstDelayMs;
     this.#set(space, key, {
       stamp,
       count,
-      untilMs: this.#nowMs + Math.min(maxDelayMs, firstMs * 2 ** (count - 1)),
+      untilMs: this.#nowMs + Math.min(maxDelayMs, baseDelayMs * 2 ** (count - 1)),
     });
-    return known === undefined;
+    return previousFailure === undefined;
   }
 
   /** Postpones the next refresh, because another node is refreshing the value or recently failed to. */
@@ -85,9 +85,9 @@ export class Retries {
 
   /** Stores a failure, and drops the oldest one if there are too many. */
   #set(space: string, key: string, failure: Failure): void {
-    const name = fullKey(space, key);
-    this.#failures.delete(name);
-    this.#failures.set(name, failure);
+    const qualifiedKey = fullKey(space, key);
+    this.#failures.delete(qualifiedKey);
+    this.#failures.set(qualifiedKey, failure);
     if (this.#failures.size > maxFailures) this.#failures.delete(this.#failures.oldestKey()!);
   }
 }

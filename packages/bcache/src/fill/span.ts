@@ -15,9 +15,9 @@ export class FillSpan {
   readonly #parent: TraceContext;
   readonly #clock: Clock;
   #span: TraceSpan | undefined;
-  #startedMs = 0;
-  #keys = 0;
-  #running = 0;
+  #startedAtMs = 0;
+  #keyCount = 0;
+  #activeFillCount = 0;
 
   /** Returns undefined unless the caller runs within a span. The new span starts with the first `begin`. */
   static ofCaller(clock: Clock): FillSpan | undefined {
@@ -34,13 +34,13 @@ export class FillSpan {
 
   /** Adds a key to the span, starting the span if necessary. Each call must be followed by `end`. */
   begin(isBackground: boolean): void {
-    if (this.#running++ === 0) {
+    if (this.#activeFillCount++ === 0) {
       const attributes = { 'bcache.fill.background': isBackground, 'bcache.fill.local': false };
       this.#span = this.#tracing.tracer.startSpan('bcache fill', { attributes }, this.#parent);
-      this.#startedMs = this.#clock.monotonicMs();
-      this.#keys = 0;
+      this.#startedAtMs = this.#clock.monotonicMs();
+      this.#keyCount = 0;
     }
-    this.#keys++;
+    this.#keyCount++;
     if (!isBackground) this.#span?.setAttribute('bcache.fill.background', false);
   }
 
@@ -49,7 +49,7 @@ export class FillSpan {
     return (...args) => {
       const span = this.#span;
       if (span === undefined) return filler(...args);
-      const waitMs = this.#clock.monotonicMs() - this.#startedMs;
+      const waitMs = this.#clock.monotonicMs() - this.#startedAtMs;
       span.setAttributes({ 'bcache.fill.local': true, 'bcache.fill.wait_ms': waitMs });
       return this.#tracing.registry.context!.with(this.#parent.setValue(spanKey, span), () => filler(...args));
     };
@@ -61,8 +61,8 @@ export class FillSpan {
   }
 
   end(): void {
-    if (--this.#running > 0) return;
-    this.#span?.setAttribute('bcache.fill.count', this.#keys);
+    if (--this.#activeFillCount > 0) return;
+    this.#span?.setAttribute('bcache.fill.count', this.#keyCount);
     this.#span?.end();
     this.#span = undefined;
   }

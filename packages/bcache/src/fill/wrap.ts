@@ -64,18 +64,18 @@ export function wrapFunction<A extends readonly unknown[], V>(
     ...(tags === undefined || typeof tags === 'function' ? {} : { tags }),
   };
   target.check(fill);
-  const mark = versionSuffix(version);
+  const suffix = versionSuffix(version);
   const baseKeyOf = createKeyBuilder(target.wrapped, load, name, key);
-  const keyOf = mark === '' ? baseKeyOf : (...args: A) => `${mark.slice(1)}:${baseKeyOf(...args)}`;
+  const keyOf = suffix === '' ? baseKeyOf : (...args: A) => `${suffix.slice(1)}:${baseKeyOf(...args)}`;
   const isComputed = typeof ttl === 'function' || typeof tags === 'function';
   const fillerOf = (args: A): Filler<V> => {
     if (!isComputed) return () => load(...args);
     return async (_key, context) => {
       const result = await load(...args);
-      const ownTtl = typeof ttl === 'function' ? ttl(result, ...args) : undefined;
-      const ownTags = typeof tags === 'function' ? tags(result, ...args) : undefined;
-      if (ownTtl !== undefined) context.setTtl(ownTtl);
-      if (ownTags !== undefined) context.setTags(checkTags(ownTags));
+      const computedTtl = typeof ttl === 'function' ? ttl(result, ...args) : undefined;
+      const computedTags = typeof tags === 'function' ? tags(result, ...args) : undefined;
+      if (computedTtl !== undefined) context.setTtl(computedTtl);
+      if (computedTags !== undefined) context.setTags(checkTags(computedTags));
       return result;
     };
   };

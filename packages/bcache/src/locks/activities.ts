@@ -9,7 +9,7 @@ import type { Flight } from './flight.js';
  */
 export class Activities {
   readonly #storage = new AsyncLocalStorage<Flight>();
-  readonly #running = new Set<Flight>();
+  readonly #activeFlights = new Set<Flight>();
   #isDisableScheduled = false;
 
   /** The fill or update whose function is making the current call. */
@@ -23,18 +23,18 @@ export class Activities {
   }
 
   began(flight: Flight): void {
-    this.#running.add(flight);
+    this.#activeFlights.add(flight);
   }
 
   /** Records that a flight has ended. Returns false if that was already recorded. */
   ended(flight: Flight): boolean {
-    if (!this.#running.delete(flight)) return false;
-    if (this.#running.size === 0 && !this.#isDisableScheduled) this.#scheduleDisable();
+    if (!this.#activeFlights.delete(flight)) return false;
+    if (this.#activeFlights.size === 0 && !this.#isDisableScheduled) this.#scheduleDisable();
     return true;
   }
 
   close(reason: CacheError): void {
-    for (const flight of this.#running) flight.abort(reason);
+    for (const flight of this.#activeFlights) flight.abort(reason);
   }
 
   #scheduleDisable(): void {
@@ -42,7 +42,7 @@ export class Activities {
     // Disable tracking in the next turn, because toggling it for each of many fills is more expensive.
     inNextTurn(() => {
       this.#isDisableScheduled = false;
-      if (this.#running.size === 0) this.#storage.disable();
+      if (this.#activeFlights.size === 0) this.#storage.disable();
     });
   }
 }

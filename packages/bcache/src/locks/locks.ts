@@ -60,24 +60,24 @@ export class Locks<C extends Claim> {
 
   /** Adds a claim. Duplicates are harmless. */
   claim(claim: C): void {
-    const name = fullKey(claim.space, claim.key);
+    const qualifiedKey = fullKey(claim.space, claim.key);
     const id = idOf(claim.peer, claim.id);
-    const queue = this.#queues.get(name);
+    const queue = this.#queues.get(qualifiedKey);
     if (queue === undefined) {
-      const started: Queue<C> = { claims: new QueueMap([[id, claim]]), cancel: () => {} };
-      this.#queues.set(name, started);
-      this.#grant(name, started, claim);
+      const newQueue: Queue<C> = { claims: new QueueMap([[id, claim]]), cancel: () => {} };
+      this.#queues.set(qualifiedKey, newQueue);
+      this.#grant(qualifiedKey, newQueue, claim);
     } else if (!queue.claims.has(id)) queue.claims.set(id, claim);
     else if (holderOf(queue) === id) this.#options.grant(claim);
   }
 
   /** Replaces the holder's claim with a new claim from the same node. */
   renew(claim: C): void {
-    const name = fullKey(claim.space, claim.key);
-    const queue = this.#queues.get(name)!;
+    const qualifiedKey = fullKey(claim.space, claim.key);
+    const queue = this.#queues.get(qualifiedKey)!;
     queue.cancel();
     queue.claims = new QueueMap([[idOf(claim.peer, claim.id), claim], ...[...queue.claims].slice(1)]);
-    this.#grant(name, queue, claim);
+    this.#grant(qualifiedKey, queue, claim);
   }
 
   holder(space: string, key: string): C | undefined {
@@ -102,19 +102,19 @@ export class Locks<C extends Claim> {
 
   /** Removes a key's lock and queue, and returns the claims that were waiting. */
   end(space: string, key: string): C[] {
-    const name = fullKey(space, key);
-    const queue = this.#queues.get(name);
+    const qualifiedKey = fullKey(space, key);
+    const queue = this.#queues.get(qualifiedKey);
     if (queue === undefined) return [];
     queue.cancel();
-    this.#queues.delete(name);
+    this.#queues.delete(qualifiedKey);
     return [...queue.claims.values()].slice(1);
   }
 
   /** Removes the claims of departed nodes. */
   setPeers(peers: readonly string[]): void {
-    const live = new Set([this.#options.node, ...peers]);
-    for (const [name, { claims }] of this.#queues)
-      for (const [id, { peer }] of claims) if (!live.has(peer)) this.#remove(name, id);
+    const liveNodes = new Set([this.#options.node, ...peers]);
+    for (const [qualifiedKey, { claims }] of this.#queues)
+      for (const [id, { peer }] of claims) if (!liveNodes.has(peer)) this.#remove(qualifiedKey, id);
   }
 
   close(): void {
@@ -122,22 +122,22 @@ export class Locks<C extends Claim> {
     this.#queues.clear();
   }
 
-  #remove(name: string, id: string): void {
-    const queue = this.#queues.get(name);
+  #remove(qualifiedKey: string, id: string): void {
+    const queue = this.#queues.get(qualifiedKey);
     if (queue === undefined) return;
     const wasHolder = holderOf(queue) === id;
     queue.claims.delete(id);
     if (!wasHolder) return;
     queue.cancel();
     const [next] = queue.claims.fromOldest();
-    if (next === undefined) this.#queues.delete(name);
-    else this.#grant(name, queue, next[1]);
+    if (next === undefined) this.#queues.delete(qualifiedKey);
+    else this.#grant(qualifiedKey, queue, next[1]);
   }
 
-  #grant(name: string, queue: Queue<C>, claim: C): void {
+  #grant(qualifiedKey: string, queue: Queue<C>, claim: C): void {
     const { node, clock, watch, grant, onExpired, onSlow, onEnd } = this.#options;
     const { peer, leaseMs } = claim;
-    const remove = (): void => this.#remove(name, idOf(peer, claim.id));
+    const remove = (): void => this.#remove(qualifiedKey, idOf(peer, claim.id));
     const timers: (() => void)[] = [];
     const startLeaseTimer = (onTimeout: () => void): unknown =>
       timers.push(clock.after(Math.min(leaseMs, maxTimerMs), onTimeout));

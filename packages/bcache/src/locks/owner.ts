@@ -9,14 +9,14 @@ import { fullKey } from '../core/memory/space.js';
  * (Thaler, Ravishankar: A Name-Based Mapping Scheme for Rendezvous, 1996)
  */
 export function ownerOf(space: string, key: string, members: Iterable<string>): string {
-  const name = utf8(fullKey(space, key));
+  const keyBytes = utf8(fullKey(space, key));
   let owner = '';
-  let highest = -1;
+  let highestScore = -1;
   for (const member of members) {
-    const score = hash(utf8(member), hash(name, 0x811c9dc5));
-    if (score > highest || (score === highest && member > owner)) {
+    const score = hash(utf8(member), hash(keyBytes, 0x811c9dc5));
+    if (score > highestScore || (score === highestScore && member > owner)) {
       owner = member;
-      highest = score;
+      highestScore = score;
     }
   }
   return owner;

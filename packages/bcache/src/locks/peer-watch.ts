@@ -12,9 +12,9 @@ export interface PeerWatchOptions {
  * Number of missed checks before a peer counts as silent. Using several prevents a pause in this process from being
  * mistaken for a pause in the peer.
  */
-const checks = 4;
+const maxMissedChecks = 4;
 /** Shortest interval between two pings of a peer. */
-const pingMs = 50;
+const minPingIntervalMs = 50;
 
 /**
  * Detects unresponsive peers, which may be dead, suspended, or unreachable on their stream port. Gossip takes several
@@ -24,7 +24,7 @@ export class PeerWatch {
   readonly #options: PeerWatchOptions;
   /** Number of replies received from each peer. */
   readonly #replyCounts = new Map<string, number>();
-  readonly #silent = new Set<string>();
+  readonly #silentPeers = new Set<string>();
   /** Monotonic time at which each peer was last pinged. Concurrent watches on a peer share their pings. */
   readonly #pingedAtMs = new Map<string, number>();
 
@@ -33,45 +33,45 @@ export class PeerWatch {
   }
 
   isSilent(peer: string): boolean {
-    return this.#silent.has(peer);
+    return this.#silentPeers.has(peer);
   }
 
   /** Records a reply from a peer. */
   answered(peer: string): void {
     this.#replyCounts.set(peer, (this.#replyCounts.get(peer) ?? 0) + 1);
-    this.#silent.delete(peer);
+    this.#silentPeers.delete(peer);
   }
 
   /** Forgets the peers that have left. */
   setPeers(peers: readonly string[]): void {
-    for (const known of [this.#replyCounts, this.#silent, this.#pingedAtMs])
-      for (const peer of known.keys()) if (!peers.includes(peer)) known.delete(peer);
+    for (const stateByPeer of [this.#replyCounts, this.#silentPeers, this.#pingedAtMs])
+      for (const peer of stateByPeer.keys()) if (!peers.includes(peer)) stateByPeer.delete(peer);
   }
 
   /** Calls `onSilent` if the peer sends no reply for `limitMs`. Returns a function that cancels the watch. */
   watch(peer: string, limitMs: number, onSilent: () => void): () => void {
     const { clock } = this.#options;
     let replyCount = this.#replyCounts.get(peer);
-    let missed = 0;
+    let missedChecks = 0;
     const check = (): void => {
-      missed = replyCount === this.#replyCounts.get(peer) ? missed + 1 : 0;
+      missedChecks = replyCount === this.#replyCounts.get(peer) ? missedChecks + 1 : 0;
       replyCount = this.#replyCounts.get(peer);
-      if (missed < checks) {
-        cancel = clock.after(limitMs / checks, check);
+      if (missedChecks < maxMissedChecks) {
+        cancel = clock.after(limitMs / maxMissedChecks, check);
         this.#ping(peer);
         return;
       }
-      if (!this.#silent.has(peer)) this.#options.onSilent(peer);
-      this.#silent.add(peer);
+      if (!this.#silentPeers.has(peer)) this.#options.onSilent(peer);
+      this.#silentPeers.add(peer);
       onSilent();
     };
-    let cancel = clock.after(limitMs / checks, check);
+    let cancel = clock.after(limitMs / maxMissedChecks, check);
     return () => cancel();
   }
 
   #ping(peer: string): void {
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs - (this.#pingedAtMs.get(peer) ?? Number.NEGATIVE_INFINITY) < pingMs) return;
+    if (nowMs - (this.#pingedAtMs.get(peer) ?? Number.NEGATIVE_INFINITY) < minPingIntervalMs) return;
     this.#pingedAtMs.set(peer, nowMs);
     this.#options.ping(peer);
   }

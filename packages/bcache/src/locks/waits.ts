@@ -21,7 +21,7 @@ interface Request extends Blocked {
   round: number;
 }
 
-const maxSeen = 10_000;
+const maxForwardedProbes = 10_000;
 
 /**
  * Detects deadlocks between fillers and updaters on different nodes, and breaks them by cancelling one wait. Example:
@@ -41,7 +41,7 @@ export class Waits {
   /** This node's flights that hold a lock, by lock name. */
   readonly #holders = new Map<string, Flight>();
   /** Probes that this node has forwarded. Each is forwarded only once per request. */
-  readonly #seen = new Set<string>();
+  readonly #forwardedProbes = new Set<string>();
   #nextId = 1;
 
   constructor(options: WaitsOptions) {
@@ -49,8 +49,8 @@ export class Waits {
   }
 
   /** Records that a flight is waiting for a lock. Call the returned function when the wait ends. */
-  begin(flight: Flight, blocked: Blocked): () => void {
-    const request = { ...blocked, id: this.#nextId++, round: 0 };
+  begin(flight: Flight, lockRequest: Blocked): () => void {
+    const request = { ...lockRequest, id: this.#nextId++, round: 0 };
     this.#requests.set(request.id, request);
     const probe = (): void => this.#probe(request);
     flight.blocked = { id: request.id, probe };
@@ -101,18 +101,18 @@ export class Waits {
     }
     for (const id of ids) {
       const request = this.#requests.get(id);
-      if (request === undefined || !this.#isNew(probe, id)) continue;
+      if (request === undefined || !this.#markForwarded(probe, id)) continue;
       const { owner, isFill, space, key } = request;
       const nextVictim = chooseVictim(victim, { node, id, isFill });
       this.#send(owner, { ...probe, isFill, space, key, victim: nextVictim, isForHolder: false });
     }
   }
 
-  #isNew({ from, round }: Probe, id: number): boolean {
+  #markForwarded({ from, round }: Probe, id: number): boolean {
     const name = `${id} ${round} ${from.id} ${from.node}`;
-    if (this.#seen.has(name)) return false;
-    if (this.#seen.size >= maxSeen) this.#seen.clear();
-    this.#seen.add(name);
+    if (this.#forwardedProbes.has(name)) return false;
+    if (this.#forwardedProbes.size >= maxForwardedProbes) this.#forwardedProbes.clear();
+    this.#forwardedProbes.add(name);
     return true;
   }
 

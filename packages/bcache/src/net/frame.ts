@@ -37,7 +37,7 @@ export function messageReader(maxBytes: number, onMessage: (message: Uint8Array)
  */
 export class FrameSeal {
   readonly #key: Buffer;
-  #number = 0;
+  #frameNumber = 0;
 
   constructor(key: Buffer) {
     this.#key = key;
@@ -64,7 +64,7 @@ export class FrameSeal {
 
   #nonce(): Buffer {
     const nonce = Buffer.alloc(12);
-    nonce.writeUIntBE(this.#number++, 6, 6);
+    nonce.writeUIntBE(this.#frameNumber++, 6, 6);
     return nonce;
   }
 }

@@ -27,16 +27,16 @@ export interface GossipBusOptions extends ResolvedNetwork {
 }
 
 /** Delay before gossip restarts after this node lost an ID conflict. */
-const restartMs = 10_000;
+const restartDelayMs = 10_000;
 
 /** Interval between searches at an address that may resolve to several nodes. */
 const repeatMs = 30_000;
 
 /** How long `start` waits for the first reply. */
-const startMs = 2_100;
+const firstReplyTimeoutMs = 2_100;
 
 /** How long `stop` waits for a search, which introduces restarted nodes to the remaining members. */
-const introduceMs = 250;
+const finalSearchTimeoutMs = 250;
 
 /** A bus that discovers members through Serf gossip, and connects each pair with one TCP stream per direction. */
 export class GossipBus implements Bus {
@@ -49,23 +49,23 @@ export class GossipBus implements Bus {
   readonly #links = new Map<string, { link: Link; instance: string; member: BusMember }>();
   #isStopped = false;
   #seeker: Seeker | undefined;
-  readonly #former: FormerMembers;
+  readonly #formerMembers: FormerMembers;
   readonly #pool: OwnPool;
   readonly #ports: readonly number[];
   #hasHadPeers = false;
   /** Number of running searches. */
-  #searches = 0;
+  #activeSearchCount = 0;
   #lastSearch: Promise<void> = Promise.resolve();
   #overflows = 0;
   #bytesSent = 0;
-  readonly #reported = new Map<string, string>();
+  readonly #lastErrorBySubject = new Map<string, string>();
   /** Members whose version is too old. */
-  readonly #rejected = new Set<string>();
+  readonly #rejectedMembers = new Set<string>();
 
   constructor(options: GossipBusOptions) {
     this.#options = options;
     this.#clock = options.clock;
-    this.#former = new FormerMembers(options.clock);
+    this.#formerMembers = new FormerMembers(options.clock);
     this.#ports = readListen(options.listen).ports;
     this.#pool = new OwnPool(options.peers, this.#ports.length > 1, () => this.#serf);
     this.#listener = new Listener({
@@ -74,7 +74,7 @@ export class GossipBus implements Bus {
       clock: this.#clock,
       onMessage: (from, message) => {
         // Do not require membership here, because a peer's stream can open before it joins or outlive its departure.
-        if (!this.#isStopped && !this.#rejected.has(from)) this.#handlers.message(from, message);
+        if (!this.#isStopped && !this.#rejectedMembers.has(from)) this.#handlers.message(from, message);
       },
       onError: (error) => this.#report('listener', error),
     });
@@ -153,7 +153,7 @@ export class GossipBus implements Bus {
       this.#serf = await this.#startGossip(port);
     } catch (error) {
       this.#report('restart', error as Error);
-      this.#clock.after(restartMs, () => void this.#restartGossip(port));
+      this.#clock.after(restartDelayMs, () => void this.#restartGossip(port));
       return;
     }
     // `stop` may have been called while the sockets were opening.
@@ -168,8 +168,8 @@ export class GossipBus implements Bus {
     const { node, incarnation } = this.#options;
     const { address } = serf;
     const streams = withPort(address, this.#streamPort);
-    const own = { id: node, address, streams, protocol: busProtocol, startedMs: startedMsOf(incarnation) };
-    return [own, ...others];
+    const localMember = { id: node, address, streams, protocol: busProtocol, startedMs: startedMsOf(incarnation) };
+    return [localMember, ...others];
   }
 
   broadcast(bytes: Uint8Array): void {
@@ -184,34 +184,37 @@ export class GossipBus implements Bus {
 
   search(): void {
     this.#pool.isClosing = true;
-    if (this.#hasHadPeers) this.#searchAt(this.#former.addresses, this.#configuredAddresses);
+    if (this.#hasHadPeers) this.#searchAt(this.#formerMembers.addresses, this.#configuredAddresses);
   }
 
-  #searchAt(former: readonly string[], listed: readonly string[] = []): void {
+  #searchAt(formerAddresses: readonly string[], configuredAddresses: readonly string[] = []): void {
     const isMissing = (address: string): boolean =>
       !this.#isStopped &&
-      this.#former.addresses.includes(address) &&
+      this.#formerMembers.addresses.includes(address) &&
       !this.members().some((member) => member.address === address);
     const end = this.#beginSearch();
     const search = (addresses: readonly string[], checksPool: boolean): Promise<void> =>
       searchOnce(this.#serf!, this.#clock, addresses, { isMissing, checksPool });
-    const unlisted = former.filter((address) => !listed.includes(address));
+    const unconfiguredAddresses = formerAddresses.filter((address) => !configuredAddresses.includes(address));
     // Ignore the rejection, which means that gossip has stopped.
-    this.#lastSearch = Promise.all([search(listed, false), search(unlisted, true)]).then(end, end);
+    this.#lastSearch = Promise.all([search(configuredAddresses, false), search(unconfiguredAddresses, true)]).then(
+      end,
+      end,
+    );
   }
 
   /** Reports that a search has started. Call the returned function when it ends. */
   #beginSearch(): () => void {
-    this.#searches++;
+    this.#activeSearchCount++;
     this.#handlers.searching?.(true);
     return () => {
-      if (--this.#searches === 0 && !this.#isStopped) this.#handlers.searching?.(false);
+      if (--this.#activeSearchCount === 0 && !this.#isStopped) this.#handlers.searching?.(false);
       this.#checkAlone();
     };
   }
 
   #checkAlone(): void {
-    if (this.#links.size === 0 && this.#searches === 0 && !this.#isStopped) this.#handlers.alone();
+    if (this.#links.size === 0 && this.#activeSearchCount === 0 && !this.#isStopped) this.#handlers.alone();
   }
 
   async stop(timeoutMs: number): Promise<void> {
@@ -219,8 +222,8 @@ export class GossipBus implements Bus {
     this.#seeker?.stop();
     const endAtMs = this.#clock.monotonicMs() + timeoutMs;
     const leftMs = (): number => Math.max(0, endAtMs - this.#clock.monotonicMs());
-    if (this.#hasHadPeers && this.#searches > 0)
-      await withTimeout(this.#clock, Math.min(introduceMs, leftMs() / 2), this.#lastSearch);
+    if (this.#hasHadPeers && this.#activeSearchCount > 0)
+      await withTimeout(this.#clock, Math.min(finalSearchTimeoutMs, leftMs() / 2), this.#lastSearch);
     while (leftMs() > 0 && [...this.#links.values()].some(({ link }) => link.queuedBytes > 0))
       await pause(this.#clock, Math.min(5, leftMs()));
     this.#isStopped = true;
@@ -262,7 +265,7 @@ export class GossipBus implements Bus {
       this.#seeker?.stop();
       for (const name of [...this.#links.keys()]) this.#unlink(name);
       if (!this.#isStopped) this.#handlers.alone();
-      this.#clock.after(restartMs, () => void this.#restartGossip(port));
+      this.#clock.after(restartDelayMs, () => void this.#restartGossip(port));
     });
   }
 
@@ -278,7 +281,7 @@ export class GossipBus implements Bus {
       this.#rejectMember(member);
       return;
     }
-    this.#rejected.delete(member.name);
+    this.#rejectedMembers.delete(member.name);
     this.#unlink(member.name);
     const link = new Link({
       own: this.#identity,
@@ -291,7 +294,7 @@ export class GossipBus implements Bus {
       random: () => this.#options.random.next(),
       maxQueueBytes: this.#options.maxQueueBytes,
       onOpen: () => {
-        this.#reported.delete(member.name);
+        this.#lastErrorBySubject.delete(member.name);
         this.#handlers.connected(member.name);
       },
       onError: (error) => this.#report(member.name, error, member.name),
@@ -312,7 +315,7 @@ export class GossipBus implements Bus {
   /** Rejects a member whose protocol is too old, because its data could be inconsistent with the cluster's. */
   #rejectMember({ name, address }: Member): void {
     this.#unlink(name);
-    this.#rejected.add(name);
+    this.#rejectedMembers.add(name);
     const message = `peer '${name}' at ${address} runs an unsupported build of 0.1.0; upgrade it to this version`;
     this.#report(name, new CacheError('handshake-refused', message), name);
   }
@@ -320,7 +323,7 @@ export class GossipBus implements Bus {
   #onMemberGone(type: 'member-leave' | 'member-failed', { name }: Member): void {
     const existing = this.#links.get(name);
     if (existing === undefined) return;
-    this.#former.add(existing.member.address);
+    this.#formerMembers.add(existing.member.address);
     // Gossip cannot tell a paused process from a dead one.
     if (type === 'member-failed') this.#searchAt([existing.member.address]);
     this.#unlink(name);
@@ -344,7 +347,7 @@ export class GossipBus implements Bus {
   /** Contacts all configured peers concurrently, and keeps retrying unresponsive peers in the background. */
   async #join(serf: Serf): Promise<void> {
     const { peers, logger } = this.#options;
-    const own = new Set<string>();
+    const selfAddresses = new Set<string>();
     const faults = new Map<string, PeerFault>();
     const end = this.#beginSearch();
     this.#seeker = serf.seek(this.#configuredAddresses, {
@@ -357,10 +360,10 @@ export class GossipBus implements Bus {
         end();
       },
       onFound: (address, found) => {
-        if (found === 'self' && !own.has(address))
+        if (found === 'self' && !selfAddresses.has(address))
           logger.info({ address }, 'peer address points to this node; still looking for other peers');
-        if (found === 'self') own.add(address);
-        else own.delete(address);
+        if (found === 'self') selfAddresses.add(address);
+        else selfAddresses.delete(address);
       },
       onFault: (address, fault, reason) => {
         // Most ports of a range are unused.
@@ -369,12 +372,19 @@ export class GossipBus implements Bus {
         logger.info({ address, fault }, 'failed to reach a peer; retrying');
       },
     });
-    if ((await withTimeout(this.#clock, startMs, this.#seeker.start())) !== undefined || this.#links.size > 0) return;
-    const silent = peers.filter((address) => !own.has(address));
+    if (
+      (await withTimeout(this.#clock, firstReplyTimeoutMs, this.#seeker.start())) !== undefined ||
+      this.#links.size > 0
+    )
+      return;
+    const unresponsivePeers = peers.filter((address) => !selfAddresses.has(address));
     const reasons = new Map<string, PeerFault>(
-      silent.map((address) => [
+      unresponsivePeers.map((address) => [
         address,
-        faults.get(address) ?? { text: `${address} did not respond within ${startMs} ms`, reason: 'no-answer' },
+        faults.get(address) ?? {
+          text: `${address} did not respond within ${firstReplyTimeoutMs} ms`,
+          reason: 'no-answer',
+        },
       ]),
     );
     if (reasons.size > 0) this.#report('join', new CacheError('join-failed', joinFault(reasons)));
@@ -382,8 +392,8 @@ export class GossipBus implements Bus {
 
   /** Reports an error, unless it repeats the previous error for the same subject. */
   #report(subject: string, error: Error, peer?: string): void {
-    if (this.#isStopped || this.#reported.get(subject) === error.message) return;
-    this.#reported.set(subject, error.message);
+    if (this.#isStopped || this.#lastErrorBySubject.get(subject) === error.message) return;
+    this.#lastErrorBySubject.set(subject, error.message);
     this.#handlers.error(error, peer);
   }
 }

@@ -38,14 +38,14 @@ const magic = 'bcache';
 const version = 1;
 const nonceBytes = 16;
 
-export function writeHello(own: Identity, nonce: Uint8Array): { bytes: Uint8Array; key: Uint8Array | undefined } {
-  const key = own.keys()[0];
+export function writeHello(identity: Identity, nonce: Uint8Array): { bytes: Uint8Array; key: Uint8Array | undefined } {
+  const key = identity.keys()[0];
   const bytes = new ByteWriter()
     .text(magic)
     .u8(version)
-    .text(own.cluster)
-    .text(own.node)
-    .text(own.incarnation)
+    .text(identity.cluster)
+    .text(identity.node)
+    .text(identity.incarnation)
     .bytes(nonce)
     .bytes(key === undefined ? new Uint8Array(0) : keyId(key))
     .copy();
@@ -56,7 +56,7 @@ export function writeHello(own: Identity, nonce: Uint8Array): { bytes: Uint8Arra
  * Checks a client's first message. Throws a `CacheError` with the reason if the client is rejected; the client receives
  * it too.
  */
-export function readHello(own: Identity, bytes: Uint8Array): Hello {
+export function readHello(identity: Identity, bytes: Uint8Array): Hello {
   const reader = new ByteReader(bytes);
   if (reader.text() !== magic) throw new CacheError('handshake-refused', 'the peer does not use the bcache protocol');
   const peerVersion = reader.u8();
@@ -68,12 +68,12 @@ export function readHello(own: Identity, bytes: Uint8Array): Hello {
   const nonce = reader.bytes();
   const id = reader.bytes();
   reader.end();
-  if (cluster !== own.cluster)
-    throw handshakeError(`the peer belongs to cluster '${cluster}', but this node belongs to '${own.cluster}'`);
-  if (node === own.node)
+  if (cluster !== identity.cluster)
+    throw handshakeError(`the peer belongs to cluster '${cluster}', but this node belongs to '${identity.cluster}'`);
+  if (node === identity.node)
     throw new CacheError('duplicate-id', `the peer has the same id as this node, '${node}'; ids must be unique`);
   if (nonce.length !== nonceBytes) throw handshakeError(`invalid nonce length: ${nonce.length} bytes`);
-  const keys = own.keys();
+  const keys = identity.keys();
   if (keys.length === 0 && id.length > 0) throw handshakeError('the peer has a key, but this node has none');
   const key = keys.find((candidate) => sameBytes(keyId(candidate), id));
   if (keys.length > 0 && key === undefined)
@@ -81,9 +81,9 @@ export function readHello(own: Identity, bytes: Uint8Array): Hello {
   return { node, incarnation, bytes, nonce, key };
 }
 
-export function writeReply(own: Identity, hello: Hello, nonce: Uint8Array): Uint8Array {
-  const proof = hello.key === undefined ? noProof : prove(hello.key, 'server', hello.bytes, own.node, nonce);
-  return new ByteWriter().u8(0).text(own.node).text(own.incarnation).bytes(nonce).bytes(proof).copy();
+export function writeReply(identity: Identity, hello: Hello, nonce: Uint8Array): Uint8Array {
+  const proof = hello.key === undefined ? noProof : prove(hello.key, 'server', hello.bytes, identity.node, nonce);
+  return new ByteWriter().u8(0).text(identity.node).text(identity.incarnation).bytes(nonce).bytes(proof).copy();
 }
 
 export function writeRejection(reason: string): Uint8Array {
@@ -119,9 +119,9 @@ export function readReply(
 }
 
 /** Verifies the client's proof and returns the stream key. Throws a `CacheError` on failure. */
-export function readProof(own: Identity, hello: Hello, nonce: Uint8Array, bytes: Uint8Array): Buffer | undefined {
+export function readProof(identity: Identity, hello: Hello, nonce: Uint8Array, bytes: Uint8Array): Buffer | undefined {
   if (hello.key === undefined) return undefined;
-  if (!sameBytes(bytes, prove(hello.key, 'client', hello.bytes, own.node, nonce)))
+  if (!sameBytes(bytes, prove(hello.key, 'client', hello.bytes, identity.node, nonce)))
     throw handshakeError('the peer failed to prove that it has the key');
   return streamKey(hello.key, hello.nonce, nonce);
 }

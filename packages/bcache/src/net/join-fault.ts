@@ -17,7 +17,7 @@ const remedies: Readonly<Record<JoinReason, string>> = {
 };
 
 /** Failures that are normal for the first node of a cluster. */
-const expected: readonly (JoinReason | undefined)[] = ['not-listening', 'unresolved', 'no-answer'];
+const firstNodeReasons: readonly (JoinReason | undefined)[] = ['not-listening', 'unresolved', 'no-answer'];
 
 /** Maximum number of addresses to list. A port range would otherwise flood the message. */
 const maxReasons = 8;
@@ -27,7 +27,7 @@ export function joinFault(faults: ReadonlyMap<string, PeerFault>): string {
   const advice = [...faults.values()].map(({ reason }) => remedies[reason ?? 'closed']);
   const reasons = [...faults].map(([address, { text }]) => (text.includes(address) ? text : `${address}: ${text}`));
   if (reasons.length > maxReasons) reasons.push(`and ${reasons.splice(maxReasons).length} more addresses`);
-  const isExpected = [...faults.values()].every(({ reason }) => expected.includes(reason));
+  const isExpected = [...faults.values()].every(({ reason }) => firstNodeReasons.includes(reason));
   if (isExpected) advice.push('If this is the first node, you can ignore this message.');
   return `no other node was found; running standalone and still looking for peers. Tried ${reasons.join('; ')}. ${[...new Set(advice)].join(' ')}`;
 }

@@ -22,7 +22,7 @@ export interface ListenerOptions {
   readonly onError: (error: Error) => void;
 }
 
-const handshakeMs = 5_000;
+const handshakeTimeoutMs = 5_000;
 /** Maximum number of streams that have not authenticated. */
 const maxUnauthenticated = 64;
 
@@ -33,7 +33,7 @@ export class Listener {
   readonly #sockets = new Set<Socket>();
   /** The stream of each peer. A new stream replaces the old one. */
   readonly #peers = new Map<string, Socket>();
-  #unauthenticated = 0;
+  #pendingHandshakes = 0;
   refusals = 0;
   bytesReceived = 0;
 
@@ -52,14 +52,14 @@ export class Listener {
     return server.on('tlsClientError', () => this.refusals++);
   }
 
-  /** Starts listening, and returns the port. If `port` is 0, selects a free port that is not in `reserved`. */
-  async listen(host: string, port: number, reserved: readonly number[] = []): Promise<number> {
-    const bound = await this.#bind(host, port);
-    if (port !== 0 || !reserved.includes(bound)) return bound;
+  /** Starts listening, and returns the port. If `port` is 0, selects a free port that is not in `reservedPorts`. */
+  async listen(host: string, port: number, reservedPorts: readonly number[] = []): Promise<number> {
+    const boundPort = await this.#bind(host, port);
+    if (port !== 0 || !reservedPorts.includes(boundPort)) return boundPort;
     // Keep the port until the system has chosen another one.
-    const unwanted = this.#server;
+    const previousServer = this.#server;
     this.#server = this.#createServer();
-    return this.listen(host, port, reserved).finally(() => unwanted.close());
+    return this.listen(host, port, reservedPorts).finally(() => previousServer.close());
   }
 
   #bind(host: string, port: number): Promise<number> {
@@ -85,12 +85,12 @@ export class Listener {
   }
 
   #accept(socket: Socket): void {
-    if (this.#unauthenticated >= maxUnauthenticated) {
+    if (this.#pendingHandshakes >= maxUnauthenticated) {
       this.refusals++;
       socket.destroy();
       return;
     }
-    this.#unauthenticated++;
+    this.#pendingHandshakes++;
     this.#sockets.add(socket);
     socket.setKeepAlive(true, 10_000);
     const stream: IncomingStream = new IncomingStream(
@@ -105,11 +105,11 @@ export class Listener {
     );
     let isUnauthenticated = true;
     const endHandshake = (): void => {
-      if (isUnauthenticated) this.#unauthenticated--;
+      if (isUnauthenticated) this.#pendingHandshakes--;
       isUnauthenticated = false;
       cancelTimeout();
     };
-    const cancelTimeout = this.#options.clock.after(handshakeMs, () => socket.destroy());
+    const cancelTimeout = this.#options.clock.after(handshakeTimeoutMs, () => socket.destroy());
     socket.on('data', (chunk: Buffer) => {
       this.bytesReceived += chunk.length;
       try {
@@ -141,7 +141,7 @@ export class Listener {
 
 /** An incoming stream: first the handshake, then messages. */
 class IncomingStream {
-  readonly #own: Identity;
+  readonly #identity: Identity;
   readonly #socket: Socket;
   readonly #onAuthenticated: () => void;
   readonly #onMessage: (message: Uint8Array) => void;
@@ -151,9 +151,14 @@ class IncomingStream {
   #seal: FrameSeal | undefined;
   isAuthenticated = false;
 
-  constructor(socket: Socket, own: Identity, onAuthenticated: () => void, onMessage: (message: Uint8Array) => void) {
+  constructor(
+    socket: Socket,
+    identity: Identity,
+    onAuthenticated: () => void,
+    onMessage: (message: Uint8Array) => void,
+  ) {
     this.#socket = socket;
-    this.#own = own;
+    this.#identity = identity;
     this.#onAuthenticated = onAuthenticated;
     this.#onMessage = onMessage;
   }
@@ -169,10 +174,10 @@ class IncomingStream {
   #onFrame(bytes: Uint8Array): void {
     if (this.isAuthenticated) this.#onMessage(this.#seal === undefined ? bytes : this.#seal.open(bytes));
     else if (this.#hello === undefined) {
-      this.#hello = readHello(this.#own, bytes);
-      this.#socket.write(frame(writeReply(this.#own, this.#hello, this.#nonce)));
+      this.#hello = readHello(this.#identity, bytes);
+      this.#socket.write(frame(writeReply(this.#identity, this.#hello, this.#nonce)));
     } else {
-      const key = readProof(this.#own, this.#hello, this.#nonce, bytes);
+      const key = readProof(this.#identity, this.#hello, this.#nonce, bytes);
       this.#seal = key === undefined ? undefined : new FrameSeal(key);
       this.isAuthenticated = true;
       this.#reader.maxBytes = maxMessageBytes;

@@ -60,7 +60,7 @@ export interface ResolvedNetwork {
 }
 
 /** Options that need an address to listen on. */
-const needListen = ['advertise', 'streamPort', 'peers', 'keyring', 'tls'] as const;
+const optionsRequiringListen = ['advertise', 'streamPort', 'peers', 'keyring', 'tls'] as const;
 const maxClusterLength = 128;
 /** Maximum size of the name in Serf's label, which begins with `bcache/`. */
 const maxClusterBytes = 248;
@@ -79,11 +79,11 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
     );
   if (hasBus && listen !== undefined)
     throw new ArgumentError('listen and bus cannot be used together, because a bus makes its own connections');
-  const checked = listen === undefined ? undefined : checkListen(listen);
+  const listenAddress = listen === undefined ? undefined : checkListen(listen);
   if (!Array.isArray(peers)) throw new ArgumentError(`peers must be an array of host:port, got ${show(peers)}`);
-  const ports = checked === undefined ? [] : readListen(checked).ports;
+  const ports = listenAddress === undefined ? [] : readListen(listenAddress).ports;
   const resolved = {
-    listen: checked,
+    listen: listenAddress,
     advertise: advertise === undefined ? undefined : checkAddress('advertise', advertise, true),
     streamPort: checkInteger('streamPort', streamPort, 0, 65_535),
     peers: Array.from(peers, (peer: unknown) => expandPeer(peer, ports)).flat(),
@@ -92,8 +92,8 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
     tls: tls === undefined ? undefined : checkTls(tls),
   };
   if (ports.length > 1) checkSharedOptions(resolved);
-  if (checked !== undefined) return resolved;
-  for (const name of needListen) {
+  if (listenAddress !== undefined) return resolved;
+  for (const name of optionsRequiringListen) {
     if (options[name] === undefined || (name === 'peers' && peers.length === 0)) continue;
     throw new ArgumentError(
       hasBus
@@ -123,8 +123,8 @@ function checkListen(listen: unknown): string {
 
 /** Returns the addresses of one entry of `peers`. `ports` are the `listen` ports. */
 function expandPeer(peer: unknown, ports: readonly number[]): string[] {
-  return expandRange('peers', peer).flatMap((given) => {
-    const address = checkAddress('peers', given, (ports[0] ?? 0) > 0);
+  return expandRange('peers', peer).flatMap((rawAddress) => {
+    const address = checkAddress('peers', rawAddress, (ports[0] ?? 0) > 0);
     const usesRange = ports.length > 1 && readHostPort(address)!.port === undefined;
     return usesRange ? ports.map((port) => `${address}:${port}`) : [address];
   });

@@ -53,8 +53,9 @@ export class OwnPool implements PoolRule {
   isOwnMember({ name, tags }: ListedMember): boolean {
     const serf = this.#serf();
     if (serf === undefined) return false;
-    const known = serf.member(name);
-    if (known !== undefined && known.tags.get(incarnationTag) === tags.get(incarnationTag)) return true;
+    const existingMember = serf.member(name);
+    if (existingMember !== undefined && existingMember.tags.get(incarnationTag) === tags.get(incarnationTag))
+      return true;
     const tag = tags.get(peersTag);
     return tag?.startsWith('#') === true && serf.members().some((member) => member.tags.get(peersTag) === tag);
   }
@@ -68,12 +69,12 @@ export class OwnPool implements PoolRule {
     if (members.length !== 1) return false;
     // Version 0.10.0 does not have the tag.
     const tag = members[0]!.tags.get(peersTag);
-    const known = this.#serf()?.members() ?? [];
-    const former = known.filter((member) => endpointOf(member.address, member.port) === address);
-    if (isSeed(tag) && former.some(({ tags }) => isSeed(tags.get(peersTag)))) return true;
+    const poolMembers = this.#serf()?.members() ?? [];
+    const formerMembers = poolMembers.filter((member) => endpointOf(member.address, member.port) === address);
+    if (isSeed(tag) && formerMembers.some(({ tags }) => isSeed(tags.get(peersTag)))) return true;
     // If this is the last node and it is closing, also accept an empty seed, because the data would otherwise be lost.
-    const isLast = this.isClosing && known.filter(({ status }) => status === 'alive').length === 1;
-    return isLast && former.length > 0 && (tag === undefined || tag === emptySeed);
+    const isLast = this.isClosing && poolMembers.filter(({ status }) => status === 'alive').length === 1;
+    return isLast && formerMembers.length > 0 && (tag === undefined || tag === emptySeed);
   }
 
   #announce(tag: string): void {

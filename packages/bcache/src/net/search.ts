@@ -4,14 +4,14 @@ import type { Serf } from '@dcache/serf';
 /** How long a node waits for a peer that has accepted the connection: its process exists, but is busy or paused. */
 export const slowMs = 60_000;
 /** How long a former member may take to accept a connection, and to become a member after its reply. */
-const returnMs = 1_000;
+const rejoinTimeoutMs = 1_000;
 const pollMs = 20;
 
 /**
  * How long former addresses are remembered. A deployment restarts a node within this time, while later the address may
  * belong to another application.
  */
-const rememberMs = 3_600_000;
+const addressRetentionMs = 3_600_000;
 const maxAddresses = 64;
 
 /** The addresses of members that have left or failed. A restarted node may listen there without knowing any peer. */
@@ -30,7 +30,7 @@ export class FormerMembers {
   }
 
   get addresses(): string[] {
-    const sinceMs = this.#clock.monotonicMs() - rememberMs;
+    const sinceMs = this.#clock.monotonicMs() - addressRetentionMs;
     return [...this.#goneAtMs].flatMap(([address, atMs]) => (atMs > sinceMs ? [address] : []));
   }
 }
@@ -45,13 +45,13 @@ export async function searchOnce(
   addresses: readonly string[],
   { isMissing, checksPool }: { readonly isMissing: (address: string) => boolean; readonly checksPool: boolean },
 ): Promise<void> {
-  const found: string[] = [];
+  const respondingAddresses: string[] = [];
   await new Promise<void>((resolve) => {
     const seeker = serf.seek(addresses, {
-      tryMs: returnMs,
+      tryMs: rejoinTimeoutMs,
       slowMs,
       checksPool,
-      onFound: (address, who) => void (who === 'other' && found.push(address)),
+      onFound: (address, who) => void (who === 'other' && respondingAddresses.push(address)),
       onAllTried: () => {
         seeker.stop();
         resolve();
@@ -59,5 +59,6 @@ export async function searchOnce(
     });
     void seeker.start();
   });
-  for (let ms = 0; ms < returnMs && found.some(isMissing); ms += pollMs) await pause(clock, pollMs);
+  for (let ms = 0; ms < rejoinTimeoutMs && respondingAddresses.some(isMissing); ms += pollMs)
+    await pause(clock, pollMs);
 }

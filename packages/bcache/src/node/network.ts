@@ -28,7 +28,7 @@ export class Network {
   readonly #bus: Bus | undefined;
   readonly #contacts: Contacts;
   /** Members whose positions this node knows. */
-  readonly #known = new Set<string>();
+  readonly #respondingPeers = new Set<string>();
   /** The ids of the other live members. */
   peers: readonly string[] = [];
 
@@ -62,7 +62,7 @@ export class Network {
       message: (from, bytes) => handlers.message(from, bytes),
       peers: (ids) => {
         this.peers = ids;
-        for (const peer of this.#known) if (!ids.includes(peer)) this.#known.delete(peer);
+        for (const peer of this.#respondingPeers) if (!ids.includes(peer)) this.#respondingPeers.delete(peer);
         handlers.peers(ids);
       },
       connected: (peer) => {
@@ -111,12 +111,12 @@ export class Network {
   /** Records that a member has replied with its positions. */
   answered(peer: string): void {
     this.#contacts.settled(peer);
-    this.#known.add(peer);
+    this.#respondingPeers.add(peer);
   }
 
   /** Number of members whose positions this node knows, itself included. */
   get known(): number {
-    return this.#known.size + 1;
+    return this.#respondingPeers.size + 1;
   }
 
   /** Why no other node was found, or why a discovered node is not responding. */

@@ -69,10 +69,10 @@ export class Parts {
       },
       holderOf: ({ isFill, space, key }) => (isFill ? this.#leases : this.coordinator).holderOf(space, key),
     });
-    const calls = { host, activities: this.#activities, waits: this.#waits };
-    this.loader = new Loader({ ...calls, tier, clock, leases: this.#leases, expiredOf });
+    const sharedDependencies = { host, activities: this.#activities, waits: this.#waits };
+    this.loader = new Loader({ ...sharedDependencies, tier, clock, leases: this.#leases, expiredOf });
     this.coordinator = new Coordinator({ host, tier, watch: this.watch, loader: this.loader });
-    this.updates = new Updates({ ...calls, coordinator: this.coordinator, loader: this.loader });
+    this.updates = new Updates({ ...sharedDependencies, coordinator: this.coordinator, loader: this.loader });
   }
 
   /** Routes a peer's message to the responsible component. Throws a `BytesError` if it is invalid. */

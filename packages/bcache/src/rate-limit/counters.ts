@@ -26,7 +26,7 @@ export class RateCounters {
 
   /** Adds `by`, unless the total would exceed `max`. The window starts with the first request and lasts `windowMs`. */
   async take(key: string | number, windowMs: number, max: number = Number.MAX_SAFE_INTEGER, by = 1): Promise<Counted> {
-    return this.#cache.count(this.#nameOf(key), { by, ttlMs: windowMs, max });
+    return this.#cache.count(this.#cacheKeyOf(key), { by, ttlMs: windowMs, max });
   }
 
   /** Refunds one request. */
@@ -36,21 +36,21 @@ export class RateCounters {
 
   /** Returns this node's view of a key's counter. */
   get(key: string | number): Pick<Counted, 'total' | 'leftMs'> | undefined {
-    const name = this.#nameOf(key);
+    const name = this.#cacheKeyOf(key);
     const total = this.#cache.peek(name);
     return total === undefined ? undefined : { total, leftMs: this.#cache.ttl(name) ?? 0 };
   }
 
   /** Resets the request count for a key. */
   reset(key: string | number): void {
-    this.#cache.delete(this.#nameOf(key));
+    this.#cache.delete(this.#cacheKeyOf(key));
   }
 
   resetAll(): void {
     this.#cache.deletePrefix(`${this.name}:`);
   }
 
-  #nameOf(key: unknown): string {
+  #cacheKeyOf(key: unknown): string {
     if (typeof key !== 'string' && typeof key !== 'number')
       throw new ArgumentError(
         `the client key for rate limit '${this.name}' must be a string or a number, got ${show(key)}`,

@@ -35,10 +35,10 @@ const writesByPath = new Map<string, Writes>();
  */
 export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
   const temporaryPath = `${path}.${randomInt(2 ** 40).toString(36)}.tmp`;
-  const absolute = resolve(path);
-  const writes = writesByPath.get(absolute) ?? { started: 0, ended: 0, newest: Promise.resolve(0) };
-  writesByPath.set(absolute, writes);
-  const number = ++writes.started;
+  const absolutePath = resolve(path);
+  const writes = writesByPath.get(absolutePath) ?? { started: 0, ended: 0, newest: Promise.resolve(0) };
+  writesByPath.set(absolutePath, writes);
+  const writeNumber = ++writes.started;
   try {
     const file = await open(temporaryPath, 'wx', 0o600);
     try {
@@ -54,18 +54,18 @@ export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array
     } finally {
       await file.close();
     }
-    const before = writes.newest;
-    const renamed = before.then(async (newest) => {
-      await (newest > number ? rm(temporaryPath) : rename(temporaryPath, path));
-      return Math.max(newest, number);
+    const previousRename = writes.newest;
+    const pendingRename = previousRename.then(async (newest) => {
+      await (newest > writeNumber ? rm(temporaryPath) : rename(temporaryPath, path));
+      return Math.max(newest, writeNumber);
     });
-    writes.newest = renamed.catch(() => before);
-    await renamed;
+    writes.newest = pendingRename.catch(() => previousRename);
+    await pendingRename;
   } catch (error) {
     await rm(temporaryPath, { force: true });
     throw error;
   } finally {
-    if (++writes.ended === writes.started) writesByPath.delete(absolute);
+    if (++writes.ended === writes.started) writesByPath.delete(absolutePath);
   }
 }
 
@@ -92,10 +92,10 @@ export async function* readChunks(path: string, file: FileHandle): AsyncGenerato
     if (at + length > size)
       throw damagedError(`the file is truncated at offset ${size}: expected ${length} bytes at offset ${at}`);
     const bytes = Buffer.allocUnsafe(length);
-    for (let done = 0; done < length; ) {
-      const { bytesRead } = await file.read(bytes, done, length - done, at);
+    for (let bytesFilled = 0; bytesFilled < length; ) {
+      const { bytesRead } = await file.read(bytes, bytesFilled, length - bytesFilled, at);
       if (bytesRead === 0) throw damagedError(`the file is truncated at offset ${at}`);
-      done += bytesRead;
+      bytesFilled += bytesRead;
       at += bytesRead;
     }
     return bytes;

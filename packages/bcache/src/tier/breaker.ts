@@ -19,10 +19,10 @@ const maxPauseMs = 10_000;
  */
 export class Breaker {
   readonly #options: BreakerOptions;
-  #failures = 0;
+  #consecutiveFailures = 0;
   #pauseMs = 0;
   #openUntilMs = 0;
-  #isTrying = false;
+  #isTrialInFlight = false;
 
   constructor(options: BreakerOptions) {
     this.#options = options;
@@ -43,14 +43,14 @@ export class Breaker {
    */
   admits(): 'call' | 'trial' | undefined {
     if (!this.isOpen) return 'call';
-    if (this.#isTrying || this.waitMs > 0) return undefined;
-    this.#isTrying = true;
+    if (this.#isTrialInFlight || this.waitMs > 0) return undefined;
+    this.#isTrialInFlight = true;
     return 'trial';
   }
 
   succeeded(): void {
-    this.#failures = 0;
-    this.#isTrying = false;
+    this.#consecutiveFailures = 0;
+    this.#isTrialInFlight = false;
     if (!this.isOpen) return;
     this.#pauseMs = 0;
     this.#options.onClose();
@@ -63,9 +63,9 @@ export class Breaker {
   failed(cause: Error, admission: 'call' | 'trial', count = 1): void {
     // A lost connection fails all pending calls. Ignore those failures once the breaker is open.
     if (admission === 'call' && this.isOpen) return;
-    this.#isTrying = false;
-    this.#failures += count;
-    if (!this.isOpen && this.#failures < maxFailures) return;
+    this.#isTrialInFlight = false;
+    this.#consecutiveFailures += count;
+    if (!this.isOpen && this.#consecutiveFailures < maxFailures) return;
     const wasOpen = this.isOpen;
     this.#pauseMs = wasOpen ? Math.min(maxPauseMs, this.#pauseMs * 2) : initialPauseMs;
     this.#openUntilMs = this.#options.clock.monotonicMs() + this.#pauseMs;

@@ -7,7 +7,7 @@ import { readRecord, writeRecord } from './record.js';
 
 const maxMarks = 4_096;
 /** Prefix of the last part of the stored text, which holds the old marks. Versions up to 0.5.0 skip that part. */
-const oldSign = '~';
+const oldMarksPrefix = '~';
 
 /**
  * Remembers marks: records of cleared namespaces and of invalidated tags and prefixes. The second tier cannot search
@@ -24,11 +24,11 @@ export class Marks {
 
   /** Records a mark. Returns false if the same or a newer mark is already known. */
   add(change: Change): boolean {
-    const name = nameOf(change);
-    const known = this.#marks.get(name);
-    if ((known !== undefined && known.stamp >= change.stamp) || this.old.has(change)) return false;
-    this.#marks.delete(name);
-    this.#marks.set(name, change);
+    const markKey = markKeyOf(change);
+    const previousMark = this.#marks.get(markKey);
+    if ((previousMark !== undefined && previousMark.stamp >= change.stamp) || this.old.has(change)) return false;
+    this.#marks.delete(markKey);
+    this.#marks.set(markKey, change);
     const prefix = prefixOf(change.key);
     if (prefix !== undefined) this.#prefixesOf(change.space).add(prefix);
     if (this.#marks.size > maxMarks) this.#forgetOldest();
@@ -56,7 +56,7 @@ export class Marks {
     if (this.old.latest === 0) return records;
     const writer = new ByteWriter().varint(this.#floor);
     this.old.write(writer);
-    return `${records},${oldSign}${Buffer.from(writer.finish()).toString('base64')}`;
+    return `${records},${oldMarksPrefix}${Buffer.from(writer.finish()).toString('base64')}`;
   }
 
   /** Merges marks serialized by `toText`. Returns their highest stamp. */
@@ -70,7 +70,7 @@ export class Marks {
 
   /** Merges serialized old marks. Returns the floor, or undefined if the part has no valid old marks. */
   #mergeOld(part: string): number | undefined {
-    if (!part.startsWith(oldSign)) return undefined;
+    if (!part.startsWith(oldMarksPrefix)) return undefined;
     try {
       const reader = new ByteReader(Buffer.from(part.slice(1), 'base64'));
       const floor = reader.varint();
@@ -86,8 +86,8 @@ export class Marks {
   }
 
   #forgetOldest(): void {
-    const [name, change] = this.#marks.fromOldest().next().value!;
-    this.#marks.delete(name);
+    const [markKey, change] = this.#marks.fromOldest().next().value!;
+    this.#marks.delete(markKey);
     const prefix = prefixOf(change.key);
     if (prefix !== undefined) this.#prefixesOf(change.space).delete(prefix);
     if (this.#prefixes.get(change.space)?.isEmpty) this.#prefixes.delete(change.space);
@@ -101,6 +101,6 @@ export class Marks {
   }
 }
 
-function nameOf({ kind, space, key }: Change): string {
+function markKeyOf({ kind, space, key }: Change): string {
   return kind === ChangeKind.clear ? space : fullKey(space, key);
 }

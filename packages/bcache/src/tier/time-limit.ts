@@ -15,9 +15,9 @@ export class TimeLimit {
   readonly #clock: Clock;
   readonly #keepAlive: KeepAlive;
   /** Pending timeouts, ordered by deadline. */
-  readonly #waiting = new Set<PendingTimeout>();
+  readonly #timeouts = new Set<PendingTimeout>();
   /** When the timer is due. This is in the past if no timer is set, or if it was discarded with a test's fake clock. */
-  #timerDueMs = Number.NEGATIVE_INFINITY;
+  #timerDueAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(ms: number, clock: Clock) {
     this.ms = ms;
@@ -28,34 +28,34 @@ export class TimeLimit {
   /** Calls `run` on timeout. The returned function cancels the timeout, and returns false if it has already fired. */
   begin(run: () => void): () => boolean {
     const nowMs = this.#clock.monotonicMs();
-    const waiting = { untilMs: nowMs + this.ms, run };
-    this.#waiting.add(waiting);
+    const timeout = { untilMs: nowMs + this.ms, run };
+    this.#timeouts.add(timeout);
     this.#keepAlive.begin();
-    if (nowMs >= this.#timerDueMs) this.#startTimer(waiting.untilMs, nowMs);
-    return () => this.#remove(waiting);
+    if (nowMs >= this.#timerDueAtMs) this.#startTimer(timeout.untilMs, nowMs);
+    return () => this.#remove(timeout);
   }
 
-  #remove(waiting: PendingTimeout): boolean {
-    const isRemoved = this.#waiting.delete(waiting);
-    if (this.#waiting.size === 0) this.#keepAlive.end();
+  #remove(timeout: PendingTimeout): boolean {
+    const isRemoved = this.#timeouts.delete(timeout);
+    if (this.#timeouts.size === 0) this.#keepAlive.end();
     return isRemoved;
   }
 
   #startTimer(untilMs: number, nowMs: number): void {
-    this.#timerDueMs = untilMs;
-    this.#clock.after(untilMs - nowMs, () => this.#endDue());
+    this.#timerDueAtMs = untilMs;
+    this.#clock.after(untilMs - nowMs, () => this.#fireDueTimeouts());
   }
 
-  #endDue(): void {
+  #fireDueTimeouts(): void {
     const nowMs = this.#clock.monotonicMs();
-    for (const waiting of this.#waiting) {
-      if (waiting.untilMs > nowMs) {
-        this.#startTimer(waiting.untilMs, nowMs);
+    for (const timeout of this.#timeouts) {
+      if (timeout.untilMs > nowMs) {
+        this.#startTimer(timeout.untilMs, nowMs);
         return;
       }
-      this.#remove(waiting);
-      waiting.run();
+      this.#remove(timeout);
+      timeout.run();
     }
-    this.#timerDueMs = Number.NEGATIVE_INFINITY;
+    this.#timerDueAtMs = Number.NEGATIVE_INFINITY;
   }
 }

@@ -2,12 +2,12 @@ import type { Clock } from '@dcache/base';
 import { isSystemClock } from './waking-clock.js';
 
 /** Maximum number of reads that share one cached time. */
-const readsPerTime = 16;
+const maxCachedReads = 16;
 const resolutionMs = 1;
 /**
  * The cached time can be a little old. A value that expires within this time is therefore compared with the exact time.
  */
-const exactMs = 1_000;
+const exactTimeWindowMs = 1_000;
 
 /** The original functions, captured so that a test's fake timers can be detected. */
 const { performance, setTimeout } = globalThis;
@@ -35,17 +35,18 @@ export function readClock(clock: Clock): { now: ReadTime; set: (nowMs: number) =
   // calls would start a timer for every call. The time is therefore used only while `readNow`'s timer is running.
   const set = (currentMs: number): void => {
     nowMs = currentMs;
-    readsLeft = hasTimer && isSystemTime() ? readsPerTime : 0;
+    readsLeft = hasTimer && isSystemTime() ? maxCachedReads : 0;
   };
   const readNow = (): number => {
     nowMs = clock.monotonicMs();
-    readsLeft = isSystemTime() ? readsPerTime : 0;
+    readsLeft = isSystemTime() ? maxCachedReads : 0;
     if (hasTimer || readsLeft === 0) return nowMs;
     hasTimer = true;
     setTimeout(expire, resolutionMs).unref();
     return nowMs;
   };
-  const now = (deadlineMs = Infinity): number => (readsLeft-- > 0 && deadlineMs - nowMs > exactMs ? nowMs : readNow());
+  const now = (deadlineMs = Infinity): number =>
+    readsLeft-- > 0 && deadlineMs - nowMs > exactTimeWindowMs ? nowMs : readNow();
   return { now, set };
 }
 

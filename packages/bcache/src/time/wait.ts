@@ -35,28 +35,28 @@ export function withTimeout<T>(clock: Clock, delayMs: number, promise: Promise<T
 
 /** Returns a function that calls `run`. Calls during a run share its result. */
 export function singleFlight<T>(run: () => Promise<T>): () => Promise<T> {
-  let running: Promise<T> | undefined;
+  let currentRun: Promise<T> | undefined;
   const end = (): void => {
-    running = undefined;
+    currentRun = undefined;
   };
   return () => {
-    running ??= run().finally(end);
-    return running;
+    currentRun ??= run().finally(end);
+    return currentRun;
   };
 }
 
 /** Lets callers wait for the next `notify` call, like a condition variable. */
 export class Changes {
-  #waiting: (() => void)[] = [];
+  #waiters: (() => void)[] = [];
 
   next(): Promise<void> {
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
   notify(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const resolve of waiting) resolve();
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const resolve of waiters) resolve();
   }
 }
 

@@ -8,7 +8,7 @@ export interface Candidates {
 }
 
 /** A new member becomes a candidate after this time, when gossip has announced it to all other members. */
-const introductionMs = 10_000;
+const candidacyDelayMs = 10_000;
 
 /**
  * Selects the members that have been running long enough for all nodes to know them. Nodes agree on the result because
@@ -16,10 +16,10 @@ const introductionMs = 10_000;
  */
 export function candidatesOf(node: string, members: readonly BusMember[], nowMs: number): Candidates {
   if (members.length <= 1) return { ids: [node], untilMs: Infinity };
-  const all = members
-    .map(({ id, startedMs = 0 }) => ({ id, fromMs: startedMs + introductionMs }))
+  const membersByAge = members
+    .map(({ id, startedMs = 0 }) => ({ id, fromMs: startedMs + candidacyDelayMs }))
     .sort((a, b) => a.fromMs - b.fromMs || (a.id < b.id ? -1 : 1));
-  const known = all.filter(({ fromMs }) => fromMs <= nowMs);
-  const ids = (known.length > 0 ? known : all.slice(0, 1)).map(({ id }) => id);
-  return { ids, untilMs: all.find(({ fromMs }) => fromMs > nowMs)?.fromMs ?? Infinity };
+  const establishedMembers = membersByAge.filter(({ fromMs }) => fromMs <= nowMs);
+  const ids = (establishedMembers.length > 0 ? establishedMembers : membersByAge.slice(0, 1)).map(({ id }) => id);
+  return { ids, untilMs: membersByAge.find(({ fromMs }) => fromMs > nowMs)?.fromMs ?? Infinity };
 }

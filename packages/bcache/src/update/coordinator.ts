@@ -42,13 +42,13 @@ interface UpdateClaim extends Claim {
 type Reply = Extract<UpdateMessage, { type: (typeof UpdateType)['locked' | 'written' | 'counted'] }>;
 
 /** Delay before retrying a failed lock request, which gives the nodes time to agree on the membership. */
-const disagreementMs = 50;
+const lockRetryDelayMs = 50;
 /** If the coordinator does not respond for this long, a node changes its own copy of the counter. */
-const countMs = 1_000;
+const incrementTimeoutMs = 1_000;
 /** Interval at which a request is resent, in case a message was lost. */
-const repeatMs = 1_000;
+const resendIntervalMs = 1_000;
 /** Number of recent writes to remember in order to detect duplicate requests. */
-const maxWritten = 10_000;
+const maxRecentWrites = 10_000;
 
 /**
  * Lets one node at a time change a key. Each key has a coordinator that grants the lock and writes the new value
@@ -69,9 +69,9 @@ export class Coordinator {
   readonly #requests: Requests<Reply>;
   /** IDs of the locks that this node has requested or holds. */
   readonly #activeIds = new Set<number>();
-  readonly #written = new QueueSet<string>();
+  readonly #recentWriteIds = new QueueSet<string>();
   /** The updates whose locks this node has granted, by their claims. */
-  readonly #running = new Map<string, RunningFill>();
+  readonly #activeUpdates = new Map<string, RunningFill>();
   /** The members eligible to coordinate keys. Reset whenever the membership changes. */
   #candidates: Candidates | undefined;
   #nextId: number;
@@ -90,8 +90,8 @@ export class Coordinator {
       });
     };
     const onEnd = ({ peer, id }: UpdateClaim): void => {
-      this.#running.get(idOf(peer, id))?.end();
-      this.#running.delete(idOf(peer, id));
+      this.#activeUpdates.get(idOf(peer, id))?.end();
+      this.#activeUpdates.delete(idOf(peer, id));
     };
     this.#locks = new Locks({ node, clock, watch, grant, onEnd });
     this.#requests = new Requests({ node, clock, watch });
@@ -115,13 +115,13 @@ export class Coordinator {
     const owner = this.ownerOf(space, key);
     const id = this.#nextId++;
     const slot = store.entries.findFresh(store.space(space), key);
-    const known = slot < 0 ? 0 : store.entries.stampAt(slot);
+    const knownStamp = slot < 0 ? 0 : store.entries.stampAt(slot);
     this.#activeIds.add(id);
-    const message = { type: UpdateType.lock, id, space, key, known, leaseMs } as const;
+    const message = { type: UpdateType.lock, id, space, key, known: knownStamp, leaseMs } as const;
     const reply = await this.#request(owner, message, UpdateType.locked, leaseMs);
     if (reply?.type !== UpdateType.locked) {
       this.release({ owner, id, space, key });
-      await pause(this.#host.options.clock, disagreementMs);
+      await pause(this.#host.options.clock, lockRetryDelayMs);
       return undefined;
     }
     if (reply.record !== undefined) replicator.mergeOutOfSequence(reply.record);
@@ -134,9 +134,9 @@ export class Coordinator {
    * Writes a record and releases the lock. Returns false if the lock was lost and nothing was written, or undefined if
    * the coordinator did not reply.
    */
-  async write({ owner, id, space, key }: Lock, record: Change, limitMs: number): Promise<boolean | undefined> {
+  async write({ owner, id, space, key }: Lock, record: Change, timeoutMs: number): Promise<boolean | undefined> {
     const message = { type: UpdateType.write, id, space, key, record } as const;
-    const reply = await this.#request(owner, message, UpdateType.written, limitMs);
+    const reply = await this.#request(owner, message, UpdateType.written, timeoutMs);
     this.#activeIds.delete(id);
     return reply?.type === UpdateType.written ? reply.isWritten : undefined;
   }
@@ -164,10 +164,10 @@ export class Coordinator {
     const owner = this.ownerOf(name, key);
     if (owner !== peerId && !this.#options.watch.isSilent(owner)) {
       const message = { type: UpdateType.count, id: this.#nextId++, space: name, key, ...change } as const;
-      const reply = await this.#request(owner, message, UpdateType.counted, countMs);
+      const reply = await this.#request(owner, message, UpdateType.counted, incrementTimeoutMs);
       if (reply?.type === UpdateType.counted) return reply.leftMs > 0 ? reply : undefined;
     }
-    return this.#count(name, key, change);
+    return this.#incrementLocally(name, key, change);
   }
 
   /**
@@ -178,12 +178,12 @@ export class Coordinator {
     if (this.#isClosed) {
       const { type, id } = message;
       if (type === UpdateType.lock || type === UpdateType.write || type === UpdateType.count)
-        this.#send(from, { type: UpdateType.written, id, isWritten: this.#written.has(idOf(from, id)) });
+        this.#send(from, { type: UpdateType.written, id, isWritten: this.#recentWriteIds.has(idOf(from, id)) });
       return;
     }
     switch (message.type) {
       case UpdateType.lock:
-        if (this.#coordinates(message)) this.#locks.claim({ ...message, peer: from });
+        if (this.#isCoordinatorOf(message)) this.#locks.claim({ ...message, peer: from });
         else this.#send(from, { type: UpdateType.written, id: message.id, isWritten: false });
         return;
       case UpdateType.write:
@@ -220,7 +220,7 @@ export class Coordinator {
     owner: string,
     message: UpdateMessage,
     replyType: Reply['type'],
-    limitMs: number,
+    timeoutMs: number,
   ): Promise<Reply | undefined> {
     const isCount = message.type === UpdateType.count;
     return this.#requests.ask({
@@ -229,15 +229,15 @@ export class Coordinator {
       send: () => this.#send(owner, message),
       // A coordinator rejects a request by replying with `written`.
       accepts: ({ type }) => type === replyType || type === UpdateType.written,
-      limitMs,
-      repeatMs: isCount ? limitMs / 4 : repeatMs,
+      limitMs: timeoutMs,
+      repeatMs: isCount ? timeoutMs / 4 : resendIntervalMs,
       // Never resend an increment, which would be counted twice. Watch for an unresponsive coordinator, so that later
       // increments can skip it.
-      ...(isCount ? { isRepeated: false, silenceMs: limitMs } : {}),
+      ...(isCount ? { isRepeated: false, silenceMs: timeoutMs } : {}),
     });
   }
 
-  #coordinates({ space, key }: { readonly space: string; readonly key: string }): boolean {
+  #isCoordinatorOf({ space, key }: { readonly space: string; readonly key: string }): boolean {
     return this.ownerOf(space, key) === this.#host.peerId;
   }
 
@@ -255,56 +255,58 @@ export class Coordinator {
     else this.#host.network.send(to, encodeUpdate(message));
   }
 
-  async #grant({ peer, id, space: name, key, known }: UpdateClaim): Promise<void> {
+  async #grant({ peer, id, space: name, key, known: knownStamp }: UpdateClaim): Promise<void> {
     const { store, replicator } = this.#host.replica;
     const space = store.space(name);
     // If the value was evicted, the lock holder will read it from the second tier, so finish any pending write first.
     const { tier } = this.#options;
     if (tier !== undefined && store.entries.findFresh(space, key) < 0) await tier.written(name, key);
     if (!this.#locks.isHeldBy(name, key, peer, id)) return;
-    replicator.observe(known);
-    if (!this.#running.has(idOf(peer, id))) this.#running.set(idOf(peer, id), this.#host.replica.beginFill(space, key));
+    replicator.observe(knownStamp);
+    if (!this.#activeUpdates.has(idOf(peer, id)))
+      this.#activeUpdates.set(idOf(peer, id), this.#host.replica.beginFill(space, key));
     // A node that is still syncing must not serve values to peers, because they may have been deleted.
     const current = replicator.isSyncing ? undefined : store.recordOf(space, key);
-    const isKnown = current?.stamp === known && !isCounter(current.tags);
+    const peerHasValue = current?.stamp === knownStamp && !isCounter(current.tags);
     // Consider deletions but not evictions, because the requester may still hold a valid value that was evicted here.
     const deletedAt = Math.max(space.tombstones.get(key)?.stamp ?? 0, space.cleared?.stamp ?? 0);
     const floor = current === undefined ? deletedAt : 0;
-    const record = isKnown || peer === this.#host.peerId ? undefined : current;
+    const record = peerHasValue || peer === this.#host.peerId ? undefined : current;
     this.#send(peer, { type: UpdateType.locked, id, space: name, key, stamp: replicator.stamp(), floor, record });
   }
 
   #onWrite(from: string, { id, space, key, record }: Extract<UpdateMessage, { type: typeof UpdateType.write }>): void {
     const name = idOf(from, id);
-    if (record !== undefined && this.#locks.isHeldBy(space, key, from, id) && this.#coordinates(record)) {
-      this.#running.get(name)?.vouch();
+    if (record !== undefined && this.#locks.isHeldBy(space, key, from, id) && this.#isCoordinatorOf(record)) {
+      this.#activeUpdates.get(name)?.vouch();
       this.#host.replica.issue(record);
       // Send the record before granting the next lock, because the next holder needs it.
       this.#host.flush();
-      this.#written.add(name);
-      this.#written.trim(maxWritten);
+      this.#recentWriteIds.add(name);
+      this.#recentWriteIds.trim(maxRecentWrites);
     }
-    if (record !== undefined) this.#send(from, { type: UpdateType.written, id, isWritten: this.#written.has(name) });
+    if (record !== undefined)
+      this.#send(from, { type: UpdateType.written, id, isWritten: this.#recentWriteIds.has(name) });
     this.#locks.release(space, key, from, id);
     this.#host.changed();
   }
 
   async #onCount(from: string, message: Extract<UpdateMessage, { type: typeof UpdateType.count }>): Promise<void> {
-    const counted = await this.#count(message.space, message.key, message);
-    const none = { total: 0, leftMs: 0, isCounted: false };
-    this.#send(from, { type: UpdateType.counted, id: message.id, ...(counted ?? none) });
+    const result = await this.#incrementLocally(message.space, message.key, message);
+    const notNumericResult = { total: 0, leftMs: 0, isCounted: false };
+    this.#send(from, { type: UpdateType.counted, id: message.id, ...(result ?? notNumericResult) });
   }
 
   /** Increments a counter locally. If it is not in memory, checks the second tier first. */
-  async #count(name: string, key: string, change: Count): Promise<Counted | undefined> {
+  async #incrementLocally(name: string, key: string, change: Count): Promise<Counted | undefined> {
     const { tier, loader } = this.#options;
     const { replica } = this.#host;
     const { clock } = this.#host.options;
     const { store } = replica;
     if (tier !== undefined && store.entries.findFresh(store.space(name), key) < 0)
-      await withTimeout(clock, countMs / 2, loader.recover(store.space(name), key));
-    const counted = count(replica, store.space(name), key, change, clock.monotonicMs());
+      await withTimeout(clock, incrementTimeoutMs / 2, loader.recover(store.space(name), key));
+    const result = count(replica, store.space(name), key, change, clock.monotonicMs());
     this.#host.changed();
-    return counted;
+    return result;
   }
 }

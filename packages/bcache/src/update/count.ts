@@ -38,10 +38,10 @@ export function peekCount(
   { by, ttlMs, max }: Count,
   nowMs: number,
 ): Counted | undefined {
-  const known = store.counters.read(space, key);
-  if (known === undefined) return undefined;
+  const counterState = store.counters.read(space, key);
+  if (counterState === undefined) return undefined;
   const slot = store.entries.findFresh(space, key);
-  const total = totalOf(known.counter);
+  const total = totalOf(counterState.counter);
   // An expired counter cannot be decremented.
   const isCounted = by < 0 ? slot >= 0 : total + by <= max;
   return { total, leftMs: slot < 0 ? ttlMs : store.entries.deadlineAt(slot) - nowMs, isCounted };

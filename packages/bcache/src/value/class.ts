@@ -17,8 +17,8 @@ const prototypes: ReadonlyMap<object, BuiltIn> = new Map<object, BuiltIn>([
  * `node:vm`.
  */
 export function builtInOf(value: object, prototype: object): BuiltIn | undefined {
-  const known = prototypes.get(prototype);
-  if (known !== undefined) return known;
+  const exactType = prototypes.get(prototype);
+  if (exactType !== undefined) return exactType;
   if (types.isMap(value)) return 'map';
   if (types.isSet(value)) return 'set';
   if (types.isDate(value)) return 'date';
@@ -50,11 +50,11 @@ export function lostClass(value: object, type: keyof typeof builtInPrototypes): 
   return name === '' ? 'a class' : name;
 }
 
-/** Returns an object's prototype chain without the last `builtIn` prototypes. */
-export function classesOf(value: object, builtIn: number): object[] {
+/** Returns an object's prototype chain without the last `builtInDepth` prototypes. */
+export function classesOf(value: object, builtInDepth: number): object[] {
   const chain: object[] = [];
   for (let next = parentOf(value); next !== null; next = parentOf(next)) chain.push(next);
-  return chain.slice(0, -builtIn);
+  return chain.slice(0, -builtInDepth);
 }
 
 /** Whether a prototype has methods or accessors. */

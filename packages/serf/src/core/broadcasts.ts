@@ -37,7 +37,7 @@ export class BroadcastQueue {
   readonly #tiers: Broadcast[][] = [];
   readonly #bySubject = new Map<string, Broadcast>();
   #length = 0;
-  #order = 0;
+  #nextOrder = 0;
 
   get length(): number {
     return this.#length;
@@ -53,7 +53,7 @@ export class BroadcastQueue {
       const older = this.#bySubject.get(subject);
       if (older !== undefined) this.#drop(older);
     }
-    const broadcast: Broadcast = { message, sizeBytes, subject, done, order: this.#order++, transmits: 0 };
+    const broadcast: Broadcast = { message, sizeBytes, subject, done, order: this.#nextOrder++, transmits: 0 };
     if (subject !== undefined) this.#bySubject.set(subject, broadcast);
     this.#insert(broadcast);
     this.#length++;
@@ -64,32 +64,32 @@ export class BroadcastQueue {
    * number of bytes used. A message is removed from the queue once it has been taken `limit` times.
    */
   take(into: SwimMessage[], budgetBytes: number, overheadBytes: number, limit: number, maxMessages: number): number {
-    let used = 0;
-    if (this.#length === 0) return used;
-    const taken: Broadcast[] = [];
+    let usedBytes = 0;
+    if (this.#length === 0) return usedBytes;
+    const selection: Broadcast[] = [];
     // No message is smaller than `minMessageBytes`, so stop when less is left.
-    for (let t = 0; t < this.#tiers.length && used + minMessageBytes <= budgetBytes; t++) {
+    for (let t = 0; t < this.#tiers.length && usedBytes + minMessageBytes <= budgetBytes; t++) {
       const tier = this.#tiers[t]!;
       if (tier.length === 0) continue;
-      let kept = 0;
+      let remainingCount = 0;
       for (let i = 0; i < tier.length; i++) {
         const broadcast = tier[i]!;
         const cost = broadcast.sizeBytes + overheadBytes;
-        if (used + cost <= budgetBytes && into.length < maxMessages) {
-          used += cost;
+        if (usedBytes + cost <= budgetBytes && into.length < maxMessages) {
+          usedBytes += cost;
           into.push(broadcast.message);
-          taken.push(broadcast);
-        } else tier[kept++] = broadcast;
+          selection.push(broadcast);
+        } else tier[remainingCount++] = broadcast;
       }
-      if (kept === 0) this.#tiers[t] = [];
-      else if (kept < tier.length) tier.length = kept;
+      if (remainingCount === 0) this.#tiers[t] = [];
+      else if (remainingCount < tier.length) tier.length = remainingCount;
     }
-    for (const broadcast of taken) {
+    for (const broadcast of selection) {
       broadcast.transmits++;
       if (broadcast.transmits < limit) this.#insert(broadcast);
       else this.#forget(broadcast);
     }
-    return used;
+    return usedBytes;
   }
 
   /**
@@ -97,17 +97,17 @@ export class BroadcastQueue {
    * Returns how many were removed.
    */
   prune(maxLength: number): number {
-    let pruned = 0;
+    let prunedCount = 0;
     for (let t = this.#tiers.length - 1; t >= 0 && this.#length > maxLength; t--) {
       const tier = this.#tiers[t]!;
       while (tier.length > 0 && this.#length > maxLength) {
         let oldest = 0;
         for (let i = 1; i < tier.length; i++) if (tier[i]!.order < tier[oldest]!.order) oldest = i;
         this.#drop(tier[oldest]!);
-        pruned++;
+        prunedCount++;
       }
     }
-    return pruned;
+    return prunedCount;
   }
 
   #insert(broadcast: Broadcast): void {

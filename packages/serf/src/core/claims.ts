@@ -56,7 +56,7 @@ export class Claims {
       return;
     }
     let record = table.get(claim.node);
-    let addressChanges = false;
+    let hasNewAddress = false;
     if (record === undefined) {
       if (table.size >= timing.maxMembers) {
         this.#context.counters.claimsRefused++;
@@ -71,20 +71,20 @@ export class Claims {
       // that long.
       const isFree = record.state === NodeState.left || record.state === NodeState.dead;
       if (!isFree && !this.#replaces(claim, record)) return;
-      addressChanges = true;
+      hasNewAddress = true;
     }
-    if (!isSelf && claim.incarnation <= record.incarnation && !addressChanges) return;
+    if (!isSelf && claim.incarnation <= record.incarnation && !hasNewAddress) return;
     if (isSelf && claim.incarnation < record.incarnation) return;
     if (isSelf) {
-      const same = equalBytes(claim.meta, record.meta) && equalBytes(claim.vsn, record.vsn);
-      if (claim.incarnation !== record.incarnation || !same) this.#refute(claim.incarnation);
+      const matchesRecord = equalBytes(claim.meta, record.meta) && equalBytes(claim.vsn, record.vsn);
+      if (claim.incarnation !== record.incarnation || !matchesRecord) this.#refute(claim.incarnation);
       return;
     }
 
     this.#endSuspicion(record);
     this.#broadcast(claim, claim.node);
-    const cameBack = record.state === NodeState.dead || record.state === NodeState.left;
-    const changed = !equalBytes(record.meta, claim.meta) || addressChanges;
+    const wasDown = record.state === NodeState.dead || record.state === NodeState.left;
+    const hasChanged = !equalBytes(record.meta, claim.meta) || hasNewAddress;
     record.incarnation = claim.incarnation;
     record.meta = claim.meta;
     record.addr = claim.addr;
@@ -92,8 +92,8 @@ export class Claims {
     record.vsn = claim.vsn;
     record.pendingClaim = undefined;
     if (record.state !== NodeState.alive) this.#setState(record, NodeState.alive);
-    if (cameBack) delegate.onAlive(record);
-    else if (changed) delegate.onUpdate(record);
+    if (wasDown) delegate.onAlive(record);
+    else if (hasChanged) delegate.onUpdate(record);
   }
 
   /** Whether a member at another address takes over a known name, because it was started later. */

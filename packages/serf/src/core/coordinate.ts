@@ -33,24 +33,24 @@ export class CoordinateClient {
   readonly #samples = new Map<string, number[]>();
   readonly #adjustments = new Array<number>(adjustmentWindow).fill(0);
   #adjustmentIndex = 0;
-  #own: Coordinate = origin;
+  #coordinate: Coordinate = origin;
 
   constructor(random: Random) {
     this.#random = random;
   }
 
   get own(): Coordinate {
-    return this.#own;
+    return this.#coordinate;
   }
 
   /** Adjusts this member's coordinate with a round-trip sample. Ignores an invalid sample and returns false. */
   update(name: string, other: Coordinate, rttSeconds: number): boolean {
     if (!isValidCoordinate(other) || !(rttSeconds >= 0 && rttSeconds <= maxRttSeconds)) return false;
     const rtt = Math.max(epsilon, this.#median(name, rttSeconds));
-    let own = this.#pull(this.#own, other, rtt);
-    own = this.#adjust(own, other, rtt);
-    own = this.#towardsOrigin(own);
-    this.#own = isValidCoordinate(own) ? own : origin;
+    let coordinate = this.#applyVivaldiStep(this.#coordinate, other, rtt);
+    coordinate = this.#adjust(coordinate, other, rtt);
+    coordinate = this.#towardsOrigin(coordinate);
+    this.#coordinate = isValidCoordinate(coordinate) ? coordinate : origin;
     return true;
   }
 
@@ -72,25 +72,31 @@ export class CoordinateClient {
     return samples.toSorted((a, b) => a - b)[samples.length >> 1]!;
   }
 
-  /** The Vivaldi step: reduces the gap between the estimate and `rtt`. The less certain `own` is, the more it moves. */
-  #pull(own: Coordinate, other: Coordinate, rtt: number): Coordinate {
-    const estimate = estimateRttSeconds(own, other);
+  /**
+   * The Vivaldi step: reduces the gap between the estimate and `rtt`. The less certain `coordinate` is, the more it
+   * moves.
+   */
+  #applyVivaldiStep(coordinate: Coordinate, other: Coordinate, rtt: number): Coordinate {
+    const estimate = estimateRttSeconds(coordinate, other);
     const relativeError = Math.abs(estimate - rtt) / rtt;
-    const totalError = Math.max(own.error + other.error, epsilon);
-    const weight = own.error / totalError;
-    const error = Math.min(maxError, errorWeight * weight * relativeError + own.error * (1 - errorWeight * weight));
-    return this.#push({ ...own, error }, other, forceWeight * weight * (rtt - estimate));
+    const totalError = Math.max(coordinate.error + other.error, epsilon);
+    const weight = coordinate.error / totalError;
+    const error = Math.min(
+      maxError,
+      errorWeight * weight * relativeError + coordinate.error * (1 - errorWeight * weight),
+    );
+    return this.#applyForce({ ...coordinate, error }, other, forceWeight * weight * (rtt - estimate));
   }
 
-  /** Moves `own` by `force` seconds away from `other`. */
-  #push(own: Coordinate, other: Coordinate, force: number): Coordinate {
-    const { unit, magnitude } = this.#direction(own.vec, other.vec);
-    const vec = own.vec.map((component, i) => component + unit[i]! * force);
+  /** Moves `coordinate` by `force` seconds away from `other`. */
+  #applyForce(coordinate: Coordinate, other: Coordinate, force: number): Coordinate {
+    const { unit, magnitude } = this.#direction(coordinate.vec, other.vec);
+    const vec = coordinate.vec.map((component, i) => component + unit[i]! * force);
     const height =
       magnitude > epsilon
-        ? Math.max(minHeight, ((own.height + other.height) * force) / magnitude + own.height)
-        : own.height;
-    return { ...own, vec, height };
+        ? Math.max(minHeight, ((coordinate.height + other.height) * force) / magnitude + coordinate.height)
+        : coordinate.height;
+    return { ...coordinate, vec, height };
   }
 
   /** Returns the unit vector and length of `from - to`. If the points coincide, the direction is random. */
@@ -105,17 +111,17 @@ export class CoordinateClient {
   }
 
   /** Updates the adjustment term, which compensates for the average error of recent distance estimates. */
-  #adjust(own: Coordinate, other: Coordinate, rtt: number): Coordinate {
-    this.#adjustments[this.#adjustmentIndex] = rtt - rawDistance(own, other);
+  #adjust(coordinate: Coordinate, other: Coordinate, rtt: number): Coordinate {
+    this.#adjustments[this.#adjustmentIndex] = rtt - rawDistance(coordinate, other);
     this.#adjustmentIndex = (this.#adjustmentIndex + 1) % adjustmentWindow;
     const sum = this.#adjustments.reduce((total, sample) => total + sample, 0);
-    return { ...own, adjustment: sum / (2 * adjustmentWindow) };
+    return { ...coordinate, adjustment: sum / (2 * adjustmentWindow) };
   }
 
   /** Moves the coordinate slightly towards the origin, so that the whole pool does not drift away. */
-  #towardsOrigin(own: Coordinate): Coordinate {
-    const distance = estimateRttSeconds(origin, own);
-    return this.#push(own, origin, -1 * (distance / gravityRho) ** 2);
+  #towardsOrigin(coordinate: Coordinate): Coordinate {
+    const distance = estimateRttSeconds(origin, coordinate);
+    return this.#applyForce(coordinate, origin, -1 * (distance / gravityRho) ** 2);
   }
 }
 

@@ -61,9 +61,9 @@ export class SerfDelegate implements SwimDelegate {
 
   compareStarts(other: Alive, existing: NodeRecord): number {
     const { codec, startOf } = this.#setup;
-    const later = startOf(codec.decodeTags(other.meta));
-    const earlier = startOf(codec.decodeTags(existing.meta));
-    return later === undefined || earlier === undefined ? 0 : later - earlier;
+    const otherStart = startOf(codec.decodeTags(other.meta));
+    const existingStart = startOf(codec.decodeTags(existing.meta));
+    return otherStart === undefined || existingStart === undefined ? 0 : otherStart - existingStart;
   }
 
   onReplaced({ addr, port }: Alive): void {

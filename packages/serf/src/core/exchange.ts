@@ -31,13 +31,14 @@ export function mergeSerfState(state: SerfState, layer: UpperLayer, ignoreOldEve
   if (state.lTime > 0) intents.clock.witness(state.lTime - 1);
   if (state.eventLTime > 0) events.clock.witness(state.eventLTime - 1);
   if (state.queryLTime > 0) queries.clock.witness(state.queryLTime - 1);
-  const left = new Set(state.leftMembers);
-  for (const node of left) {
+  const departedNames = new Set(state.leftMembers);
+  for (const node of departedNames) {
     // The leave intent itself may have expired. An intent newer than the member's last known status replaces it.
     const lTime = (state.statusLTimes.get(node) ?? 0) + 1;
     intents.apply({ type: 'leave', lTime, node, prune: false });
   }
-  for (const [node, lTime] of state.statusLTimes) if (!left.has(node)) intents.apply({ type: 'join', lTime, node });
+  for (const [node, lTime] of state.statusLTimes)
+    if (!departedNames.has(node)) intents.apply({ type: 'join', lTime, node });
   if (ignoreOldEvents) events.ignoreBefore(state.eventLTime);
   for (const slot of state.events) {
     if (slot === undefined) continue;

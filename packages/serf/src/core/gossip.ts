@@ -18,20 +18,20 @@ const maxDirectReceivers = 128;
  */
 export class Gossip {
   readonly #context: SwimContext;
-  readonly #gossipTo: (record: NodeRecord) => boolean;
-  #stopped = false;
+  readonly #isGossipTarget: (record: NodeRecord) => boolean;
+  #isStopped = false;
   #isScheduled = false;
-  #nextMs: number;
+  #nextRoundAtMs: number;
 
   constructor(context: SwimContext) {
     this.#context = context;
     const { self, timing, nowMs, random } = context;
-    this.#nextMs = nowMs + random.next() * timing.gossipIntervalMs;
+    this.#nextRoundAtMs = nowMs + random.next() * timing.gossipIntervalMs;
     // If all members leave at the same time, each must still send its leave. In that case, only members that have just
     // left can receive it.
     const mayStillReceive = ({ state }: NodeRecord): boolean =>
       state === NodeState.dead || (state === NodeState.left && context.isDeparting);
-    this.#gossipTo = (record) =>
+    this.#isGossipTarget = (record) =>
       record !== self &&
       (isUp(record) || (mayStillReceive(record) && context.nowMs - record.stateChangeMs < timing.gossipToTheDeadMs));
   }
@@ -45,7 +45,7 @@ export class Gossip {
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
   }
 
   /** Sends a message, and fills the rest of the packet with queued ones. */
@@ -81,21 +81,21 @@ export class Gossip {
    */
   plan(): void {
     // A member without peers keeps its messages queued.
-    if (this.#isScheduled || this.#stopped || !this.#hasQueued || this.#context.table.size === 1) return;
+    if (this.#isScheduled || this.#isStopped || !this.#hasQueued || this.#context.table.size === 1) return;
     this.#isScheduled = true;
     const { timers, timing, nowMs } = this.#context;
     // Skip the rounds that passed while the queue was empty, keeping to the original schedule.
-    const passed = Math.ceil(Math.max(0, nowMs - this.#nextMs) / timing.gossipIntervalMs);
-    this.#nextMs += passed * timing.gossipIntervalMs;
-    timers.at(this.#nextMs, () => this.#gossip());
+    const skippedRounds = Math.ceil(Math.max(0, nowMs - this.#nextRoundAtMs) / timing.gossipIntervalMs);
+    this.#nextRoundAtMs += skippedRounds * timing.gossipIntervalMs;
+    timers.at(this.#nextRoundAtMs, () => this.#gossip());
   }
 
   #gossip(): void {
     this.#isScheduled = false;
-    if (this.#stopped) return;
+    if (this.#isStopped) return;
     const { timing, table, effects } = this.#context;
-    this.#nextMs += timing.gossipIntervalMs;
-    for (const record of table.draw(timing.gossipNodes, this.#gossipTo)) {
+    this.#nextRoundAtMs += timing.gossipIntervalMs;
+    for (const record of table.draw(timing.gossipNodes, this.#isGossipTarget)) {
       const messages: SwimMessage[] = [];
       this.#fillPacket(messages, this.#budgetBytes);
       if (messages.length === 0) return;
@@ -106,12 +106,13 @@ export class Gossip {
   /** Adds claims first, then messages of the upper layer if there is space. */
   #fillPacket(into: SwimMessage[], budgetBytes: number): void {
     const { queue, delegate } = this.#context;
-    const used = queue.take(into, budgetBytes, compoundPartBytes, claimLimit(this.#context), maxCompoundParts);
-    if (delegate.hasBroadcasts) delegate.takeBroadcasts(into, budgetBytes - used, compoundPartBytes, maxCompoundParts);
+    const usedBytes = queue.take(into, budgetBytes, compoundPartBytes, claimLimit(this.#context), maxCompoundParts);
+    if (delegate.hasBroadcasts)
+      delegate.takeBroadcasts(into, budgetBytes - usedBytes, compoundPartBytes, maxCompoundParts);
   }
 
   #pushPull(): void {
-    if (this.#stopped) return;
+    if (this.#isStopped) return;
     const { timers, timing, nowMs, table, self, effects } = this.#context;
     timers.at(nowMs + timing.pushPullIntervalMs * pushPullScale(table.size), () => this.#pushPull());
     const [partner] = table.draw(1, (record) => record !== self && record.state === NodeState.alive);

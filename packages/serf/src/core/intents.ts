@@ -95,8 +95,8 @@ export class Intents {
       return;
     }
     timers.at(timers.nowMs + timing.broadcastTimeoutMs + timing.leavePropagateDelayMs, () => {
-      const now = roster.get(node)?.status;
-      if (now !== undefined && now !== 'alive') roster.erase(node);
+      const currentStatus = roster.get(node)?.status;
+      if (currentStatus !== undefined && currentStatus !== 'alive') roster.erase(node);
     });
   }
 }

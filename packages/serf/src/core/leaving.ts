@@ -26,19 +26,19 @@ export interface LeavingSetup {
  */
 export class Leaving {
   readonly #setup: LeavingSetup;
-  #started = false;
+  #hasStarted = false;
 
   constructor(setup: LeavingSetup) {
     this.#setup = setup;
   }
 
   get hasStarted(): boolean {
-    return this.#started;
+    return this.#hasStarted;
   }
 
   start(): void {
-    if (this.#started) return;
-    this.#started = true;
+    if (this.#hasStarted) return;
+    this.#hasStarted = true;
     const { swim, effects, timing, timers, announceIntent } = this.#setup;
     swim.depart();
     const isAlone = !swim.hasPeers;
@@ -64,10 +64,10 @@ export class Leaving {
 }
 
 function once(run: () => void): () => void {
-  let done = false;
+  let hasRun = false;
   return () => {
-    if (done) return;
-    done = true;
+    if (hasRun) return;
+    hasRun = true;
     run();
   };
 }

@@ -50,24 +50,24 @@ export function minSuspicionMs(suspicionMult: number, nodeCount: number, interva
 
 /** Number of confirmations that reduce a suspicion to its minimum. 0 if the pool is too small to provide them. */
 export function expectedConfirmations(suspicionMult: number, nodeCount: number): number {
-  const wanted = suspicionMult - 2;
-  return nodeCount - 2 < wanted ? 0 : wanted;
+  const confirmationCount = suspicionMult - 2;
+  return nodeCount - 2 < confirmationCount ? 0 : confirmationCount;
 }
 
 /** An active suspicion: its accusers and its deadline. */
 export class Suspicion {
   /** The first accuser and the members that confirmed. With so few, a list is faster than a set. */
   readonly #accusers: string[];
-  readonly #expected: number;
+  readonly #expectedConfirmations: number;
   readonly #minMs: number;
   readonly #maxMs: number;
-  #startMs: number;
+  #startedAtMs: number;
   #respondingSinceMs: number | undefined;
 
-  constructor(from: string, startMs: number, expected: number, minMs: number, maxMs: number) {
+  constructor(from: string, startedAtMs: number, expected: number, minMs: number, maxMs: number) {
     this.#accusers = [from];
-    this.#startMs = startMs;
-    this.#expected = expected;
+    this.#startedAtMs = startedAtMs;
+    this.#expectedConfirmations = expected;
     this.#minMs = minMs;
     this.#maxMs = maxMs;
   }
@@ -79,19 +79,21 @@ export class Suspicion {
 
   /** When the suspected member will be declared dead, with the current confirmations. */
   get deadlineMs(): number {
-    return this.#startMs + suspicionTimeoutMs(this.confirmations, this.#expected, this.#minMs, this.#maxMs);
+    return (
+      this.#startedAtMs + suspicionTimeoutMs(this.confirmations, this.#expectedConfirmations, this.#minMs, this.#maxMs)
+    );
   }
 
   /** Adds an accuser. Returns false if it is already known or if there are enough confirmations. */
   confirm(from: string): boolean {
-    if (this.confirmations >= this.#expected || this.#accusers.includes(from)) return false;
+    if (this.confirmations >= this.#expectedConfirmations || this.#accusers.includes(from)) return false;
     this.#accusers.push(from);
     return true;
   }
 
   /** Whether a refutation should have arrived by now, so that it is worth asking the suspected member directly. */
   isOverdue(nowMs: number): boolean {
-    return nowMs - this.#startMs >= this.#minMs / 2;
+    return nowMs - this.#startedAtMs >= this.#minMs / 2;
   }
 
   /**
@@ -99,7 +101,7 @@ export class Suspicion {
    * `minRespondingMs` and no refutation has arrived. In that case, the caller must fetch the refutation.
    */
   restart(nowMs: number, minRespondingMs: number): boolean {
-    this.#startMs = nowMs;
+    this.#startedAtMs = nowMs;
     this.#respondingSinceMs ??= nowMs;
     if (nowMs - this.#respondingSinceMs < minRespondingMs) return false;
     this.#respondingSinceMs = nowMs;
@@ -108,6 +110,6 @@ export class Suspicion {
 
   /** Extends the suspicion by the length of a process pause, during which no refutation could be received. */
   postpone(durationMs: number): void {
-    this.#startMs += durationMs;
+    this.#startedAtMs += durationMs;
   }
 }

@@ -108,7 +108,7 @@ export class MemberTable {
    * `onRoundEnd` at the end of each round.
    */
   nextToProbe(isEligible: (record: NodeRecord) => boolean, onRoundEnd: () => void): NodeRecord | undefined {
-    for (let checked = 0; checked <= this.#probeOrder.length; checked++) {
+    for (let attempts = 0; attempts <= this.#probeOrder.length; attempts++) {
       if (this.#probeIndex >= this.#probeOrder.length) {
         this.#probeIndex = 0;
         onRoundEnd();
@@ -130,31 +130,31 @@ export class MemberTable {
     }
     if (!hasRemoved) return;
     for (const list of [this.#probeOrder, this.#drawOrder]) {
-      const kept = list.filter((record) => this.#byName.get(record.name) === record);
+      const survivors = list.filter((record) => this.#byName.get(record.name) === record);
       list.length = 0;
-      for (const record of kept) list.push(record);
+      for (const record of survivors) list.push(record);
     }
   }
 
   /** A random set of up to `count` members for which `isEligible` is true. */
   draw(count: number, isEligible: (record: NodeRecord) => boolean): NodeRecord[] {
-    const drawn: NodeRecord[] = [];
+    const sample: NodeRecord[] = [];
     const order = this.#drawOrder;
     // A partial Fisher-Yates shuffle. It has no bias, and finds every suitable member if necessary.
-    for (let i = 0; i < order.length && drawn.length < count; i++) {
+    for (let i = 0; i < order.length && sample.length < count; i++) {
       const j = i + this.#random.below(order.length - i);
       const record = order[j]!;
       order[j] = order[i]!;
       order[i] = record;
-      if (isEligible(record)) drawn.push(record);
+      if (isEligible(record)) sample.push(record);
     }
-    return drawn;
+    return sample;
   }
 
   countAlive(): number {
-    let alive = 0;
-    for (const record of this.#byName.values()) if (isUp(record)) alive++;
-    return alive;
+    let aliveCount = 0;
+    for (const record of this.#byName.values()) if (isUp(record)) aliveCount++;
+    return aliveCount;
   }
 
   rows(): NodeRow[] {

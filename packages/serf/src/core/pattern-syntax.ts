@@ -171,7 +171,7 @@ class Parser {
 
   /** Parses a group after its `(`. Returns undefined if the group only sets flags, as `(?i)` does. */
   #parseGroup(): Pattern | undefined {
-    const outer = this.#flags;
+    const outerFlags = this.#flags;
     if (this.#consume('?')) {
       if (this.#consume('P') || this.#peek() === '<') {
         if (!this.#consume('<')) throw new PatternError('missing group name after (?P');
@@ -180,7 +180,7 @@ class Parser {
     }
     const inner = this.#parseChoices();
     if (!this.#consume(')')) throw new PatternError('missing closing )');
-    this.#flags = outer;
+    this.#flags = outerFlags;
     return inner;
   }
 
@@ -219,8 +219,8 @@ class Parser {
   }
 
   #escapedSet(character: string): CharacterTest | undefined {
-    const known = Object.hasOwn(classes, character) ? classes[character] : undefined;
-    if (known !== undefined) return known;
+    const shorthandClass = Object.hasOwn(classes, character) ? classes[character] : undefined;
+    if (shorthandClass !== undefined) return shorthandClass;
     if (character !== 'p' && character !== 'P') return undefined;
     let name = this.#next();
     if (name === '{') {
@@ -251,14 +251,14 @@ class Parser {
   #parseSet(): CharacterTest {
     const isNegated = this.#consume('^');
     const choices: CharacterTest[] = [];
-    for (let isFirst = true; isFirst || this.#peek() !== ']'; isFirst = false) choices.push(this.#setMember());
+    for (let isFirst = true; isFirst || this.#peek() !== ']'; isFirst = false) choices.push(this.#parseSetMember());
     this.#at++;
     const folded = this.#foldCase(either(choices));
     return isNegated ? not(folded) : folded;
   }
 
   /** Parses one element of a `[...]` set: a POSIX class, an escaped class, a character or a range. */
-  #setMember(): CharacterTest {
+  #parseSetMember(): CharacterTest {
     const character = this.#next();
     if (character === '[' && this.#peek() === ':') {
       const name = /^:(\^?)([a-z]+):\]/.exec(this.#text.slice(this.#at, this.#at + 12).join(''));

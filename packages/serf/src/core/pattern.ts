@@ -20,7 +20,7 @@ type Step =
  */
 export function matchesPattern(expression: string, value: string): boolean {
   try {
-    return run(
+    return runProgram(
       compile(expression),
       Array.from(value, (character) => character.codePointAt(0)!),
     );
@@ -76,10 +76,10 @@ function compile(expression: string): Program {
   return { steps, start };
 }
 
-function run({ steps, start }: Program, text: readonly number[]): boolean {
-  // Each step is in the list at most once for each position in the text. `seen` contains the last position at which it
-  // was added.
-  const seen = new Int32Array(steps.length).fill(-1);
+function runProgram({ steps, start }: Program, text: readonly number[]): boolean {
+  // Each step is in the list at most once for each position in the text. `lastVisitedAt` contains the last position at
+  // which it was added.
+  const lastVisitedAt = new Int32Array(steps.length).fill(-1);
   let current: number[] = [];
   let next: number[] = [];
   const pending: number[] = [];
@@ -87,13 +87,13 @@ function run({ steps, start }: Program, text: readonly number[]): boolean {
   const follow = (first: number, at: number, into: number[]): boolean => {
     pending.push(first);
     for (let index = pending.pop(); index !== undefined; index = pending.pop()) {
-      if (seen[index] === at) continue;
-      seen[index] = at;
+      if (lastVisitedAt[index] === at) continue;
+      lastVisitedAt[index] = at;
       const step = steps[index]!;
       if (step.kind === 'match') return true;
       if (step.kind === 'character') into.push(index);
       else if (step.kind === 'fork') pending.push(step.right, step.left);
-      else if (holds(step.anchor, text, at)) pending.push(step.next);
+      else if (anchorMatches(step.anchor, text, at)) pending.push(step.next);
     }
     return false;
   };
@@ -109,7 +109,7 @@ function run({ steps, start }: Program, text: readonly number[]): boolean {
   }
 }
 
-function holds(anchor: Anchor, text: readonly number[], at: number): boolean {
+function anchorMatches(anchor: Anchor, text: readonly number[], at: number): boolean {
   switch (anchor) {
     case 'text-start':
       return at === 0;

@@ -50,15 +50,15 @@ export class Prober {
   readonly #claims: Claims;
   readonly #gossip: Gossip;
   /** Whether pings to the suspected members are scheduled. */
-  #isScheduled = false;
+  #hasSuspectTimer = false;
   readonly #unknownMembers: UnknownMembers;
   readonly #relayedProbes = new Map<number, RelayedProbe>();
   readonly #suspectPings = new Map<number, SuspectPing>();
   #seqNo = 0;
-  #roundMs = Number.POSITIVE_INFINITY;
+  #nextRoundAtMs = Number.POSITIVE_INFINITY;
   #probe: Probe | undefined;
   #isRoundPending = false;
-  #stopped = false;
+  #isStopped = false;
 
   constructor(context: SwimContext, claims: Claims, gossip: Gossip) {
     this.#context = context;
@@ -69,17 +69,17 @@ export class Prober {
 
   start(): void {
     const { timers, random, timing, nowMs } = this.#context;
-    this.#roundMs = nowMs + random.next() * timing.probeIntervalMs;
-    timers.at(this.#roundMs, () => this.#round());
+    this.#nextRoundAtMs = nowMs + random.next() * timing.probeIntervalMs;
+    timers.at(this.#nextRoundAtMs, () => this.#runRound());
   }
 
   /** When the next round begins. */
   get roundMs(): number {
-    return this.#roundMs;
+    return this.#nextRoundAtMs;
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     this.#unknownMembers.stop();
     this.#endProbe();
   }
@@ -98,11 +98,11 @@ export class Prober {
       ping.source ?? from,
       coordinate === undefined ? { type: 'ack', seqNo } : { type: 'ack', seqNo, coordinate },
     );
-    if (!this.#stopped) this.#unknownMembers.notice(ping);
+    if (!this.#isStopped) this.#unknownMembers.notice(ping);
   }
 
   onIndirectPing(request: IndirectPing, from: Endpoint): void {
-    if (this.#stopped || this.#relayedProbes.size >= maxRelayedProbes) return;
+    if (this.#isStopped || this.#relayedProbes.size >= maxRelayedProbes) return;
     const { timers, timing, nowMs } = this.#context;
     const { node, nack } = request;
     const relaySeqNo = this.#nextSeqNo();
@@ -114,15 +114,15 @@ export class Prober {
       this.#gossip.sendDirect(replyTo, { type: 'nack', seqNo: request.seqNo });
     });
     this.#relayedProbes.set(relaySeqNo, { seqNo: request.seqNo, replyTo, timer });
-    this.#gossip.sendDirect(request.target, this.#ping(relaySeqNo, node));
+    this.#gossip.sendDirect(request.target, this.#createPing(relaySeqNo, node));
   }
 
   onAck(ack: Ack): void {
-    const relayed = this.#relayedProbes.get(ack.seqNo);
-    if (relayed !== undefined) {
-      this.#context.timers.cancel(relayed.timer);
+    const relayedProbe = this.#relayedProbes.get(ack.seqNo);
+    if (relayedProbe !== undefined) {
+      this.#context.timers.cancel(relayedProbe.timer);
       this.#relayedProbes.delete(ack.seqNo);
-      this.#gossip.sendDirect(relayed.replyTo, { type: 'ack', seqNo: relayed.seqNo });
+      this.#gossip.sendDirect(relayedProbe.replyTo, { type: 'ack', seqNo: relayedProbe.seqNo });
       return;
     }
     const suspectPing = this.#suspectPings.get(ack.seqNo);
@@ -147,17 +147,17 @@ export class Prober {
     if (this.#probe?.seqNo === seqNo) this.#succeed();
   }
 
-  #round(): void {
-    if (this.#stopped) return;
+  #runRound(): void {
+    if (this.#isStopped) return;
     const { timers, timing, nowMs } = this.#context;
     // A round that begins a little late does not delay the next one.
-    const isLate = nowMs - this.#roundMs > timing.probeTimeoutMs;
-    this.#roundMs = (isLate ? nowMs : this.#roundMs) + timing.probeIntervalMs;
-    timers.at(this.#roundMs, () => this.#round());
+    const isLate = nowMs - this.#nextRoundAtMs > timing.probeTimeoutMs;
+    this.#nextRoundAtMs = (isLate ? nowMs : this.#nextRoundAtMs) + timing.probeIntervalMs;
+    timers.at(this.#nextRoundAtMs, () => this.#runRound());
     // Only one probe runs at a time. If it takes longer than an interval, one more round starts after it, and further
     // ones are skipped.
     if (this.#probe !== undefined) this.#isRoundPending = true;
-    else this.#begin();
+    else this.#startProbe();
   }
 
   /**
@@ -166,8 +166,8 @@ export class Prober {
    */
   plan(): void {
     const { timers, timing, nowMs, suspects } = this.#context;
-    if (this.#isScheduled || this.#stopped || suspects.size === 0) return;
-    this.#isScheduled = true;
+    if (this.#hasSuspectTimer || this.#isStopped || suspects.size === 0) return;
+    this.#hasSuspectTimer = true;
     timers.at(nowMs + timing.probeTimeoutMs, () => this.#pingSuspects());
   }
 
@@ -177,8 +177,8 @@ export class Prober {
    * refute it. This does not delay the detection of dead members.
    */
   #pingSuspects(): void {
-    this.#isScheduled = false;
-    if (this.#stopped) return;
+    this.#hasSuspectTimer = false;
+    if (this.#isStopped) return;
     const { timers, timing, nowMs, suspects, effects, self } = this.#context;
     for (const record of suspects) {
       const suspicion = record.suspicion!;
@@ -189,13 +189,13 @@ export class Prober {
       const { incarnation, name: node } = record;
       effects.send(
         endpointOf(record),
-        [this.#ping(seqNo, node), { type: 'suspect', incarnation, node, from: self.name }],
+        [this.#createPing(seqNo, node), { type: 'suspect', incarnation, node, from: self.name }],
         supportsChecksum(record),
       );
     }
   }
 
-  #begin(): void {
+  #startProbe(): void {
     const { table, self, timers, timing, nowMs, awareness, effects, counters } = this.#context;
     const target = table.nextToProbe(
       (record) => record !== self && isUp(record),
@@ -204,7 +204,7 @@ export class Prober {
     if (target === undefined) return;
     counters.probes++;
     const seqNo = this.#nextSeqNo();
-    const ping = this.#ping(seqNo, target.name);
+    const ping = this.#createPing(seqNo, target.name);
     const durationMs = awareness.scale(timing.probeIntervalMs);
     const probe: Probe = {
       seqNo,
@@ -278,7 +278,7 @@ export class Prober {
     this.#endProbe();
     if (!this.#isRoundPending) return;
     this.#isRoundPending = false;
-    this.#begin();
+    this.#startProbe();
   }
 
   #endProbe(): void {
@@ -286,7 +286,7 @@ export class Prober {
     this.#probe = undefined;
   }
 
-  #ping(seqNo: number, node: string): Ping {
+  #createPing(seqNo: number, node: string): Ping {
     const { self } = this.#context;
     return { type: 'ping', seqNo, node, source: endpointOf(self), sourceNode: self.name };
   }

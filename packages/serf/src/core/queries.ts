@@ -87,9 +87,9 @@ export class PendingQueries {
     const pending = this.#byTime.get(response.lTime);
     if (pending === undefined || pending.id !== response.id) return undefined;
     const isAck = (response.flags & 1) !== 0;
-    const seen = isAck ? pending.acks : pending.responses;
-    if (seen.has(response.from) || seen.size >= maxResponders) return undefined;
-    seen.add(response.from);
+    const responders = isAck ? pending.acks : pending.responses;
+    if (responders.has(response.from) || responders.size >= maxResponders) return undefined;
+    responders.add(response.from);
     return isAck ? 'ack' : 'response';
   }
 }

@@ -52,9 +52,9 @@ export class QueryHandler {
   readonly clock: LamportClock = new LamportClock();
   readonly #setup: QueryHandlerSetup;
   readonly #buffer: QueryBuffer;
-  readonly #pending = new PendingQueries();
+  readonly #sentQueries = new PendingQueries();
   /** Received queries that can still be answered, keyed by `lTime:id`. */
-  readonly #open = new Map<string, QueryMessage>();
+  readonly #answerableQueries = new Map<string, QueryMessage>();
 
   constructor(setup: QueryHandlerSetup) {
     this.#setup = setup;
@@ -64,8 +64,8 @@ export class QueryHandler {
   /** `gossipIntervalMs · queryTimeoutMult · ceil(log10(n + 1))`, where n is the number of live members. */
   get defaultTimeoutMs(): number {
     const { timing, swim } = this.#setup;
-    const up = swim.table.countAlive();
-    return timing.gossipIntervalMs * timing.queryTimeoutMult * Math.ceil(Math.log10(up + 1));
+    const aliveCount = swim.table.countAlive();
+    return timing.gossipIntervalMs * timing.queryTimeoutMult * Math.ceil(Math.log10(aliveCount + 1));
   }
 
   ignoreBefore(lTime: number): void {
@@ -95,16 +95,16 @@ export class QueryHandler {
     const { timers, effects, random } = this.#setup;
     const lTime = this.clock.next();
     const id = random.below(0x8000_0000);
-    this.#pending.open(lTime, id);
+    this.#sentQueries.open(lTime, id);
     timers.at(timers.nowMs + request.timeoutMs, () => {
-      if (this.#pending.close(lTime)) effects.event({ type: 'query-done', lTime, id });
+      if (this.#sentQueries.close(lTime)) effects.event({ type: 'query-done', lTime, id });
     });
     this.receive(this.build(request, lTime, id), undefined);
     return { lTime, id };
   }
 
   close(lTime: number): void {
-    this.#pending.close(lTime);
+    this.#sentQueries.close(lTime);
   }
 
   /** Rebroadcasts a query that has not been seen before, and delivers it if its filters match this member. */
@@ -116,26 +116,26 @@ export class QueryHandler {
     if ((flags & QueryFlag.noBroadcast) === 0) queues.add(queues.queries, query, raw);
     if (!filtersMatch(query.filters, swim.self.name, tags())) return;
     if ((flags & QueryFlag.ack) !== 0) this.#respond(query, QueryFlag.ack, noBytes);
-    if (this.#open.size >= maxOpenQueries) return;
+    if (this.#answerableQueries.size >= maxOpenQueries) return;
     const key = `${lTime}:${id}`;
     const deadlineMs = timers.nowMs + query.timeoutMs;
-    this.#open.set(key, query);
-    timers.at(deadlineMs, () => this.#open.delete(key));
+    this.#answerableQueries.set(key, query);
+    timers.at(deadlineMs, () => this.#answerableQueries.delete(key));
     effects.event({ type: 'query', query, deadlineMs });
   }
 
   respond(lTime: number, id: number, payload: Uint8Array): boolean {
     const key = `${lTime}:${id}`;
-    const query = this.#open.get(key);
+    const query = this.#answerableQueries.get(key);
     if (query === undefined) return false;
-    this.#open.delete(key);
+    this.#answerableQueries.delete(key);
     this.#respond(query, 0, payload);
     return true;
   }
 
   receiveResponse(response: QueryResponse): void {
     const { lTime, id, from, payload } = response;
-    const kind = this.#pending.record(response);
+    const kind = this.#sentQueries.record(response);
     if (kind === 'ack') this.#setup.effects.event({ type: 'query-ack', lTime, id, from });
     else if (kind === 'response') this.#setup.effects.event({ type: 'query-response', lTime, id, from, payload });
   }

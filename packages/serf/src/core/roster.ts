@@ -101,7 +101,7 @@ export class Roster {
     let status: MemberStatus = 'alive';
     let statusLTime = row?.statusLTime ?? 0;
     if (row === undefined) {
-      const intent = this.#recentIntent(record.name, nowMs);
+      const intent = this.#takeRecentIntent(record.name, nowMs);
       if (intent !== undefined) {
         statusLTime = intent.lTime;
         if (intent.kind === 'leave') status = 'leaving';
@@ -125,7 +125,7 @@ export class Roster {
   gone(name: string, nowMs: number): void {
     const row = this.#rows.get(name);
     if (row === undefined) return;
-    if (row.member.status === 'leaving') this.#left(row, nowMs);
+    if (row.member.status === 'leaving') this.#markLeft(row, nowMs);
     else if (row.member.status === 'alive') {
       row.member = { ...row.member, status: 'failed' };
       row.goneMs = nowMs;
@@ -136,7 +136,8 @@ export class Roster {
   /** Applies a join intent. Returns whether it was new and must be rebroadcast. */
   join(intent: JoinIntent, nowMs: number): boolean {
     const row = this.#rows.get(intent.node);
-    if (row === undefined) return this.#buffer(intent.node, { kind: 'join', lTime: intent.lTime, heardMs: nowMs });
+    if (row === undefined)
+      return this.#bufferIntent(intent.node, { kind: 'join', lTime: intent.lTime, heardMs: nowMs });
     if (intent.lTime <= row.statusLTime) return false;
     row.statusLTime = intent.lTime;
     if (row.member.status === 'leaving') row.member = { ...row.member, status: 'alive' };
@@ -146,11 +147,12 @@ export class Roster {
   /** Applies a leave intent and returns whether it was new. The caller handles intents about itself, and `prune`. */
   leave(intent: LeaveIntent, nowMs: number): boolean {
     const row = this.#rows.get(intent.node);
-    if (row === undefined) return this.#buffer(intent.node, { kind: 'leave', lTime: intent.lTime, heardMs: nowMs });
+    if (row === undefined)
+      return this.#bufferIntent(intent.node, { kind: 'leave', lTime: intent.lTime, heardMs: nowMs });
     if (intent.lTime <= row.statusLTime) return false;
     row.statusLTime = intent.lTime;
     if (row.member.status === 'alive') row.member = { ...row.member, status: 'leaving' };
-    else if (row.member.status === 'failed') this.#left(row, nowMs);
+    else if (row.member.status === 'failed') this.#markLeft(row, nowMs);
     return true;
   }
 
@@ -181,28 +183,29 @@ export class Roster {
 
   /** Removes the oldest quarter of the departed members, because new names can arrive faster than old ones expire. */
   #evictDeparted(): void {
-    const gone = Array.from(this.#rows).filter(
+    const departedRows = Array.from(this.#rows).filter(
       ([, { member }]) => member.status === 'failed' || member.status === 'left',
     );
-    gone.sort(([, a], [, b]) => a.goneMs - b.goneMs);
-    for (const [name] of gone.slice(0, Math.ceil(gone.length / 4))) this.erase(name);
+    departedRows.sort(([, a], [, b]) => a.goneMs - b.goneMs);
+    for (const [name] of departedRows.slice(0, Math.ceil(departedRows.length / 4))) this.erase(name);
   }
 
-  #left(row: Row, nowMs: number): void {
+  #markLeft(row: Row, nowMs: number): void {
     row.member = { ...row.member, status: 'left' };
     row.goneMs = nowMs;
     this.#emit({ type: 'member-leave', member: row.member });
   }
 
   /** Stores an intent for a member that is not known yet. Returns false if it is stale or the buffer is full. */
-  #buffer(name: string, intent: Intent): boolean {
-    const known = this.#intents.get(name);
-    if (known === undefined ? this.#intents.size >= maxIntents : intent.lTime <= known.lTime) return false;
+  #bufferIntent(name: string, intent: Intent): boolean {
+    const previousIntent = this.#intents.get(name);
+    if (previousIntent === undefined ? this.#intents.size >= maxIntents : intent.lTime <= previousIntent.lTime)
+      return false;
     this.#intents.set(name, intent);
     return true;
   }
 
-  #recentIntent(name: string, nowMs: number): Intent | undefined {
+  #takeRecentIntent(name: string, nowMs: number): Intent | undefined {
     const intent = this.#intents.get(name);
     this.#intents.delete(name);
     const isRecent = intent !== undefined && nowMs - intent.heardMs <= this.#timing.recentIntentTimeoutMs;

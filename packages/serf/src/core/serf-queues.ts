@@ -27,12 +27,18 @@ export class SerfQueues {
     if (queue.length > 2 * this.#timing.maxQueueDepth) queue.prune(this.#timing.maxQueueDepth);
   }
 
-  take(into: SwimMessage[], budgetBytes: number, overheadBytes: number, maxMessages: number, members: number): void {
-    const limit = transmitLimit(this.#timing.retransmitMult, members);
-    let left = budgetBytes;
-    left -= this.intents.take(into, left, overheadBytes, limit, maxMessages);
-    left -= this.queries.take(into, left, overheadBytes, limit, maxMessages);
-    this.events.take(into, left, overheadBytes, limit, maxMessages);
+  take(
+    into: SwimMessage[],
+    budgetBytes: number,
+    overheadBytes: number,
+    maxMessages: number,
+    memberCount: number,
+  ): void {
+    const limit = transmitLimit(this.#timing.retransmitMult, memberCount);
+    let remainingBytes = budgetBytes;
+    remainingBytes -= this.intents.take(into, remainingBytes, overheadBytes, limit, maxMessages);
+    remainingBytes -= this.queries.take(into, remainingBytes, overheadBytes, limit, maxMessages);
+    this.events.take(into, remainingBytes, overheadBytes, limit, maxMessages);
   }
 
   prune(): void {

@@ -200,7 +200,7 @@ export class SerfCore {
 
   /** The state of this member for a push/pull. */
   localState(join: boolean): PushPullState {
-    return { join, nodes: this.#swim.table.rows(), serf: makeSerfState(this.#exchange) };
+    return { join, nodes: this.#swim.table.rows(), serf: makeSerfState(this.#upperLayer) };
   }
 
   /** Describes a protocol version that prevents a merge. Undefined if all are compatible. */
@@ -212,7 +212,7 @@ export class SerfCore {
   merge(nowMs: number, state: PushPullState, ignoreOldEvents: boolean): void {
     this.#setTime(nowMs);
     this.#swim.merge(state.nodes);
-    if (state.serf !== undefined) mergeSerfState(state.serf, this.#exchange, ignoreOldEvents);
+    if (state.serf !== undefined) mergeSerfState(state.serf, this.#upperLayer, ignoreOldEvents);
   }
 
   /** Announces the join to the pool, with a Lamport time higher than any known for this name. */
@@ -353,7 +353,7 @@ export class SerfCore {
     return this.#queries.defaultTimeoutMs;
   }
 
-  get #exchange(): UpperLayer {
+  get #upperLayer(): UpperLayer {
     return { roster: this.#roster, intents: this.#intents, events: this.#events, queries: this.#queries };
   }
 

@@ -10,7 +10,7 @@ interface Entry extends Timer {
 }
 
 /** Cancelled entries are purged once they exceed this number and make up more than half of the heap. */
-const sweepAbove = 256;
+const purgeThreshold = 256;
 
 /**
  * The timers of the core: a binary heap that runs on an external clock. Calls run in the order of their time, then of
@@ -25,8 +25,8 @@ export class Timers {
    * it would wake an idle process.
    */
   #heap: Entry[] = [];
-  #order = 0;
-  #cancelled = 0;
+  #nextOrder = 0;
+  #cancelledCount = 0;
 
   constructor(nowMs = 0) {
     this.nowMs = nowMs;
@@ -48,7 +48,7 @@ export class Timers {
   }
 
   at(atMs: number, run: () => void): Timer {
-    const entry: Entry = { atMs, order: this.#order++, run };
+    const entry: Entry = { atMs, order: this.#nextOrder++, run };
     this.#push(entry);
     return entry;
   }
@@ -67,13 +67,13 @@ export class Timers {
     const entry = timer as Entry | undefined;
     if (entry?.run === undefined) return;
     entry.run = undefined;
-    this.#cancelled++;
-    this.#trim();
-    if (this.#cancelled <= sweepAbove || this.#cancelled <= this.#heap.length / 2) return;
-    const kept = this.#heap.filter((active) => active.run !== undefined);
+    this.#cancelledCount++;
+    this.#dropCancelledTop();
+    if (this.#cancelledCount <= purgeThreshold || this.#cancelledCount <= this.#heap.length / 2) return;
+    const activeEntries = this.#heap.filter((candidate) => candidate.run !== undefined);
     this.#heap = [];
-    this.#cancelled = 0;
-    for (const active of kept) this.#push(active);
+    this.#cancelledCount = 0;
+    for (const candidate of activeEntries) this.#push(candidate);
   }
 
   #push(entry: Entry): void {
@@ -82,7 +82,7 @@ export class Timers {
     let index = heap.length - 1;
     while (index > 0) {
       const parent = (index - 1) >> 1;
-      if (!before(entry, heap[parent]!)) break;
+      if (!runsBefore(entry, heap[parent]!)) break;
       heap[index] = heap[parent]!;
       index = parent;
     }
@@ -94,18 +94,18 @@ export class Timers {
     for (let top = this.#heap[0]; top !== undefined && top.atMs <= nowMs; top = this.#heap[0]) {
       this.#removeTop();
       const { run } = top;
-      if (run === undefined) this.#cancelled--;
+      if (run === undefined) this.#cancelledCount--;
       top.run = undefined;
       run?.();
     }
-    this.#trim();
+    this.#dropCancelledTop();
   }
 
   /** Removes cancelled entries up to the first active one. */
-  #trim(): void {
+  #dropCancelledTop(): void {
     while (this.#heap[0] && this.#heap[0].run === undefined) {
       this.#removeTop();
-      this.#cancelled--;
+      this.#cancelledCount--;
     }
   }
 
@@ -117,8 +117,8 @@ export class Timers {
     for (;;) {
       let child = 2 * index + 1;
       if (child >= heap.length) break;
-      if (child + 1 < heap.length && before(heap[child + 1]!, heap[child]!)) child++;
-      if (!before(heap[child]!, last)) break;
+      if (child + 1 < heap.length && runsBefore(heap[child + 1]!, heap[child]!)) child++;
+      if (!runsBefore(heap[child]!, last)) break;
       heap[index] = heap[child]!;
       index = child;
     }
@@ -126,6 +126,6 @@ export class Timers {
   }
 }
 
-function before(a: Entry, b: Entry): boolean {
+function runsBefore(a: Entry, b: Entry): boolean {
   return a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order);
 }

@@ -26,9 +26,9 @@ export function startUpkeep(setup: UpkeepSetup): void {
 }
 
 function reap({ roster, timers, coordinates }: UpkeepSetup): void {
-  const before = new Set(roster.members().map((member) => member.name));
+  const previousNames = new Set(roster.members().map((member) => member.name));
   roster.reap(timers.nowMs);
-  for (const name of before) if (roster.get(name) === undefined) coordinates.forget(name);
+  for (const name of previousNames) if (roster.get(name) === undefined) coordinates.forget(name);
 }
 
 /**
@@ -36,10 +36,10 @@ function reap({ roster, timers, coordinates }: UpkeepSetup): void {
  */
 function reconnect({ roster, random, effects, isLeaving }: UpkeepSetup): void {
   if (isLeaving()) return;
-  const failed = roster.withStatus('failed');
-  if (failed.length === 0) return;
-  const up = Math.max(1, roster.size - failed.length - roster.count('left'));
-  if (random.next() > failed.length / up) return;
-  const chosen = failed[random.below(failed.length)]!;
-  effects.pushPull({ to: roster.endpoint(chosen.name)!, node: chosen.name, join: true });
+  const failedMembers = roster.withStatus('failed');
+  if (failedMembers.length === 0) return;
+  const aliveCount = Math.max(1, roster.size - failedMembers.length - roster.count('left'));
+  if (random.next() > failedMembers.length / aliveCount) return;
+  const target = failedMembers[random.below(failedMembers.length)]!;
+  effects.pushPull({ to: roster.endpoint(target.name)!, node: target.name, join: true });
 }

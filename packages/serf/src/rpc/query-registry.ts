@@ -9,8 +9,8 @@ export class QueryRegistry {
   #nextId = 1;
 
   idOf(query: IncomingQuery): number {
-    const known = this.#idByQuery.get(query);
-    if (known !== undefined) return known;
+    const existingId = this.#idByQuery.get(query);
+    if (existingId !== undefined) return existingId;
     const id = this.#nextId++;
     this.#idByQuery.set(query, id);
     this.#byId.set(id, query);

@@ -16,7 +16,7 @@ const nsPerMs = 1_000_000;
 const maxUnsentBytes = 8 * 1024 * 1024;
 const maxStreams = 64;
 /** Maximum number of unanswered requests per client. */
-const maxWaiting = 256;
+const maxPendingRequests = 256;
 
 export interface SessionSetup {
   readonly serf: Serf;
@@ -32,7 +32,7 @@ export class RpcSession {
   readonly #streams = new Map<number, RpcStream>();
   #isHandshakeDone = false;
   #isAuthenticated: boolean;
-  #waiting = 0;
+  #pendingRequestCount = 0;
 
   constructor(socket: Socket, setup: SessionSetup) {
     this.#socket = socket;
@@ -57,15 +57,15 @@ export class RpcSession {
 
   #onRequest(request: RpcRequest): void {
     const { seq } = request;
-    if (this.#waiting >= maxWaiting) {
+    if (this.#pendingRequestCount >= maxPendingRequests) {
       this.#send(header(seq, 'Too many pending requests'));
       return;
     }
-    this.#waiting++;
+    this.#pendingRequestCount++;
     this.#handle(request)
       .catch((error: Error) => this.#send(header(seq, error.message)))
       .finally(() => {
-        this.#waiting--;
+        this.#pendingRequestCount--;
       });
   }
 
@@ -105,8 +105,8 @@ export class RpcSession {
         this.#send(header(seq));
         break;
       case 'join': {
-        const joined = await serf.join(body.existing, { replay: body.replay });
-        this.#send(header(seq).map(1).text('Num').int(joined));
+        const joinedCount = await serf.join(body.existing, { replay: body.replay });
+        this.#send(header(seq).map(1).text('Num').int(joinedCount));
         break;
       }
       case 'leave':
@@ -132,10 +132,16 @@ export class RpcSession {
         break;
       }
       case 'stream':
-        this.#open(seq, () => new EventStream(serf, body.type, queries, (write) => this.#send(write(header(seq)))));
+        this.#openStream(
+          seq,
+          () => new EventStream(serf, body.type, queries, (write) => this.#send(write(header(seq)))),
+        );
         break;
       case 'monitor':
-        this.#open(seq, () => new LogStream(serf, (line) => this.#send(header(seq).map(1).text('Log').text(line))));
+        this.#openStream(
+          seq,
+          () => new LogStream(serf, (line) => this.#send(header(seq).map(1).text('Log').text(line))),
+        );
         break;
       case 'stop':
         this.#streams.get(body.stop)?.stop();
@@ -189,7 +195,7 @@ export class RpcSession {
     this.#send(header(seq).map(3).text('From').text('').text('Payload').nil().text('Type').text('done'));
   }
 
-  #open(seq: number, make: () => RpcStream): void {
+  #openStream(seq: number, make: () => RpcStream): void {
     if (this.#streams.has(seq)) throw new Error('Stream with given sequence exists');
     if (this.#streams.size >= maxStreams) throw new Error(`A client can open at most ${maxStreams} streams`);
     this.#send(header(seq));
@@ -245,7 +251,7 @@ function statsSections(serf: Serf): Record<string, Map<string, string>> {
   };
 }
 
-function sameSecret(given: string, expected: string): boolean {
+function sameSecret(candidate: string, expected: string): boolean {
   const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
-  return timingSafeEqual(digest(given), digest(expected));
+  return timingSafeEqual(digest(candidate), digest(expected));
 }

@@ -26,9 +26,9 @@ export class EventStream implements RpcStream {
     send: (write: (out: MsgpackWriter) => MsgpackWriter) => void,
   ) {
     this.#subscriptions = new Subscriptions(serf);
-    const wanted = types.split(',').map((type) => type.trim());
+    const eventFilters = types.split(',').map((type) => type.trim());
     const isWanted = (kind: string, name?: string): boolean =>
-      wanted.some((type) => type === '*' || type === kind || (name !== undefined && type === `${kind}:${name}`));
+      eventFilters.some((type) => type === '*' || type === kind || (name !== undefined && type === `${kind}:${name}`));
     for (const kind of memberEvents)
       if (isWanted(kind))
         this.#subscriptions.add(kind, (member: Member) =>
@@ -68,7 +68,7 @@ export class LogStream implements RpcStream {
 /** Listeners that are removed together. */
 class Subscriptions {
   readonly #serf: Serf;
-  readonly #ends: (() => void)[] = [];
+  readonly #unsubscribers: (() => void)[] = [];
 
   constructor(serf: Serf) {
     this.#serf = serf;
@@ -77,10 +77,10 @@ class Subscriptions {
   add<Kind extends keyof SerfEvents>(kind: Kind, listener: (value: SerfEvents[Kind][0]) => void): void {
     const call = (...values: unknown[]): void => listener(values[0] as SerfEvents[Kind][0]);
     this.#serf.on(kind as string as 'user', call);
-    this.#ends.push(() => this.#serf.off(kind as string as 'user', call));
+    this.#unsubscribers.push(() => this.#serf.off(kind as string as 'user', call));
   }
 
   end(): void {
-    for (const end of this.#ends.splice(0)) end();
+    for (const unsubscribe of this.#unsubscribers.splice(0)) unsubscribe();
   }
 }

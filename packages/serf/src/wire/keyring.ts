@@ -52,7 +52,7 @@ export class Keyring {
   }
 
   has(key: Uint8Array): boolean {
-    return this.#keys.some((known) => equalBytes(known, key));
+    return this.#keys.some((installedKey) => equalBytes(installedKey, key));
   }
 
   /** Adds a key at the end. Has no effect if it is already installed. */
@@ -67,20 +67,20 @@ export class Keyring {
   /** Uses an installed key for sending. */
   use(key: Uint8Array): void {
     if (!this.has(key)) throw new SerfError('keyring', 'Requested key is not in the keyring');
-    this.#keys = [new Uint8Array(key), ...this.#keys.filter((known) => !equalBytes(known, key))];
+    this.#keys = [new Uint8Array(key), ...this.#keys.filter((installedKey) => !equalBytes(installedKey, key))];
   }
 
   /** Removes a key, if it is installed. */
   remove(key: Uint8Array): void {
     if (equalBytes(key, this.primary)) throw new SerfError('keyring', 'Removing the primary key is not allowed');
-    this.#keys = this.#keys.filter((known) => !equalBytes(known, key));
+    this.#keys = this.#keys.filter((installedKey) => !equalBytes(installedKey, key));
   }
 
-  encrypt(plain: Uint8Array, aad: Uint8Array = noAad): Uint8Array {
+  encrypt(plaintext: Uint8Array, aad: Uint8Array = noAad): Uint8Array {
     const nonce = randomBytes(nonceBytes);
     const cipher = createCipheriv(algorithm(this.primary), this.primary, nonce, { authTagLength: tagBytes });
     cipher.setAAD(aad);
-    return Buffer.concat([Uint8Array.of(1), nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
+    return Buffer.concat([Uint8Array.of(1), nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
   }
 
   /** Decrypts a message with any installed key. Throws a `WireError` if no key matches. */
@@ -90,8 +90,8 @@ export class Keyring {
       throw new MismatchError('key', `encrypted message is too short: ${sealed.length} bytes`);
     if (version > 1) throw new MismatchError('key', `encryption version must be 0 or 1, got ${version}`);
     for (const key of this.#keys) {
-      const plain = open(key, sealed, aad);
-      if (plain !== undefined) return version === 0 ? unpad(plain) : plain;
+      const plaintext = tryDecrypt(key, sealed, aad);
+      if (plaintext !== undefined) return version === 0 ? unpad(plaintext) : plaintext;
     }
     throw new MismatchError('key', 'no installed key can decrypt the message: the nodes have different Serf keys');
   }
@@ -112,25 +112,25 @@ function isKeyLength(bytes: number): boolean {
   return bytes === 16 || bytes === 24 || bytes === 32;
 }
 
-function open(key: Uint8Array, sealed: Uint8Array, aad: Uint8Array): Uint8Array | undefined {
+function tryDecrypt(key: Uint8Array, sealed: Uint8Array, aad: Uint8Array): Uint8Array | undefined {
   const nonce = sealed.subarray(1, 1 + nonceBytes);
   const decipher = createDecipheriv(algorithm(key), key, nonce, { authTagLength: tagBytes });
   decipher.setAAD(aad);
   decipher.setAuthTag(sealed.subarray(sealed.length - tagBytes));
-  const plain = decipher.update(sealed.subarray(1 + nonceBytes, sealed.length - tagBytes));
+  const plaintext = decipher.update(sealed.subarray(1 + nonceBytes, sealed.length - tagBytes));
   try {
     decipher.final();
   } catch {
     return undefined;
   }
-  return plain;
+  return plaintext;
 }
 
-function unpad(plain: Uint8Array): Uint8Array {
-  const padding = plain[plain.length - 1] ?? 0;
-  if (padding < 1 || padding > blockBytes || padding > plain.length)
+function unpad(plaintext: Uint8Array): Uint8Array {
+  const padding = plaintext[plaintext.length - 1] ?? 0;
+  if (padding < 1 || padding > blockBytes || padding > plaintext.length)
     throw new WireError(`padding must be 1 to ${blockBytes} bytes, got ${padding}`);
-  return plain.subarray(0, plain.length - padding);
+  return plaintext.subarray(0, plaintext.length - padding);
 }
 
 function algorithm(key: Uint8Array): 'aes-128-gcm' | 'aes-192-gcm' | 'aes-256-gcm' {

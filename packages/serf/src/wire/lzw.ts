@@ -50,9 +50,9 @@ export function lzwEncode(input: Uint8Array): Uint8Array {
   for (let i = 1; i < input.length; i++) {
     const byte = input[i]!;
     const key = (code << 8) | byte;
-    const known = dictionary.get(key);
-    if (known !== undefined) {
-      code = known;
+    const existingCode = dictionary.get(key);
+    if (existingCode !== undefined) {
+      code = existingCode;
       continue;
     }
     bits.write(code, width);
@@ -75,7 +75,7 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
   let high = endCode;
   let width = 9;
   let overflow = 512;
-  let last = -1;
+  let previousCode = -1;
   let bitBuffer = 0;
   let bitCount = 0;
   for (let at = 0; ; ) {
@@ -92,7 +92,7 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
       high = endCode;
       width = 9;
       overflow = 512;
-      last = -1;
+      previousCode = -1;
       continue;
     }
     if (code === endCode) return out.copy();
@@ -102,8 +102,8 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
     let start = expanded.length;
     let walk = code;
     // A code may refer to the entry still being defined, which is the previous string plus its own first byte.
-    const usesNextEntry = code === high && last >= 0;
-    if (usesNextEntry) walk = last;
+    const usesNextEntry = code === high && previousCode >= 0;
+    if (usesNextEntry) walk = previousCode;
     while (walk > endCode) {
       expanded[--start] = suffix[walk]!;
       walk = prefix[walk]!;
@@ -114,17 +114,17 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
     if (out.length + length > maxBytes) throw new WireError(`decompressed data exceeds the limit of ${maxBytes} bytes`);
     out.raw(expanded.subarray(start));
     if (usesNextEntry) out.u8(first);
-    if (last >= 0) {
-      prefix[high] = last;
+    if (previousCode >= 0) {
+      prefix[high] = previousCode;
       suffix[high] = first;
     }
 
-    last = code;
+    previousCode = code;
     high++;
     if (high >= overflow) {
       if (width === maxWidth) {
         // The table is full. No entries are added until the encoder sends a clear code.
-        last = -1;
+        previousCode = -1;
         high--;
       } else {
         width++;

@@ -141,7 +141,7 @@ export class MsgpackReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   #at: number;
-  #skipped = 0;
+  #skippedValueCount = 0;
 
   constructor(bytes: Uint8Array, at = 0) {
     this.#bytes = bytes;
@@ -287,7 +287,8 @@ export class MsgpackReader {
   skip(depth = 0): void {
     if (depth > maxDepth)
       throw new WireError(`values are nested more than ${maxDepth} levels deep at offset ${this.#at}`);
-    if (++this.#skipped > maxSkipped) throw new WireError(`message has more than ${maxSkipped} unrecognized values`);
+    if (++this.#skippedValueCount > maxSkipped)
+      throw new WireError(`message has more than ${maxSkipped} unrecognized values`);
     const type = this.#peek();
     if (type < 0x80 || type >= 0xe0) this.#at++;
     else if (type <= 0x8f || type === 0xde || type === 0xdf) {
@@ -320,8 +321,8 @@ export class MsgpackReader {
     return at;
   }
 
-  #unexpected(wanted: string, type: number): WireError {
-    return new WireError(`expected ${wanted} at offset ${this.#at - 1}, got type ${hex(type)}`);
+  #unexpected(expectedKind: string, type: number): WireError {
+    return new WireError(`expected ${expectedKind} at offset ${this.#at - 1}, got type ${hex(type)}`);
   }
 }
 

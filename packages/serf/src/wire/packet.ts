@@ -66,10 +66,10 @@ export function decodePacket(datagram: Uint8Array, options: PacketOptions): Deco
   let packet = stripLabel(datagram, label);
   if (keyring !== undefined) packet = keyring.decrypt(packet, label);
   if (packet.length >= 5 && packet[0] === MessageType.crc) {
-    const stated = new DataView(packet.buffer, packet.byteOffset).getUint32(1);
+    const expectedCrc = new DataView(packet.buffer, packet.byteOffset).getUint32(1);
     packet = packet.subarray(5);
-    const actual = crc32(packet);
-    if (stated !== actual) throw new WireError(`checksum mismatch: expected ${stated}, got ${actual}`);
+    const actualCrc = crc32(packet);
+    if (expectedCrc !== actualCrc) throw new WireError(`checksum mismatch: expected ${expectedCrc}, got ${actualCrc}`);
   }
   const state = { messages: [] as SwimMessage[], faults: [] as WireError[], leftBytes: maxDecompressedBytes };
   unpack(packet, 0, state);

@@ -87,9 +87,9 @@ export class StreamReader {
     if (this.#length + chunk.length > this.#maxBytes)
       throw new WireError(`stream exceeds the limit of ${this.#maxBytes} bytes`);
     if (this.#length + chunk.length > this.#buffer.length) {
-      const grown = new Uint8Array(Math.max(2 * this.#buffer.length, this.#length + chunk.length));
-      grown.set(this.#buffer.subarray(0, this.#length));
-      this.#buffer = grown;
+      const newBuffer = new Uint8Array(Math.max(2 * this.#buffer.length, this.#length + chunk.length));
+      newBuffer.set(this.#buffer.subarray(0, this.#length));
+      this.#buffer = newBuffer;
     }
     this.#buffer.set(chunk, this.#length);
     this.#length += chunk.length;
@@ -99,9 +99,12 @@ export class StreamReader {
   /** Tries to decode the buffered bytes. Returns undefined if more are needed. */
   #read(): StreamMessage | undefined {
     const { keyring, label } = this.#options;
-    const all = this.#buffer.subarray(0, this.#length);
-    if (all.length === 0) return undefined;
-    const bytes = this.#part === 'response' && all[0] !== MessageType.label ? all : this.#stripLabel(all);
+    const bufferedBytes = this.#buffer.subarray(0, this.#length);
+    if (bufferedBytes.length === 0) return undefined;
+    const bytes =
+      this.#part === 'response' && bufferedBytes[0] !== MessageType.label
+        ? bufferedBytes
+        : this.#stripLabel(bufferedBytes);
     if (bytes === undefined) return undefined;
     if (bytes[0] === MessageType.encrypt) {
       if (keyring === undefined)
@@ -120,21 +123,26 @@ export class StreamReader {
   }
 
   /** The bytes after the label. Undefined until the label is complete. */
-  #stripLabel(all: Uint8Array): Uint8Array | undefined {
+  #stripLabel(bufferedBytes: Uint8Array): Uint8Array | undefined {
     const { label } = this.#options;
     // A label with the wrong length can be detected from the second byte.
     const headBytes = label.length === 0 ? 0 : 2 + label.length;
-    if (headBytes > 0 && all.length < 2) return undefined;
-    if (headBytes > 0 && all[0] === MessageType.label && all[1] === label.length && all.length <= headBytes)
+    if (headBytes > 0 && bufferedBytes.length < 2) return undefined;
+    if (
+      headBytes > 0 &&
+      bufferedBytes[0] === MessageType.label &&
+      bufferedBytes[1] === label.length &&
+      bufferedBytes.length <= headBytes
+    )
       return undefined;
-    return stripLabel(all, label);
+    return stripLabel(bufferedBytes, label);
   }
 
   #readPlain(bytes: Uint8Array): StreamMessage | undefined {
     if (bytes[0] === MessageType.pushPull) {
       this.#pushPull ??= new PushPullReader();
-      const read = this.#pushPull.read(bytes);
-      if (read !== undefined) return { type: 'push-pull', state: read.state };
+      const result = this.#pushPull.read(bytes);
+      if (result !== undefined) return { type: 'push-pull', state: result.state };
       return this.#waitForBytes(bytes, this.#pushPull.neededBytes);
     }
     try {
@@ -168,9 +176,9 @@ function readWhole(bytes: Uint8Array): StreamMessage {
       }
     }
     case MessageType.pushPull: {
-      const read = new PushPullReader().read(bytes);
-      if (read === undefined) throw new WireError('push/pull message is truncated');
-      return { type: 'push-pull', state: read.state };
+      const result = new PushPullReader().read(bytes);
+      if (result === undefined) throw new WireError('push/pull message is truncated');
+      return { type: 'push-pull', state: result.state };
     }
     case MessageType.ping:
     case MessageType.ack:

@@ -14,10 +14,10 @@ const noNumbers = new Float64Array(0);
 export class Extras {
   readonly #slots: Slots;
   #dots: Float64Array = noNumbers;
-  #graces: Float64Array = noNumbers;
-  #fillTimes: Float64Array = noNumbers;
-  #begun: Float64Array = noNumbers;
-  #created: Float64Array = noNumbers;
+  #gracePeriodsMs: Float64Array = noNumbers;
+  #fillDurationsMs: Float64Array = noNumbers;
+  #partStartStamps: Float64Array = noNumbers;
+  #createdAtMs: Float64Array = noNumbers;
   /** The tags of each slot. A single tag is stored without an array. */
   #tags: (string | readonly string[] | undefined)[] = [];
 
@@ -29,7 +29,7 @@ export class Extras {
     return {
       dot: this.#dots[slot] ?? 0,
       graceMs: this.graceAt(slot),
-      fillMs: this.#fillTimes[slot] ?? 0,
+      fillMs: this.#fillDurationsMs[slot] ?? 0,
       tags: this.tagsAt(slot),
     };
   }
@@ -40,28 +40,28 @@ export class Extras {
   }
 
   graceAt(slot: number): number {
-    return this.#graces[slot] ?? 0;
+    return this.#gracePeriodsMs[slot] ?? 0;
   }
 
   /** Returns the stamp at which this process started its part of the counter, or 0. */
   begunAt(slot: number): number {
-    return this.#begun[slot] ?? 0;
+    return this.#partStartStamps[slot] ?? 0;
   }
 
   /** Returns the monotonic time at which the counter in this slot was created. */
   createdAt(slot: number): number {
-    return this.#created[slot] ?? 0;
+    return this.#createdAtMs[slot] ?? 0;
   }
 
   create(slot: number, nowMs: number): void {
-    this.#created = this.#write(this.#created, slot, nowMs);
+    this.#createdAtMs = this.#write(this.#createdAtMs, slot, nowMs);
   }
 
   set(slot: number, { stamp, dot, graceMs, fillMs, begun = 0, tags }: Put): void {
     this.#dots = this.#write(this.#dots, slot, dot === stamp ? 0 : dot);
-    this.#graces = this.#write(this.#graces, slot, graceMs);
-    this.#fillTimes = this.#write(this.#fillTimes, slot, fillMs);
-    this.#begun = this.#write(this.#begun, slot, begun);
+    this.#gracePeriodsMs = this.#write(this.#gracePeriodsMs, slot, graceMs);
+    this.#fillDurationsMs = this.#write(this.#fillDurationsMs, slot, fillMs);
+    this.#partStartStamps = this.#write(this.#partStartStamps, slot, begun);
     if (tags.length > 0 && slot >= this.#tags.length) this.#tags = lengthen(this.#tags, this.#slots.capacity);
     if (slot < this.#tags.length) this.#tags[slot] = tags.length > 1 ? tags : tags[0];
   }
@@ -72,7 +72,7 @@ export class Extras {
   }
 
   release(): void {
-    this.#dots = this.#graces = this.#fillTimes = this.#begun = this.#created = noNumbers;
+    this.#dots = this.#gracePeriodsMs = this.#fillDurationsMs = this.#partStartStamps = this.#createdAtMs = noNumbers;
     this.#tags = [];
   }
 

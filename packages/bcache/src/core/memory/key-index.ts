@@ -63,7 +63,7 @@ export class KeyIndex {
     if (++this.#size * 2 > this.#mask) this.#grow();
     const hash = hashOf(key, this.#seed);
     this.#slots.hashes[slot] = hash;
-    if (!this.#place(slot, hash)) this.#placeInOverflow(key, slot);
+    if (!this.#tryInsert(slot, hash)) this.#insertOverflow(key, slot);
   }
 
   remove(key: string, slot: number): void {
@@ -97,7 +97,7 @@ export class KeyIndex {
     this.#overflow = undefined;
   }
 
-  #place(slot: number, hash: number): boolean {
+  #tryInsert(slot: number, hash: number): boolean {
     const table = this.#table;
     const mask = this.#mask;
     let at = hash & mask;
@@ -111,23 +111,23 @@ export class KeyIndex {
     return false;
   }
 
-  #placeInOverflow(key: string, slot: number): void {
+  #insertOverflow(key: string, slot: number): void {
     this.#overflow ??= new Map();
     this.#overflow.set(key, slot);
   }
 
   #grow(): void {
-    const old = this.#table;
+    const oldTable = this.#table;
     const overflow = this.#overflow;
     const { hashes, pairs } = this.#slots;
-    this.#table = new Int32Array(old.length * 2);
+    this.#table = new Int32Array(oldTable.length * 2);
     this.#mask = this.#table.length - 1;
     this.#overflow = undefined;
-    const place = (slot: number): void => {
-      if (!this.#place(slot, hashes[slot]!)) this.#placeInOverflow(pairs[slot * 2] as string, slot);
+    const reinsert = (slot: number): void => {
+      if (!this.#tryInsert(slot, hashes[slot]!)) this.#insertOverflow(pairs[slot * 2] as string, slot);
     };
-    for (let at = 0; at < old.length; at++) if (old[at] !== 0) place((old[at]! & slotBits) - 1);
-    if (overflow !== undefined) for (const slot of overflow.values()) place(slot);
+    for (let at = 0; at < oldTable.length; at++) if (oldTable[at] !== 0) reinsert((oldTable[at]! & slotBits) - 1);
+    if (overflow !== undefined) for (const slot of overflow.values()) reinsert(slot);
   }
 }
 

@@ -10,8 +10,8 @@ export interface Policy {
   /** Called when the entry is removed for any reason. */
   removed(slot: number): void;
   /**
-   * Returns the entry to evict next, which stays tracked until `removed` is called. Must not return `written`, the
+   * Returns the entry to evict next, which stays tracked until `removed` is called. Must not return `writtenSlot`, the
    * entry that was just written. At least one other entry exists.
    */
-  victim(written: number): number;
+  victim(writtenSlot: number): number;
 }

@@ -21,6 +21,7 @@ export class Slots {
   links: Int32Array = new Int32Array(0);
   /** Per-slot flags: the eviction policy's bits, `partialBit`, `cloneBit` and `extraBit`. */
   marks: Uint8Array = new Uint8Array(0);
+  /** The cluster time at which each value was written. See `Version.stamp`. */
   stamps: Float64Array = new Float64Array(0);
   /** The IDs of the writing node (20 bits) and the namespace (12 bits), packed as `origin << 12 | space`. */
   owners: Uint32Array = new Uint32Array(0);
@@ -30,14 +31,15 @@ export class Slots {
   hashes: Int32Array = new Int32Array(0);
   /** Length of the arrays. */
   capacity = 0;
-  #limit: number;
+  #maxCapacity: number;
   /** The lowest slot that has never been used. */
   #highWater = 0;
-  #firstFree = -1;
+  /** The most recently freed slot, or -1. Free slots are chained through `links`. */
+  #freeListHead = -1;
 
-  constructor(limit: number) {
-    this.#limit = limit;
-    this.#resize(Math.min(limit, 64));
+  constructor(maxCapacity: number) {
+    this.#maxCapacity = maxCapacity;
+    this.#resize(Math.min(maxCapacity, 64));
   }
 
   /** All slots that were ever used are below this one. */
@@ -51,35 +53,37 @@ export class Slots {
 
   /** Raises the slot limit to `maxSlots`. */
   unlimit(): void {
-    this.#limit = maxSlots;
+    this.#maxCapacity = maxSlots;
   }
 
+  /** Returns an unused slot, or throws at the limit. Growing replaces the arrays, so re-read them after this call. */
   allocate(): number {
-    if (this.#firstFree >= 0) {
-      const slot = this.#firstFree;
-      this.#firstFree = this.links[slot * 2]!;
+    if (this.#freeListHead >= 0) {
+      const slot = this.#freeListHead;
+      this.#freeListHead = this.links[slot * 2]!;
       return slot;
     }
     if (this.#highWater === this.capacity) {
-      if (this.capacity === this.#limit) throw new RangeError(`all ${this.#limit} slots are in use`);
-      this.#resize(Math.min(this.#limit, this.capacity * 2));
+      if (this.capacity === this.#maxCapacity) throw new RangeError(`all ${this.#maxCapacity} slots are in use`);
+      this.#resize(Math.min(this.#maxCapacity, this.capacity * 2));
     }
     return this.#highWater++;
   }
 
+  /** Clears a slot for reuse. Remove it from the eviction policy's list first, because this overwrites its link. */
   free(slot: number): void {
     this.pairs[slot * 2] = undefined;
     this.pairs[slot * 2 + 1] = undefined;
     this.marks[slot] = 0;
     this.deadlines[slot] = Infinity;
-    this.links[slot * 2] = this.#firstFree;
-    this.#firstFree = slot;
+    this.links[slot * 2] = this.#freeListHead;
+    this.#freeListHead = slot;
   }
 
   /** Frees all memory. No slot can be allocated after this. */
   release(): void {
     this.#highWater = 0;
-    this.#firstFree = -1;
+    this.#freeListHead = -1;
     this.#resize(0);
   }
 
@@ -97,14 +101,15 @@ export class Slots {
 }
 
 /** Returns a copy resized to `length`. Growing the array with `push` would leave a third of it unused. */
-export function lengthen<T>(from: readonly T[], length: number): T[] {
-  const to = new Array<T>(length);
-  for (let i = 0; i < Math.min(from.length, length); i++) to[i] = from[i]!;
-  return to;
+export function lengthen<T>(source: readonly T[], length: number): T[] {
+  const copy = new Array<T>(length);
+  for (let i = 0; i < Math.min(source.length, length); i++) copy[i] = source[i]!;
+  return copy;
 }
 
-export function copyInto<T extends Float64Array | Int32Array | Uint32Array | Uint8Array>(target: T, from: T): T {
-  target.set(from.subarray(0, target.length));
+/** Copies as much of `source` as fits into `target`, and returns `target`. */
+export function copyInto<T extends Float64Array | Int32Array | Uint32Array | Uint8Array>(target: T, source: T): T {
+  target.set(source.subarray(0, target.length));
   return target;
 }
 

@@ -30,9 +30,9 @@ export function classify({ held, ofKey, ofGroups, isVouched }: Facts): Verdict {
   if (held === 'current') return 'outdated';
   // Any deletion of this write would have removed the held value.
   if (held === 'renewed') return 'newer';
-  const own = held === 'none' ? ofKey : 'none';
-  if (own === 'later' || ofGroups === 'later') return 'outdated';
-  if (own === 'forgotten' || ofGroups === 'forgotten') return isVouched ? 'newer' : 'unknown';
+  const keyEvidence = held === 'none' ? ofKey : 'none';
+  if (keyEvidence === 'later' || ofGroups === 'later') return 'outdated';
+  if (keyEvidence === 'forgotten' || ofGroups === 'forgotten') return isVouched ? 'newer' : 'unknown';
   return 'newer';
 }
 

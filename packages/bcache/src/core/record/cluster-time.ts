@@ -49,7 +49,7 @@ export const clockErrorMs = 500;
  * (Lamport: Time, Clocks, and the Ordering of Events in a Distributed System, 1978; "Physical Clocks".)
  */
 export class ClusterTime {
-  #last = 0;
+  #lastStamp = 0;
   /** Added to the wall clock. */
   #offsetMs = 0;
   #wallMs = 0;
@@ -74,25 +74,25 @@ export class ClusterTime {
 
   /** Milliseconds since 1970. */
   get nowMs(): number {
-    return Math.max(this.#wallMs + this.#offsetMs, msOf(this.#last));
+    return Math.max(this.#wallMs + this.#offsetMs, msOf(this.#lastStamp));
   }
 
   /** The highest stamp that this node has issued or seen; 0 before the first one. */
   get last(): number {
-    return this.#last;
+    return this.#lastStamp;
   }
 
   /** Issues a stamp that is higher than all before it. */
   stamp(): number {
-    this.#last = Math.max(this.#last + 1, stampOf(this.#wallMs + this.#offsetMs));
-    assert(Number.isSafeInteger(this.#last), 'a stamp must fit in 53 bits');
-    return this.#last;
+    this.#lastStamp = Math.max(this.#lastStamp + 1, stampOf(this.#wallMs + this.#offsetMs));
+    assert(Number.isSafeInteger(this.#lastStamp), 'a stamp must fit in 53 bits');
+    return this.#lastStamp;
   }
 
   /** Records a stamp from another node, so that later stamps are higher. */
   observe(stamp: number): void {
-    if (stamp <= this.#last) return;
-    this.#last = stamp;
+    if (stamp <= this.#lastStamp) return;
+    this.#lastStamp = stamp;
     this.advanceTo(msOf(stamp));
   }
 

@@ -45,8 +45,8 @@ export const noCounter: Counter = { floor: noFloor, parts: new Map() };
 export function mergeCounters(a: Counter, b: Counter): Counter {
   const parts = new Map(a.parts);
   for (const [id, part] of b.parts) {
-    const known = parts.get(id);
-    if (known === undefined || isLater(part, known)) parts.set(id, part);
+    const existingPart = parts.get(id);
+    if (existingPart === undefined || isLater(part, existingPart)) parts.set(id, part);
   }
   return withFloor(higherFloor(a.floor, b.floor), parts);
 }
@@ -63,8 +63,8 @@ export function cutCounter(counter: Counter, floor: Floor): Counter {
 
 /** Returns the counter with `by` added to a part. Creates the part if necessary. */
 export function addToPart(counter: Counter, id: string, by: number, stamp: number, expiresAtMs: number): Counter {
-  const known = counter.parts.get(id) ?? { born: stamp, amount: 0, expiresAtMs };
-  const part = { ...known, changed: stamp, amount: known.amount + by };
+  const existingPart = counter.parts.get(id) ?? { born: stamp, amount: 0, expiresAtMs };
+  const part = { ...existingPart, changed: stamp, amount: existingPart.amount + by };
   return { floor: counter.floor, parts: new Map(counter.parts).set(id, part) };
 }
 
@@ -84,21 +84,21 @@ export function freshCounter(counter: Counter, nowMs: number): Counter {
 /** Returns the start stamp of the newest part, or 0 if there is none. Ignores parts created by `set`. */
 export function latestPartStart(counter: Counter): number {
   let last = 0;
-  for (const [id, { born }] of counter.parts) if (!isSet(id) && born > last) last = born;
+  for (const [id, { born }] of counter.parts) if (!isSetPart(id) && born > last) last = born;
   return last;
 }
 
 /** When the first and the last part expire; 0 for never. */
 export function expiryRange(counter: Counter): { readonly firstMs: number; readonly lastMs: number } {
-  const ends = [...counter.parts.values()].map(({ expiresAtMs }) => expiresAtMs || Number.POSITIVE_INFINITY);
-  const finite = (ms: number): number => (Number.isFinite(ms) ? ms : 0);
-  return { firstMs: finite(Math.min(...ends)), lastMs: finite(Math.max(...ends)) };
+  const expiryTimes = [...counter.parts.values()].map(({ expiresAtMs }) => expiresAtMs || Number.POSITIVE_INFINITY);
+  const finiteOrZero = (ms: number): number => (Number.isFinite(ms) ? ms : 0);
+  return { firstMs: finiteOrZero(Math.min(...expiryTimes)), lastMs: finiteOrZero(Math.max(...expiryTimes)) };
 }
 
-function isLater(part: Part, known: Part): boolean {
-  if (part.changed !== known.changed) return part.changed > known.changed;
+function isLater(part: Part, existingPart: Part): boolean {
+  if (part.changed !== existingPart.changed) return part.changed > existingPart.changed;
   // For a number stored with `set`, each node derives the expiry time from its own clocks. The earliest one wins.
-  return part.expiresAtMs < known.expiresAtMs;
+  return part.expiresAtMs < existingPart.expiresAtMs;
 }
 
 /** Returns the name of the part that represents a number stored with `set`. */
@@ -106,7 +106,7 @@ export function setPartId(stamp: number): string {
   return `=${stamp.toString(36)}`;
 }
 
-function isSet(id: string): boolean {
+function isSetPart(id: string): boolean {
   return id.startsWith('=');
 }
 
@@ -115,11 +115,11 @@ export function partId(stamp: number, rank: number): string {
   return `${stamp.toString(36)}.${rank.toString(36)}`;
 }
 
-function withFloor(floor: Floor, all: ReadonlyMap<string, Part>): Counter {
+function withFloor(floor: Floor, parts: ReadonlyMap<string, Part>): Counter {
   // For a number stored with `set`, `changed` is the stamp plus the rank.
-  const isAbove = ([id, { born, changed }]: [string, Part]): boolean =>
-    born > floor.stamp || (born === floor.stamp && (!isSet(id) || changed - born >= floor.rank));
-  return { floor, parts: new Map([...all].filter(isAbove)) };
+  const isAboveFloor = ([id, { born, changed }]: [string, Part]): boolean =>
+    born > floor.stamp || (born === floor.stamp && (!isSetPart(id) || changed - born >= floor.rank));
+  return { floor, parts: new Map([...parts].filter(isAboveFloor)) };
 }
 
 /**
@@ -159,14 +159,14 @@ export function readCounter(tags: readonly string[]): Counter {
     if (tag.startsWith(floorMark)) floor = parseBase36(tag.slice(floorMark.length), tag);
     else if (tag.startsWith(rankMark)) rank = parseBase36(tag.slice(rankMark.length), tag);
     else if (tag.startsWith(partMark)) {
-      const [id = '', began, since, amount = '', expires] = tag.slice(partMark.length).split(':');
+      const [id = '', startText, deltaText, amount = '', expiryText] = tag.slice(partMark.length).split(':');
       if (amount === '' || !Number.isFinite(Number(amount))) throw invalidPartError(tag);
-      const born = parseBase36(began, tag);
+      const born = parseBase36(startText, tag);
       parts.set(id, {
         born,
-        changed: born + parseBase36(since, tag),
+        changed: born + parseBase36(deltaText, tag),
         amount: Number(amount),
-        expiresAtMs: parseBase36(expires, tag),
+        expiresAtMs: parseBase36(expiryText, tag),
       });
     }
   }

@@ -87,10 +87,10 @@ export const decimal: Field<number> = {
     writer.text(String(Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, value))));
   },
   read: (reader) => {
-    const written = reader.text();
-    const value = Number(written);
-    if (written === '' || !(Math.abs(value) <= Number.MAX_SAFE_INTEGER))
-      throw new BytesError(`invalid number '${written}'`);
+    const literal = reader.text();
+    const value = Number(literal);
+    if (literal === '' || !(Math.abs(value) <= Number.MAX_SAFE_INTEGER))
+      throw new BytesError(`invalid number '${literal}'`);
     return value;
   },
 };

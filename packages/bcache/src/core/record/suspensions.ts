@@ -2,7 +2,7 @@ import { type Change, maxTags } from './change.js';
 import { clockStepMs, msOf } from './cluster-time.js';
 import { isCounter, latestPartStart, readCounter, writeCounter } from './counter.js';
 
-const maxRemembered = 64;
+const maxSuspensions = 64;
 
 /**
  * Tracks the periods in which this machine was suspended. Cluster time does not advance during a suspension
@@ -11,7 +11,7 @@ const maxRemembered = 64;
  */
 export class Suspensions {
   /** Oldest first. */
-  readonly #all: { stamp: number; readonly offsetMs: number }[] = [];
+  readonly #periods: { stamp: number; readonly offsetMs: number }[] = [];
 
   /**
    * Adds a suspension. Records up to `stamp` predate it. `offsetMs` was cluster time minus monotonic time when it
@@ -19,7 +19,8 @@ export class Suspensions {
    */
   add(stamp: number, offsetMs: number): void {
     // Merge the two oldest suspensions. Records written between them then expire early, which only causes a miss.
-    if (this.#all.push({ stamp, offsetMs }) > maxRemembered) this.#all[0]!.stamp = this.#all.splice(1, 1)[0]!.stamp;
+    if (this.#periods.push({ stamp, offsetMs }) > maxSuspensions)
+      this.#periods[0]!.stamp = this.#periods.splice(1, 1)[0]!.stamp;
   }
 
   /**
@@ -27,9 +28,10 @@ export class Suspensions {
    * it.
    */
   missedMs({ tags, dot }: Change, currentOffsetMs: number): number {
-    if (this.#all.length === 0) return 0;
-    const begun = isCounter(tags) ? latestPartStart(readCounter(tags)) || dot : dot;
-    const missedMs = (this.#all.find(({ stamp }) => begun <= stamp)?.offsetMs ?? currentOffsetMs) - currentOffsetMs;
+    if (this.#periods.length === 0) return 0;
+    const ttlStartStamp = isCounter(tags) ? latestPartStart(readCounter(tags)) || dot : dot;
+    const missedMs =
+      (this.#periods.find(({ stamp }) => ttlStartStamp <= stamp)?.offsetMs ?? currentOffsetMs) - currentOffsetMs;
     return missedMs > clockStepMs ? Math.round(missedMs) : 0;
   }
 }

@@ -20,24 +20,24 @@ const maxUpdatesRead = 65_536;
 
 /**
  * Returns a voucher for the records that a peer accepted after reaching these positions, or undefined if the peer does
- * not vouch for them. The caller must check the updates from the origin `except` itself.
+ * not vouch for them. The caller must check the updates from the origin `excludedOrigin` itself.
  */
 export function voucherOf(
   context: ReplicatorContext,
   entries: readonly PositionEntry[],
-  except?: string,
+  excludedOrigin?: string,
 ): Voucher | undefined {
-  const since = statusOf(entries)?.vouchesSince;
-  if (since === undefined) return undefined;
+  const minStamp = statusOf(entries)?.vouchesSince;
+  if (minStamp === undefined) return undefined;
   const { hashedTombstones } = context.store.deletions;
   let unseen: UnseenUpdates | undefined;
-  let forgotten = -1;
+  let lastForgottenCount = -1;
   return (stamp) => {
-    if (stamp < since) return undefined;
-    unseen ??= new UnseenUpdates(entries, except);
+    if (stamp < minStamp) return undefined;
+    unseen ??= new UnseenUpdates(entries, excludedOrigin);
     // A tombstone dropped since the last call may belong to an update that has not been read yet.
-    if (forgotten !== hashedTombstones.forgotten) unseen.catchUp(context);
-    forgotten = hashedTombstones.forgotten;
+    if (lastForgottenCount !== hashedTombstones.forgotten) unseen.catchUp(context);
+    lastForgottenCount = hashedTombstones.forgotten;
     return stamp > unseen.unknownUpTo ? unseen : undefined;
   };
 }
@@ -54,13 +54,13 @@ class UnseenUpdates {
   /** The highest dot of any update that could not be read from the log, or 0. */
   unknownUpTo = 0;
   /** For each origin, the last update that the peer has seen, or that was read. */
-  readonly #done: Map<string, LastPosition>;
-  readonly #except: string | undefined;
+  readonly #readPositions: Map<string, LastPosition>;
+  readonly #excludedOrigin: string | undefined;
   #readCount = 0;
 
-  constructor(entries: readonly PositionEntry[], except: string | undefined) {
-    this.#done = new Map(entries.map((entry) => [entry.origin, entry]));
-    this.#except = except;
+  constructor(entries: readonly PositionEntry[], excludedOrigin: string | undefined) {
+    this.#readPositions = new Map(entries.map((entry) => [entry.origin, entry]));
+    this.#excludedOrigin = excludedOrigin;
   }
 
   /** Whether one of the updates is for a record's key, its tags, its prefixes or its namespace. */
@@ -76,35 +76,36 @@ class UnseenUpdates {
     // Add this node's pending updates to the log first.
     flush(context);
     for (const [origin, { dot }] of context.positions.last())
-      if (dot > (this.#done.get(origin)?.dot ?? 0)) this.#markUnreadable(dot);
+      if (dot > (this.#readPositions.get(origin)?.dot ?? 0)) this.#markUnreadable(dot);
     for (const [origin, dot] of context.positions.ahead())
-      if (origin !== this.#except && dot > (this.#done.get(origin)?.dot ?? 0)) this.#markUnreadable(dot);
+      if (origin !== this.#excludedOrigin && dot > (this.#readPositions.get(origin)?.dot ?? 0))
+        this.#markUnreadable(dot);
     for (const position of context.positions.all())
-      if (position.origin !== this.#except) this.#add(context.log, position);
+      if (position.origin !== this.#excludedOrigin) this.#readUpdates(context.log, position);
   }
 
-  #add(log: UpdateLog, { origin, seen, latest, dot, early }: Position): void {
-    const done = this.#done.get(origin) ?? { seen: 0, dot: 0 };
-    if (early.size === 0 && dot <= done.dot) return;
-    this.#readCount += Math.max(0, latest - done.seen);
+  #readUpdates(log: UpdateLog, { origin, seen, latest, dot, early }: Position): void {
+    const readPosition = this.#readPositions.get(origin) ?? { seen: 0, dot: 0 };
+    if (early.size === 0 && dot <= readPosition.dot) return;
+    this.#readCount += Math.max(0, latest - readPosition.seen);
     if (this.#readCount > maxUpdatesRead) {
       this.#markUnreadable(Infinity);
       return;
     }
-    const logged = new Set<number>();
-    for (const batch of log.range(origin, done.seen + 1, latest, Infinity)) {
+    const loggedSequences = new Set<number>();
+    for (const batch of log.range(origin, readPosition.seen + 1, latest, Infinity)) {
       let sequence = batch.first - 1;
       for (const change of changesOf(batch)) {
-        if (++sequence <= done.seen) continue;
-        logged.add(sequence);
+        if (++sequence <= readPosition.seen) continue;
+        loggedSequences.add(sequence);
         this.#hashes.add(hashOf(change));
         const prefix = change.kind === ChangeKind.invalidate ? prefixOf(change.key) : undefined;
         if (prefix !== undefined) this.#prefixes.add(prefix);
       }
     }
-    for (let sequence = done.seen + 1; sequence <= latest; sequence++)
-      if (!logged.has(sequence)) this.#markUnreadable(sequence <= seen ? dot : (early.get(sequence) ?? 0));
-    if (dot > done.dot) this.#done.set(origin, { seen, dot });
+    for (let sequence = readPosition.seen + 1; sequence <= latest; sequence++)
+      if (!loggedSequences.has(sequence)) this.#markUnreadable(sequence <= seen ? dot : (early.get(sequence) ?? 0));
+    if (dot > readPosition.dot) this.#readPositions.set(origin, { seen, dot });
   }
 
   #markUnreadable(dot: number): void {
@@ -120,16 +121,16 @@ function hashOf({ kind, space, key }: Change): number {
 /** The highest dot up to which a peer with these positions has seen every update that this node has seen. */
 export function dotSharedWith(context: ReplicatorContext, entries: readonly PositionEntry[]): number {
   flush(context);
-  const ofPeer = new Map<string, LastPosition>(entries.map((entry) => [entry.origin, entry]));
+  const peerPositions = new Map<string, LastPosition>(entries.map((entry) => [entry.origin, entry]));
   const { positions, log } = context;
-  const live = Array.from(positions.all(), ({ origin, latest }) => [origin, { seen: latest }] as const);
-  let shared = Infinity;
-  for (const [origin, own] of [...live, ...positions.last()]) {
-    const { seen, dot } = ofPeer.get(origin) ?? { seen: 0, dot: 0 };
-    if (own.seen <= seen) continue;
+  const livePositions = Array.from(positions.all(), ({ origin, latest }) => [origin, { seen: latest }] as const);
+  let sharedDot = Infinity;
+  for (const [origin, localPosition] of [...livePositions, ...positions.last()]) {
+    const { seen, dot } = peerPositions.get(origin) ?? { seen: 0, dot: 0 };
+    if (localPosition.seen <= seen) continue;
     const [batch] = log.range(origin, seen + 1, seen + 1, Infinity);
-    const missed = batch && [...changesOf(batch)][seen + 1 - batch.first];
-    shared = Math.min(shared, missed === undefined ? dot : unwrapForwarded(missed).dot - 1);
+    const firstMissedChange = batch && [...changesOf(batch)][seen + 1 - batch.first];
+    sharedDot = Math.min(sharedDot, firstMissedChange === undefined ? dot : unwrapForwarded(firstMissedChange).dot - 1);
   }
-  return shared;
+  return sharedDot;
 }

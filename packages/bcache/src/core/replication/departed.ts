@@ -27,7 +27,7 @@ export function tickDeparted(context: ReplicatorContext): void {
     else if (nowMs - position.goneAtMs > deletionDelayMs) {
       positions.retire(position);
       context.log.forget(position.origin);
-    } else if (nowMs - position.goneAtMs > deletionDelayMs / 4) forwardRest(context, position);
+    } else if (nowMs - position.goneAtMs > deletionDelayMs / 4) forwardOutOfSequence(context, position);
   }
 }
 
@@ -40,17 +40,17 @@ function isGone({ own, peers, peerOrigins }: ReplicatorContext, position: Positi
  * Forwards the records of an origin that arrived out of sequence: updates after a gap, and records that came with a
  * lease or from the second tier.
  */
-function forwardRest(context: ReplicatorContext, position: Position): void {
+function forwardOutOfSequence(context: ReplicatorContext, position: Position): void {
   const { origin, seen, latest, dot, early, hasOutOfSequence } = position;
   if (early.size === 0 && !hasOutOfSequence) return;
-  const rest = new Map<number, Change>();
-  const add = (change: Change): void => void (change.dot > dot && rest.set(change.dot, change));
+  const changesByDot = new Map<number, Change>();
+  const add = (change: Change): void => void (change.dot > dot && changesByDot.set(change.dot, change));
   // The log also contains records that were overwritten or have expired since then. Other nodes may still have older
   // values.
   for (const batch of context.log.range(origin, seen + 1, latest, Infinity))
     for (const change of changesOf(batch)) add(change);
   for (const change of recordsOf(context.store, origin)) add(change);
-  for (const change of [...rest.values()].sort((a, b) => a.dot - b.dot)) forward(context, change);
+  for (const change of [...changesByDot.values()].sort((a, b) => a.dot - b.dot)) forward(context, change);
   context.positions.dropEarly(position);
   position.latest = seen;
   position.hasOutOfSequence = false;

@@ -8,8 +8,13 @@ import { covers } from './positions.js';
 import { requestAllPositions } from './send.js';
 
 export function beginHandover(context: ReplicatorContext): void {
-  const live = Array.from(context.positions.all(), ({ origin, seen, dot }) => ({ origin, seen, dot, reach: 0 }));
-  context.handover = live;
+  const livePositions = Array.from(context.positions.all(), ({ origin, seen, dot }) => ({
+    origin,
+    seen,
+    dot,
+    reach: 0,
+  }));
+  context.handover = livePositions;
   // A peer may have crashed since its last report.
   for (const [peer, { status }] of context.peerReports)
     if (status?.isClosing !== true) context.peerReports.delete(peer);
@@ -25,9 +30,9 @@ export function isHandedOver(context: ReplicatorContext): boolean {
   // A stale node sends no updates until it has received a full state.
   const hasData = (report: PeerReport | undefined): boolean =>
     !context.isStale && report?.isSource === true && covers(report.entries, context.handover ?? []);
-  const staying = context.peers
+  const remainingPeerReports = context.peers
     .map((peer) => context.peerReports.get(peer))
     .filter((report) => report?.status?.isClosing !== true);
-  if (staying.some((report) => hasData(report) && report?.status?.isPartial === false)) return true;
-  return !context.isSearching && staying.every(hasData);
+  if (remainingPeerReports.some((report) => hasData(report) && report?.status?.isPartial === false)) return true;
+  return !context.isSearching && remainingPeerReports.every(hasData);
 }

@@ -7,10 +7,10 @@ import { type Run, writeChange } from '../record/change-codec.js';
 import type { Batch } from './log.js';
 import { encodeBatch } from './message.js';
 
-const fullBytes = 64 * 1024;
+const flushThresholdBytes = 64 * 1024;
 
 export class Outbox {
-  readonly #writer = new ByteWriter(fullBytes);
+  readonly #writer = new ByteWriter(flushThresholdBytes);
   #run: Run = { dot: 0, space: undefined };
   #count = 0;
 
@@ -21,7 +21,7 @@ export class Outbox {
 
   /** Whether the message is large enough to be sent before the turn ends. */
   get isFull(): boolean {
-    return this.#writer.length >= fullBytes;
+    return this.#writer.length >= flushThresholdBytes;
   }
 
   add(change: Change): void {

@@ -35,7 +35,7 @@ export interface LastPosition {
 }
 
 const maxEarly = 65_536;
-/** A placeholder for all origins that do not fit in `#ahead`. No node has seen any update from it. */
+/** A placeholder for all origins that do not fit in `#outOfSequenceDots`. No node has seen any update from it. */
 const otherOrigins = '/';
 
 /** The node that an origin is an incarnation of. */
@@ -45,10 +45,10 @@ export function nodeOf(origin: string): string {
 
 type NamedPosition = LastPosition & { readonly origin: string };
 
-/** Whether a node with these positions has seen all updates that `wanted` covers. */
-export function covers(positions: readonly NamedPosition[], wanted: readonly NamedPosition[]): boolean {
+/** Whether a node with these positions has seen all updates that `requiredPositions` covers. */
+export function covers(positions: readonly NamedPosition[], requiredPositions: readonly NamedPosition[]): boolean {
   const dots = new Map(positions.map(({ origin, dot }) => [origin, dot]));
-  return wanted.every(({ origin, seen, dot }) => seen === 0 || (dots.get(origin) ?? 0) >= dot);
+  return requiredPositions.every(({ origin, seen, dot }) => seen === 0 || (dots.get(origin) ?? 0) >= dot);
 }
 
 /**
@@ -57,14 +57,14 @@ export function covers(positions: readonly NamedPosition[], wanted: readonly Nam
  */
 export class Positions {
   readonly #table = new Map<string, Position>();
-  readonly #last = new Map<string, LastPosition>();
-  readonly #ahead = new Map<string, number>();
-  readonly #maxLast: number;
-  /** The highest dot among the final positions dropped from `#last`. */
+  readonly #finalPositions = new Map<string, LastPosition>();
+  readonly #outOfSequenceDots = new Map<string, number>();
+  readonly #maxFinalPositions: number;
+  /** The highest dot among the final positions dropped from `#finalPositions`. */
   #droppedDot = 0;
 
-  constructor(maxLast = 1024) {
-    this.#maxLast = maxLast;
+  constructor(maxFinalPositions = 1024) {
+    this.#maxFinalPositions = maxFinalPositions;
   }
 
   all(): IterableIterator<Position> {
@@ -77,7 +77,7 @@ export class Positions {
 
   /** Returns the final positions of departed origins. */
   last(): IterableIterator<[origin: string, last: LastPosition]> {
-    return this.#last.entries();
+    return this.#finalPositions.entries();
   }
 
   /** The number of updates of an origin that this node has seen. */
@@ -98,10 +98,10 @@ export class Positions {
   get(origin: string): Position {
     let position = this.#table.get(origin);
     if (position === undefined) {
-      const { seen, dot } = this.#last.get(origin) ?? { seen: 0, dot: 0 };
-      this.#last.delete(origin);
-      const known = { origin, node: nodeOf(origin), seen, dot, early: new Map(), latest: seen };
-      position = { ...known, hasOutOfSequence: false, goneAtMs: -1, pullUntilMs: 0, pulledTo: 0, pulledBytes: 0 };
+      const { seen, dot } = this.#finalPositions.get(origin) ?? { seen: 0, dot: 0 };
+      this.#finalPositions.delete(origin);
+      const progress = { origin, node: nodeOf(origin), seen, dot, early: new Map(), latest: seen };
+      position = { ...progress, hasOutOfSequence: false, goneAtMs: -1, pullUntilMs: 0, pulledTo: 0, pulledBytes: 0 };
       this.#table.set(origin, position);
     }
     return position;
@@ -119,18 +119,22 @@ export class Positions {
   /** Notes that a record was merged without its update: from a full state, with a lease, or from the second tier. */
   noteAhead(origin: string, dot: number): void {
     if (this.hasSeen(origin, dot)) return;
-    const name = this.#ahead.size < this.#maxLast || this.#ahead.has(origin) ? origin : otherOrigins;
-    if (dot > (this.#ahead.get(name) ?? 0)) this.#ahead.set(name, dot);
+    const name =
+      this.#outOfSequenceDots.size < this.#maxFinalPositions || this.#outOfSequenceDots.has(origin)
+        ? origin
+        : otherOrigins;
+    if (dot > (this.#outOfSequenceDots.get(name) ?? 0)) this.#outOfSequenceDots.set(name, dot);
   }
 
   /** For each origin, the highest dot of the merged records that its position does not count yet. */
   ahead(): ReadonlyMap<string, number> {
     this.pruneAhead();
-    return this.#ahead;
+    return this.#outOfSequenceDots;
   }
 
   pruneAhead(): void {
-    for (const [origin, dot] of this.#ahead) if (this.hasSeen(origin, dot)) this.#ahead.delete(origin);
+    for (const [origin, dot] of this.#outOfSequenceDots)
+      if (this.hasSeen(origin, dot)) this.#outOfSequenceDots.delete(origin);
   }
 
   /** Marks one update as seen. Returns false if it was seen before, or if there is no room to remember it. */
@@ -140,7 +144,7 @@ export class Positions {
     if (sequence === position.seen + 1) {
       position.seen = sequence;
       position.dot = Math.max(position.dot, dot);
-      this.#drain(position);
+      this.#advanceThroughEarly(position);
       return true;
     }
     if (position.early.size >= maxEarly) return false;
@@ -156,13 +160,13 @@ export class Positions {
     position.seen = seen;
     position.dot = Math.max(position.dot, dot);
     for (const sequence of position.early.keys()) if (sequence <= seen) position.early.delete(sequence);
-    this.#drain(position);
+    this.#advanceThroughEarly(position);
   }
 
   /** Like `raise`, for a departed origin. */
   raiseLast(origin: string, seen: number, dot: number): void {
     if (this.#table.has(origin)) this.raise(origin, seen, dot);
-    else if (seen > this.seen(origin)) this.#rememberLast(origin, { seen, dot });
+    else if (seen > this.seen(origin)) this.#storeFinalPosition(origin, { seen, dot });
   }
 
   /** Stops counting the updates after a gap as seen. */
@@ -176,32 +180,32 @@ export class Positions {
     const { origin, seen, dot } = position;
     this.dropEarly(position);
     this.#table.delete(origin);
-    this.#rememberLast(origin, { seen, dot });
+    this.#storeFinalPosition(origin, { seen, dot });
   }
 
   #find(origin: string): LastPosition | undefined {
-    return this.#table.get(origin) ?? this.#last.get(origin);
+    return this.#table.get(origin) ?? this.#finalPositions.get(origin);
   }
 
   /**
    * Stores a departed origin's final position. If the list is full, drops the origin with the oldest write, so that all
    * nodes drop the same one.
    */
-  #rememberLast(origin: string, last: LastPosition): void {
-    this.#last.set(origin, last);
-    if (this.#last.size <= this.#maxLast) return;
+  #storeFinalPosition(origin: string, last: LastPosition): void {
+    this.#finalPositions.set(origin, last);
+    if (this.#finalPositions.size <= this.#maxFinalPositions) return;
     let oldest = '';
     let lowestDot = Infinity;
-    for (const [name, { dot }] of this.#last)
+    for (const [name, { dot }] of this.#finalPositions)
       if (dot < lowestDot) {
         oldest = name;
         lowestDot = dot;
       }
-    this.#last.delete(oldest);
+    this.#finalPositions.delete(oldest);
     this.#droppedDot = Math.max(this.#droppedDot, lowestDot);
   }
 
-  #drain(position: Position): void {
+  #advanceThroughEarly(position: Position): void {
     for (;;) {
       const dot = position.early.get(position.seen + 1);
       if (dot === undefined) return;

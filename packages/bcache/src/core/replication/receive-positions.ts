@@ -22,9 +22,9 @@ export function receivePositions(context: ReplicatorContext, from: string, messa
   const isNewPeer = entries.every(({ dot }) => dot === 0);
   adjustTime(context, message, isNewPeer);
   if (echoMs > 0) context.emit({ type: 'answered', peer: from });
-  const own = entries[0]?.origin;
-  if (own !== undefined && nodeOf(own) === from) context.peerOrigins.set(from, own);
-  const voucher = voucherOf(context, entries, own);
+  const senderOrigin = entries[0]?.origin;
+  if (senderOrigin !== undefined && nodeOf(senderOrigin) === from) context.peerOrigins.set(from, senderOrigin);
+  const voucher = voucherOf(context, entries, senderOrigin);
   if (voucher !== undefined) context.vouchers.set(from, { origin: entries[0]!.origin, dot: entries[0]!.dot, voucher });
   let needsState = context.isStale;
   for (const entry of entries) if (pullMissing(context, from, entry)) needsState = true;

@@ -61,7 +61,7 @@ export function sendPositions(
   to: string,
   wantsReply: boolean,
   echoMs: number,
-  vouches = false,
+  includesVoucher = false,
 ): void {
   // Adds the published updates to the log, because the positions already count them.
   flush(context);
@@ -75,35 +75,37 @@ export function sendPositions(
   // Report `waiting` to a peer whose keys may be needed, so that it does not close before the top-up.
   const readiness = mayNeed(context, to) ? Readiness.waiting : context.readiness;
   entries[0] = { ...entries[0]!, dot, readiness };
-  const status = vouches ? { ...context.status, vouchesSince: context.receivedSince } : context.status;
+  const status = includesVoucher ? { ...context.status, vouchesSince: context.receivedSince } : context.status;
   entries.push(...sampleLastPositions(context), statusEntry(status));
   context.send(to, { type: MessageType.positions, wantsReply, nowMs: time.nowMs, echoMs, entries });
 }
 
 /** Maximum number of departed origins per message. */
-const maxLast = 64;
+const maxDepartedOrigins = 64;
 
 /**
  * Returns the positions of departed origins, or a random subset if there are too many. Their updates are no longer in
  * any log, so a node that missed some needs a full state.
  */
 function sampleLastPositions({ positions, random }: ReplicatorContext): PositionEntry[] {
-  const all = [...positions.last()].filter(([, { seen }]) => seen > 0);
-  const start = all.length > maxLast ? random.below(all.length) : 0;
-  return [...all.slice(start), ...all.slice(0, start)].slice(0, maxLast).map(([origin, { seen, dot }]) =>
-    // A departed origin is encoded with `seen` set to 0 and `reach` set to its last sequence number plus one.
-    ({ origin, seen: 0, dot, reach: seen + 1 }),
-  );
+  const finalPositions = [...positions.last()].filter(([, { seen }]) => seen > 0);
+  const start = finalPositions.length > maxDepartedOrigins ? random.below(finalPositions.length) : 0;
+  return [...finalPositions.slice(start), ...finalPositions.slice(0, start)]
+    .slice(0, maxDepartedOrigins)
+    .map(([origin, { seen, dot }]) =>
+      // A departed origin is encoded with `seen` set to 0 and `reach` set to its last sequence number plus one.
+      ({ origin, seen: 0, dot, reach: seen + 1 }),
+    );
 }
 
 /** Timeout for a pull request. */
-const pullMs = 2_000;
+const pullTimeoutMs = 2_000;
 
 /** Requests an origin's first missing updates from a peer, unless a request is already pending. */
 export function pull(context: ReplicatorContext, peer: string, position: Position): void {
   // A node that is not ready needs a full state first.
   if (!context.isReady || context.monotonicMs < position.pullUntilMs) return;
-  position.pullUntilMs = context.monotonicMs + pullMs;
+  position.pullUntilMs = context.monotonicMs + pullTimeoutMs;
   const from = position.seen + 1;
   position.pulledTo = Math.max(from, position.early.size > 0 ? lowestOf(position.early.keys()) - 1 : position.latest);
   position.pulledBytes = 0;

@@ -81,9 +81,9 @@ export class StateDonor {
   }
 
   #writeOrigin(writer: ByteWriter, origin: string): void {
-    const known = this.#origins.get(origin);
-    if (known !== undefined) {
-      writer.varint(known);
+    const originIndex = this.#origins.get(origin);
+    if (originIndex !== undefined) {
+      writer.varint(originIndex);
       return;
     }
     writer.varint(this.#origins.size).text(origin);
@@ -122,8 +122,8 @@ export class StateReceiver {
   /** 1 for each slot that was in use when the transfer started and whose key has not appeared in the state yet. */
   #unseenSlots = new Uint8Array(0);
   /** Index of the next expected part. Later parts are buffered until it arrives. */
-  #next = 0;
-  readonly #early = new Map<number, StatePart>();
+  #nextPartIndex = 0;
+  readonly #reorderBuffer = new Map<number, StatePart>();
 
   constructor(id: number, from: string, nowMs: number, isTopUp = false) {
     this.isTopUp = isTopUp;
@@ -134,12 +134,12 @@ export class StateReceiver {
 
   /** Buffers a part, and yields all parts that can now be processed in order. */
   *due(index: number, part: StatePart): Generator<StatePart> {
-    if (index < this.#next || index > this.#next + windowChunks + 1) return;
-    this.#early.set(index, part);
+    if (index < this.#nextPartIndex || index > this.#nextPartIndex + windowChunks + 1) return;
+    this.#reorderBuffer.set(index, part);
     for (;;) {
-      const next = this.#early.get(this.#next);
+      const next = this.#reorderBuffer.get(this.#nextPartIndex);
       if (next === undefined) return;
-      this.#early.delete(this.#next++);
+      this.#reorderBuffer.delete(this.#nextPartIndex++);
       yield next;
     }
   }
@@ -197,14 +197,14 @@ export class StateReceiver {
    */
   end(store: LocalStore, sharedUpTo: number): void {
     const { entries, counters } = store;
-    const seen = new Map(this.positions.map(({ origin, dot }) => [origin, dot]));
+    const senderDots = new Map(this.positions.map(({ origin, dot }) => [origin, dot]));
     this.#applyTombstones();
     removeLocal(store);
     for (let slot = this.#unseenSlots.indexOf(1); slot >= 0; slot = this.#unseenSlots.indexOf(1, slot + 1)) {
       // For a counter, the deletions that the sender has sent determine what remains.
       if (entries.slots.keyAt(slot) === undefined || counters.has(slot)) continue;
       const { stamp, origin, dot } = entries.versionAt(slot);
-      const seenDot = seen.get(origin) ?? 0;
+      const seenDot = senderDots.get(origin) ?? 0;
       // A renewal has the dot of the renewing node, which the position of its origin may never reach.
       if (dot <= seenDot || (stamp <= seenDot && dot <= sharedUpTo)) entries.remove(slot, 'delete');
     }

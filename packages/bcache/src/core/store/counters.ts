@@ -115,9 +115,11 @@ export class Counters {
     if (slot < 0 || entries.deadlineAt(slot) >= deadlineMs - clockStepMs) return deadlineMs;
     // The deadline would be extended. That is correct for a new window, but not for a window that started before a
     // suspension.
-    const old = stateOf(this.#entryAt(slot));
-    const isOld = [...counter.parts].some(([id, { expiresAtMs }]) => expiresAtMs === firstMs && old.parts.has(id));
-    return isOld ? exactOrBefore(firstMs - this.#offsetAt(slot, old)) : deadlineMs;
+    const previousCounter = stateOf(this.#entryAt(slot));
+    const isOld = [...counter.parts].some(
+      ([id, { expiresAtMs }]) => expiresAtMs === firstMs && previousCounter.parts.has(id),
+    );
+    return isOld ? exactOrBefore(firstMs - this.#offsetAt(slot, previousCounter)) : deadlineMs;
   }
 
   has(slot: number): boolean {
@@ -140,17 +142,17 @@ export class Counters {
     if (current?.value !== undefined && typeof current.value !== 'number') return undefined;
     const tags = (current?.tags ?? []).filter(isUserTag);
     const state = current === undefined ? noCounter : stateOf(current);
-    const expired = slot < 0 ? entries.find(space, key) : -1;
+    const expiredSlot = slot < 0 ? entries.find(space, key) : -1;
     let floor = this.#options.deletions.floorOf(space, key, tags);
     // An expired entry that is still stored records the last deletion.
-    if (expired >= 0) floor = higherFloor(floor, this.floorAt(expired));
+    if (expiredSlot >= 0) floor = higherFloor(floor, this.floorAt(expiredSlot));
     const counter = freshCounter(cutCounter(state, floor), this.#nowMs());
     return { counter, stamp: current?.stamp ?? 0, tags, begun: entries.begunAt(slot) };
   }
 
-  /** Stores a counter that this process has changed. `begun` is the stamp at which it started its part. */
-  write(space: Space, change: Change, counter: Counter, begun: number): void {
-    this.#write(space, change.key, { ...change, value: undefined }, counter, begun, undefined);
+  /** Stores a counter that this process has changed. `partStartStamp` is the stamp at which it started its part. */
+  write(space: Space, change: Change, counter: Counter, partStartStamp: number): void {
+    this.#write(space, change.key, { ...change, value: undefined }, counter, partStartStamp, undefined);
   }
 
   /** Merges a record. `slot` is the key's current slot, or -1. */
@@ -162,13 +164,13 @@ export class Counters {
     if (isPlain && isBelow(change, floor)) return 'late';
     const state = cutCounter(stateOf(incoming), floor);
     if (slot < 0) {
-      const fresh = this.#dropExpiredParts(space, change.key, state);
-      if (fresh.parts.size === 0) {
+      const liveCounter = this.#dropExpiredParts(space, change.key, state);
+      if (liveCounter.parts.size === 0) {
         // This may be the only record that still contains the deletion.
-        this.#keepFloor(space, change.key, state.floor);
+        this.#addFloorTombstone(space, change.key, state.floor);
         return 'late';
       }
-      this.#write(space, change.key, incoming, fresh, 0, change);
+      this.#write(space, change.key, incoming, liveCounter, 0, change);
       return 'merged';
     }
     const current = this.#entryAt(slot);
@@ -178,27 +180,27 @@ export class Counters {
     // The record adds nothing, for example because its increments predate the value that was set.
     if (isSame(merged, currentState)) return 'late';
     if (isPlain && isSame(merged, state)) return 'replace';
-    const fresh = this.#dropExpiredParts(space, change.key, merged);
-    if (fresh.parts.size === 0) {
+    const liveCounter = this.#dropExpiredParts(space, change.key, merged);
+    if (liveCounter.parts.size === 0) {
       // The increment expired before it arrived, but it still replaces a non-numeric value.
       if (merged.parts.size > 0) entries.remove(slot, 'expire');
-      this.#keepFloor(space, change.key, merged.floor);
+      this.#addFloorTombstone(space, change.key, merged.floor);
       return 'late';
     }
     const version = { ...(order > 0 ? incoming : current), tags: [...new Set([...incoming.tags, ...current.tags])] };
-    this.#write(space, change.key, version, fresh, entries.begunAt(slot), change);
+    this.#write(space, change.key, version, liveCounter, entries.begunAt(slot), change);
     return 'merged';
   }
 
   /** The counter without the parts that have expired. */
   #dropExpiredParts(space: Space, key: string, counter: Counter): Counter {
-    const fresh = freshCounter(counter, this.#nowMs());
-    if (fresh !== counter) this.#keepCounts(space, key, counter);
-    return fresh;
+    const liveCounter = freshCounter(counter, this.#nowMs());
+    if (liveCounter !== counter) this.#addCounterTombstone(space, key, counter);
+    return liveCounter;
   }
 
   /** Leaves a counter tombstone for the key, which `hides` checks. */
-  #keepCounts(space: Space, key: string, counter: Counter): void {
+  #addCounterTombstone(space: Space, key: string, counter: Counter): void {
     this.#options.deletions.hashedTombstones.addCount(space.name, key, latestPartStart(counter));
   }
 
@@ -211,8 +213,8 @@ export class Counters {
     const space = entries.spaceAt(slot);
     const key = entries.slots.keyAt(slot)!;
     const counter = stateOf(this.#entryAt(slot));
-    this.#keepFloor(space, key, counter.floor);
-    this.#keepCounts(space, key, counter);
+    this.#addFloorTombstone(space, key, counter.floor);
+    this.#addCounterTombstone(space, key, counter);
   }
 
   /**
@@ -243,7 +245,7 @@ export class Counters {
     const counter = this.#dropExpiredParts(space, entries.slots.keyAt(slot)!, cutCounter(this.#stateAt(slot), floor));
     if (counter.parts.size === 0) {
       // Remember the deletion that the counter recorded.
-      this.#keepFloor(space, entries.slots.keyAt(slot)!, this.floorAt(slot));
+      this.#addFloorTombstone(space, entries.slots.keyAt(slot)!, this.floorAt(slot));
       // The version of the entry is not kept: writes between the deletion and the counter's last change can still
       // arrive.
       entries.remove(slot, 'delete', false);
@@ -251,7 +253,7 @@ export class Counters {
     return counter.parts.size > 0;
   }
 
-  #keepFloor(space: Space, key: string, { stamp, rank }: Floor): void {
+  #addFloorTombstone(space: Space, key: string, { stamp, rank }: Floor): void {
     this.#options.deletions.hashedTombstones.add(keyHash(space.name, key), stamp, rank);
   }
 
@@ -260,28 +262,34 @@ export class Counters {
     key: string,
     version: Mergeable,
     counter: Counter,
-    begun: number,
+    partStartStamp: number,
     change: Change | undefined,
   ): void {
     const slot = this.#options.entries.find(space, key);
-    this.#options.put(space, key, this.#toPut(version, counter, begun, key, slot), change);
+    this.#options.put(space, key, this.#toPut(version, counter, partStartStamp, key, slot), change);
   }
 
-  #toPut({ stamp, dot, origin, tags }: Mergeable, counter: Counter, begun: number, key: string, slot: number): Put {
+  #toPut(
+    { stamp, dot, origin, tags }: Mergeable,
+    counter: Counter,
+    partStartStamp: number,
+    key: string,
+    slot: number,
+  ): Put {
     const value = totalOf(counter);
-    const written = writeCounter(counter, tags);
+    const encodedTags = writeCounter(counter, tags);
     return {
       stamp,
       dot,
       origin,
-      tags: written,
+      tags: encodedTags,
       value,
-      begun,
+      begun: partStartStamp,
       graceMs: 0,
       fillMs: 0,
       cloneOnGet: false,
       deadlineMs: this.#deadlineOf(counter, slot),
-      bytes: sizeOf(key, this.#options.codec.encode(value).length, written),
+      bytes: sizeOf(key, this.#options.codec.encode(value).length, encodedTags),
     };
   }
 

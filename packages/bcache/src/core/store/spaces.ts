@@ -11,7 +11,7 @@ import { higherFloor } from '../record/counter.js';
 import { rankOf } from '../record/version.js';
 
 /** Each entry stores its namespace's number in 12 bits. */
-const maxNumbers = 4096;
+const maxSpaceIds = 4096;
 
 /**
  * A node's namespaces. Each non-empty namespace is assigned a number, which its entries use to refer to it. An empty
@@ -19,17 +19,17 @@ const maxNumbers = 4096;
  */
 export class Spaces {
   readonly #byName = new Map<string, Space>();
-  readonly #numbered: (Space | undefined)[] = [];
-  readonly #free: number[] = [];
+  readonly #byId: (Space | undefined)[] = [];
+  readonly #freeIds: number[] = [];
   /** A placeholder for `Namespace` objects that the application has closed. */
   readonly none: Space;
-  readonly #hashed: HashedTombstones;
+  readonly #hashedTombstones: HashedTombstones;
   readonly #createIndex: () => KeyIndex;
   /** The counters of the namespaces that were freed. */
   readonly #freedCounters: SpaceCounters = { hits: 0, misses: 0, evictions: 0, expirations: 0 };
 
-  constructor(hashed: HashedTombstones, createIndex: () => KeyIndex) {
-    this.#hashed = hashed;
+  constructor(hashedTombstones: HashedTombstones, createIndex: () => KeyIndex) {
+    this.#hashedTombstones = hashedTombstones;
     this.#createIndex = createIndex;
     this.none = new Space('', createIndex());
     this.none.isFreed = true;
@@ -44,7 +44,7 @@ export class Spaces {
     let space = this.#byName.get(name);
     if (space === undefined) {
       space = new Space(name, this.#createIndex());
-      space.floor = this.#hashed.versionOf(freedHash(name));
+      space.floor = this.#hashedTombstones.versionOf(freedHash(name));
       this.#byName.set(name, space);
     }
     return space;
@@ -53,19 +53,19 @@ export class Spaces {
   /** Returns `space`, or its replacement if it has been freed. */
   present(space: Space): Space {
     if (!space.isFreed) return space;
-    const present = this.get(space.name);
-    present.mode = space.mode;
-    present.budget = space.budget;
-    return present;
+    const replacement = this.get(space.name);
+    replacement.mode = space.mode;
+    replacement.budget = space.budget;
+    return replacement;
   }
 
   numbered(id: number): Space {
-    return this.#numbered[id]!;
+    return this.#byId[id]!;
   }
 
   /** Whether a namespace can hold values. */
   canHoldValues(space: Space): boolean {
-    return space.id >= 0 || this.#free.length > 0 || this.#numbered.length < maxNumbers;
+    return space.id >= 0 || this.#freeIds.length > 0 || this.#byId.length < maxSpaceIds;
   }
 
   /** Assigns a number to a namespace before its first value is stored. */
@@ -73,16 +73,16 @@ export class Spaces {
     if (space.id >= 0) return;
     if (!this.canHoldValues(space))
       throw new ArgumentError(
-        `reached the limit of ${maxNumbers} non-empty namespaces; close or clear unused namespaces`,
+        `reached the limit of ${maxSpaceIds} non-empty namespaces; close or clear unused namespaces`,
       );
-    space.id = this.#free.pop() ?? this.#numbered.length;
-    this.#numbered[space.id] = space;
+    space.id = this.#freeIds.pop() ?? this.#byId.length;
+    this.#byId[space.id] = space;
   }
 
   /** Recycles a namespace's number after its last value is removed. */
   emptied(space: Space): void {
-    this.#numbered[space.id] = undefined;
-    this.#free.push(space.id);
+    this.#byId[space.id] = undefined;
+    this.#freeIds.push(space.id);
     space.id = -1;
   }
 
@@ -96,7 +96,7 @@ export class Spaces {
       floor = higherFloor(floor, { stamp, rank: rankOf(origin) });
     // This also rejects all writes older than the latest prefix deletion, even for other prefixes. Only very late
     // writes are affected.
-    if (floor.stamp > 0) this.#hashed.addGroup(freedHash(space.name), floor.stamp, floor.rank);
+    if (floor.stamp > 0) this.#hashedTombstones.addGroup(freedHash(space.name), floor.stamp, floor.rank);
     this.#remove(space);
   }
 
@@ -118,14 +118,14 @@ export class Spaces {
       space.invalidated.clear();
       this.#remove(space);
     }
-    this.#numbered.length = 0;
-    this.#free.length = 0;
+    this.#byId.length = 0;
+    this.#freeIds.length = 0;
   }
 
   /** Updates each namespace's floor after hashed tombstones have arrived from a peer. */
   raiseFloors(): void {
     for (const space of this.all())
-      space.floor = higherFloor(space.floor, this.#hashed.versionOf(freedHash(space.name)));
+      space.floor = higherFloor(space.floor, this.#hashedTombstones.versionOf(freedHash(space.name)));
   }
 
   /** Returns the statistics since startup, summed over all namespaces. */
