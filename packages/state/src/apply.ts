@@ -30,13 +30,13 @@ export type KeyWrite = SetCommand | DeleteCommand | UpdateCommand | SetManyComma
 
 const ok = (revision: number): Reply => ({ type: ReplyType.ok, revision });
 const notFound: Reply = { type: ReplyType.notFound, revision: 0 };
-const timed = { isTimed: true } as const;
+const ttlDetails = { isTimed: true } as const;
 
 export function applyWrite(keyspace: Keyspace, command: KeyWrite): Reply {
   if (command.type === CommandType.setMany) return setMany(keyspace, command.sets);
   const { key } = command;
-  const failed = checkCondition(keyspace, key, command.condition);
-  if (failed) return failed;
+  const failure = checkCondition(keyspace, key, command.condition);
+  if (failure) return failure;
   if (command.type === CommandType.set) return set(keyspace, command);
   if (command.type === CommandType.delete) {
     if (!keyspace.entries.delete(key)) return notFound;
@@ -89,7 +89,7 @@ export function eventOf(update: ValueUpdate): ValueEvent | undefined {
 function set(keyspace: Keyspace, entry: EntryWrite): Reply {
   const result = keyspace.put(entry.key, toWritten(entry, keyspace.stampMs));
   if (result !== 'stored') return toRefusal(result);
-  keyspace.emitChange('set', entry.key, ++keyspace.revision, entry.ttlMs === 0 ? undefined : timed);
+  keyspace.emitChange('set', entry.key, ++keyspace.revision, entry.ttlMs === 0 ? undefined : ttlDetails);
   return ok(keyspace.revision);
 }
 
@@ -98,8 +98,8 @@ function setMany(keyspace: Keyspace, sets: readonly EntryWrite[]): Reply {
   const { limiter } = keyspace;
   const tooLargeAt = limiter?.firstTooLarge(sets);
   for (let at = 0; at < sets.length; at++) {
-    const failed = checkCondition(keyspace, sets[at]!.key, sets[at]!.condition);
-    if (failed) return { ...failed, count: at };
+    const failure = checkCondition(keyspace, sets[at]!.key, sets[at]!.condition);
+    if (failure) return { ...failure, count: at };
     if (at === tooLargeAt) return { type: ReplyType.tooLarge, revision: 0, count: at };
   }
   const refusal = limiter?.reserveForAll(sets);
@@ -120,8 +120,8 @@ function updateValue(keyspace: Keyspace, key: Uint8Array, update: ValueUpdate, n
     const result = keyspace.put(key, outcome.write);
     if (result !== 'stored') return toRefusal(result);
     const { expiresAtMs } = outcome.write;
-    const isNamed = 'event' in update && update.event !== undefined;
-    const isTimed = !isNamed && 'expiry' in update && update.expiry.ms !== 0 && expiresAtMs !== 0;
+    const hasEventName = 'event' in update && update.event !== undefined;
+    const isTimed = !hasEventName && 'expiry' in update && update.expiry.ms !== 0 && expiresAtMs !== 0;
     keyspace.emitChange('set', key, ++keyspace.revision, { by: eventOf(update), isTimed });
     // The expiry time has already passed, so the store did not keep the entry.
     if (hasExpired(expiresAtMs, stampMs)) keyspace.emitChange('expired', key, keyspace.revision);

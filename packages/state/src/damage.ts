@@ -29,17 +29,17 @@ export function lostCollectionMessage(key: Uint8Array): string {
 }
 
 /** Formats a stored key for logging, with any IDs in it redacted. */
-function describeRedactedKey(stored: Uint8Array): string {
-  const key = keyWithoutDatabase(stored);
+function describeRedactedKey(storedKey: Uint8Array): string {
+  const key = keyWithoutDatabase(storedKey);
   const size = key.length > maxShownBytes ? ` (${key.length} bytes)` : '';
-  return `the key "${redactKey(fromLatin1(key))}"${size} in database ${databaseOf(stored)}`;
+  return `the key "${redactKey(fromLatin1(key))}"${size} in database ${databaseOf(storedKey)}`;
 }
 
 /** Formats a stored key as escaped ASCII. It is not redacted, so show it only to clients that may read the key. */
-export function describeKey(stored: Uint8Array): string {
-  const key = keyWithoutDatabase(stored);
+export function describeKey(storedKey: Uint8Array): string {
+  const key = keyWithoutDatabase(storedKey);
   const escapeCharacter = (character: string): string => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`;
   const text = fromLatin1(key.subarray(0, maxShownBytes)).replace(/[^ -~]|["\\]/g, escapeCharacter);
   const name = key.length > maxShownBytes ? `"${text}..." (${key.length} bytes)` : `"${text}"`;
-  return `the key ${name} in database ${databaseOf(stored)}`;
+  return `the key ${name} in database ${databaseOf(storedKey)}`;
 }

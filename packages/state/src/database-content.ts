@@ -62,21 +62,21 @@ export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: Swa
     if (growth > 0 && store.keptBytes() + growth * databasePrefixBytes > store.stats().maxBytes)
       return { type: ReplyType.full, revision: 0 };
   }
-  const invalid = databases.includes(0) ? store.findKey(databases, cannotBeSwapped) : undefined;
-  if (invalid && checksKeys) return { type: ReplyType.preconditionFailed, revision: 0, value: invalid };
-  store.exchange(databases, (stored) => {
-    const database = databaseOf(stored) === first ? second : first;
-    const key = keyWithoutDatabase(stored);
+  const invalidKey = databases.includes(0) ? store.findKey(databases, cannotBeSwapped) : undefined;
+  if (invalidKey && checksKeys) return { type: ReplyType.preconditionFailed, revision: 0, value: invalidKey };
+  store.exchange(databases, (storedKey) => {
+    const database = databaseOf(storedKey) === first ? second : first;
+    const key = keyWithoutDatabase(storedKey);
     // Without `checksKeys`, a key can end up in a third database. Later writes in old logs depend on this behavior.
     return isKeyOf(database, key) ? keyIn(database, key) : key;
   });
-  if (invalid) store.deleteDuplicates((damage) => host.onWarning(damageMessage(damage)));
+  if (invalidKey) store.deleteDuplicates((damage) => host.onWarning(damageMessage(damage)));
   host.emitChange('replaced', noKey, ++host.revision, { database: Math.min(first, second) });
   return ok(host);
 }
 
 /** Whether moving a key into or out of database 0 would make it invalid. */
-function cannotBeSwapped(stored: Uint8Array): boolean {
-  if (databaseOf(stored) === 0) return stored.length + databasePrefixBytes > maxLimits.maxKeyBytes;
-  return !isKeyOf(0, keyWithoutDatabase(stored));
+function cannotBeSwapped(storedKey: Uint8Array): boolean {
+  if (databaseOf(storedKey) === 0) return storedKey.length + databasePrefixBytes > maxLimits.maxKeyBytes;
+  return !isKeyOf(0, keyWithoutDatabase(storedKey));
 }

@@ -9,15 +9,16 @@ import type { Prepared } from './collections/items.js';
  * transaction that is not in the log yet.
  */
 export interface Keyspace {
+  /** Direct access to the entries. Make room with `limiter` before adding data through it. */
   readonly entries: EntryTable;
-  /** Log time. */
+  /** Log time in milliseconds: the replicated clock, which advances with the timestamps of log entries. */
   readonly stampMs: number;
   /** The revision of the latest write. */
   revision: number;
   /** Enforces the memory limit. Undefined if there is none. */
   readonly limiter: MemoryLimiter | undefined;
   /** Writes a value with the next revision. */
-  put(key: Uint8Array, written: Written): SetResult;
+  put(key: Uint8Array, content: Written): SetResult;
   /** Returns an expensive update's precomputed result, if there is one. */
   takePrepared(key: Uint8Array, update: ItemsUpdate): Prepared | undefined;
   /** Reports a change. */
@@ -31,7 +32,9 @@ export type Drafts = Pick<Store, 'newDraft' | 'combining' | 'parting'>;
 export interface EntryTable
   extends Drafts,
     Pick<Store, 'delete' | 'expire' | 'edit' | 'assign' | 'discard' | 'move' | 'copy'> {
+  /** Returns the metadata of an entry without its value, or undefined if the key is missing. */
   peekMeta(key: Uint8Array): Omit<EntryMeta, 'valueBytes'> | undefined;
+  /** Looks up an entry. A large value or collection is not copied, and is valid only until the next write. */
   borrow(key: Uint8Array): Omit<Entry, 'valueBytes'> | undefined;
 }
 
@@ -40,11 +43,12 @@ export interface EntryTable
  * return an error reply if the write does not fit.
  */
 export interface MemoryLimiter {
-  /** Makes room for the items that an update adds. `timed` is the result of `timedFields`, if it is known. */
-  reserveForItems(key: Uint8Array, update: ItemsUpdate, timed?: readonly Uint8Array[]): Reply | undefined;
+  /** Makes room for the items that an update adds. `expiringFields` is the result of `timedFields`, if known. */
+  reserveForItems(key: Uint8Array, update: ItemsUpdate, expiringFields?: readonly Uint8Array[]): Reply | undefined;
   /** Makes room for a collection that replaces the key's entry. */
   reserveForCollection(key: Uint8Array, collection: Collection): Reply | undefined;
-  reserveForMove(key: Uint8Array, to: Uint8Array, keeps: boolean): Reply | undefined;
+  /** Makes room for moving an entry to the key `to`, or for copying it if `keepsSource` is set. */
+  reserveForMove(key: Uint8Array, to: Uint8Array, keepsSource: boolean): Reply | undefined;
   /** Returns the index of the first entry at which the cumulative size would overflow an empty cache, or -1. */
   firstTooLarge(sets: readonly EntryWrite[]): number;
   /** Checks that all entries fit. On success, `put` is guaranteed to store each of them. */

@@ -8,16 +8,16 @@ export class PatchedValue extends LargeValue {
   readonly at: number;
   readonly bytes: Uint8Array;
   readonly #old: LargeValue | Uint8Array;
-  readonly #patches: number;
+  readonly #patchCount: number;
 
   constructor(entry: WithValue, at: number, bytes: Uint8Array) {
     super(Math.max(valueLength(entry), at + bytes.length));
     this.at = at;
     this.bytes = bytes;
     const { large } = entry;
-    const before = large instanceof PatchedValue ? large.#patches : 0;
-    this.#old = large && before < maxPatches ? large : entry.value;
-    this.#patches = (before % maxPatches) + 1;
+    const priorPatchCount = large instanceof PatchedValue ? large.#patchCount : 0;
+    this.#old = large && priorPatchCount < maxPatches ? large : entry.value;
+    this.#patchCount = (priorPatchCount % maxPatches) + 1;
   }
 
   copyTo(target: Uint8Array, from: number): void {

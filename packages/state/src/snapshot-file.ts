@@ -13,7 +13,7 @@ import { utf8 } from '@dcache/base';
 export const snapshotFileMagic: Uint8Array = utf8('DCACHE1\n');
 
 /** Yields the snapshot file in chunks of up to about 256 KiB. */
-export function* writeSnapshotFile(stored: Iterable<Uint8Array>): Generator<Uint8Array> {
+export function* writeSnapshotFile(storeChunks: Iterable<Uint8Array>): Generator<Uint8Array> {
   yield snapshotFileMagic;
-  yield* stored;
+  yield* storeChunks;
 }

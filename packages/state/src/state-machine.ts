@@ -211,9 +211,9 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   }
 
   applyMembership(change: ConfChangeV2, confState: ConfState): void {
-    for (const single of change.changes) {
-      if (single.type !== ConfChangeType.removeNode && change.context)
-        this.directory.learn(single.nodeId, change.context);
+    for (const memberChange of change.changes) {
+      if (memberChange.type !== ConfChangeType.removeNode && change.context)
+        this.directory.learn(memberChange.nodeId, change.context);
     }
     this.directory.retain(
       new Set([...confState.voters, ...confState.learners, ...confState.votersOutgoing, ...confState.learnersNext]),
@@ -236,11 +236,11 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#sessions.write(header);
     this.#idempotency.write(header);
     this.#writeLevel(header);
-    const stored = this.store.snapshot();
+    const storeSnapshot = this.store.snapshot();
     const bytes = header.copy();
     return {
-      chunks: () => writeSnapshotStream(bytes, stored.chunks()),
-      close: () => stored.close(),
+      chunks: () => writeSnapshotStream(bytes, storeSnapshot.chunks()),
+      close: () => storeSnapshot.close(),
     };
   }
 
@@ -307,13 +307,13 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
 
   /** Hashes the whole replicated state. Nodes that have applied the same entries return the same hash. */
   stateHash(): string {
-    const rest = new ByteWriter();
-    rest.u64(this.#content.revision).u64(this.#content.stampMs);
-    this.directory.write(rest);
-    this.#sessions.write(rest);
-    this.#idempotency.write(rest);
-    this.#writeLevel(rest);
-    return `${this.store.stateHash()}-${fnv1a(rest.finish()).toString(16).padStart(8, '0')}`;
+    const writer = new ByteWriter();
+    writer.u64(this.#content.revision).u64(this.#content.stampMs);
+    this.directory.write(writer);
+    this.#sessions.write(writer);
+    this.#idempotency.write(writer);
+    this.#writeLevel(writer);
+    return `${this.store.stateHash()}-${fnv1a(writer.finish()).toString(16).padStart(8, '0')}`;
   }
 
   /** Writes the feature level and the fields that depend on it. */

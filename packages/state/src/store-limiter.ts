@@ -37,7 +37,7 @@ interface LimiterHost {
   readonly stampMs: number;
 }
 
-const full: Reply = { type: ReplyType.full, revision: 0, count: 0 };
+const fullReply: Reply = { type: ReplyType.full, revision: 0, count: 0 };
 
 /**
  * Keeps the store within its limit. Without eviction, expired entries are removed before the cache counts as full,
@@ -60,19 +60,19 @@ export class StoreLimiter implements MemoryLimiter {
     return bytes;
   }
 
-  put(key: Uint8Array, written: Written, revision: number): SetResult {
+  put(key: Uint8Array, content: Written, revision: number): SetResult {
     for (;;) {
       const isFull = this.#isFilledByLibraries() && !isLibrariesKey(key);
-      const result = isFull ? 'full' : this.#write(key, written, revision);
+      const result = isFull ? 'full' : this.#write(key, content, revision);
       if (result !== 'full' || !this.#expireMore()) return result;
     }
   }
 
-  #write(key: Uint8Array, written: Written, revision: number): SetResult {
+  #write(key: Uint8Array, content: Written, revision: number): SetResult {
     const { store } = this.#host;
-    const { large, expiresAtMs, flags } = written;
+    const { large, expiresAtMs, flags } = content;
     if (large instanceof PatchedValue) return store.patch(key, large.at, large.bytes, revision);
-    const { value } = written;
+    const { value } = content;
     if (value.length >= bulkValueBytes) this.#bulkBytes += value.length;
     return store.set(key, value, { revision, expiresAtMs, flags });
   }
@@ -80,15 +80,16 @@ export class StoreLimiter implements MemoryLimiter {
   reserveForItems(
     key: Uint8Array,
     { collection, operation }: ItemsUpdate,
-    timed?: readonly Uint8Array[],
+    expiringFields?: readonly Uint8Array[],
   ): Reply | undefined {
     const { store, stampMs } = this.#host;
-    const added = addedBy(store, key, operation);
-    for (const { value } of added) if (value.length >= bulkItemBytes) this.#bulkBytes += value.length;
+    const addedItems = addedBy(store, key, operation);
+    for (const { value } of addedItems) if (value.length >= bulkItemBytes) this.#bulkBytes += value.length;
     const target = operation.type === ItemsOperationType.transfer ? operation.to : key;
-    if (isFieldsOperation(operation)) timed ??= finish(timedFields(store.get(key)?.collection, operation, stampMs));
-    const timesBytes = timed ? store.growthOfTimes(key, timed) : 0;
-    const bytes = timesBytes + (added.length === 0 ? 0 : store.growthOf(target, collection, added));
+    if (isFieldsOperation(operation))
+      expiringFields ??= finish(timedFields(store.get(key)?.collection, operation, stampMs));
+    const timesBytes = expiringFields ? store.growthOfTimes(key, expiringFields) : 0;
+    const bytes = timesBytes + (addedItems.length === 0 ? 0 : store.growthOf(target, collection, addedItems));
     return bytes === 0 ? undefined : this.#makeRoom(bytes);
   }
 
@@ -103,27 +104,27 @@ export class StoreLimiter implements MemoryLimiter {
     return !refusal && oldBytes > 0 && !store.has(key) ? this.#makeRoom(bytes) : refusal;
   }
 
-  reserveForMove(key: Uint8Array, to: Uint8Array, keeps: boolean): Reply | undefined {
-    return this.#makeRoom(Math.max(0, to.length - key.length) + (keeps ? this.#host.store.sizeOf(key) : 0));
+  reserveForMove(key: Uint8Array, to: Uint8Array, keepsSource: boolean): Reply | undefined {
+    return this.#makeRoom(Math.max(0, to.length - key.length) + (keepsSource ? this.#host.store.sizeOf(key) : 0));
   }
 
   /** Finds the first entry that does not fit with those before it, and so would evict them. */
   firstTooLarge(sets: readonly EntryWrite[]): number {
-    let leftBytes = this.#host.store.stats().maxBytes;
+    let remainingBytes = this.#host.store.stats().maxBytes;
     return sets.findIndex((entry) => {
-      leftBytes -= sizeOf(entry);
-      return leftBytes < 0 || entry.key.length > maxLimits.maxKeyBytes;
+      remainingBytes -= sizeOf(entry);
+      return remainingBytes < 0 || entry.key.length > maxLimits.maxKeyBytes;
     });
   }
 
   reserveForAll(sets: readonly EntryWrite[]): Reply | undefined {
     const { store, eviction } = this.#host;
-    if (this.#isFilledByLibraries()) return full;
+    if (this.#isFilledByLibraries()) return fullReply;
     if (!canBeFull(eviction)) return undefined;
     const newBytes = sets.reduce((sum, entry) => sum + sizeOf(entry), 0);
     let oldBytes = 0;
     for (const key of new TextMap(sets.map(({ key }) => [nameOf(key), key])).values()) oldBytes += store.keptBytes(key);
-    while (store.keptBytes() - oldBytes + newBytes > store.stats().maxBytes) if (!this.#expireMore()) return full;
+    while (store.keptBytes() - oldBytes + newBytes > store.stats().maxBytes) if (!this.#expireMore()) return fullReply;
     // Delete all old entries first, because one value may need the memory that another frees.
     for (const { key } of sets) store.delete(key);
     return undefined;
@@ -146,8 +147,8 @@ export class StoreLimiter implements MemoryLimiter {
   /** Removes some expired entries. Returns false if there are none. */
   #expireMore(): boolean {
     const { store, stampMs } = this.#host;
-    const dueMs = store.nextKeyExpiryMs();
-    if (dueMs === undefined || dueMs > stampMs) return false;
+    const nextExpiryAtMs = store.nextKeyExpiryMs();
+    if (nextExpiryAtMs === undefined || nextExpiryAtMs > stampMs) return false;
     store.advance(stampMs, workBudget);
     return true;
   }

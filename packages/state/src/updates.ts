@@ -54,13 +54,13 @@ export function applyUpdate(
   stampMs: number,
   newExpiresAtMs = 0,
 ): Outcome {
-  const keptMs = entry?.expiresAtMs ?? newExpiresAtMs;
+  const currentExpiresAtMs = entry?.expiresAtMs ?? newExpiresAtMs;
   const acceptsAnyType =
     update.type === UpdateType.expire || (update.type === UpdateType.replace && update.event !== undefined);
   if (entry?.collection && !acceptsAnyType) return wrongType;
   switch (update.type) {
     case UpdateType.add:
-      return add(entry, update.amount, expiresAt(update.expiry, keptMs, stampMs));
+      return add(entry, update.amount, expiresAt(update.expiry, currentExpiresAtMs, stampMs));
     case UpdateType.append:
       return writeAt(entry, update, bareLength(entry), newExpiresAtMs);
     case UpdateType.setRange:
@@ -70,12 +70,12 @@ export function applyUpdate(
       const replyFields = entry &&
         !event && { value: entry.large ? bareValue(entry) : new Uint8Array(bareValue(entry)) };
       return {
-        write: { value, flags, expiresAtMs: expiresAt(expiry, keptMs, stampMs) },
+        write: { value, flags, expiresAtMs: expiresAt(expiry, currentExpiresAtMs, stampMs) },
         replyFields: replyFields || {},
       };
     }
     case UpdateType.expire:
-      return expire(entry, expiresAt(update.expiry, keptMs, stampMs), update.only);
+      return expire(entry, expiresAt(update.expiry, currentExpiresAtMs, stampMs), update.only);
   }
 }
 
@@ -120,14 +120,14 @@ function expire(entry: Entry | undefined, expiresAtMs: number, only: ExpireOnly)
   return mayExpire(only, entry.expiresAtMs, expiresAtMs) ? { expiresAtMs } : unchanged;
 }
 
-/** Whether the condition `only` allows changing an expiry time from `oldMs` to `newMs`. A time of 0 means never. */
-export function mayExpire(only: ExpireOnly, oldMs: number, newMs: number): boolean {
-  const current = oldMs === 0 ? Number.POSITIVE_INFINITY : oldMs;
-  const proposed = newMs === 0 ? Number.POSITIVE_INFINITY : newMs;
+/** Whether the condition `only` allows changing an expiry time from `oldAtMs` to `newAtMs`. A time of 0 means never. */
+export function mayExpire(only: ExpireOnly, oldAtMs: number, newAtMs: number): boolean {
+  const current = oldAtMs === 0 ? Number.POSITIVE_INFINITY : oldAtMs;
+  const proposed = newAtMs === 0 ? Number.POSITIVE_INFINITY : newAtMs;
   return (
     only === ExpireOnly.always ||
-    (only === ExpireOnly.ifNone && oldMs === 0) ||
-    (only === ExpireOnly.ifSome && oldMs !== 0) ||
+    (only === ExpireOnly.ifNone && oldAtMs === 0) ||
+    (only === ExpireOnly.ifSome && oldAtMs !== 0) ||
     (only === ExpireOnly.ifLater && proposed > current) ||
     (only === ExpireOnly.ifEarlier && proposed < current)
   );
@@ -152,11 +152,11 @@ function bareValue(entry: Entry | undefined): Uint8Array {
   return hasTypePrefix(entry.flags) ? splitTyped(entry.value).value : entry.value;
 }
 
-/** Resolves an expiry to an absolute log time, or 0 for never. `keptMs` is the result for `keep`. */
-export function expiresAt({ type, ms }: Expiry, keptMs: number, stampMs: number): number {
+/** Resolves an expiry to an absolute log time, or 0 for never. `currentExpiresAtMs` is the result for `keep`. */
+export function expiresAt({ type, ms }: Expiry, currentExpiresAtMs: number, stampMs: number): number {
   switch (type) {
     case ExpiryType.keep:
-      return keptMs;
+      return currentExpiresAtMs;
     case ExpiryType.never:
       return 0;
     case ExpiryType.after:

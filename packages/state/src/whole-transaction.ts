@@ -17,7 +17,7 @@ interface TransactionHost {
   readonly revision: number;
 }
 
-const full: Reply = { type: ReplyType.full, revision: 0 };
+const fullReply: Reply = { type: ReplyType.full, revision: 0 };
 
 /**
  * Applies all or none of a transaction's writes in a cache that can become full, because a partial transaction could
@@ -33,18 +33,18 @@ export function applyAllOrNothing(
 ): readonly Reply[] {
   const { store } = host;
   const { maxBytes } = store.stats();
-  if (!mayExceed && store.keptBytes() > maxBytes && writes[0] && mayGrow(writes[0])) return writes.map(() => full);
-  const before = host.revision;
+  if (!mayExceed && store.keptBytes() > maxBytes && writes[0] && mayGrow(writes[0])) return writes.map(() => fullReply);
+  const initialRevision = host.revision;
   const results: Reply[] = [];
   let isLimited = true;
   try {
     for (const write of writes) {
-      if (isLimited && (mayExceed || host.revision !== before)) {
+      if (isLimited && (mayExceed || host.revision !== initialRevision)) {
         store.setMaxBytes(Number.MAX_SAFE_INTEGER);
         isLimited = false;
       }
       const reply = apply(write);
-      if (hasNoRoom(reply) && host.revision === before) return writes.map(() => reply);
+      if (hasNoRoom(reply) && host.revision === initialRevision) return writes.map(() => reply);
       results.push(reply);
     }
   } finally {
@@ -66,12 +66,12 @@ export function mayGrow(write: Command): boolean {
   const { update } = write;
   if (update.type === UpdateType.move) return update.keeps === true;
   if (update.type !== UpdateType.items) return update.type !== UpdateType.expire;
-  const shrinking: readonly ItemsOperationType[] = [
+  const nonGrowingTypes: readonly ItemsOperationType[] = [
     ItemsOperationType.remove,
     ItemsOperationType.expire,
     ItemsOperationType.cut,
     ItemsOperationType.drop,
     ItemsOperationType.transfer,
   ];
-  return !shrinking.includes(update.operation.type);
+  return !nonGrowingTypes.includes(update.operation.type);
 }

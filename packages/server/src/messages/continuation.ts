@@ -25,15 +25,15 @@ export interface Collected {
  * leader fails in between. `publishingIndex` detects that case.
  */
 export function continuationOf({ term, members, isOnlyVoter, publishingIndex, reports }: Collected): Slice | undefined {
-  const complete = reports.filter(({ backlogState }) => backlogState !== BacklogState.incomplete);
+  const completeReports = reports.filter(({ backlogState }) => backlogState !== BacklogState.incomplete);
   const hasPreviousLeader = reports.some(
     ({ backlogState, slice }) => backlogState === BacklogState.sequencer && endOf(slice).term === term - 1,
   );
   // A sole voter delivers batches without waiting for a second copy. If it has restarted, a learner's report therefore
   // proves nothing.
-  const isSurvivor = members === 2 && isOnlyVoter && complete[0] === reports[0];
-  const needed = isSurvivor ? 1 : Math.max(2, members - 1);
-  if (!hasPreviousLeader && complete.length < needed) return undefined;
+  const isSurvivor = members === 2 && isOnlyVoter && completeReports[0] === reports[0];
+  const requiredReports = isSurvivor ? 1 : Math.max(2, members - 1);
+  if (!hasPreviousLeader && completeReports.length < requiredReports) return undefined;
   const latest = reports.map(({ slice }) => slice).reduce((a, b) => (isLater(endOf(b), endOf(a)) ? b : a));
   return endOf(latest).coveredIndex >= publishingIndex ? latest : undefined;
 }

@@ -75,11 +75,11 @@ export class FanOut {
   probe(): boolean {
     const { floor } = this;
     const { last } = this.#options.backlog;
-    const behind = [...this.#followers].filter(
+    const laggingFollowers = [...this.#followers].filter(
       ([, follower]) => follower.matchNumber < last.number || follower.sentFloor < floor,
     );
-    for (const [id, progress] of behind) this.#send(id, progress, 0);
-    return behind.length > 0;
+    for (const [id, progress] of laggingFollowers) this.#send(id, progress, 0);
+    return laggingFollowers.length > 0;
   }
 
   /** Handles an acknowledgment. Returns the number of the last batch that the follower is known to have. */

@@ -19,7 +19,7 @@ import {
 /** The retransmission interval, in milliseconds. The timer does not run while the stream is idle. */
 const tickMs = 100;
 /** How long a stopping leader waits for its successor to collect the backlog, in milliseconds. */
-const handOverMs = 1_000;
+const handOverTimeoutMs = 1_000;
 
 export interface MessageStreamOptions {
   readonly log: Pick<
@@ -197,9 +197,9 @@ export class MessageStream implements RespStream {
     }
   }
 
-  /** Updates the followers. Call this when the members change, or when a connection to `reconnected` opens. */
-  membersChanged(reconnected?: number): void {
-    if (reconnected === this.#syncedLeader) this.#sendPending();
+  /** Updates the followers. Call this when the members change, or when a connection to `reconnectedId` opens. */
+  membersChanged(reconnectedId?: number): void {
+    if (reconnectedId === this.#syncedLeader) this.#sendPending();
     if (!this.#sequencer || !this.#options.log.isLeader) return;
     const { log } = this.#options;
     const { voters, votersOutgoing, learners } = log.status().confState;
@@ -208,7 +208,7 @@ export class MessageStream implements RespStream {
       followers,
       hasOtherVoter: followers.some((id) => !learners.includes(id)),
     };
-    this.#sequencer.membersChanged(reconnected);
+    this.#sequencer.membersChanged(reconnectedId);
     this.#scheduleTick();
   }
 
@@ -220,7 +220,10 @@ export class MessageStream implements RespStream {
   /** Waits until the new leader has taken over the stream. Call this after transferring leadership. */
   async handedOver(): Promise<void> {
     const { log } = this.#options;
-    await this.#waitWhile(() => this.#sequencer !== undefined && !log.isLeader && log.leader() !== 0, handOverMs);
+    await this.#waitWhile(
+      () => this.#sequencer !== undefined && !log.isLeader && log.leader() !== 0,
+      handOverTimeoutMs,
+    );
   }
 
   stop(): void {

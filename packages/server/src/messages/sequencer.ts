@@ -66,12 +66,12 @@ export class Sequencer {
   #isRetired = false;
   #isFlushDue = false;
 
-  constructor(host: SequencerHost, own: Report) {
-    this.term = own.term;
+  constructor(host: SequencerHost, leaderReport: Report) {
+    this.term = leaderReport.term;
     this.#host = host;
     this.#state = {
       kind: 'collecting',
-      own,
+      own: leaderReport,
       reports: new Map(),
       publishingIndex: host.publishingIndex(),
       waiting: [],
@@ -101,8 +101,8 @@ export class Sequencer {
     return true;
   }
 
-  /** Updates the followers. `connected` is a node that has just connected. */
-  membersChanged(connected?: number): void {
+  /** Updates the followers. `connectedId` is a node that has just connected. */
+  membersChanged(connectedId?: number): void {
     const state = this.#state;
     const { members, send } = this.#host;
     const { followers } = members();
@@ -118,7 +118,7 @@ export class Sequencer {
     }
     for (const id of state.lastRequests.keys()) if (!followers.includes(id)) state.lastRequests.delete(id);
     state.fanOut.setFollowers(followers);
-    if (connected !== undefined) state.fanOut.reconnected(connected);
+    if (connectedId !== undefined) state.fanOut.reconnected(connectedId);
     this.add(noBytes, 0);
     state.fanOut.probe();
   }
@@ -136,13 +136,13 @@ export class Sequencer {
     const { backlog, count } = this.#host;
     if (state.kind !== 'open' || this.#isRetired) return;
     const last = state.lastRequests.get(from);
-    const isRepeated = (earlier: Pick<Batch, 'origin' | 'request'>): boolean =>
+    const coversRequest = (earlier: Pick<Batch, 'origin' | 'request'>): boolean =>
       earlier.origin === origin && earlier.request >= request;
     // If the backlog is too short to tell, ignore the request. The sender will detect a gap and abandon it.
     const isNew =
       last?.origin === origin
-        ? !isRepeated(last)
-        : backlog.continues(position) && !backlog.slice(position).batches.some(isRepeated);
+        ? !coversRequest(last)
+        : backlog.continues(position) && !backlog.slice(position).batches.some(coversRequest);
     if (!isNew) return;
     state.lastRequests.set(from, { origin, request });
     this.#append(state, { position: this.#nextPosition(0), origin, request, counts: count(body), body });
@@ -172,18 +172,18 @@ export class Sequencer {
   }
 
   /** Opens the stream once the reports prove that nothing was lost. If they cannot, starts a new stream instead. */
-  #tryToOpen({ own, reports, publishingIndex, waiting, ticks }: Collecting): void {
+  #tryToOpen({ own: leaderReport, reports, publishingIndex, waiting, ticks }: Collecting): void {
     const { term } = this;
     const { backlog, backlogBytes, hasLostVoters, members, send, adopt, onOpen } = this.#host;
     const { followers, hasOtherVoter } = members();
     const maxTicks = hasOtherVoter ? maxCollectingTicks : maxSoleVoterTicks;
-    const all = [own, ...reports.values()];
+    const allReports = [leaderReport, ...reports.values()];
     const collected = {
       term,
-      members: Math.max(followers.length + 1, all.length),
+      members: Math.max(followers.length + 1, allReports.length),
       isOnlyVoter: !hasOtherVoter,
       publishingIndex,
-      reports: all,
+      reports: allReports,
     };
     const continuation = hasLostVoters ? undefined : continuationOf(collected);
     const mayReportMore = (report: Report | undefined): boolean =>

@@ -21,7 +21,7 @@ export class NearCache {
   readonly #clock: Clock;
   #lastSequence = 0;
   /** Callbacks for messages that the client has not confirmed yet, in sequence order. */
-  readonly #waiting: { readonly number: number; readonly done: () => void }[] = [];
+  readonly #pendingAcks: { readonly number: number; readonly done: () => void }[] = [];
   #leaseUntilMs = Number.NEGATIVE_INFINITY;
   #isOpen = true;
 
@@ -43,7 +43,7 @@ export class NearCache {
    * ID of a lease request.
    */
   receive({ ask, forgotten }: NearWord): void {
-    while (this.#waiting.length > 0 && this.#waiting[0]!.number <= forgotten) this.#waiting.shift()!.done();
+    while (this.#pendingAcks.length > 0 && this.#pendingAcks[0]!.number <= forgotten) this.#pendingAcks.shift()!.done();
     if (ask === 0 || !this.#isOpen) return;
     const leaseMs = this.#grantLease();
     this.#leaseUntilMs = Math.max(this.#leaseUntilMs, this.#clock.monotonicMs() + leaseMs * clockDriftFactor);
@@ -57,7 +57,7 @@ export class NearCache {
   forget(keys: readonly Uint8Array[] | 'all', done: () => void): void {
     if (!this.#isOpen) return;
     const number = ++this.#lastSequence;
-    this.#waiting.push({ number, done });
+    this.#pendingAcks.push({ number, done });
     this.#connection.send(keys === 'all' ? { number, isAll: true } : { number, keys });
   }
 
@@ -65,7 +65,7 @@ export class NearCache {
   close(error?: DcacheError): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
-    this.#waiting.length = 0;
+    this.#pendingAcks.length = 0;
     if (error) this.#connection.end(error);
   }
 }

@@ -6,7 +6,7 @@ import type { ResolvedOptions } from '../settings/options.js';
 /** Time allowed for restoring a backup, in milliseconds. */
 const restoreMs = 40_000;
 /** A longer gap between updates means that the process was paused, which causes pending commands to time out. */
-const pauseMs = 3_000;
+const pauseThresholdMs = 3_000;
 
 /** How long the clients of an embedded node wait for it before they get errors, in milliseconds. */
 export function maxOutageMs({ backupTakeoverMs }: Pick<ResolvedOptions, 'backupTakeoverMs'>): number {
@@ -24,9 +24,9 @@ export class Outage implements RespOutage {
   readonly #isAvailable: () => boolean;
   #lastLeader = 0;
   #isDown = true;
-  #updatedMs = 0;
+  #updatedAtMs = 0;
   /** When the last outage began or ended, or when the leader changed without an outage. */
-  #changedMs = Number.NEGATIVE_INFINITY;
+  #changedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(group: Group, settings: ResolvedOptions, clock: Pick<Clock, 'monotonicMs'>, isAvailable: () => boolean) {
     this.#group = group;
@@ -40,7 +40,7 @@ export class Outage implements RespOutage {
     this.update();
     // Allow extra time after the outage: a command sent to the previous leader fails only when it times out.
     const limitMs = this.#isDown ? maxOutageMs(this.#settings) : 2 * this.#settings.requestTimeoutMs;
-    return this.#clock.monotonicMs() - this.#changedMs < limitMs;
+    return this.#clock.monotonicMs() - this.#changedAtMs < limitMs;
   }
 
   /** Call this every second, and whenever the leader, a connection or the node's availability changes. */
@@ -49,8 +49,8 @@ export class Outage implements RespOutage {
     const isDown = !this.#isAvailable() || !this.#group.reachesLeader;
     const hasChanged = isDown !== this.#isDown || (!isDown && leader !== this.#lastLeader);
     const nowMs = this.#clock.monotonicMs();
-    if (hasChanged || (!isDown && nowMs - this.#updatedMs > pauseMs)) this.#changedMs = nowMs;
-    this.#updatedMs = nowMs;
+    if (hasChanged || (!isDown && nowMs - this.#updatedAtMs > pauseThresholdMs)) this.#changedAtMs = nowMs;
+    this.#updatedAtMs = nowMs;
     this.#isDown = isDown;
     if (leader !== 0) this.#lastLeader = leader;
   }

@@ -92,16 +92,20 @@ export class ServerNode {
    * Returns the settings for this node's replacement. They keep the ports that the operating system assigned, and add
    * the addresses needed to rejoin the current gossip pool.
    */
-  replacementSettings(given: ResolvedOptions): ResolvedOptions {
+  replacementSettings(settings: ResolvedOptions): ResolvedOptions {
     const { serf, rpcAddr, discovery } = this.member.localNode;
-    const known = discovery ? [] : serf.members().filter(({ name, status }) => name !== given.id && status !== 'left');
-    const bound = this.apiServer.redisPorts;
+    const knownMembers = discovery
+      ? []
+      : serf.members().filter(({ name, status }) => name !== settings.id && status !== 'left');
+    const boundPorts = this.apiServer.redisPorts;
     return {
-      ...given,
-      ...Object.fromEntries(redisPorts.flatMap(({ role, option }) => (bound[role] ? [[option, bound[role]]] : []))),
+      ...settings,
+      ...Object.fromEntries(
+        redisPorts.flatMap(({ role, option }) => (boundPorts[role] ? [[option, boundPorts[role]]] : [])),
+      ),
       rpcPort: parseAddress(rpcAddr)!.port,
-      serfAddress: { ...given.serfAddress, port: given.serfAddress.port || serf.localMember().port },
-      join: [...given.join, ...known.map(({ address, port }) => ({ host: address, port }))],
+      serfAddress: { ...settings.serfAddress, port: settings.serfAddress.port || serf.localMember().port },
+      join: [...settings.join, ...knownMembers.map(({ address, port }) => ({ host: address, port }))],
     };
   }
 
@@ -199,7 +203,7 @@ export class ServerNode {
       hidesAddresses: context.hidesAddresses,
       loadsOnDemand: context.loadsOnDemand,
       canServe: () => this.#canServe(),
-      whyStuck: () => this.#whyStuck(),
+      whyStuck: () => this.#stuckReason(),
       outage: member.outage,
       whyLoading: () => localNode.noClusterAdvice,
       disk: () => (settings.inMemory ? undefined : localNode.log),
@@ -257,14 +261,14 @@ export class ServerNode {
     });
   }
 
-  #whyStuck(): string | undefined {
+  #stuckReason(): string | undefined {
     const { group } = this.member;
     return group.health.node.checkStuck();
   }
 
   /** Whether clients should use this node. All probes and PING share this rule. */
   #canServe(): boolean {
-    return this.member.group.hasLeader && this.member.isAvailable && this.#whyStuck() === undefined;
+    return this.member.group.hasLeader && this.member.isAvailable && this.#stuckReason() === undefined;
   }
 
   /** Clients held during a failover are released when this returns true, so it must check every readiness condition. */

@@ -169,8 +169,8 @@ export class Server implements CommandHandler {
   }
 }
 
-function createNodeContext(written: WrittenOptions, context: ServerContext): NodeContext {
-  const options = parseProgramOptions(written);
+function createNodeContext(rawOptions: WrittenOptions, context: ServerContext): NodeContext {
+  const options = parseProgramOptions(rawOptions);
   const nodeContext = nodeContextOf(options, context);
   const warning = unusedDataDir(options);
   if (warning !== undefined && context.logger) context.logger.warn({ id: nodeContext.settings.id }, warning);

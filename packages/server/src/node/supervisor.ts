@@ -34,12 +34,12 @@ export class Supervisor {
   /** The node that reports addresses and diagnostics. This remains the old node until its replacement has started. */
   #reportingNode: ServerNode;
   /** Resolves when the current node has started or failed to start. Undefined afterwards. */
-  #starting: Promise<unknown> | undefined;
+  #startup: Promise<unknown> | undefined;
   #hurriedUntilMs = Number.NEGATIVE_INFINITY;
   /** Cancels the `expectKill` timer. Set while the node is declining to be a voter. */
   #cancelKillTimer: (() => void) | undefined;
   #isStopping = false;
-  #stopped: Promise<void> | undefined;
+  #shutdown: Promise<void> | undefined;
 
   constructor(nodeContext: NodeContext, context: ServerContext, platform: Platform) {
     this.#nodeContext = nodeContext;
@@ -96,8 +96,8 @@ export class Supervisor {
     this.prepareStop();
     this.#waitingClients.close();
     this.#cancelKillTimer?.();
-    this.#stopped ??= Promise.all([this.#node.lifecycle.stop(), this.#starting]).then(() => {});
-    return this.#stopped;
+    this.#shutdown ??= Promise.all([this.#node.lifecycle.stop(), this.#startup]).then(() => {});
+    return this.#shutdown;
   }
 
   leave(): Promise<void> {
@@ -106,7 +106,7 @@ export class Supervisor {
   }
 
   acceptRedisClient(socket: Socket, withHttp = false): void {
-    if (this.#starting) void this.#starting.then(() => this.acceptRedisClient(socket, withHttp));
+    if (this.#startup) void this.#startup.then(() => this.acceptRedisClient(socket, withHttp));
     else if (!socket.destroyed) this.#node.apiServer.acceptRedisClient(socket, withHttp);
   }
 
@@ -132,19 +132,19 @@ export class Supervisor {
   /** Stops the current node, moves its log aside if it has one on disk, and starts an empty node in its place. */
   async #replaceNode(restart: Restart): Promise<void> {
     const { settings, clock, logger } = this.#nodeContext;
-    await this.#starting;
-    const old = this.#node;
-    const kept = old.replacementSettings(settings);
-    await old.lifecycle.stop();
+    await this.#startup;
+    const oldNode = this.#node;
+    const nextSettings = oldNode.replacementSettings(settings);
+    await oldNode.lifecycle.stop();
     if (this.#isStopping) return;
-    if (!settings.inMemory && old.member.localNode.openLog.cluster !== undefined) {
+    if (!settings.inMemory && oldNode.member.localNode.openLog.cluster !== undefined) {
       const directory = await this.#platform.setLogAside(settings.dataDir, restart.isSaved, clock.wallMs());
-      const moved = `moved the data of the replaced cluster to ${directory}`;
-      if (restart.isSaved) logger.info({}, moved);
-      else logger.warn({}, `${moved}. ${recoveryAdvice}`);
+      const message = `moved the data of the replaced cluster to ${directory}`;
+      if (restart.isSaved) logger.info({}, message);
+      else logger.warn({}, `${message}. ${recoveryAdvice}`);
     }
     if (this.#isStopping) return;
-    this.#node = this.#newNode({ ...this.#nodeContext, settings: kept }, restart);
+    this.#node = this.#newNode({ ...this.#nodeContext, settings: nextSettings }, restart);
     this.#node.member.backup?.hurry(this.#hurriedUntilMs);
     this.#announceTermination();
     await this.#node.lifecycle.start();
@@ -166,10 +166,10 @@ export class Supervisor {
   }
 
   #trackStartup(start: Promise<void>): Promise<void> {
-    const starting = Promise.allSettled([start]).then(() => {
-      if (this.#starting === starting) this.#starting = undefined;
+    const startup = Promise.allSettled([start]).then(() => {
+      if (this.#startup === startup) this.#startup = undefined;
     });
-    this.#starting = starting;
+    this.#startup = startup;
     return start;
   }
 }

@@ -11,7 +11,7 @@ import { isReady, type ServerStatus } from './status.js';
  * How long a new member delays readiness while a dead voter awaits demotion. The leader needs at most ten seconds, but
  * a limit is needed because it may be able to reach a voter that this node cannot.
  */
-const deadVoterMs = 15_000;
+const deadVoterWaitMs = 15_000;
 /** A follower has not caught up if a linearizable read takes longer than this many milliseconds. */
 const maxReadMs = 2_000 * timeoutScale;
 
@@ -21,13 +21,13 @@ const maxReadMs = 2_000 * timeoutScale;
  */
 export function createReadinessCheck(group: Group, isServing: () => boolean, clock: Clock): () => boolean {
   let wasReady = false;
-  let sinceMs: number | undefined;
+  let caughtUpAtMs: number | undefined;
   const hasRead = createReadProbe(group, clock);
   return () => {
     if (!isReady(group.status(), !isServing(), wasReady, () => group.membership.isNeededAsVoter)) return false;
     if (!wasReady && !group.log.isLeader && !hasRead()) return false;
-    sinceMs ??= clock.monotonicMs();
-    wasReady ||= clock.monotonicMs() - sinceMs >= deadVoterMs || !hasDeadVoter(group.membership.standing);
+    caughtUpAtMs ??= clock.monotonicMs();
+    wasReady ||= clock.monotonicMs() - caughtUpAtMs >= deadVoterWaitMs || !hasDeadVoter(group.membership.standing);
     return wasReady;
   };
 }

@@ -78,7 +78,11 @@ export async function groupKeys(getStore: () => GroupedStore, maxKeys: number = 
   const keys = isSample ? entries : sampledKeys;
   const missedBytes = (): number => Math.round(liveBytes - foundBytes - (typicalBytes * keys) / sampledKeys);
   const isUnexplained = (): boolean => isSample && missedBytes() > liveBytes / 20;
-  for (let searched = 0; cursor !== 0 && searched < maxSearchedKeys && isUnexplained(); searched += pageKeys)
+  for (
+    let searchedKeys = 0;
+    cursor !== 0 && searchedKeys < maxSearchedKeys && isUnexplained();
+    searchedKeys += pageKeys
+  )
     await readPage(false);
   const groups = largestGroups([...tallies.values()], keys / sampledKeys, keys, liveBytes);
   const unexplainedBytes = isUnexplained() ? missedBytes() : 0;
@@ -128,11 +132,11 @@ function largestGroups(tallies: readonly Tally[], scale: number, allKeys: number
   const prefixes = tallies
     .filter((tally) => tally.parent && isWorthListing(tally))
     .sort((a, b) => bytesOf(b) - bytesOf(a));
-  const listed = [...databases, ...prefixes.slice(0, maxGroups)];
-  for (const tally of listed)
+  const listedTallies = [...databases, ...prefixes.slice(0, maxGroups)];
+  for (const tally of listedTallies)
     for (const field of ['keys', 'bytes', 'largeKeys', 'largeBytes'] as const)
       if (tally.parent) tally.parent[field] -= tally[field];
-  return listed
+  return listedTallies
     .filter(({ keys }) => keys > 0)
     .map((tally) => ({ database: tally.database, prefix: tally.prefix, keys: keysOf(tally), bytes: bytesOf(tally) }))
     .sort((a, b) => b.bytes - a.bytes);

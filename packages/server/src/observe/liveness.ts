@@ -16,9 +16,9 @@ const timeoutMs = 2_500;
  * only a live node closes them. This works with every protocol, TLS and tokens, and logs nothing.
  */
 export async function isLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
-  const given = (name: string): string | undefined => plainSetting(name, args, environment);
-  const inFile = /^[^#\n]*\b(?:rpc|stream)[-_]?port["'\s:=]+(\w*)/im.exec(readText(given('conf')))?.[1];
-  const likelyPort = Number(given('rpc-port') ?? given('stream-port') ?? inFile ?? 9200);
+  const quickSetting = (name: string): string | undefined => plainSetting(name, args, environment);
+  const portInFile = /^[^#\n]*\b(?:rpc|stream)[-_]?port["'\s:=]+(\w*)/im.exec(readText(quickSetting('conf')))?.[1];
+  const likelyPort = Number(quickSetting('rpc-port') ?? quickSetting('stream-port') ?? portInFile ?? 9200);
   // --serf-addr can bind any address of the container.
   const interfaces = Object.values(process.getBuiltinModule('node:os').networkInterfaces());
   const hosts = interfaces.flatMap((all = []) => all.map(({ address }) => address));
@@ -30,10 +30,10 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
   const { effective } = await loadConfiguration(args, environment, '').catch(() =>
     loadConfiguration([], environment, ''),
   );
-  const written = (name: string): string =>
+  const effectiveSetting = (name: string): string =>
     String(effective.find(({ setting }) => setting.name === name)?.written).trim();
-  const port = Number(written('rpc-port'));
-  const all = [parseAddress(written('serf-addr'))?.host ?? '127.0.0.1', ...hosts];
+  const port = Number(effectiveSetting('rpc-port'));
+  const all = [parseAddress(effectiveSetting('serf-addr'))?.host ?? '127.0.0.1', ...hosts];
   return probeAny(
     all.filter((host) => port !== likelyPort || !hosts.includes(host)),
     port,

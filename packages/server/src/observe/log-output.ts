@@ -13,10 +13,10 @@ export interface LogOutputOptions {
 }
 
 /** Maximum size of one write. */
-const writeBytes = 65_536;
-/** Delay before a full target is tried again, in milliseconds. It doubles up to `lastRetryMs`. */
+const maxWriteBytes = 65_536;
+/** Delay before a full target is tried again, in milliseconds. It doubles up to `maxRetryMs`. */
 const firstRetryMs = 1;
-const lastRetryMs = 50;
+const maxRetryMs = 50;
 /** Timeout for flushing the remaining lines before the process exits, in milliseconds. */
 const flushTimeoutMs = 1_000;
 /** How long another thread may take to finish a write that it has begun, in milliseconds. */
@@ -34,11 +34,11 @@ export class LogOutput {
   lastLevel = 0;
   readonly #options: { readonly [Name in keyof LogOutputOptions]-?: NonNullable<LogOutputOptions[Name]> };
   /** The queued lines, oldest first. The first line may be partly written. */
-  #waiting: Buffer[] = [];
-  #waitingBytes = 0;
-  #dropped = 0;
+  #queuedLines: Buffer[] = [];
+  #queuedBytes = 0;
+  #droppedCount = 0;
   /** Dropped lines that have not been reported yet. */
-  #unreported = 0;
+  #unreportedDrops = 0;
   /** Whether a write is scheduled or pending. */
   #isBusy = false;
   /** Bytes that another thread is writing. */
@@ -54,15 +54,15 @@ export class LogOutput {
 
   /** The number of lines dropped since startup. */
   get dropped(): number {
-    return this.#dropped;
+    return this.#droppedCount;
   }
 
   /** Queues one line, including its newline. */
   write(line: string): void {
     const bytes = Buffer.from(this.#options.format(line));
-    if (this.#waitingBytes + bytes.length > this.#options.maxBytes && this.lastLevel < fatalLevel) {
-      this.#dropped++;
-      this.#unreported++;
+    if (this.#queuedBytes + bytes.length > this.#options.maxBytes && this.lastLevel < fatalLevel) {
+      this.#droppedCount++;
+      this.#unreportedDrops++;
       return;
     }
     // Report any dropped lines first, so that the notice appears where the gap is.
@@ -84,10 +84,10 @@ export class LogOutput {
       this.#bytesInThread = 0;
     }
     this.#reportDropped();
-    while (this.#waiting.length > 0) {
-      const written = this.#options.target.writeSync(this.#nextChunk());
-      if (written > 0) this.#consume(written);
-      else if (this.#options.clock.monotonicMs() < untilMs) this.#options.sleep(lastRetryMs / 5);
+    while (this.#queuedLines.length > 0) {
+      const bytesWritten = this.#options.target.writeSync(this.#nextChunk());
+      if (bytesWritten > 0) this.#consume(bytesWritten);
+      else if (this.#options.clock.monotonicMs() < untilMs) this.#options.sleep(maxRetryMs / 5);
       else {
         this.#hasGivenUp = true;
         return;
@@ -98,60 +98,60 @@ export class LogOutput {
   #writeNext(): void {
     this.#isBusy = false;
     // Write only once per event loop turn, so that other tasks can run.
-    if (this.#waiting.length === 0) return;
+    if (this.#queuedLines.length === 0) return;
     this.#isBusy = true;
     const next = this.#nextChunk();
     if (!this.#options.target.writeInThread) return this.#onWritten(this.#options.target.writeSync(next));
     this.#bytesInThread = next.length;
-    this.#options.target.writeInThread(next, (written) => {
+    this.#options.target.writeInThread(next, (bytesWritten) => {
       // `flushSync` has already counted these bytes as written.
       if (this.#bytesInThread === 0) return;
       this.#bytesInThread = 0;
-      this.#onWritten(written);
+      this.#onWritten(bytesWritten);
     });
   }
 
-  #onWritten(written: number): void {
-    this.#consume(written);
-    if (this.#waitingBytes <= this.#options.maxBytes / 2) this.#reportDropped();
-    if (written > 0) setImmediate(() => this.#writeNext());
+  #onWritten(bytesWritten: number): void {
+    this.#consume(bytesWritten);
+    if (this.#queuedBytes <= this.#options.maxBytes / 2) this.#reportDropped();
+    if (bytesWritten > 0) setImmediate(() => this.#writeNext());
     else this.#options.clock.after(this.#retryMs, () => this.#writeNext());
-    this.#retryMs = written > 0 ? firstRetryMs : Math.min(lastRetryMs, this.#retryMs * 2);
+    this.#retryMs = bytesWritten > 0 ? firstRetryMs : Math.min(maxRetryMs, this.#retryMs * 2);
   }
 
   #nextChunk(): Buffer {
     let bytes = 0;
     let count = 0;
-    for (const line of this.#waiting) {
-      if (count > 0 && bytes + line.length > writeBytes) break;
+    for (const line of this.#queuedLines) {
+      if (count > 0 && bytes + line.length > maxWriteBytes) break;
       bytes += line.length;
       count++;
     }
-    return count === 1 ? this.#waiting[0]! : Buffer.concat(this.#waiting.slice(0, count), bytes);
+    return count === 1 ? this.#queuedLines[0]! : Buffer.concat(this.#queuedLines.slice(0, count), bytes);
   }
 
   #consume(bytes: number): void {
-    this.#waitingBytes -= bytes;
+    this.#queuedBytes -= bytes;
     let count = 0;
-    while (count < this.#waiting.length && this.#waiting[count]!.length <= bytes)
-      bytes -= this.#waiting[count++]!.length;
-    if (count > 0) this.#waiting.splice(0, count);
-    if (bytes > 0) this.#waiting[0] = this.#waiting[0]!.subarray(bytes);
+    while (count < this.#queuedLines.length && this.#queuedLines[count]!.length <= bytes)
+      bytes -= this.#queuedLines[count++]!.length;
+    if (count > 0) this.#queuedLines.splice(0, count);
+    if (bytes > 0) this.#queuedLines[0] = this.#queuedLines[0]!.subarray(bytes);
   }
 
   /** Adds a line with the number of lines that were dropped. */
   #reportDropped(): void {
-    if (this.#unreported === 0) return;
+    if (this.#unreportedDrops === 0) return;
     const time = new Date(this.#options.clock.wallMs()).toISOString();
     const msg = 'dropped log lines because the output was too slow';
-    const line = { level: 40, time, dropped: this.#unreported, msg };
-    this.#unreported = 0;
+    const line = { level: 40, time, dropped: this.#unreportedDrops, msg };
+    this.#unreportedDrops = 0;
     this.#add(Buffer.from(this.#options.format(`${JSON.stringify(line)}\n`)));
   }
 
   #add(bytes: Buffer): void {
-    this.#waiting.push(bytes);
-    this.#waitingBytes += bytes.length;
+    this.#queuedLines.push(bytes);
+    this.#queuedBytes += bytes.length;
   }
 }
 

@@ -33,7 +33,7 @@ export function standardError(): LogTarget {
   return {
     writeSync: (bytes) => writeNow(2, bytes),
     writeInThread: (bytes, done) =>
-      write(2, bytes, (error, written) => done(error ? bytesToDiscard(error, bytes) : written)),
+      write(2, bytes, (error, bytesWritten) => done(error ? bytesToDiscard(error, bytes) : bytesWritten)),
   };
 }
 

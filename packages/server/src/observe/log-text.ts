@@ -28,8 +28,8 @@ export function toText(json: string): string {
 
 /** Formats each defined field as `key=value`. */
 export function fieldsAsText(fields: object): string {
-  const given = Object.entries(fields).filter(([, value]) => value !== undefined);
-  return given.map(([key, value]) => `${key}=${printable(value)}`).join(' ');
+  const definedFields = Object.entries(fields).filter(([, value]) => value !== undefined);
+  return definedFields.map(([key, value]) => `${key}=${printable(value)}`).join(' ');
 }
 
 /** A logged error. Its message is omitted if it is already the log line's message. */

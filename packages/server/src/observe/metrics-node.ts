@@ -176,7 +176,7 @@ function threadFamilies({ threads = { serving: 0, clients: [] } }: PortStats): F
 function raftFamilies({ raft, nameOf, failedMembers }: NodeStats): Family[] {
   if (!raft) return [];
   const { stats, status } = raft;
-  const failed = failedMembers?.() ?? [];
+  const failedIds = failedMembers?.() ?? [];
   const latency = (name: string, help: string, kind: 'commitLatency' | 'appendLatency'): Family => ({
     name,
     help,
@@ -194,14 +194,14 @@ function raftFamilies({ raft, nameOf, failedMembers }: NodeStats): Family[] {
     gauge(
       'raft_voters_failed',
       'Voters that gossip does not report as alive.',
-      status.confState.voters.filter((id) => failed.includes(id)).length,
+      status.confState.voters.filter((id) => failedIds.includes(id)).length,
     ),
     gauge('raft_learners', 'Non-voting members.', status.confState.learners.length),
     gauge(
       'raft_follower_lag_entries',
       'Replication lag of each live member, in log entries. Leader only.',
       ...status.progress
-        .filter(({ id }) => !failed.includes(id))
+        .filter(({ id }) => !failedIds.includes(id))
         .map(({ id, matchIndex }) => ({
           labels: { node: nameOf(id) ?? '', raft_id: String(id) },
           value: Math.max(0, status.lastIndex - matchIndex),

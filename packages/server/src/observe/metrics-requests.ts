@@ -149,15 +149,20 @@ export class RequestMetrics {
    * Call this when a request has been answered. `startMs` is from `performance.now()`. `details` is for the debug log,
    * the slow log and tracing.
    */
-  done(series: RequestSeries, startMs: number, details: RequestDetails = {}, doneMs: number = performance.now()): void {
-    const ms = doneMs - startMs;
+  done(
+    series: RequestSeries,
+    startMs: number,
+    details: RequestDetails = {},
+    doneAtMs: number = performance.now(),
+  ): void {
+    const ms = doneAtMs - startMs;
     const { error } = details;
     series.observe(ms / 1_000);
     if (this.frequencies.isOn && !error) this.#countKey(series, details.key);
     if (error) this.failed(series.protocol, error.code);
     if (error) this.noteError(series.protocol, error.message);
-    const ownMs = Math.min(ms, doneMs - (details.turnMs ?? startMs));
-    if (ownMs >= this.slow.floorMs) this.slow.note(series, ownMs, details.key, error?.code);
+    const executionMs = Math.min(ms, doneAtMs - (details.turnMs ?? startMs));
+    if (executionMs >= this.slow.floorMs) this.slow.note(series, executionMs, details.key, error?.code);
     if (this.#debug) this.#logRequest(this.#debug, series, ms, details);
     if (this.#tracing?.isOn) {
       const endMs = Date.now();
@@ -239,9 +244,9 @@ export class RequestMetrics {
 
   /** Adds the counts of another instance. */
   add(counts: RequestCounts): void {
-    for (const { protocol, verb, counts: added, count, sumSeconds } of counts.series) {
+    for (const { protocol, verb, counts: bucketCounts, count, sumSeconds } of counts.series) {
       const series = this.of(protocol, verb);
-      for (const [at, number] of added.entries()) series.counts[at]! += number;
+      for (const [at, number] of bucketCounts.entries()) series.counts[at]! += number;
       series.count += count;
       series.sumSeconds += sumSeconds;
     }

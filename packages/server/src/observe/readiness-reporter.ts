@@ -30,7 +30,7 @@ export const againMs = 300_000;
 /** How often readiness is checked. */
 const pollIntervalMs = 1_000;
 /** Maximum number of members to list by name in a log line. The rest are only counted. */
-const maxNamed = 10;
+const maxListedMembers = 10;
 
 /**
  * Logs why a node is not ready. If its settings cannot make it ready, it warns immediately. Otherwise, it reports what
@@ -38,7 +38,7 @@ const maxNamed = 10;
  */
 export class ReadinessReporter {
   readonly #options: ReadinessReporterOptions;
-  #readyMs = 0;
+  #lastReadyAtMs = 0;
   /** How long the node must have been unready before the next warning. */
   #logAfterMs = firstMs;
   #cancel: (() => void) | undefined;
@@ -52,7 +52,7 @@ export class ReadinessReporter {
     const { settings, localNode, clock, logger } = this.#options;
     const { id, bootstrap, inMemory, dataDir } = settings;
     const { serf, joiner, log } = localNode;
-    this.#readyMs = clock.monotonicMs();
+    this.#lastReadyAtMs = clock.monotonicMs();
     this.#cancel = clock.every(pollIntervalMs, () => this.#poll());
     if (bootstrap || joiner.addresses.length > 0 || log?.cluster !== undefined) return;
     const prefix = inMemory ? 'neither' : `no cluster was found in ${settingName('data-dir')} ${dataDir}, and neither`;
@@ -74,11 +74,11 @@ export class ReadinessReporter {
     const { settings, clock, logger, isReady } = this.#options;
     const nowMs = clock.monotonicMs();
     if (isReady()) {
-      this.#readyMs = nowMs;
+      this.#lastReadyAtMs = nowMs;
       this.#logAfterMs = firstMs;
       return;
     }
-    const unreadyMs = nowMs - this.#readyMs;
+    const unreadyMs = nowMs - this.#lastReadyAtMs;
     if (unreadyMs < this.#logAfterMs) return;
     this.#logAfterMs = unreadyMs + againMs;
     const reason = this.#whyNotReady();
@@ -135,7 +135,7 @@ export class ReadinessReporter {
       member.status === 'alive' && announcementOf(member).cluster === cluster && announcementOf(member).hasLostQuorum;
     return this.#others()
       .filter(isSurvivor)
-      .slice(0, maxNamed)
+      .slice(0, maxListedMembers)
       .map(({ name }) => name);
   }
 
@@ -149,9 +149,9 @@ export class ReadinessReporter {
     const { joiner } = this.#options.localNode;
     const others = this.#others();
     const names = others
-      .slice(0, maxNamed)
+      .slice(0, maxListedMembers)
       .map(({ name, status }) => (status === 'alive' ? name : `${name} (${status})`));
-    if (others.length > maxNamed) names.push(`${others.length - maxNamed} more`);
+    if (others.length > maxListedMembers) names.push(`${others.length - maxListedMembers} more`);
     const pool = names.length > 0 ? `gossip has discovered ${names.join(', ')}` : 'gossip has discovered no other node';
     const { addresses, fault } = joiner;
     return fault === undefined ? pool : `${pool}, and no peer is reachable at ${addresses.join(', ')} (${fault})`;

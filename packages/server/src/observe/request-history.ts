@@ -31,7 +31,7 @@ export function requestTotals(metrics: RequestMetrics): RequestTotals {
 }
 
 const intervalMs = 5_000;
-const keptMs = 3_600_000;
+const retentionMs = 3_600_000;
 
 /** Keeps the last hour's counters for the web UI's charts. Its timer also expires the slow log. */
 export class RequestHistory {
@@ -65,6 +65,6 @@ export class RequestHistory {
   #add(): void {
     const monotonicMs = this.#clock.monotonicMs();
     this.#samples.push({ monotonicMs, ...requestTotals(this.#metrics) });
-    if (monotonicMs - this.#samples[0]!.monotonicMs > keptMs) this.#samples.shift();
+    if (monotonicMs - this.#samples[0]!.monotonicMs > retentionMs) this.#samples.shift();
   }
 }

@@ -14,7 +14,7 @@ export interface SlowRequest {
 }
 
 /** How many of the slowest requests are kept, and for how long. */
-const maxSlow = 20;
+const maxSlowRequests = 20;
 const retentionMs = 10 * 60_000;
 /** Maximum number of log lines about slow requests per second. The next line reports how many were suppressed. */
 const linesPerSecond = 10;
@@ -25,19 +25,19 @@ const linesPerSecond = 10;
  * with `floorMs`.
  */
 export class SlowLog {
-  readonly maxLength: number = maxSlow;
+  readonly maxLength: number = maxSlowRequests;
   /** Faster requests need not be recorded. */
   floorMs = 0;
   #thresholdMs: number;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  /** Slowest first. Invariant: at most `maxSlow` requests. */
+  /** Slowest first. Invariant: at most `maxSlowRequests` requests. */
   #slowest: SlowRequest[] = [];
   #second = -1;
   /** The requests logged in this second. Pipelined requests finish together, and would produce duplicate lines. */
-  readonly #logged = new Set<string>();
+  readonly #loggedThisSecond = new Set<string>();
   #delaysExpectedUntilMs = Number.NEGATIVE_INFINITY;
-  #suppressed = 0;
+  #suppressedCount = 0;
 
   /** A `thresholdMs` of 0 disables logging. */
   constructor(thresholdMs: number, clock: Clock, logger: Logger) {
@@ -68,9 +68,9 @@ export class SlowLog {
   }
 
   /** Adds a request that another thread has recorded. */
-  add(slow: SlowRequest): void {
-    if (this.thresholdMs > 0 && slow.ms >= this.thresholdMs) this.#log(slow);
-    this.#remember(slow);
+  add(slowRequest: SlowRequest): void {
+    if (this.thresholdMs > 0 && slowRequest.ms >= this.thresholdMs) this.#log(slowRequest);
+    this.#remember(slowRequest);
   }
 
   /** The slowest requests of the last ten minutes, slowest first. */
@@ -92,12 +92,12 @@ export class SlowLog {
     this.#delaysExpectedUntilMs = this.#clock.monotonicMs() + settlingMs;
   }
 
-  #remember(slow: SlowRequest): void {
-    if (this.#slowest.length >= maxSlow) this.expire();
-    if (this.#slowest.length >= maxSlow && slow.ms <= this.#slowest.at(-1)!.ms) return;
-    const at = this.#slowest.findIndex((other) => other.ms < slow.ms);
-    this.#slowest.splice(at === -1 ? this.#slowest.length : at, 0, slow);
-    this.#slowest.length = Math.min(this.#slowest.length, maxSlow);
+  #remember(slowRequest: SlowRequest): void {
+    if (this.#slowest.length >= maxSlowRequests) this.expire();
+    if (this.#slowest.length >= maxSlowRequests && slowRequest.ms <= this.#slowest.at(-1)!.ms) return;
+    const at = this.#slowest.findIndex((other) => other.ms < slowRequest.ms);
+    this.#slowest.splice(at === -1 ? this.#slowest.length : at, 0, slowRequest);
+    this.#slowest.length = Math.min(this.#slowest.length, maxSlowRequests);
     this.#updateFloor();
   }
 
@@ -109,35 +109,35 @@ export class SlowLog {
   }
 
   #updateFloor(): void {
-    const min = this.#slowest.length < maxSlow ? 0 : this.#slowest.at(-1)!.ms;
+    const min = this.#slowest.length < maxSlowRequests ? 0 : this.#slowest.at(-1)!.ms;
     this.floorMs = this.thresholdMs > 0 ? Math.min(min, this.thresholdMs) : min;
   }
 
-  #log(slow: SlowRequest): void {
+  #log(slowRequest: SlowRequest): void {
     const second = Math.floor(this.#clock.monotonicMs() / 1_000);
     if (second !== this.#second) {
       this.#second = second;
-      this.#logged.clear();
+      this.#loggedThisSecond.clear();
     }
-    const request = `${slow.protocol} ${slow.verb} ${slow.error} ${redactKey(slow.key)}`;
-    if (this.#logged.has(request) || this.#logged.size >= linesPerSecond) {
-      this.#suppressed++;
+    const request = `${slowRequest.protocol} ${slowRequest.verb} ${slowRequest.error} ${redactKey(slowRequest.key)}`;
+    if (this.#loggedThisSecond.has(request) || this.#loggedThisSecond.size >= linesPerSecond) {
+      this.#suppressedCount++;
       return;
     }
-    this.#logged.add(request);
-    const { atMs: _, error, ...fields } = slow;
-    const isExpected = !error && this.#clock.monotonicMs() - slow.ms < this.#delaysExpectedUntilMs;
+    this.#loggedThisSecond.add(request);
+    const { atMs: _, error, ...fields } = slowRequest;
+    const isExpected = !error && this.#clock.monotonicMs() - slowRequest.ms < this.#delaysExpectedUntilMs;
     this.#logger[isExpected ? 'info' : 'warn'](
       {
         ...fields,
-        key: redactKey(slow.key),
-        ms: Math.round(slow.ms * 10) / 10,
+        key: redactKey(slowRequest.key),
+        ms: Math.round(slowRequest.ms * 10) / 10,
         ...(error === undefined ? {} : { error }),
-        ...(this.#suppressed > 0 ? { suppressed: this.#suppressed } : {}),
+        ...(this.#suppressedCount > 0 ? { suppressed: this.#suppressedCount } : {}),
       },
       'detected a slow request',
     );
-    this.#suppressed = 0;
+    this.#suppressedCount = 0;
   }
 }
 

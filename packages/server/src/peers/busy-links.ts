@@ -45,13 +45,13 @@ export class BusyLinks {
   add(peer: NodeId, socket: Socket, { dialNonce, answerNonce }: Nonces, side: 'dial' | 'answer'): void {
     const { keys, onMessages, clock } = this.#options;
     const otherSide = side === 'dial' ? 'answer' : 'dial';
-    let sent = 0;
-    let received = 0;
+    let sendSequence = 0;
+    let receiveSequence = 0;
     const disconnect = (): void => connection.destroy();
     const receive = (_kind: number, frame: Uint8Array): void => {
       const body = new Uint8Array(frame.subarray(proofBytes));
-      const covered = withSequence(received++, body);
-      if (verifyProof(frame.subarray(0, proofBytes), keys(), `${otherSide}-busy`, dialNonce, answerNonce, covered))
+      const signedBytes = withSequence(receiveSequence++, body);
+      if (verifyProof(frame.subarray(0, proofBytes), keys(), `${otherSide}-busy`, dialNonce, answerNonce, signedBytes))
         onMessages(peer, decodeMessages(body));
       else disconnect();
     };
@@ -72,7 +72,7 @@ export class BusyLinks {
     const send = (message: Message): void => {
       if (!connection.isOpen || connection.outboundBytes > maxFrameBytes) return;
       const body = encodeMessages([message]);
-      const proof = prove(keys()[0]!, `${side}-busy`, dialNonce, answerNonce, withSequence(sent++, body));
+      const proof = prove(keys()[0]!, `${side}-busy`, dialNonce, answerNonce, withSequence(sendSequence++, body));
       connection.sendApplicationFrame(FrameKind.application, concatBytes([proof, body]));
     };
     this.#links = [...this.#links, { peer, connection, send }];

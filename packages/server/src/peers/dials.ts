@@ -32,16 +32,16 @@ export interface OpenDial extends DialResult {
  * bootstrap node within `contactWaitMs`.
  */
 const firstRetryMs = 50;
-const lastRetryMs = 400;
+const maxRetryMs = 400;
 
 /** The timeout for dialing a direct address, in milliseconds. A firewall may silently drop the packets. */
 const directTimeoutMs = 2_000;
 /** Delay before a direct address that did not respond is tried again, in milliseconds. */
 const directRetryMs = 30_000;
 
-/** Once more than `maxDials` peers are tracked, entries older than `oldDialMs` are deleted. */
+/** Once more than `maxDials` peers are tracked, entries older than `maxDialAgeMs` are deleted. */
 const maxDials = 64;
-const oldDialMs = 60_000;
+const maxDialAgeMs = 60_000;
 
 interface DialState {
   isPending: boolean;
@@ -89,8 +89,8 @@ export class Dials {
     const nowMs = this.#options.clock.monotonicMs();
     if (!dial || nowMs < dial.directAtMs) return;
     dial.directAtMs = nowMs + directRetryMs;
-    const direct = this.#options.directAddressOf?.(id);
-    this.#begin(id, dial, () => (direct ? this.#connectDirect(id, direct) : this.#connectRpc(id)));
+    const directAddress = this.#options.directAddressOf?.(id);
+    this.#begin(id, dial, () => (directAddress ? this.#connectDirect(id, directAddress) : this.#connectRpc(id)));
   }
 
   /** Opens a connection for `BusyLinks`. Undefined if that fails. */
@@ -113,8 +113,8 @@ export class Dials {
   #stateIfDue(id: NodeId): DialState | undefined {
     const { clock, addressOf } = this.#options;
     if (this.#dials.size > maxDials) this.#pruneDials();
-    const fresh = { isPending: false, retryMs: firstRetryMs, notBeforeMs: 0, directAtMs: 0, lastFailure: '' };
-    const dial = this.#dials.get(id) ?? fresh;
+    const initialState = { isPending: false, retryMs: firstRetryMs, notBeforeMs: 0, directAtMs: 0, lastFailure: '' };
+    const dial = this.#dials.get(id) ?? initialState;
     this.#dials.set(id, dial);
     const mayDial = !this.#stopping.signal.aborted && !dial.isPending && clock.monotonicMs() >= dial.notBeforeMs;
     return mayDial && addressOf(id) ? dial : undefined;
@@ -136,7 +136,7 @@ export class Dials {
         dial.isPending = false;
         if (this.#stopping.signal.aborted) return;
         dial.notBeforeMs = clock.monotonicMs() + dial.retryMs;
-        dial.retryMs = Math.min(lastRetryMs, dial.retryMs * 2);
+        dial.retryMs = Math.min(maxRetryMs, dial.retryMs * 2);
         // Warn only when the error changes, not on every attempt.
         const fields = { peer: id, address: formatAddress(address.host, address.port) };
         if (dial.lastFailure !== error.message) logger.warn({ ...fields, fault: error.message }, 'cannot reach a peer');
@@ -149,15 +149,15 @@ export class Dials {
 
   async #connect(id: NodeId, dial: DialState): Promise<OpenDial> {
     const { clock, directAddressOf, logger } = this.#options;
-    const direct = clock.monotonicMs() < dial.directAtMs ? undefined : directAddressOf?.(id);
-    if (!direct) return this.#connectRpc(id);
+    const directAddress = clock.monotonicMs() < dial.directAtMs ? undefined : directAddressOf?.(id);
+    if (!directAddress) return this.#connectRpc(id);
     try {
-      return await this.#connectDirect(id, direct);
+      return await this.#connectDirect(id, directAddress);
     } catch (error) {
       if (error instanceof PeerRefusal || this.#stopping.signal.aborted) throw error;
       const connection = await this.#connectRpc(id);
       dial.directAtMs = clock.monotonicMs() + directRetryMs;
-      const address = formatAddress(direct.host, direct.port);
+      const address = formatAddress(directAddress.host, directAddress.port);
       logger.info(
         { peer: id, address, fault: (error as Error).message },
         'a peer is reachable only through its I/O threads, which is slower; open its gossip port for TCP',
@@ -175,13 +175,17 @@ export class Dials {
 
   async #connectDirect(id: NodeId, address: Address): Promise<OpenDial> {
     const { identity, security, clock } = this.#options;
-    const limit = new AbortController();
-    const abort = (): void => limit.abort();
+    const abortController = new AbortController();
+    const abort = (): void => abortController.abort();
     const stopping = this.#stopping.signal;
     stopping.addEventListener('abort', abort, { once: true });
     const cancel = clock.after(directTimeoutMs, abort);
     try {
-      return { ...(await dialPeer(address, id, identity(), limit.signal, security)), address, isRelayed: false };
+      return {
+        ...(await dialPeer(address, id, identity(), abortController.signal, security)),
+        address,
+        isRelayed: false,
+      };
     } finally {
       cancel();
       stopping.removeEventListener('abort', abort);
@@ -190,8 +194,8 @@ export class Dials {
 
   /** Deletes stale dial states, which accumulate because an in-memory node gets a new ID on every start. */
   #pruneDials(): void {
-    const oldMs = this.#options.clock.monotonicMs() - oldDialMs;
+    const cutoffAtMs = this.#options.clock.monotonicMs() - maxDialAgeMs;
     for (const [id, { isPending, notBeforeMs }] of this.#dials)
-      if (!isPending && notBeforeMs < oldMs) this.#dials.delete(id);
+      if (!isPending && notBeforeMs < cutoffAtMs) this.#dials.delete(id);
   }
 }

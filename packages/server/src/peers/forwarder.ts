@@ -70,7 +70,7 @@ const bytesPerTimeout = 4_194_304;
 const itemsPerTimeout = 50_000;
 
 /** A frame above this size is reassembled from several chunks into its own buffer, so it need not be copied. */
-const ownFrameBytes = 65_536;
+const maxCopiedFrameBytes = 65_536;
 
 const noWrites: readonly WaitingWrite[] = [];
 
@@ -121,58 +121,58 @@ export class Forwarder {
 
   /** Called when the connection to `id` has closed. Writes that were sent over it may have been accepted. */
   linkDown(id: number): void {
-    for (const [number, batch] of this.#batches)
-      if (batch.to === id) this.#failBatch(number, batch, `lost the connection to the leader (${id})`);
+    for (const [batchId, batch] of this.#batches)
+      if (batch.to === id) this.#failBatch(batchId, batch, `lost the connection to the leader (${id})`);
   }
 
   /** Fails the batches sent to previous leaders, which may never respond, so that they can be retried on `leader`. */
   setLeader(leader: number): void {
-    for (const [number, batch] of this.#batches)
-      if (batch.to !== leader) this.#failBatch(number, batch, `the leader changed before node ${batch.to} responded`);
+    for (const [batchId, batch] of this.#batches)
+      if (batch.to !== leader) this.#failBatch(batchId, batch, `the leader changed before node ${batch.to} responded`);
   }
 
   #flush(): void {
     const queued = this.#queued;
     this.#queued = new Map();
-    for (const [to, waiting] of queued)
-      for (const batch of splitBatches(waiting, maxBatchBytes)) this.#sendBatch(to, batch);
+    for (const [to, writes] of queued)
+      for (const batch of splitBatches(writes, maxBatchBytes)) this.#sendBatch(to, batch);
   }
 
-  #sendBatch(to: number, waiting: readonly WaitingWrite[]): void {
-    const number = this.#nextBatch++;
-    let sent: ReturnType<FrameSender['sendFrame']>;
+  #sendBatch(to: number, writes: readonly WaitingWrite[]): void {
+    const batchId = this.#nextBatch++;
+    let sendResult: ReturnType<FrameSender['sendFrame']>;
     try {
-      const frame = encodeForwardRequest(number, waiting, totalBytes(waiting));
-      sent = this.#sender.sendFrame(to, ForwardFrame.request, frame);
+      const frame = encodeForwardRequest(batchId, writes, totalBytes(writes));
+      sendResult = this.#sender.sendFrame(to, ForwardFrame.request, frame);
     } catch (error) {
-      for (const write of waiting) write.reject(error);
+      for (const write of writes) write.reject(error);
       return;
     }
-    if (sent === 'sent') {
+    if (sendResult === 'sent') {
       // Allow more time for large batches, which take the leader longer to process.
-      const items = waiting.reduce((sum, { command }) => sum + itemCount(command), 0);
-      const parts = Math.max(1, totalBytes(waiting) / bytesPerTimeout, items / itemsPerTimeout);
+      const items = writes.reduce((sum, { command }) => sum + itemCount(command), 0);
+      const parts = Math.max(1, totalBytes(writes) / bytesPerTimeout, items / itemsPerTimeout);
       const timeoutMs = this.#timeoutMs * Math.ceil(parts);
       const batch: Batch = {
         to,
-        waiting,
+        waiting: writes,
         cancelTimer: this.#clock.after(timeoutMs, () =>
-          this.#failBatch(number, batch, `the leader (${to}) did not respond within ${timeoutMs} ms`),
+          this.#failBatch(batchId, batch, `the leader (${to}) did not respond within ${timeoutMs} ms`),
         ),
       };
-      this.#batches.set(number, batch);
+      this.#batches.set(batchId, batch);
       return;
     }
     const error =
-      sent === 'busy'
+      sendResult === 'busy'
         ? new DcacheError('busy', 'the send buffer for the leader is full; try again in a moment')
         : new NotAppendedError(`there is no connection to the leader (${to}) yet`);
-    for (const write of waiting) write.reject(error);
+    for (const write of writes) write.reject(error);
   }
 
-  #failBatch(number: number, batch: Batch, why: string): void {
-    const writes = this.#removeBatch(number, batch);
-    const error = new DcacheError('unknown-outcome', why);
+  #failBatch(batchId: number, batch: Batch, reason: string): void {
+    const writes = this.#removeBatch(batchId, batch);
+    const error = new DcacheError('unknown-outcome', reason);
     for (const write of writes) write.reject(error);
   }
 
@@ -180,12 +180,12 @@ export class Forwarder {
    * Removes a batch, and returns its writes. The batch must not refer to them any more: V8 replaces the table of a
    * `Map` after a few changes, and an old table keeps its entries in memory until the next full garbage collection.
    */
-  #removeBatch(number: number, batch: Batch): readonly WaitingWrite[] {
+  #removeBatch(batchId: number, batch: Batch): readonly WaitingWrite[] {
     batch.cancelTimer();
-    this.#batches.delete(number);
-    const { waiting } = batch;
+    this.#batches.delete(batchId);
+    const { waiting: writes } = batch;
     batch.waiting = noWrites;
-    return waiting;
+    return writes;
   }
 }
 
@@ -195,9 +195,11 @@ export async function handleForwarded(
   appendAll: (commands: readonly Command[]) => Promise<readonly Settled[]>,
 ): Promise<Uint8Array> {
   // Copy a small frame, whose buffer may be reused while the commands are pending. `Buffer.slice` would not copy.
-  const { batch, commands } = decodeForwardRequest(payload.length > ownFrameBytes ? payload : new Uint8Array(payload));
-  const settled = await appendAll(commands);
-  return encodeForwardResponse({ batch, outcomes: settled.map((result) => result.reply ?? toOutcome(result.error)) });
+  const { batch, commands } = decodeForwardRequest(
+    payload.length > maxCopiedFrameBytes ? payload : new Uint8Array(payload),
+  );
+  const results = await appendAll(commands);
+  return encodeForwardResponse({ batch, outcomes: results.map((result) => result.reply ?? toOutcome(result.error)) });
 }
 
 function toOutcome(error: unknown): Outcome {
@@ -206,10 +208,10 @@ function toOutcome(error: unknown): Outcome {
   return toDcacheError(error);
 }
 
-function settle(waiting: WaitingWrite, outcome: Outcome): void {
-  if (!(outcome instanceof DcacheError)) waiting.resolve(outcome);
+function settle(write: WaitingWrite, outcome: Outcome): void {
+  if (!(outcome instanceof DcacheError)) write.resolve(outcome);
   // `stopping` also means that the leader did not accept the command.
   else if (outcome.code === 'no-leader' || outcome.code === 'stopping')
-    waiting.reject(new NotAppendedError(outcome.message));
-  else waiting.reject(outcome);
+    write.reject(new NotAppendedError(outcome.message));
+  else write.reject(outcome);
 }

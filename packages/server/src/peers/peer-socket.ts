@@ -208,15 +208,15 @@ async function encrypt(
   security: PeerSecurity,
 ): Promise<OpenedConnection> {
   if (security.tls || protocol === busyProtocol) return { socket, nonces };
-  const secure = await startTls(socket, role, security.keys!()!, handshakeTimeoutMs);
+  const tlsSocket = await startTls(socket, role, security.keys!()!, handshakeTimeoutMs);
   // All nodes have the same certificate. Without this check, a relay could join the TLS sessions of two handshakes.
   const binding = concatBytes([nonces.dialNonce, nonces.answerNonce]);
-  secure.write(withLength(binding));
-  if (!equalBytes(await readHandshake(secure, 0), binding))
+  tlsSocket.write(withLength(binding));
+  if (!equalBytes(await readHandshake(tlsSocket, 0), binding))
     throw new Error(
       'the TLS session belongs to another handshake; something between the nodes is altering their traffic',
     );
-  return { socket: secure, nonces, hasDerivedTls: true };
+  return { socket: tlsSocket, nonces, hasDerivedTls: true };
 }
 
 /** The result of an incoming handshake. `refusal` gives the reason if the peer was rejected. */
@@ -243,8 +243,8 @@ export async function acceptPeer(socket: Socket, self: PeerIdentity, security: P
     if (response.status === HelloStatus.ok && keys !== undefined) {
       const nonces = { dialNonce: hello.nonce, answerNonce: newNonce() };
       await verifyPeerKey(socket, helloBytes, hello, { ...response, nonce: nonces.answerNonce }, keys, self.time);
-      const opened = await encrypt(socket, 'client', response.protocol, nonces, security);
-      return { ...opened, hello, refusal: undefined, isProven: true };
+      const connection = await encrypt(socket, 'client', response.protocol, nonces, security);
+      return { ...connection, hello, refusal: undefined, isProven: true };
     }
     const { isProven, refusal } = await respondWithoutKeys(socket, helloBytes, hello, {
       response,
@@ -325,11 +325,11 @@ function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array
     let buffered = Buffer.alloc(0);
     const done = (settle: () => void): void => {
       clearTimeout(timer);
-      socket.off('readable', poll).off('error', fail).off('end', closed).off('close', closed);
+      socket.off('readable', poll).off('error', fail).off('end', onClose).off('close', onClose);
       settle();
     };
     const fail = (error: Error): void => done(() => reject(error));
-    const closed = (): void => fail(new ClosedEarlyError('the connection closed during the handshake'));
+    const onClose = (): void => fail(new ClosedEarlyError('the connection closed during the handshake'));
     const timer = setTimeout(
       () => fail(new Error(`the handshake timed out after ${handshakeTimeoutMs} ms`)),
       handshakeTimeoutMs,
@@ -350,7 +350,7 @@ function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array
         fail(error as Error);
       }
     };
-    socket.on('readable', poll).on('error', fail).on('end', closed).on('close', closed);
+    socket.on('readable', poll).on('error', fail).on('end', onClose).on('close', onClose);
   });
 }
 

@@ -57,7 +57,7 @@ export type Reply = (kind: number, payload: Uint8Array) => boolean;
 const maxLinks = 4;
 
 /** How many peers' handshakes are remembered. An in-memory node gets a new ID on every start, so a cap is needed. */
-const maxFeatures = 256;
+const maxRememberedHandshakes = 256;
 
 /** Interval at which a missing `BusyLinks` connection is dialed again, in milliseconds. */
 const busyRetryMs = 2_000;
@@ -130,10 +130,10 @@ export class Peers implements Transport, FrameSender {
     this.#dials = new Dials({
       ...options,
       security: this.#security,
-      onOpen: (id, { socket, address, ...dialed }) => {
+      onOpen: (id, { socket, address, ...dialResult }) => {
         const name = security?.tls?.provesNames ? security.nameOf?.(id) : undefined;
-        this.#addLink(id, socket, { ...dialed, name }, endpointOf(address));
-        if (dialed.hasDerivedTls) void this.#keepBusyLink(id, address, socket);
+        this.#addLink(id, socket, { ...dialResult, name }, endpointOf(address));
+        if (dialResult.hasDerivedTls) void this.#keepBusyLink(id, address, socket);
       },
       onRefusal: (id, { isForeign, gossip }, { host }) => {
         if (isForeign) options.onForeignNode?.(id, gossip && { ...gossip, host });
@@ -189,15 +189,15 @@ export class Peers implements Transport, FrameSender {
    * name, that name must match. If `rpcAddr` is given, only a connection dialed to that address counts.
    */
   ensureConnected(id: NodeId, name: string, rpcAddr?: string): boolean {
-    const open = (this.#links.get(id) ?? []).filter(isOpen);
-    const named = open.filter((link) => (link.name ?? name) === name);
+    const openLinks = (this.#links.get(id) ?? []).filter(isOpen);
+    const matchingLinks = openLinks.filter((link) => (link.name ?? name) === name);
     const endpoint = rpcAddr === undefined ? undefined : endpointOf(parseAddress(rpcAddr));
-    if (named.some((link) => rpcAddr === undefined || (endpoint !== undefined && link.endpoint === endpoint))) {
-      if (open.every((link) => link.isRelayed)) this.#dials.dialDirect(id);
+    if (matchingLinks.some((link) => rpcAddr === undefined || (endpoint !== undefined && link.endpoint === endpoint))) {
+      if (openLinks.every((link) => link.isRelayed)) this.#dials.dialDirect(id);
       return true;
     }
     // If a connection is open, dial only if that would reach `rpcAddr`. Otherwise, each call would add a connection.
-    if (open.length === 0) this.#dials.dial(id);
+    if (openLinks.length === 0) this.#dials.dial(id);
     else if (endpoint !== undefined && endpointOf(this.#options.addressOf(id)) === endpoint) this.#dials.dialRpc(id);
     return false;
   }
@@ -205,15 +205,17 @@ export class Peers implements Transport, FrameSender {
   /** Takes over a socket that starts with the peer preface. `isRelayed` is true if an I/O thread accepted it. */
   accept(socket: Socket, onProven: () => void = () => {}, isRelayed = false): void {
     acceptPeer(socket, this.#options.identity(), this.#security).then(
-      ({ socket: opened, hello, refusal, isProven, nonces }) => {
+      ({ socket: peerSocket, hello, refusal, isProven, nonces }) => {
         if (refusal !== undefined) {
           this.#logRefused(socket, `${hello.name.slice(0, 64)}: ${refusal}`);
           return;
         }
         onProven();
-        if (hello.protocolMin !== busyProtocol) this.#addLink(hello.from, opened, { ...hello, isProven, isRelayed });
-        else if (nonces && !this.#stopping.signal.aborted) this.#busyLinks.add(hello.from, opened, nonces, 'answer');
-        else opened.destroy();
+        if (hello.protocolMin !== busyProtocol)
+          this.#addLink(hello.from, peerSocket, { ...hello, isProven, isRelayed });
+        else if (nonces && !this.#stopping.signal.aborted)
+          this.#busyLinks.add(hello.from, peerSocket, nonces, 'answer');
+        else peerSocket.destroy();
       },
       (error: Error) => {
         this.#logRefused(socket, error.message);
@@ -230,14 +232,14 @@ export class Peers implements Transport, FrameSender {
     for (const { connection } of [...this.#links.values()].flat()) connection.close();
   }
 
-  /** Maintains a `BusyLinks` connection for as long as the outgoing connection `encrypted` stays open. */
-  async #keepBusyLink(id: NodeId, address: Address, encrypted: Socket): Promise<void> {
+  /** Maintains a `BusyLinks` connection for as long as the outgoing connection `tlsSocket` stays open. */
+  async #keepBusyLink(id: NodeId, address: Address, tlsSocket: Socket): Promise<void> {
     const { signal } = this.#stopping;
-    const isNeeded = (): boolean => !signal.aborted && !encrypted.destroyed;
+    const isNeeded = (): boolean => !signal.aborted && !tlsSocket.destroyed;
     while (isNeeded()) {
-      const dialed = this.#busyLinks.has(id) ? undefined : await this.#dials.dialBusyLink(id, address);
-      if (dialed && isNeeded()) this.#busyLinks.add(id, dialed.socket, dialed.nonces!, 'dial');
-      else dialed?.socket.destroy();
+      const dialResult = this.#busyLinks.has(id) ? undefined : await this.#dials.dialBusyLink(id, address);
+      if (dialResult && isNeeded()) this.#busyLinks.add(id, dialResult.socket, dialResult.nonces!, 'dial');
+      else dialResult?.socket.destroy();
       await pause(this.#options.clock, busyRetryMs, signal);
     }
   }
@@ -286,17 +288,18 @@ export class Peers implements Transport, FrameSender {
     );
     this.#lastHandshakes.delete(id);
     this.#lastHandshakes.set(id, peerInfo);
-    if (this.#lastHandshakes.size > maxFeatures) this.#lastHandshakes.delete(this.#lastHandshakes.keys().next().value!);
+    if (this.#lastHandshakes.size > maxRememberedHandshakes)
+      this.#lastHandshakes.delete(this.#lastHandshakes.keys().next().value!);
     const links = [...(this.#links.get(id) ?? []), { ...peerInfo, connection: link, endpoint }];
     this.#links.set(id, links);
     if (links.length > maxLinks)
       links[0]!.connection.destroy(new Error(`the peer has more than ${maxLinks} connections`));
-    const opened = (): void => {
+    const notifyLinkUp = (): void => {
       handler.onConnect(id);
       this.#options.onLinkUp?.(id, peerInfo.time);
       if (peerInfo.isProven) this.#unproven?.poll();
     };
-    this.#guard.run('peer frame', opened, (error) => link.destroy(error));
+    this.#guard.run('peer frame', notifyLinkUp, (error) => link.destroy(error));
   }
 
   #onLinkClosed(id: NodeId, link: PeerConnection, error: Error | undefined): void {

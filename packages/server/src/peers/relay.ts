@@ -45,7 +45,7 @@ interface QueuedFrame {
  */
 export class Relay {
   readonly #peers: RelayPeers;
-  readonly #waiting = new Map<number, QueuedFrame[]>();
+  readonly #framesByPeer = new Map<number, QueuedFrame[]>();
   readonly #queries = new Map<number, PendingQuery>();
   #queue: RelayMessage[] = [];
   #queuedBytes = 0;
@@ -134,11 +134,11 @@ export class Relay {
   linkUp(id: number): void {
     // Notify the listener first, so that its messages arrive before any queued query.
     this.links.onChange(id, true);
-    const waiting = this.#waiting.get(id);
-    if (!waiting) return;
-    this.#waiting.delete(id);
+    const queuedFrames = this.#framesByPeer.get(id);
+    if (!queuedFrames) return;
+    this.#framesByPeer.delete(id);
     const nowMs = this.#peers.clock.monotonicMs();
-    for (const { frame, untilMs } of waiting) if (untilMs > nowMs) this.#sendFrame(id, frame);
+    for (const { frame, untilMs } of queuedFrames) if (untilMs > nowMs) this.#sendFrame(id, frame);
   }
 
   #onResponse(id: number, parts: readonly Uint8Array[]): void {
@@ -155,7 +155,7 @@ export class Relay {
     this.#queue = [];
     this.#queuedBytes = 0;
     const others = this.#peers.others();
-    for (const id of this.#waiting.keys()) if (!others.includes(id)) this.#waiting.delete(id);
+    for (const id of this.#framesByPeer.keys()) if (!others.includes(id)) this.#framesByPeer.delete(id);
     if (others.length === 0) return;
     const frame = encodeRelayMessages(messages);
     for (const id of others) this.#sendOrWait(id, frame);
@@ -163,7 +163,7 @@ export class Relay {
 
   /** Sends a frame, or queues it if the node is disconnected or earlier frames are still queued. */
   #sendOrWait(id: number, frame: Uint8Array): void {
-    if (this.#waiting.has(id) || this.#sendFrame(id, frame) === 'no-link') this.#queueUntilConnected(id, frame);
+    if (this.#framesByPeer.has(id) || this.#sendFrame(id, frame) === 'no-link') this.#queueUntilConnected(id, frame);
   }
 
   #sendFrame(to: number, frame: Uint8Array): 'sent' | 'busy' | 'no-link' {
@@ -172,12 +172,12 @@ export class Relay {
 
   #queueUntilConnected(id: number, frame: Uint8Array): void {
     const nowMs = this.#peers.clock.monotonicMs();
-    const waiting = (this.#waiting.get(id) ?? []).filter(({ untilMs }) => untilMs > nowMs);
-    const bytes = waiting.reduce((sum, queued) => sum + queued.frame.length, frame.length);
-    if (bytes <= maxWaitingBytes) waiting.push({ frame, untilMs: nowMs + maxWaitMs });
-    this.#waiting.set(id, waiting);
+    const queuedFrames = (this.#framesByPeer.get(id) ?? []).filter(({ untilMs }) => untilMs > nowMs);
+    const bytes = queuedFrames.reduce((sum, queued) => sum + queued.frame.length, frame.length);
+    if (bytes <= maxWaitingBytes) queuedFrames.push({ frame, untilMs: nowMs + maxWaitMs });
+    this.#framesByPeer.set(id, queuedFrames);
     // Send an empty frame to trigger another dial, in case the previous attempt failed.
-    if (waiting.length > 1) this.#peers.sendInOrder(id, ForwardFrame.relay, encodeRelayMessages([]));
+    if (queuedFrames.length > 1) this.#peers.sendInOrder(id, ForwardFrame.relay, encodeRelayMessages([]));
   }
 }
 

@@ -30,7 +30,7 @@ export interface TimeProbeContext {
 export class TimeProbe {
   readonly #context: TimeProbeContext;
   #lastProbe = 0;
-  #sentMs = Number.NEGATIVE_INFINITY;
+  #sentAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: TimeProbeContext) {
     this.#context = context;
@@ -42,8 +42,8 @@ export class TimeProbe {
     const leader = log.leader();
     if (leader === 0 || log.isLeader || time.nowMs() - stampMs <= maxBehindMs) return;
     const nowMs = clock.monotonicMs();
-    if (nowMs - this.#sentMs < intervalMs) return;
-    this.#sentMs = nowMs;
+    if (nowMs - this.#sentAtMs < intervalMs) return;
+    this.#sentAtMs = nowMs;
     links.sendFrame(leader, ForwardFrame.timeRequest, new ByteWriter(8).varint(++this.#lastProbe).finish());
   }
 
@@ -59,6 +59,6 @@ export class TimeProbe {
     const number = reader.varint();
     const logMs = reader.varint();
     if (number === this.#lastProbe && from === log.leader() && logMs > 0)
-      time.correct(logMs, clock.monotonicMs() - this.#sentMs);
+      time.correct(logMs, clock.monotonicMs() - this.#sentAtMs);
   }
 }

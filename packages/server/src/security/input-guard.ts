@@ -33,14 +33,14 @@ export class InputGuard {
     };
   }
 
-  /** Runs a handler. If it throws, logs the cause and calls `failed`, for example to close a connection. */
-  run(source: InputSource, handler: () => void, failed: (error: Error) => void = () => {}): void {
+  /** Runs a handler. If it throws, logs the cause and calls `onFailure`, for example to close a connection. */
+  run(source: InputSource, handler: () => void, onFailure: (error: Error) => void = () => {}): void {
     try {
       handler();
     } catch (thrown) {
       const error = thrown instanceof Error ? thrown : new Error(String(thrown));
       this.report(source, error);
-      failed(error);
+      onFailure(error);
     }
   }
 
@@ -58,16 +58,16 @@ export class InputGuard {
   /** Returns a clock with guarded timers. A periodic timer continues after an exception. */
   clock(clock: Clock): Clock {
     const { beat } = clock;
-    const guarded = (run: () => void) => () => this.run('timer', run);
+    const withGuard = (run: () => void) => () => this.run('timer', run);
     return {
       monotonicMs: () => clock.monotonicMs(),
       wallMs: () => clock.wallMs(),
-      after: (delayMs, run) => clock.after(delayMs, guarded(run)),
-      every: (intervalMs, run) => clock.every(intervalMs, guarded(run)),
+      after: (delayMs, run) => clock.after(delayMs, withGuard(run)),
+      every: (intervalMs, run) => clock.every(intervalMs, withGuard(run)),
       beat: beat && {
         intervalMs: beat.intervalMs,
         align: (delayMs) => beat.align(delayMs),
-        near: (delayMs, run) => beat.near(delayMs, guarded(run)),
+        near: (delayMs, run) => beat.near(delayMs, withGuard(run)),
       },
     };
   }

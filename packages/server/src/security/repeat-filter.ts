@@ -11,7 +11,7 @@ const maxLines = 64;
 export class RepeatFilter {
   readonly #clock: Clock;
   /** When each line was logged, the oldest first. */
-  readonly #loggedMs = new Map<string, number>();
+  readonly #loggedAtMs = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -20,14 +20,14 @@ export class RepeatFilter {
   /** Whether to log `line` now. If so, it counts as logged. */
   isNew(line: string): boolean {
     const nowMs = this.#clock.monotonicMs();
-    const loggedMs = this.#loggedMs.get(line);
-    if (loggedMs !== undefined && nowMs - loggedMs < repeatAfterMs) return false;
-    for (const [old, atMs] of this.#loggedMs) {
+    const loggedAtMs = this.#loggedAtMs.get(line);
+    if (loggedAtMs !== undefined && nowMs - loggedAtMs < repeatAfterMs) return false;
+    for (const [old, atMs] of this.#loggedAtMs) {
       if (nowMs - atMs < repeatAfterMs) break;
-      this.#loggedMs.delete(old);
+      this.#loggedAtMs.delete(old);
     }
-    if (this.#loggedMs.size >= maxLines) return false;
-    this.#loggedMs.set(line, nowMs);
+    if (this.#loggedAtMs.size >= maxLines) return false;
+    this.#loggedAtMs.set(line, nowMs);
     return true;
   }
 }

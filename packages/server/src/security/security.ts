@@ -9,7 +9,7 @@ import type { Tls } from './tls.js';
 import type { Tokens } from './tokens.js';
 
 /** How often the files are checked for changes, in milliseconds. */
-const watchMs = 2_000;
+const pollIntervalMs = 2_000;
 
 /**
  * Controls which clients and peers may connect, using TLS, tokens and the Serf keys. The certificate and token files
@@ -60,7 +60,7 @@ export class Security {
   /** Starts polling the files for changes. */
   start(): void {
     this.#lastContents = this.#readFiles();
-    this.#stopWatching = this.#clock.every(watchMs, () => {
+    this.#stopWatching = this.#clock.every(pollIntervalMs, () => {
       const contents = this.#readFiles();
       if (contents === this.#lastContents) return;
       this.#lastContents = contents;
@@ -98,15 +98,15 @@ export class Security {
 
 function loadKeyring(options: ResolvedOptions): Keyring | undefined {
   const { encrypt, otherKeys = [], keyringFile } = options;
-  const inFile = keyringFile === undefined ? undefined : readKeyring(keyringFile);
-  if (encrypt === undefined && inFile === undefined) {
+  const fileKeys = keyringFile === undefined ? undefined : readKeyring(keyringFile);
+  if (encrypt === undefined && fileKeys === undefined) {
     if (keyringFile === undefined) return undefined;
     throw new TypeError(`--keyring-file ${keyringFile} does not exist; start once with --encrypt KEY to create it`);
   }
   try {
-    return Keyring.fromBase64(inFile ?? [encrypt!, ...otherKeys]);
+    return Keyring.fromBase64(fileKeys ?? [encrypt!, ...otherKeys]);
   } catch (error) {
-    const flag = inFile ? `--keyring-file ${keyringFile}` : '--encrypt';
+    const flag = fileKeys ? `--keyring-file ${keyringFile}` : '--encrypt';
     throw new TypeError(`${flag} cannot be used: ${(error as Error).message}`);
   }
 }

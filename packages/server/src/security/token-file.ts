@@ -28,19 +28,19 @@ const readOnlyPrefix = /^read(?![-_]?write)(?:er|[-_]?only)?[^a-z0-9]/i;
 export function readTokenFile(file: string): readonly TokenLine[] {
   const flag = `--auth-token-file ${file}`;
   const tokens: TokenLine[] = [];
-  const known = new Map<string, { readonly access: Access; readonly line: number }>();
+  const seenTokens = new Map<string, { readonly access: Access; readonly line: number }>();
   for (const { number, words, isComment } of wordLines(readTextFile(file, flag))) {
     if (isComment) continue;
     const token = words.at(-1)!;
     const fault = findLineError(words, token);
     if (fault !== undefined) throw new TypeError(`${flag} line ${number} ${fault}`);
     const access = words.length === 2 ? 'read' : 'write';
-    const earlier = known.get(token);
+    const earlier = seenTokens.get(token);
     if (earlier && earlier.access !== access)
       throw new TypeError(
         `${flag} line ${number} repeats the token from line ${earlier.line} with a different permission; remove one of them`,
       );
-    known.set(token, { access, line: number });
+    seenTokens.set(token, { access, line: number });
     tokens.push({ token, access });
   }
   if (tokens.length === 0) throw new TypeError(`${flag} contains no token; each line must be TOKEN or read TOKEN`);

@@ -82,10 +82,10 @@ export class Tokens {
     const token = tokenOf(authorization);
     if (token === undefined)
       throw new DcacheError('unauthenticated', 'this server requires a token; send authorization: Bearer TOKEN');
-    const granted = this.#content.accessByDigest.get(digestOf(token));
-    if (granted === undefined) throw new DcacheError('unauthenticated', 'the token is not valid for this server');
-    if (!allows(granted, access))
-      throw new DcacheError('forbidden', `this token may only read${granted === 'metrics' ? ' /-/metrics' : ''}`);
+    const grantedAccess = this.#content.accessByDigest.get(digestOf(token));
+    if (grantedAccess === undefined) throw new DcacheError('unauthenticated', 'the token is not valid for this server');
+    if (!allows(grantedAccess, access))
+      throw new DcacheError('forbidden', `this token may only read${grantedAccess === 'metrics' ? ' /-/metrics' : ''}`);
   }
 
   /**
@@ -112,8 +112,8 @@ export function basicPasswordOf(authorization: string | undefined): string | und
   return encoded && /^[^:]*:(.+)$/s.exec(Buffer.from(encoded, 'base64').toString())?.[1];
 }
 
-function allows(granted: Access | undefined, access: Access): boolean {
-  return granted === 'write' || granted === access || (granted === 'read' && access === 'metrics');
+function allows(grantedAccess: Access | undefined, access: Access): boolean {
+  return grantedAccess === 'write' || grantedAccess === access || (grantedAccess === 'read' && access === 'metrics');
 }
 
 function contentOf(lines: readonly TokenLine[]): Content {

@@ -25,7 +25,7 @@ export interface CommandLine {
   readonly conf: string | undefined;
 }
 
-const ownCommands = ['config', 'completion'];
+const subcommands = ['config', 'completion'];
 
 const overview = `A Redis-compatible cache, replicated with Raft.
 
@@ -65,12 +65,12 @@ Example: start a three-node cluster on this machine:
  */
 export function normalizeArguments(args: readonly string[], flags: readonly Setting[] = settings): string[] {
   return args.map((arg) => {
-    const doubled = /^-[a-z][a-z-]/.test(arg) ? `-${arg}` : arg;
-    const [flag = '', name = ''] = /^--([a-z-]+)/.exec(doubled) ?? [];
+    const longForm = /^-[a-z][a-z-]/.test(arg) ? `-${arg}` : arg;
+    const [flag = '', name = ''] = /^--([a-z-]+)/.exec(longForm) ?? [];
     const setting = flags.find((candidate) => synonymsOf(name).includes(candidate.name));
-    if (setting && setting.name !== name) return `--${setting.name}${doubled.slice(flag.length)}`;
-    if (setting?.kind !== 'boolean' || doubled[flag.length] !== '=') return doubled;
-    return parseBoolean(doubled.slice(flag.length + 1), name) ? flag : `--no-${name}`;
+    if (setting && setting.name !== name) return `--${setting.name}${longForm.slice(flag.length)}`;
+    if (setting?.kind !== 'boolean' || longForm[flag.length] !== '=') return longForm;
+    return parseBoolean(longForm.slice(flag.length + 1), name) ? flag : `--no-${name}`;
   });
 }
 
@@ -85,13 +85,13 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
     .option('--conf <file>', 'configuration file: JSON, TOML, YAML, HCL, INI, dotenv or Java properties');
   addFlags(program, settings, ({ group }) => groups[group]);
   rejectRepeats(program, 'conf');
-  parseArguments(program, normalizeArguments(args), [...ownCommands, ...completionShells]);
+  parseArguments(program, normalizeArguments(args), [...subcommands, ...completionShells]);
   const [command, shell] = program.args;
   if (command === 'true' || command === 'false')
     program.error(
       `error: unexpected argument '${command}'; use = to give a boolean flag a value, as in --in-memory=${command}`,
     );
-  if (command !== undefined && !ownCommands.includes(command)) {
+  if (command !== undefined && !subcommands.includes(command)) {
     const commandList =
       'the commands are config, completion, run, certificate and dev; the last three must be the first argument';
     program.error(
@@ -153,8 +153,8 @@ export function parseArguments(program: Command, args: readonly string[], comman
 export function addFlags(program: Command, flags: readonly Setting[], headingOf: (flag: Setting) => string): void {
   for (const setting of flags) {
     const { name, kind, placeholder, description } = setting;
-    const shown = `${description} (default ${shownDefault(setting)})`;
-    const flag = new Option(kind === 'boolean' ? `--${name}` : `--${name} <${placeholder}>`, shown);
+    const helpText = `${description} (default ${shownDefault(setting)})`;
+    const flag = new Option(kind === 'boolean' ? `--${name}` : `--${name} <${placeholder}>`, helpText);
     flag.helpGroup(headingOf(setting));
     if (kind === 'list') flag.argParser(collect);
     else rejectRepeats(program, name, kind === 'boolean');
@@ -203,15 +203,15 @@ export function shownDefault({ kind, byDefault, byDefaultOnDisk, otherwise }: Se
 
 /** Rejects a flag that is given twice, because one value would be silently ignored. Files have the same rule. */
 function rejectRepeats(program: Command, name: string, hasOpposite = false): void {
-  let isGiven = false;
-  const given = (): void => {
-    if (isGiven) program.error(`error: --${name} was specified twice`);
-    isGiven = true;
+  let wasSeen = false;
+  const markSeen = (): void => {
+    if (wasSeen) program.error(`error: --${name} was specified twice`);
+    wasSeen = true;
   };
-  program.on(`option:${name}`, given);
-  if (hasOpposite) program.on(`option:no-${name}`, given);
+  program.on(`option:${name}`, markSeen);
+  if (hasOpposite) program.on(`option:no-${name}`, markSeen);
 }
 
-function collect(text: string, before: readonly string[] | undefined): string[] {
-  return [...(before ?? []), text];
+function collect(text: string, previousValues: readonly string[] | undefined): string[] {
+  return [...(previousValues ?? []), text];
 }

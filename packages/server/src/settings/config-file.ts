@@ -9,7 +9,7 @@ import type { Setting } from './table.js';
 import type { Written } from './values.js';
 
 /** The first marker value for `findNumberLiterals`, chosen to be far from realistic settings. */
-const firstMark = 7_000_000_000_000;
+const firstMarker = 7_000_000_000_000;
 
 type Parser = (text: string, path: string) => unknown | Promise<unknown>;
 
@@ -22,7 +22,7 @@ const parsers: Readonly<Record<string, Parser>> = {
   '.json': async (text) => {
     const fault = (await import('./json-fault.js')).findJsonFault(text);
     if (!fault) return JSON.parse(quoteNumbers(text));
-    throw Object.assign(new SyntaxError(fault.what), placeOf(text, fault.offset));
+    throw Object.assign(new SyntaxError(fault.what), lineAndColumnAt(text, fault.offset));
   },
   '.toml': async (text) => (await import('smol-toml')).parse(text),
   '.yaml': parseYaml,
@@ -117,36 +117,40 @@ async function parseValues(text: string, format: string, path: string): Promise<
     throw new TypeError(`--conf ${path} contains no settings; it must have key-value pairs at its top level`);
   const variables = format === '.env' ? (parsed as Record<string, string>) : {};
   const keys = Object.keys(parsed);
-  const unused = (where: string): string[] =>
+  const ignoredKeyWarnings = (advice: string): string[] =>
     keys
       .filter((key) => !hasPrefix(key) && settingOf(key))
-      .map((key) => `--conf ${path} also has settings for other programs, so ${key} has no effect; ${where}`);
+      .map((key) => `--conf ${path} also has settings for other programs, so ${key} has no effect; ${advice}`);
   const { quoted, warnings: composeWarnings = [] } = format === '.env' ? await readDotenv(text, path) : {};
   const file = { source: 'file', placeOf: () => path, variables, quoted } as const;
-  if (format === '.env' && isShared(keys)) {
+  if (format === '.env' && isSharedDotenv(keys)) {
     const { values, warnings } = readEnvironment(variables, `--conf ${path}`);
     const hints = keys.some(hasPrefix)
-      ? unused('prefix it with DCACHE_ if it is meant for dcache')
+      ? ignoredKeyWarnings('prefix it with DCACHE_ if it is meant for dcache')
       : [`--conf ${path} has no dcache settings; check the names, and prefix them with DCACHE_`];
     return { ...file, values, warnings: [...composeWarnings, ...warnings, ...hints] };
   }
   const section = sectionOf(parsed);
   const hasNumbers = Object.values(section ?? parsed).some(isNumber);
-  const typed = hasNumbers ? await findNumberLiterals(text, format, path) : undefined;
+  const numberLiterals = hasNumbers ? await findNumberLiterals(text, format, path) : undefined;
   const values = new Map<string, Written>();
   for (const [key, value] of Object.entries(section ?? parsed)) {
     const { name, kind, choices } = settingOf(key) ?? throwUnknownKey(key, path);
     // A list parses as null if all of its items are commented out.
     if (value === null && kind === 'list') continue;
     if (values.has(name)) throw new TypeError(`--conf ${path}: ${name} is set twice, with different spellings`);
-    values.set(name, toWritten(value, key, path));
+    values.set(name, toRawValue(value, key, path));
     // An adjacent invisible character becomes part of the value, so allow it only in free text such as a name. In
     // `data-dir`, it would put the log outside the intended volume.
     if ((kind !== 'text' || choices || name === 'data-dir') && [value].flat().some(hasInvisibleEdge))
       throw new TypeError(`--conf ${path}: ${key} has an invisible character next to its value`);
-    if (isNumber(value)) checkNumberLiteral(typed?.get(key), key, value, path);
+    if (isNumber(value)) checkNumberLiteral(numberLiterals?.get(key), key, value, path);
   }
-  return { ...file, values, warnings: section ? unused('move it into the dcache section') : composeWarnings };
+  return {
+    ...file,
+    values,
+    warnings: section ? ignoredKeyWarnings('move it into the dcache section') : composeWarnings,
+  };
 }
 
 /** Returns the file's `dcache` section, if it has one. */
@@ -171,7 +175,7 @@ function hasPrefix(key: string): boolean {
 /**
  * Whether a dotenv file is shared with other programs. If all its settings lack the prefix, an unknown name is a typo.
  */
-function isShared(keys: readonly string[]): boolean {
+function isSharedDotenv(keys: readonly string[]): boolean {
   return keys.some((key) => !settingOf(key)) && (keys.some(hasPrefix) || !keys.some(settingOf));
 }
 
@@ -192,13 +196,13 @@ function throwUnknownKey(key: string, path: string): never {
   );
 }
 
-function toWritten(value: unknown, key: string, path: string): Written {
+function toRawValue(value: unknown, key: string, path: string): Written {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return String(value);
   if (Array.isArray(value) && value.every((part) => typeof part === 'string')) return value;
-  const shown = settingOf(key)?.isSecret ? '(secret)' : JSON.stringify(value);
+  const displayValue = settingOf(key)?.isSecret ? '(secret)' : JSON.stringify(value);
   throw new TypeError(
-    `--conf ${path}: ${key} must be a string, a number, a boolean or a list of strings, got ${shown}`,
+    `--conf ${path}: ${key} must be a string, a number, a boolean or a list of strings, got ${displayValue}`,
   );
 }
 
@@ -211,34 +215,36 @@ async function findNumberLiterals(
   format: string,
   path: string,
 ): Promise<Map<string, string | undefined>> {
-  const texts = new Map<unknown, string>();
-  const number = /([=:])([ \t]*'?)([-+]?(?:\d[\w.+-]*|inf|nan))(?='?[ \t]*(?:$|[,;}#/]))/gm;
-  const marked = text.replace(number, (all, sign: string, space: string, typed: string) => {
+  const literalsByMarker = new Map<unknown, string>();
+  const numberPattern = /([=:])([ \t]*'?)([-+]?(?:\d[\w.+-]*|inf|nan))(?='?[ \t]*(?:$|[,;}#/]))/gm;
+  const markedText = text.replace(numberPattern, (all, separator: string, space: string, literal: string) => {
     // Only HCL assigns with a colon. In TOML, it is part of a time.
-    if (sign === ':' && format !== '.hcl') return all;
-    const mark = firstMark + texts.size;
-    texts.set(mark, typed);
-    return `${sign}${space}${mark}`;
+    if (separator === ':' && format !== '.hcl') return all;
+    const marker = firstMarker + literalsByMarker.size;
+    literalsByMarker.set(marker, literal);
+    return `${separator}${space}${marker}`;
   });
-  const parsed = (await parsers[format]!(marked, path)) as Record<string, unknown>;
-  return new Map(Object.entries(sectionOf(parsed) ?? parsed).map(([key, mark]) => [key, texts.get(mark)]));
+  const parsed = (await parsers[format]!(markedText, path)) as Record<string, unknown>;
+  return new Map(
+    Object.entries(sectionOf(parsed) ?? parsed).map(([key, marker]) => [key, literalsByMarker.get(marker)]),
+  );
 }
 
 /** Rejects a number that parsing has changed, such as `1.10`, because it may have been meant as a name. */
-function checkNumberLiteral(typed: string | undefined, key: string, value: number | bigint, path: string): void {
-  if (typed === undefined || typed === String(value)) return;
-  const problem = settingOf(key)?.isSecret ? 'would be read as a number' : `= ${typed} would be read as ${value}`;
+function checkNumberLiteral(literal: string | undefined, key: string, value: number | bigint, path: string): void {
+  if (literal === undefined || literal === String(value)) return;
+  const problem = settingOf(key)?.isSecret ? 'would be read as a number' : `= ${literal} would be read as ${value}`;
   throw new TypeError(`--conf ${path}: ${key} ${problem}; put the value in quotes`);
 }
 
 /** Rejects lines without `=`, which the INI parser would accept as keys. Other programs' sections are not checked. */
 function validateIni(text: string, parsed: Record<string, unknown>): Record<string, unknown> {
-  const hasOwn = Object.hasOwn(parsed, 'dcache');
-  let isOwn = !hasOwn;
+  const hasDcacheSection = Object.hasOwn(parsed, 'dcache');
+  let isInDcacheSection = !hasDcacheSection;
   const lines = text.split(/\r?\n/).map((line) => {
-    const name = hasOwn ? /^\[([^\]]*)\]\s*$/.exec(line)?.[1] : undefined;
-    if (name !== undefined) isOwn = name === 'dcache';
-    return isOwn && name === undefined ? line : '';
+    const name = hasDcacheSection ? /^\[([^\]]*)\]\s*$/.exec(line)?.[1] : undefined;
+    if (name !== undefined) isInDcacheSection = name === 'dcache';
+    return isInDcacheSection && name === undefined ? line : '';
   });
   checkLines(lines, /^\s*(?:[;#].*|([^\s=[\]][^=[\]]*)=.*)?$/, 'key=value or [dcache]');
   return parsed;
@@ -251,9 +257,9 @@ async function readDotenv(text: string, path: string): Promise<Dotenv> {
 
 /** Rejects invalid lines, unless they belong to other programs. Returns the variables. */
 function validateDotenv({ variables: parsed, lines }: Dotenv): Record<string, string> {
-  const hasOthers = isShared(Object.keys(parsed)) && Object.keys(parsed).some(hasPrefix);
+  const hasForeignVariables = isSharedDotenv(Object.keys(parsed)) && Object.keys(parsed).some(hasPrefix);
   checkLines(
-    lines.map(({ text, hasPrefix }) => (hasOthers && !hasPrefix ? '' : text)),
+    lines.map(({ text, hasPrefix }) => (hasForeignVariables && !hasPrefix ? '' : text)),
     /^\s*(?:#.*|(?:export\s+)?([\w.-]+)\s*[=:].*)?$/,
     'key=value',
   );
@@ -261,13 +267,13 @@ function validateDotenv({ variables: parsed, lines }: Dotenv): Record<string, st
 }
 
 /**
- * Throws for a line that does not match `allowed` and for a setting that occurs twice. `allowed` captures the key. The
- * error does not quote the line, because it can contain a secret.
+ * Throws for a line that does not match `linePattern` and for a setting that occurs twice. The pattern captures the
+ * key. The error does not quote the line, because it can contain a secret.
  */
-function checkLines(lines: readonly string[], allowed: RegExp, form: string): void {
+function checkLines(lines: readonly string[], linePattern: RegExp, form: string): void {
   const keys = new Set<string>();
   lines.forEach((line, i) => {
-    const match = allowed.exec(line);
+    const match = linePattern.exec(line);
     if (!match) throw new TypeError(`line ${i + 1} is not ${form}`);
     const key = match[1]?.trim();
     if (key === undefined || !settingOf(key)) return;
@@ -282,7 +288,7 @@ function parseProperties(text: string, library: typeof import('properties-file/p
     if (match === '\\u')
       throw Object.assign(
         new SyntaxError(`${text.slice(index, index + 6).split(/\s/, 1)[0]} is not a valid escape`),
-        placeOf(text, index),
+        lineAndColumnAt(text, index),
       );
   const properties = new library.Properties(text);
   const [collision] = properties.getKeyCollisions();
@@ -333,7 +339,7 @@ function describeParseError({ message, line, column, linePos }: ParseError): str
     : firstLine;
 }
 
-function placeOf(text: string, offset: number): { readonly line: number; readonly column: number } {
-  const before = text.slice(0, offset).split('\n');
-  return { line: before.length, column: before.at(-1)!.length + 1 };
+function lineAndColumnAt(text: string, offset: number): { readonly line: number; readonly column: number } {
+  const precedingLines = text.slice(0, offset).split('\n');
+  return { line: precedingLines.length, column: precedingLines.at(-1)!.length + 1 };
 }

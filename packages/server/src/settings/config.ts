@@ -36,21 +36,21 @@ export async function loadConfiguration(
   const sources: SourceValues[] = [flags, variables];
   const file = conf === undefined ? undefined : await readConfigFile(conf);
   if (file) sources.push(file);
-  const { effective, warnings: literal } = withoutPlaceholders(resolveSettings(sources), {
+  const { effective, warnings: placeholderWarnings } = withoutPlaceholders(resolveSettings(sources), {
     environment,
     file: file?.variables,
     quoted: file?.quoted,
   });
-  const all = [
+  const allWarnings = [
     ...warnings,
     ...(file?.warnings ?? []),
-    ...literal,
+    ...placeholderWarnings,
     ...unitWarnings(effective),
     emptyKeyWarning(effective) ?? [],
     unusedDataDirWarning(effective) ?? [],
     unusedTokenWarning(effective, { ...file?.variables, ...environment }) ?? [],
   ].flat();
-  return { action, completion, effective: withDefaultProtocols(withStoredName(effective)), warnings: all };
+  return { action, completion, effective: withDefaultProtocols(withStoredName(effective)), warnings: allWarnings };
 }
 
 function unusedTokenWarning(effective: readonly Effective[], variables: NodeJS.ProcessEnv): string | undefined {

@@ -54,16 +54,17 @@ interface Statement {
 export function parseDotenv(content: string, file: string, isSetting: (name: string) => boolean = hasPrefix): Dotenv {
   const statements = parseStatements(content.replace(/\r\n?/g, '\n'));
   const variables = dotenv.parse(statements.flatMap(({ texts, isHeading }) => (isHeading ? '#' : texts)).join('\n'));
-  const written = new Map(
+  const assignments = new Map(
     statements.flatMap((statement) => (statement.name ? [[statement.name, statement] as const] : [])),
   );
-  const used = new Set([...written.keys()].filter(isSetting));
+  const relevantNames = new Set([...assignments.keys()].filter(isSetting));
   // The loop also visits the names that it adds.
-  for (const name of used) for (const other of placeholdersIn(written.get(name)?.value ?? '')) used.add(other);
+  for (const name of relevantNames)
+    for (const other of placeholdersIn(assignments.get(name)?.value ?? '')) relevantNames.add(other);
   const warnings = statements.flatMap((statement) => {
     const { name = '', line, value } = statement;
-    const applies = used.has(name) && written.get(name) === statement;
-    const difference = applies && (differenceFromCompose(value) ?? forwardReferenceWarning(statement, written));
+    const isEffective = relevantNames.has(name) && assignments.get(name) === statement;
+    const difference = isEffective && (differenceFromCompose(value) ?? forwardReferenceWarning(statement, assignments));
     return [
       ...(difference ? [`line ${line}: ${difference}`] : []),
       ...ignoredSettingWarnings(statement, variables, isSetting),
@@ -75,7 +76,7 @@ export function parseDotenv(content: string, file: string, isSetting: (name: str
       { text, name, hasPrefix: hasPrefix(text) },
       ...rest.map(() => ({ text: '', name: undefined, hasPrefix: false })),
     ]),
-    quoted: new Set([...written].flatMap(([name, { value }]) => (value.startsWith("'") ? name : []))),
+    quoted: new Set([...assignments].flatMap(([name, { value }]) => (value.startsWith("'") ? name : []))),
     warnings: warnings.map((warning) => `${file} ${warning}`),
   };
 }
@@ -113,9 +114,9 @@ function ignoredSettingWarnings(
   const isRead = name !== undefined && Object.hasOwn(variables, name);
   return texts.flatMap((text, at) => {
     const code = (isRead && at === 0 ? text.replace(assignment, '') : text).replace(/(^|\s)#.*/, '');
-    const prefixed = (isRead ? mentionInValue : mention).exec(code)?.[0];
-    const leading = (isRead && at === 0) || isHeading ? undefined : /^\s*([\w.-]+)\s*[=:]/.exec(code)?.[1];
-    const setting = prefixed ?? (leading && isSetting(leading) ? leading : undefined);
+    const prefixedName = (isRead ? mentionInValue : mention).exec(code)?.[0];
+    const leadingName = (isRead && at === 0) || isHeading ? undefined : /^\s*([\w.-]+)\s*[=:]/.exec(code)?.[1];
+    const setting = prefixedName ?? (leadingName && isSetting(leadingName) ? leadingName : undefined);
     if (setting === undefined) return [];
     const remedy = isRead
       ? `because it is part of the value that begins on line ${line}; check the quotes, and put it on its own line`
@@ -130,12 +131,12 @@ function placeholdersIn(value: string): string[] {
 
 function forwardReferenceWarning(
   { line, value }: Statement,
-  written: ReadonlyMap<string, Statement>,
+  assignments: ReadonlyMap<string, Statement>,
 ): string | undefined {
   const names = value.startsWith("'") ? [] : placeholdersIn(value.replace(/\s#.*/, ''));
-  const later = names.map((name) => written.get(name)?.line ?? 0).find((other) => other > line);
-  if (later === undefined) return undefined;
-  return `a placeholder takes its value from line ${later}, but Compose uses only earlier lines; move that line up`;
+  const laterLine = names.map((name) => assignments.get(name)?.line ?? 0).find((other) => other > line);
+  if (laterLine === undefined) return undefined;
+  return `a placeholder takes its value from line ${laterLine}, but Compose uses only earlier lines; move that line up`;
 }
 
 /**

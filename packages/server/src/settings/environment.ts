@@ -9,7 +9,7 @@ export function variableName(name: string): string {
 }
 
 /** The `DCACHE_` variables that are known but are not server settings. */
-const otherNames = new Set([
+const nonSettingVariables = new Set([
   'DCACHE_CONF',
   'DCACHE_CI',
   'DCACHE_TOKEN',
@@ -21,7 +21,7 @@ const otherNames = new Set([
 ]);
 
 function isNonSetting(variable: string): boolean {
-  return otherNames.has(variable) || /^DCACHE_(CLIENT_(?!MEMORY$)|RUN_)/.test(variable);
+  return nonSettingVariables.has(variable) || /^DCACHE_(CLIENT_(?!MEMORY$)|RUN_)/.test(variable);
 }
 
 /**
@@ -46,7 +46,7 @@ export function readEnvironment(
   program: { readonly name: string; readonly settings: readonly Setting[] } = { name: 'dcache', settings },
 ): SourceValues & { readonly warnings: readonly string[] } {
   const values = new Map<string, Written>();
-  const places = new Map<string, string>();
+  const variableBySetting = new Map<string, string>();
   const warnings: string[] = [];
   for (const [variable, value] of Object.entries(environment)) {
     if (!/^DCACHE_/i.test(variable) || isNonSetting(variable) || value === undefined) continue;
@@ -56,17 +56,19 @@ export function readEnvironment(
       [name, alias].some((spelling) => spelling && variableName(spelling) === variable),
     );
     if (setting) {
-      const other = places.get(setting.name);
+      const other = variableBySetting.get(setting.name);
       if (other)
         throw new TypeError(`${where} has ${other} and ${variable}, which refer to the same setting; unset one`);
       values.set(setting.name, value);
-      places.set(setting.name, variable);
+      variableBySetting.set(setting.name, variable);
       continue;
     }
-    const intended = program.settings.find((setting) => normalize(variableName(setting.name)) === normalize(variable));
-    if (intended)
+    const intendedSetting = program.settings.find(
+      (setting) => normalize(variableName(setting.name)) === normalize(variable),
+    );
+    if (intendedSetting)
       throw new TypeError(
-        `${where} has the unknown variable ${variable}; did you mean ${variableName(intended.name)}?`,
+        `${where} has the unknown variable ${variable}; did you mean ${variableName(intendedSetting.name)}?`,
       );
     if (variable === 'DCACHE_BACKUP_KEY_FILE')
       warnings.push(`${variable} does not encrypt the backup; put the key itself in DCACHE_BACKUP_KEY`);
@@ -75,5 +77,10 @@ export function readEnvironment(
         `the variable ${variable} is not a setting of ${program.name} and has no effect; ${program.name} --help lists the flags`,
       );
   }
-  return { source: 'environment', values, placeOf: (name) => places.get(name) ?? variableName(name), warnings };
+  return {
+    source: 'environment',
+    values,
+    placeOf: (name) => variableBySetting.get(name) ?? variableName(name),
+    warnings,
+  };
 }

@@ -88,11 +88,11 @@ function endOfBraces(text: string, from: number): number | undefined {
 
 /** Expands a template as version 0.7.0 did, because existing data and clients may depend on that result. */
 export function formerInterpolation(template: string, { environment, file }: Variables, isSecret: boolean): string {
-  const known = new Map(Object.entries({ ...file, ...environment }));
+  const valuesByName = new Map(Object.entries({ ...file, ...environment }));
   const placeholder = /\$\{(\w{1,200})(?::-([^${}]{0,1000}))?\}/g;
   const isUnset = [...template.matchAll(placeholder)].some(
-    ([, name, byDefault]) => (known.get(name!) ?? byDefault) === undefined,
+    ([, name, byDefault]) => (valuesByName.get(name!) ?? byDefault) === undefined,
   );
   if (isUnset || (!isSecret && /\$[A-Z_]{2}/.test(template))) return template;
-  return template.replace(placeholder, (_, name: string, byDefault = '') => known.get(name) || byDefault);
+  return template.replace(placeholder, (_, name: string, byDefault = '') => valuesByName.get(name) || byDefault);
 }

@@ -39,19 +39,19 @@ export function findJsonFault(text: string): JsonFault | undefined {
     throw new SyntaxError(what);
   };
   /** The keys of each open object or array. */
-  const open: Set<string>[] = [];
+  const keySetStack: Set<string>[] = [];
   const begin = (offset: number): void => {
-    if (open.push(new Set()) > maxDepth) stop(offset, `values are nested more than ${maxDepth} deep`);
+    if (keySetStack.push(new Set()) > maxDepth) stop(offset, `values are nested more than ${maxDepth} deep`);
   };
-  const end = (): void => void open.pop();
+  const end = (): void => void keySetStack.pop();
   const visitor: JSONVisitor = {
     onObjectBegin: begin,
     onArrayBegin: begin,
     onObjectEnd: end,
     onArrayEnd: end,
     onObjectProperty: (key, offset) => {
-      if (open.at(-1)!.has(key)) stop(offset, `the key ${JSON.stringify(key)} occurs twice`);
-      open.at(-1)!.add(key);
+      if (keySetStack.at(-1)!.has(key)) stop(offset, `the key ${JSON.stringify(key)} occurs twice`);
+      keySetStack.at(-1)!.add(key);
     },
     onError: (code, offset) =>
       stop(

@@ -46,12 +46,12 @@ export interface ResolvedOptions extends Omit<FilledOptions, 'addr' | 'join'> {
 export function resolveOptions(options: ServerOptions): ResolvedOptions {
   if (!options.grpc && !options.http && !servesRedis(options))
     throw new TypeError(`at least one protocol must be enabled; use --grpc, ${settingName('http')} or --resp`);
-  const filled = withDefaults(options);
-  const serfAddress = requireAddress('addr', filled.addr);
+  const filledOptions = withDefaults(options);
+  const serfAddress = requireAddress('addr', filledOptions.addr);
   const serfRpc = options.serfRpc === undefined ? undefined : requireAddress('serf-rpc', options.serfRpc);
   if (options.sentinelPort !== undefined && options.redisPort === undefined)
     throw new TypeError('--sentinel-port needs --redis-port: the port to which the Sentinel sends its clients');
-  checkPorts(ownPorts({ ...filled, serfAddress, serfRpc }));
+  checkPorts(ownPorts({ ...filledOptions, serfAddress, serfRpc }));
   if (options.serfRpcAuth) checkRpcKey(options.serfRpcAuth, serfRpc);
   checkEngine(options);
   if (options.standalone && options.join?.length)
@@ -60,27 +60,26 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     );
   if (options.firstStartFile && !options.bootstrap)
     throw new TypeError('--first-start-file needs --bootstrap: only the bootstrap node uses it');
-  if ((filled.backupRequired || filled.backupMaxAgeMs > 0) && !filled.backup)
+  if ((filledOptions.backupRequired || filledOptions.backupMaxAgeMs > 0) && !filledOptions.backup)
     throw new TypeError(
-      `${settingName(filled.backupRequired ? 'backup-required' : 'backup-max-age')} needs ` +
+      `${settingName(filledOptions.backupRequired ? 'backup-required' : 'backup-max-age')} needs ` +
         `${settingName('backup')}: the backup location`,
     );
-  if (filled.backupMaxAgeMs > 0 && filled.backupMaxAgeMs < 100)
+  if (filledOptions.backupMaxAgeMs > 0 && filledOptions.backupMaxAgeMs < 100)
     throw new TypeError(
       `${settingName('backup-max-age')} must be 0 or at least 100 ms to allow time for an upload, got ` +
-        `${filled.backupMaxAgeMs} ms`,
+        `${filledOptions.backupMaxAgeMs} ms`,
     );
-  checkBootstrapExpect(filled);
-  /** Checks that this platform supports I/O threads. They share a port through `reusePort` (Node.js 22.12 and 23.1). */
-  checkIoThreads(filled.ioThreads);
+  checkBootstrapExpect(filledOptions);
+  checkIoThreads(filledOptions.ioThreads);
   return {
-    ...filled,
+    ...filledOptions,
     serfAddress,
     serfRpc,
-    bootstrap: Boolean(filled.bootstrap || filled.standalone || filled.bootstrapExpect === 1),
-    id: checkNodeName(filled.id),
-    zone: checkZone(filled.zone),
-    join: filled.join.map((text) => requireAddress('join', text)),
+    bootstrap: Boolean(filledOptions.bootstrap || filledOptions.standalone || filledOptions.bootstrapExpect === 1),
+    id: checkNodeName(filledOptions.id),
+    zone: checkZone(filledOptions.zone),
+    join: filledOptions.join.map((text) => requireAddress('join', text)),
     advertise: parseAdvertise(options.advertise),
     maxBytes: options.maxBytes ?? hostLimits().defaultDataBytes,
     maxValueBytes: options.maxValueBytes ?? hostLimits().request.serverValueBytes,
@@ -89,26 +88,26 @@ export function resolveOptions(options: ServerOptions): ResolvedOptions {
     asked: {
       maxBytes: options.maxBytes,
       eviction: options.eviction,
-      ...(options.slowRequestMs !== undefined && { slowRequestMs: filled.slowRequestMs }),
+      ...(options.slowRequestMs !== undefined && { slowRequestMs: filledOptions.slowRequestMs }),
     },
-    skipEntry: filled.skipEntry.map(checkEntryName),
-    notifyKeyspaceEvents: checkEventFlags(filled.notifyKeyspaceEvents),
+    skipEntry: filledOptions.skipEntry.map(checkEntryName),
+    notifyKeyspaceEvents: checkEventFlags(filledOptions.notifyKeyspaceEvents),
   };
 }
 
 /** Applies the defaults, ranges and choices from the settings table. */
 function withDefaults(options: ServerOptions): FilledOptions {
-  const filled: Record<string, unknown> = {};
+  const filledOptions: Record<string, unknown> = {};
   for (const setting of serverSettings) {
     const option = optionName(setting);
     const byDefault = defaultOf(setting, options.inMemory ?? true);
-    const given = options[option as keyof ServerOptions];
-    const value = byDefault === undefined ? given : (given ?? parseSetting(setting, byDefault));
+    const suppliedValue = options[option as keyof ServerOptions];
+    const value = byDefault === undefined ? suppliedValue : (suppliedValue ?? parseSetting(setting, byDefault));
     // Scripts pass an unset variable as an empty string.
     const isUnset = byDefault === undefined && (setting.kind === 'text' ? !value : value === undefined);
-    if (!isUnset) filled[option] = validateValue(setting, value);
+    if (!isUnset) filledOptions[option] = validateValue(setting, value);
   }
-  return filled as FilledOptions;
+  return filledOptions as FilledOptions;
 }
 
 function checkBootstrapExpect({ bootstrapExpect, bootstrap, standalone, join }: FilledOptions): void {
@@ -197,7 +196,7 @@ function checkEngine(options: ServerOptions): void {
   if (!engineTlsCertFile !== !engineTlsKeyFile)
     throw new TypeError('--engine-tls-cert-file and --engine-tls-key-file must be used together');
   const noClusterReason = 'the engine holds the data, and nodes do not form a cluster';
-  const excluded: readonly [flag: string, isGiven: unknown, why: string][] = [
+  const incompatibleFlags: readonly [flag: string, isGiven: unknown, why: string][] = [
     ['--join', options.join?.length, noClusterReason],
     ['--bootstrap', options.bootstrap, noClusterReason],
     ['--bootstrap-expect', options.bootstrapExpect, noClusterReason],
@@ -212,8 +211,8 @@ function checkEngine(options: ServerOptions): void {
       'Redis commands are passed to the engine unchanged',
     ],
   ];
-  for (const [flag, isGiven, why] of excluded)
-    if (isGiven) throw new TypeError(`--engine and ${flag} cannot be used together: ${why}`);
+  for (const [flag, isGiven, reason] of incompatibleFlags)
+    if (isGiven) throw new TypeError(`--engine and ${flag} cannot be used together: ${reason}`);
 }
 
 /**

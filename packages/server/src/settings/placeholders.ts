@@ -45,13 +45,13 @@ interface Expansion {
  */
 export function withoutPlaceholders(
   effective: readonly Effective[],
-  given: Variables,
+  suppliedVariables: Variables,
 ): { readonly effective: readonly Effective[]; readonly warnings: readonly string[] } {
   // Shells set HOSTNAME without exporting it.
-  const variables = { ...given, file: { HOSTNAME: hostname(), ...given.file } };
+  const variables = { ...suppliedVariables, file: { HOSTNAME: hostname(), ...suppliedVariables.file } };
   const expand = (value: Effective, deployment: Deployment, warnings: string[]): Effective => {
-    const { setting, written, source, place } = value;
-    if (written === undefined || source === 'default') return value;
+    const { setting, written: rawValue, source, place } = value;
+    if (rawValue === undefined || source === 'default') return value;
     const variable = variableOf(value);
     const label = `${setting.name === variable ? variable : `--${setting.name}`} (${place})`;
     const expansion: Expansion = {
@@ -63,7 +63,7 @@ export function withoutPlaceholders(
       createError: (text) => new TypeError(`${label} ${text}`),
     };
     const replace = (text: string): string => (setting.isSecret ? expandSecret : expandText)(text, expansion);
-    return { ...value, written: typeof written === 'string' ? replace(written) : written.map(replace) };
+    return { ...value, written: typeof rawValue === 'string' ? replace(rawValue) : rawValue.map(replace) };
   };
   const deployment = detectDeployment((name) => {
     const value = effective.findLast((value) => variableOf(value) === variableName(name));
@@ -91,51 +91,52 @@ function detectDeployment(read: (setting: string) => string): Deployment {
 }
 
 /** Expands a value that is not a secret. Keeps the literal text if an existing path or node name depends on it. */
-function expandText(written: string, expansion: Expansion): string {
+function expandText(rawValue: string, expansion: Expansion): string {
   const { value, variable, variables, deployment, warn, createError } = expansion;
   const { placeholder } = value.setting;
   const isPath = placeholder === 'file' || placeholder === 'directory';
   const isLocation = isPath || placeholder === 'url';
   const isQuoted = variables.quoted?.has(variable) === true;
   const withHome = (path: string): string => (isPath ? path.replace(/^~(?=$|[/\\])/, () => homedir()) : path);
-  const { text, former, missing } = expandBothWays(written, expansion, isQuoted);
+  const { text, former, missing } = expandBothWays(rawValue, expansion, isQuoted);
   const result = withHome(text);
   const fault = missing[0]
     ? `the variable ${missing[0].name} is not set`
     : text.includes('${') && expansionAdvice(value);
 
-  const used = [written, withHome(former)].find((candidate) =>
+  const valueInUse = [rawValue, withHome(former)].find((candidate) =>
     isLocation ? exists(candidate) : variable === 'DCACHE_ID' && candidate === deployment.nodeName,
   );
-  if (used !== undefined && (used !== result || fault)) {
+  if (valueInUse !== undefined && (valueInUse !== result || fault)) {
     warn(
-      `keeps the value ${used}, because ${isLocation ? 'this path exists' : 'the data directory has this name'}; ${fault || (isLocation ? `move it to ${result}` : 'remove the setting')}`,
+      `keeps the value ${valueInUse}, because ${isLocation ? 'this path exists' : 'the data directory has this name'}; ${fault || (isLocation ? `move it to ${result}` : 'remove the setting')}`,
     );
-    return used;
+    return valueInUse;
   }
   if (fault && (isLocation || missing.some(({ isRequired }) => isRequired)))
     throw createError(`has a placeholder that cannot be expanded: ${fault}`);
   if (fault) warn(`is used literally: ${fault}`);
-  else if (value.source !== 'file' && /\$[A-Z_]{2}/.test(written)) warn(`is used literally: ${expansionAdvice(value)}`);
-  else if (isQuoted && text !== written)
+  else if (value.source !== 'file' && /\$[A-Z_]{2}/.test(rawValue))
+    warn(`is used literally: ${expansionAdvice(value)}`);
+  else if (isQuoted && text !== rawValue)
     warn('has a placeholder in single quotes, which dcache expands but Compose does not; use double quotes');
-  else if (text !== written && written.includes('\\$'))
+  else if (text !== rawValue && rawValue.includes('\\$'))
     warn('has a backslash before $, which is not an escape here; write $$ for a dollar sign, or / between directories');
-  return fault ? written : result;
+  return fault ? rawValue : result;
 }
 
 /**
  * Expands a secret without quoting it in any message. Variables need braces, because a random secret may contain `$`.
  */
-function expandSecret(written: string, expansion: Expansion): string {
+function expandSecret(rawValue: string, expansion: Expansion): string {
   const { value, variable, variables, deployment, warn, createError } = expansion;
-  const { text, former, missing } = expandBothWays(written, expansion, true);
+  const { text, former, missing } = expandBothWays(rawValue, expansion, true);
   const isFromFile = value.source === 'file';
   if (isFromFile && /^(\$\{\w+\})+$/.test(text)) throw createError(unsetVariableMessage);
   const mayBeInUse =
     passwords.includes(variable) && former.length >= minPasswordLength && !/\s|^\$\{\w+\}$/.test(former);
-  const isEarlier = mayBeInUse && deployment.age === 'earlier';
-  if (isEarlier && former !== text) {
+  const isLegacyDeployment = mayBeInUse && deployment.age === 'earlier';
+  if (isLegacyDeployment && former !== text) {
     warn(
       `has a placeholder that is used literally, as in the version that created the data directory, so it may be easy to guess; rotate it to a plain \${NAME}`,
     );
@@ -143,7 +144,7 @@ function expandSecret(written: string, expansion: Expansion): string {
   }
   if (text.includes('${')) {
     const fault = missing.length > 0 ? 'a variable in it is not set' : expansionAdvice(value);
-    const isRequired = !isEarlier && missing.some((variable) => variable.isRequired);
+    const isRequired = !isLegacyDeployment && missing.some((variable) => variable.isRequired);
     if (isRequired || (deployment.age === 'new' && placeholderInSecret.test(text)))
       throw createError(`has a placeholder that cannot be expanded: ${fault}`);
     warn(`is used literally: ${fault}`);
@@ -154,7 +155,7 @@ function expandSecret(written: string, expansion: Expansion): string {
     if (deployment.dependsOnPeers && variable === 'DCACHE_SECRET') throw createError(ambiguity);
     warn(ambiguity);
   }
-  if (isFromFile && /\$[$a-z_]/i.test(written) && text === former && !variables.quoted?.has(variable))
+  if (isFromFile && /\$[$a-z_]/i.test(rawValue) && text === former && !variables.quoted?.has(variable))
     warn(`treats $ without braces literally, unlike in Compose; write a variable as \${NAME}`);
   return text;
 }
@@ -162,14 +163,18 @@ function expandSecret(written: string, expansion: Expansion): string {
 const unsetVariableMessage = `refers to a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`;
 
 /** Expands a value twice: by the current rules, and by the rules of version 0.7.0. */
-function expandBothWays(written: string, { value, variable, variables, createError }: Expansion, needsBraces: boolean) {
-  if (value.source !== 'file') return { text: written, former: written, missing: [] };
+function expandBothWays(
+  rawValue: string,
+  { value, variable, variables, createError }: Expansion,
+  needsBraces: boolean,
+) {
+  if (value.source !== 'file') return { text: rawValue, former: rawValue, missing: [] };
   // A value that consists only of `$NAME` is not a random secret, so treat it as a required variable.
-  const template = variables.quoted?.has(variable) ? written : written.replace(/^\$([A-Z_][A-Z\d_]*)$/, '$${$1?}');
+  const template = variables.quoted?.has(variable) ? rawValue : rawValue.replace(/^\$([A-Z_][A-Z\d_]*)$/, '$${$1?}');
   const { [variable]: _, ...file } = variables.file ?? {};
-  const { text, missing } = interpolate(needsBraces ? template : written, { ...variables, file }, needsBraces);
-  if (text.trim() === '' && /^(\$\{\w+\??\}|\$\w+)+$/.test(written)) throw createError(unsetVariableMessage);
-  return { text, missing, former: formerInterpolation(written, variables, value.setting.isSecret === true) };
+  const { text, missing } = interpolate(needsBraces ? template : rawValue, { ...variables, file }, needsBraces);
+  if (text.trim() === '' && /^(\$\{\w+\??\}|\$\w+)+$/.test(rawValue)) throw createError(unsetVariableMessage);
+  return { text, missing, former: formerInterpolation(rawValue, variables, value.setting.isSecret === true) };
 }
 
 function expansionAdvice({ source }: Effective): string {

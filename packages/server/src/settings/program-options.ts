@@ -17,8 +17,8 @@ export type WrittenOptions = {
 };
 
 /** Parses the options that an application passed to the server. Throws a `TypeError` that names the flag. */
-export function parseProgramOptions(written: WrittenOptions): ServerOptions {
-  const parsed: Record<string, unknown> = { ...written };
+export function parseProgramOptions(rawOptions: WrittenOptions): ServerOptions {
+  const parsed: Record<string, unknown> = { ...rawOptions };
   for (const setting of settings) {
     const value = parsed[optionName(setting)];
     if (value === undefined || value === null || setting.kind === 'text' || setting.kind === 'boolean') continue;

@@ -40,8 +40,8 @@ export function settingNamed(name: string): Setting | undefined {
 
 /** Returns a function that names each setting as the user spelled it in `args`, or else by its documented flag. */
 export function flagNames(args: readonly string[]): SettingNames {
-  const given = args.filter((arg) => arg.startsWith('-')).map((arg) => arg.replace(/^-+|=.*/g, ''));
-  return (id) => `--${synonymsOf(id).find((name) => given.includes(name)) ?? settingNamed(id)?.name ?? id}`;
+  const suppliedNames = args.filter((arg) => arg.startsWith('-')).map((arg) => arg.replace(/^-+|=.*/g, ''));
+  return (id) => `--${synonymsOf(id).find((name) => suppliedNames.includes(name)) ?? settingNamed(id)?.name ?? id}`;
 }
 
 /** Converts a name such as `rpc-port` to `rpcPort`. */

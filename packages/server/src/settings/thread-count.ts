@@ -13,13 +13,13 @@ export function threadCount(
   cores: number,
   logger: Logger,
 ): number {
-  const useful = cores < minCores ? 0 : Math.min(threads, cores - 1);
-  if (ioThreadsMode === 'auto' && useful < threads) {
+  const usefulThreads = cores < minCores ? 0 : Math.min(threads, cores - 1);
+  if (ioThreadsMode === 'auto' && usefulThreads < threads) {
     logger.warn(
       { threads, cores },
-      `starting ${useful} of ${threads} I/O threads, because more would make a node with ${cores} cores slower; use --io-threads-mode always to start all of them`,
+      `starting ${usefulThreads} of ${threads} I/O threads, because more would make a node with ${cores} cores slower; use --io-threads-mode always to start all of them`,
     );
-    return useful;
+    return usefulThreads;
   }
   return threads;
 }

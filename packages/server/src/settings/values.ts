@@ -6,18 +6,18 @@ import type { Setting } from './table.js';
 export type Written = string | readonly string[];
 
 /** Parses a setting's value. Ignores surrounding spaces, which come from files, quoting and lists. */
-export function parseSetting(setting: Setting, written: Written): unknown {
+export function parseSetting(setting: Setting, rawValue: Written): unknown {
   const { name, kind } = setting;
   if (kind === 'list')
-    return [written].flat().flatMap((part) =>
+    return [rawValue].flat().flatMap((part) =>
       part
         .split(',')
         .map((item) => item.trim())
         .filter((item) => item !== ''),
     );
-  if (typeof written !== 'string')
-    throw new TypeError(`${settingName(name)} must have exactly one value, got ${written.length}`);
-  const text = written.trim();
+  if (typeof rawValue !== 'string')
+    throw new TypeError(`${settingName(name)} must have exactly one value, got ${rawValue.length}`);
+  const text = rawValue.trim();
   switch (kind) {
     case 'boolean':
       return parseBoolean(text, name);
@@ -35,9 +35,9 @@ export function parseSetting(setting: Setting, written: Written): unknown {
 }
 
 function parseChoice(text: string, name: string, choices: readonly string[]): string {
-  const written = text.toLowerCase();
+  const lowercaseText = text.toLowerCase();
   // Accept Redis's name for this eviction policy.
-  const choice = written === 'noeviction' ? 'none' : written;
+  const choice = lowercaseText === 'noeviction' ? 'none' : lowercaseText;
   if (choices.includes(choice)) return choice;
   throw new TypeError(`${settingName(name)} must be one of ${choices.join(', ')}, got ${JSON.stringify(text)}`);
 }

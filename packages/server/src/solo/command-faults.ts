@@ -27,7 +27,7 @@ const redisErrors: Readonly<Record<string, string>> = {
 /** The faults that a test has injected for upcoming commands. Each command gets the first fault that matches. */
 export class CommandFaults {
   readonly #clock: Clock;
-  #planned: PlannedFault[] = [];
+  #pendingFaults: PlannedFault[] = [];
   /** Functions that each release a delayed command. */
   readonly #delays = new Set<() => void>();
 
@@ -36,25 +36,26 @@ export class CommandFaults {
   }
 
   get isPlanned(): boolean {
-    return this.#planned.length > 0;
+    return this.#pendingFaults.length > 0;
   }
 
   add(fault: CommandFault, count: number, command?: string): void {
-    const planned = fault.kind === 'error' ? { ...fault, message: redisErrors[fault.message] ?? fault.message } : fault;
-    this.#planned.push({ fault: planned, command: command?.toLowerCase(), remaining: count });
+    const resolvedFault =
+      fault.kind === 'error' ? { ...fault, message: redisErrors[fault.message] ?? fault.message } : fault;
+    this.#pendingFaults.push({ fault: resolvedFault, command: command?.toLowerCase(), remaining: count });
   }
 
   /** Discards the planned faults, and lets delayed commands run. */
   clear(): void {
-    this.#planned = [];
+    this.#pendingFaults = [];
     for (const end of this.#delays) end();
   }
 
   /** Runs a command, unless a fault is due. `end` disconnects the client. */
   run(name: string, run: () => RespReply | Promise<RespReply>, end: () => void): RespReply | Promise<RespReply> {
-    const next = this.#planned.find(({ command }) => command === undefined || command === name);
+    const next = this.#pendingFaults.find(({ command }) => command === undefined || command === name);
     if (!next) return run();
-    if (--next.remaining === 0) this.#planned.splice(this.#planned.indexOf(next), 1);
+    if (--next.remaining === 0) this.#pendingFaults.splice(this.#pendingFaults.indexOf(next), 1);
     const { fault } = next;
     if (fault.kind === 'error') throw new RespError(fault.message);
     if (fault.kind === 'delay') return this.#delay(fault.ms).then(run);
@@ -63,10 +64,10 @@ export class CommandFaults {
   }
 
   async #delay(ms: number): Promise<void> {
-    const early = new AbortController();
-    const end = (): void => early.abort();
+    const abortController = new AbortController();
+    const end = (): void => abortController.abort();
     this.#delays.add(end);
-    await pause(this.#clock, ms, early.signal);
+    await pause(this.#clock, ms, abortController.signal);
     this.#delays.delete(end);
   }
 }

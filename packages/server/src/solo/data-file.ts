@@ -7,7 +7,7 @@ import { SnapshotRestore } from '../admin/snapshot-restore.js';
 import type { SoloCache } from './solo-cache.js';
 
 /** Interval at which changes are saved, in milliseconds. */
-const saveMs = 1_000;
+const saveIntervalMs = 1_000;
 
 /**
  * Persists a server's data to a file, in the format that `dcache-client snapshot-restore` reads. Only the file's owner
@@ -24,7 +24,7 @@ export class DataFile {
     this.#path = path;
     this.#cache = cache;
     this.#savedRevision = cache.revision;
-    this.#stop = clock.every(saveMs, () => void this.#save().catch(() => {}));
+    this.#stop = clock.every(saveIntervalMs, () => void this.#save().catch(() => {}));
   }
 
   /** Loads the file if it exists. Rejects with an error that names the file if it cannot be read or written. */
@@ -58,18 +58,18 @@ export class DataFile {
       .then(async () => {
         const { revision, store } = this.#cache;
         if (revision === this.#savedRevision) return;
-        const stored = store.snapshot();
+        const snapshot = store.snapshot();
         try {
-          const part = `${this.#path}.part`;
-          const bytes = concatBytes([...writeSnapshotFile(stored.chunks())]);
+          const temporaryPath = `${this.#path}.part`;
+          const bytes = concatBytes([...writeSnapshotFile(snapshot.chunks())]);
           // Remove any file left over from an interrupted save, because overwriting it would keep its permissions.
-          await rm(part, { force: true });
-          await writeFile(part, bytes, { flag: 'wx', mode: 0o600 });
-          await rename(part, this.#path);
+          await rm(temporaryPath, { force: true });
+          await writeFile(temporaryPath, bytes, { flag: 'wx', mode: 0o600 });
+          await rename(temporaryPath, this.#path);
         } catch (error) {
           throw fileError(`cannot save the data to ${this.#path}`, error as Error);
         } finally {
-          stored.close();
+          snapshot.close();
         }
         this.#savedRevision = revision;
       });

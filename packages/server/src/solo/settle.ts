@@ -11,11 +11,11 @@ const maxTurns = 500;
  * server has run everything that this process's clients have sent.
  */
 export async function settle(activity: () => number): Promise<void> {
-  let seen = activity();
-  for (let turn = 0, quiet = 0; quiet < quietTurns && turn < maxTurns; turn++) {
+  let lastActivity = activity();
+  for (let turn = 0, idleTurns = 0; idleTurns < quietTurns && turn < maxTurns; turn++) {
     await new Promise((resolve) => setImmediate(resolve));
-    const now = activity();
-    quiet = now === seen ? quiet + 1 : 0;
-    seen = now;
+    const currentActivity = activity();
+    idleTurns = currentActivity === lastActivity ? idleTurns + 1 : 0;
+    lastActivity = currentActivity;
   }
 }

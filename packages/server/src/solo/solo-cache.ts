@@ -22,7 +22,7 @@ import { report } from '../log/write-receiver.js';
 import { ChangeFeed } from '../watch/change-feed.js';
 
 /** Interval at which expired entries are removed, in milliseconds. */
-const expiryMs = 100;
+const expiryIntervalMs = 100;
 const watchBytes = 1_048_576;
 
 /**
@@ -50,7 +50,7 @@ export class SoloCache implements RespCache, RequestTarget {
     this.changes = new ChangeFeed({ maxBytes: watchBytes, appliedIndex: () => this.index });
     this.#machine.onChange = this.changes.record;
     this.#machine.onLibraries = this.changes.recordLibraries;
-    clock.every(expiryMs, () => this.#expire());
+    clock.every(expiryIntervalMs, () => this.#expire());
   }
 
   /**
@@ -175,8 +175,8 @@ export class SoloCache implements RespCache, RequestTarget {
   }
 
   #expire(): void {
-    const dueMs = this.store.nextExpiryMs();
-    if (dueMs !== undefined && dueMs <= this.nowMs()) this.#apply();
+    const nextExpiryAtMs = this.store.nextExpiryMs();
+    if (nextExpiryAtMs !== undefined && nextExpiryAtMs <= this.nowMs()) this.#apply();
   }
 }
 

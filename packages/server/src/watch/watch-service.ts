@@ -50,7 +50,7 @@ export type WatchSource = Pick<WatchService, 'open' | 'leave'>;
 /** Manages client watches for all protocols. */
 export class WatchService {
   readonly #replica: WatchedReplica;
-  readonly #open = new Set<OpenWatch>();
+  readonly #openWatches = new Set<OpenWatch>();
   readonly #stopTicks: () => void;
   readonly #limit = new FairLimit(maxFilterBytes);
   /** The number of ticks since this node last had a leader. */
@@ -63,7 +63,7 @@ export class WatchService {
   }
 
   get size(): number {
-    return this.#open.size;
+    return this.#openWatches.size;
   }
 
   /**
@@ -93,23 +93,23 @@ export class WatchService {
         'busy',
         `watches already use ${this.#limit.bytes} of ${maxFilterBytes} bytes, and this watch would exceed the client's share`,
       );
-    const opened = new OpenWatch(
+    const watch = new OpenWatch(
       id,
       (onReady) => watches.open(filter, position, onReady),
       () => {
         this.#limit.give(client, bytes);
-        this.#open.delete(opened);
+        this.#openWatches.delete(watch);
       },
     );
-    this.#open.add(opened);
-    return opened;
+    this.#openWatches.add(watch);
+    return watch;
   }
 
   /** Ends all watches, so that clients continue on another node. */
   leave(): void {
     this.#isLeaving = true;
     this.#stopTicks();
-    for (const watch of this.#open) watch.fail(stoppingError());
+    for (const watch of this.#openWatches) watch.fail(stoppingError());
   }
 
   #checkServing(): void {
@@ -121,7 +121,7 @@ export class WatchService {
     // Two ticks outlast an election. A partitioned node receives no changes, so its clients should try another node.
     const isCutOff = this.#leaderlessTicks >= 2;
     if (this.#leaderlessTicks === 2) this.#replica.onCutOff();
-    for (const watch of this.#open)
+    for (const watch of this.#openWatches)
       if (isCutOff) watch.fail(new DcacheError('no-leader', 'this node has lost its leader; try another node'));
       else watch.wake();
   }

@@ -122,7 +122,7 @@ function edit(
   revisionOffset: 1 | 2 = 1,
 ): ItemsOutcome {
   let outcome: ItemsOutcome | undefined;
-  const hasChanged = (draft: CollectionDraft): boolean => {
+  const applyChange = (draft: CollectionDraft): boolean => {
     outcome = change(draft);
     return 'isChanged' in outcome && (revisionOffset === 1 ? outcome.isChanged : outcome.isTargetChanged === true);
   };
@@ -130,7 +130,7 @@ function edit(
     key,
     update.collection,
     keyspace.revision + revisionOffset,
-    hasChanged,
+    applyChange,
     expiresAt(keyspace, update),
   );
   return outcome!;
@@ -145,24 +145,30 @@ function transfer(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, oper
 }
 
 /** Renames, moves or copies an entry. */
-export function moveEntry(keyspace: Keyspace, key: Uint8Array, { to, isCareful, keeps }: MoveUpdate): Reply {
+export function moveEntry(
+  keyspace: Keyspace,
+  key: Uint8Array,
+  { to, isCareful: refusesOverwrite, keeps: keepsSource }: MoveUpdate,
+): Reply {
   const { entries } = keyspace;
   const target = entries.peekMeta(to);
-  if (isCareful && target && entries.peekMeta(key))
+  if (refusesOverwrite && target && entries.peekMeta(key))
     return { type: ReplyType.preconditionFailed, revision: target.revision };
-  const refusal = keyspace.limiter?.reserveForMove(key, to, keeps === true);
+  const refusal = keyspace.limiter?.reserveForMove(key, to, keepsSource === true);
   if (refusal) return refusal;
   const meta = entries.peekMeta(key);
   if (!meta) return notFound;
   if (equalBytes(key, to)) return { type: ReplyType.ok, revision: meta.revision };
   keyspace.revision++;
   const isRename = databaseOf(key) === databaseOf(to);
-  if (keeps) entries.copy(key, to, keyspace.revision);
+  if (keepsSource) entries.copy(key, to, keyspace.revision);
   else {
     entries.move(key, to, keyspace.revision);
     keyspace.emitChange('delete', key, keyspace.revision, { by: isRename ? 'rename_from' : 'move_from' });
   }
-  keyspace.emitChange('set', to, keyspace.revision, { by: keeps ? 'copy_to' : isRename ? 'rename_to' : 'move_to' });
+  keyspace.emitChange('set', to, keyspace.revision, {
+    by: keepsSource ? 'copy_to' : isRename ? 'rename_to' : 'move_to',
+  });
   return { type: ReplyType.ok, revision: keyspace.revision };
 }
 

@@ -93,9 +93,9 @@ function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): St
   const found = isReturned ? yield* encodeFields(draft, members) : undefined;
   const outcomeOf = (member: Uint8Array): FieldOutcome => {
     if (!draft.has(member)) return FieldOutcome.missing;
-    const oldMs = draft.expiryOf(member);
-    const atMs = expiresAt(expiry, oldMs, stampMs);
-    if (!mayExpire(only, oldMs, atMs)) return FieldOutcome.unchanged;
+    const oldAtMs = draft.expiryOf(member);
+    const atMs = expiresAt(expiry, oldAtMs, stampMs);
+    if (!mayExpire(only, oldAtMs, atMs)) return FieldOutcome.unchanged;
     return setFieldExpiry(draft, member, atMs, stampMs) ? FieldOutcome.changed : FieldOutcome.deleted;
   };
   const outcomes = new Uint8Array(members.length);
@@ -127,8 +127,8 @@ function* putTimed(draft: CollectionDraft, { items, rules, expiry }: PutTimed, s
     yield* visitInSteps(items, ({ member }) => (satisfiesRules &&= draft.has(member) === (rules === PutRule.present)));
   if (!satisfiesRules) return false;
   yield* visitInSteps(items, (item) => {
-    const oldMs = expiry?.type === ExpiryType.keep ? draft.expiryOf(item.member) : 0;
-    const atMs = expiry ? expiresAt(expiry, oldMs, stampMs) : item.score;
+    const oldAtMs = expiry?.type === ExpiryType.keep ? draft.expiryOf(item.member) : 0;
+    const atMs = expiry ? expiresAt(expiry, oldAtMs, stampMs) : item.score;
     draft.put(item);
     if (atMs !== 0) setFieldExpiry(draft, item.member, atMs, stampMs);
   });

@@ -21,7 +21,7 @@ import { applyingFields, isFieldsOperation, nextEffectMs, timedFields } from './
 import { applyingItems, isGradual, type Prepared } from './items.js';
 
 /** Maximum number of preparations. At the limit, a new preparation replaces the oldest finished one. */
-const maxPrepared = 8;
+const maxPreparations = 8;
 
 /** An unused result is discarded after this many calls to `tidy`. */
 const maxAge = 300;
@@ -73,7 +73,7 @@ class Preparation {
       stampMs < this.#validUntilMs &&
       !(this.#draft && store.hasLost(this.#draft)) &&
       this.#readRevisions.every(([key, revision]) => store.peekMeta(key)?.revision === revision) &&
-      !this.#pinned.some((kept) => store.hasLost(kept))
+      !this.#pinned.some((pinnedCollection) => store.hasLost(pinnedCollection))
     );
   }
 
@@ -89,15 +89,15 @@ class Preparation {
   #complete(result: Prepared | undefined): void {
     this.isDone = true;
     this.#result = result;
-    for (const kept of this.#pinned) kept.release();
+    for (const pinnedCollection of this.#pinned) pinnedCollection.release();
   }
 
   *#prepare(stampMs: number): Steps<Prepared | undefined> {
     const { key, update } = readCommand(new ByteReader(this.encodedCommand)) as PrepareCommand;
     const { collection: type, operation, replaces } = update;
-    const keep = (sourceKey: Uint8Array): KeptCollection | null | undefined => this.#pin(sourceKey);
+    const pin = (sourceKey: Uint8Array): KeptCollection | null | undefined => this.#pin(sourceKey);
     if (isDerivation(operation)) {
-      const derived = yield* derivingItems(this.#store, type, operation, keep);
+      const derived = yield* derivingItems(this.#store, type, operation, pin);
       return 'refusal' in derived ? { outcome: derived } : { collection: derived };
     }
     const source = replaces ? undefined : this.#pin(key);
@@ -120,9 +120,9 @@ class Preparation {
     const found = this.#store.borrow(key);
     this.#readRevisions.push([key, found?.revision]);
     if (!found?.collection) return found && null;
-    const kept = found.collection.keep();
-    this.#pinned.push(kept);
-    return kept;
+    const pinnedCollection = found.collection.keep();
+    this.#pinned.push(pinnedCollection);
+    return pinnedCollection;
   }
 }
 
@@ -137,7 +137,7 @@ export class Preparations {
   onBegin: () => void = () => {};
 
   begin(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number): void {
-    if (this.#preparations.length >= maxPrepared) {
+    if (this.#preparations.length >= maxPreparations) {
       // Rejected updates, such as those with a wrong type, leave unused results behind.
       const oldest = this.#preparations.find(({ isDone }) => isDone);
       if (!oldest) return;

@@ -49,8 +49,15 @@ export function splitListMove(
   ];
 }
 
-function popOperation(most: number, isReverse: boolean): Cut {
-  return { type: ItemsOperationType.cut, range: allRanks, most, isReverse, isOutside: false, isReturned: false };
+function popOperation(maxCount: number, isReverse: boolean): Cut {
+  return {
+    type: ItemsOperationType.cut,
+    range: allRanks,
+    most: maxCount,
+    isReverse,
+    isOutside: false,
+    isReturned: false,
+  };
 }
 
 function isPlainListUpdate(update: Update): update is ItemsUpdate {
@@ -72,11 +79,11 @@ function mergePushes(
 }
 
 function mergePops(first: ItemsUpdate, next: ItemsUpdate): ItemsUpdate['operation'] | undefined {
-  const before = popOf(first);
-  const after = popOf(next);
-  if (!before || !after || before.isReverse !== after.isReverse) return undefined;
-  const most = before.most + after.most;
-  return most > maxRemoved ? undefined : popOperation(most, before.isReverse);
+  const firstPop = popOf(first);
+  const nextPop = popOf(next);
+  if (!firstPop || !nextPop || firstPop.isReverse !== nextPop.isReverse) return undefined;
+  const maxCount = firstPop.most + nextPop.most;
+  return maxCount > maxRemoved ? undefined : popOperation(maxCount, firstPop.isReverse);
 }
 
 /** Returns the update's operation if it pops from one end of a list. */

@@ -41,9 +41,10 @@ export class MergedPuts {
     if (bytes > maxBytes) return false;
     this.#bytes = bytes;
     // Every stream write starts with the stream's metadata item. Only the latest version is needed.
-    const isRepeated = items[0]!.member === this.#items[0]!.member && this.update.collection === CollectionType.stream;
-    if (isRepeated) this.#items[0] = items[0]!;
-    for (let at = Number(isRepeated); at < items.length; at++) this.#items.push(items[at]!);
+    const replacesMetadata =
+      items[0]!.member === this.#items[0]!.member && this.update.collection === CollectionType.stream;
+    if (replacesMetadata) this.#items[0] = items[0]!;
+    for (let at = Number(replacesMetadata); at < items.length; at++) this.#items.push(items[at]!);
     return true;
   }
 }

@@ -65,7 +65,7 @@ const maxHashedBytes = 16_383;
 const maxLongKeyBytes = 8 * 1_048_576;
 
 /** `shrink` does nothing until this many key states have accumulated. */
-const maxRecent = 256;
+const maxRecentStates = 256;
 /** The name of an absent key is remembered only up to this length. */
 const maxAbsentNameBytes = 128;
 
@@ -80,15 +80,15 @@ export class OverlayEntries implements EntryTable {
   /** The conditions under which the changes are valid. */
   readonly checks: Check[] = [];
   /** Key states created since the last `shrink`, by key name. */
-  #recent = new Map<string, KeyState>();
+  #recentStates = new Map<string, KeyState>();
   /** Key states that `shrink` had to keep in full. */
-  #kept: Map<string, KeyState> | undefined;
+  #retainedStates: Map<string, KeyState> | undefined;
   /** Keys that `shrink` reduced to a marker. A full state for the same key takes precedence. */
-  #shrunk: Map<string, 'read' | 'deleted'> | undefined;
+  #markers: Map<string, 'read' | 'deleted'> | undefined;
   /** Absent keys removed by `shrink`, kept so that each counts once. Unused for scripts, which can read too many. */
-  #absent: Set<string> | undefined;
+  #absentNames: Set<string> | undefined;
   /** The number of absent keys whose names were dropped, minus the keys created since, which may be the same keys. */
-  #forgotten = 0;
+  #forgottenCount = 0;
   readonly usedKeys: UsedKeys = { count: 0, max: maxKeys, bonus: 0, items: 0, largest: 0 };
   readonly cleared: Set<number> = new Set();
   /** The number of changes. */
@@ -102,7 +102,7 @@ export class OverlayEntries implements EntryTable {
   readonly #needsCheck: NeedsCheck;
   #longKeyBytes = 0;
   #lastKey: Uint8Array | undefined;
-  #last: KeyState | undefined;
+  #lastState: KeyState | undefined;
 
   constructor(find: Find, nowMs: number, store: OverlayStore, meter: OverlayMeter | undefined, needsCheck: NeedsCheck) {
     this.#needsCheck = needsCheck;
@@ -116,13 +116,13 @@ export class OverlayEntries implements EntryTable {
   writtenState(name: string): KeyState | undefined {
     const state = this.#cachedState(name);
     if (state) return state.isWritten ? state : undefined;
-    return this.#shrunk?.get(name) === 'deleted' ? deletedState(name) : undefined;
+    return this.#markers?.get(name) === 'deleted' ? deletedState(name) : undefined;
   }
 
   *writtenStates(): Iterable<KeyState> {
     for (const state of this.#states()) if (state.isWritten) yield state;
-    for (const [name, use] of this.#shrunk ?? [])
-      if (use === 'deleted' && !this.#cachedState(name)) yield deletedState(name);
+    for (const [name, marker] of this.#markers ?? [])
+      if (marker === 'deleted' && !this.#cachedState(name)) yield deletedState(name);
   }
 
   /**
@@ -131,32 +131,32 @@ export class OverlayEntries implements EntryTable {
    * commands, when nothing holds a `KeyState`.
    */
   shrink(): void {
-    if (this.#recent.size < maxRecent) return;
-    this.#shrunk ??= new Map();
-    this.#kept ??= new Map();
-    for (const state of this.#recent.values()) {
+    if (this.#recentStates.size < maxRecentStates) return;
+    this.#markers ??= new Map();
+    this.#retainedStates ??= new Map();
+    for (const state of this.#recentStates.values()) {
       const { name, entry, existed, isWritten, isRemembered } = state;
-      if (isWritten && !existed && this.#forgotten > 0) {
+      if (isWritten && !existed && this.#forgottenCount > 0) {
         // This may be a forgotten key that was already counted.
-        this.#forgotten--;
+        this.#forgottenCount--;
         this.usedKeys.count--;
       }
-      if ((isWritten && (entry || !existed)) || name.length > maxHashedBytes) this.#kept.set(name, state);
+      if ((isWritten && (entry || !existed)) || name.length > maxHashedBytes) this.#retainedStates.set(name, state);
       else {
-        if (isRemembered) this.#shrunk.set(name, isWritten ? 'deleted' : 'read');
+        if (isRemembered) this.#markers.set(name, isWritten ? 'deleted' : 'read');
         else this.#forget(name);
         this.#meter?.keep(-valueLength(entry) - (isRemembered ? 0 : name.length));
       }
     }
-    this.#recent = new Map();
+    this.#recentStates = new Map();
     this.#lastKey = undefined;
   }
 
   stateOf(key: Uint8Array): KeyState {
     // A command often uses its key several times.
-    if (key !== this.#lastKey) this.#last = this.#read(key);
+    if (key !== this.#lastKey) this.#lastState = this.#read(key);
     this.#lastKey = key;
-    const state = this.#last!;
+    const state = this.#lastState!;
     // Record the access for eviction if the first read did not, such as when GET follows EXISTS.
     if (state.needsTouch && this.#store.notesTouches) {
       state.needsTouch = false;
@@ -173,9 +173,9 @@ export class OverlayEntries implements EntryTable {
     return this.stateOf(key).entry;
   }
 
-  put(key: Uint8Array, written: Written): void {
-    this.#meter?.copy(eagerBytes(written));
-    this.#setEntry(this.stateOf(key), written);
+  put(key: Uint8Array, content: Written): void {
+    this.#meter?.copy(eagerBytes(content));
+    this.#setEntry(this.stateOf(key), content);
   }
 
   delete(key: Uint8Array): boolean {
@@ -250,21 +250,21 @@ export class OverlayEntries implements EntryTable {
   }
 
   #forget(name: string): void {
-    this.#absent ??= new Set();
-    if (this.usedKeys.bonus === 0 && name.length <= maxAbsentNameBytes) this.#absent.add(name);
-    else this.#forgotten++;
+    this.#absentNames ??= new Set();
+    if (this.usedKeys.bonus === 0 && name.length <= maxAbsentNameBytes) this.#absentNames.add(name);
+    else this.#forgottenCount++;
   }
 
   #cachedState(name: string): KeyState | undefined {
-    return this.#recent.get(name) ?? this.#kept?.get(name);
+    return this.#recentStates.get(name) ?? this.#retainedStates?.get(name);
   }
 
   *#states(): Iterable<KeyState> {
-    if (this.#kept) yield* this.#kept.values();
-    yield* this.#recent.values();
+    if (this.#retainedStates) yield* this.#retainedStates.values();
+    yield* this.#recentStates.values();
   }
 
-  #count(key: Uint8Array, found: Found | undefined): void {
+  #countKey(key: Uint8Array, found: Found | undefined): void {
     const { usedKeys } = this;
     // Abort instead of returning a command error: an endless script that keeps using new keys must have no effect.
     if (usedKeys.count >= usedKeys.max)
@@ -294,49 +294,49 @@ export class OverlayEntries implements EntryTable {
   /** Returns a key's state, loading it on first use. Keys in a cleared database need no revision check. */
   #read(key: Uint8Array): KeyState {
     const name = nameOf(key);
-    const known = this.#cachedState(name);
-    if (known) return known;
-    const earlier = this.#shrunk?.get(name);
-    const isWritten = earlier === 'deleted';
+    const cachedState = this.#cachedState(name);
+    if (cachedState) return cachedState;
+    const marker = this.#markers?.get(name);
+    const isWritten = marker === 'deleted';
     const isCleared = this.cleared.size > 0 && this.cleared.has(databaseOf(key));
     const found = isCleared || isWritten ? undefined : this.#find(key);
-    if (!earlier && !this.#absent?.has(name)) this.#count(key, found);
-    const hasCheck = !earlier && !isCleared && this.#needsCheck(key, found);
+    if (!marker && !this.#absentNames?.has(name)) this.#countKey(key, found);
+    const hasCheck = !marker && !isCleared && this.#needsCheck(key, found);
     if (hasCheck)
       this.checks.push({
         key,
         condition: found ? { type: ConditionType.revision, revision: found.revision } : ifAbsent,
       });
     const entry = found && storedOf(found);
-    this.#meter?.keep((earlier ? 0 : key.length) + valueLength(entry));
+    this.#meter?.keep((marker ? 0 : key.length) + valueLength(entry));
     const existed = isWritten || entry !== undefined;
-    const isRemembered = existed || hasCheck || earlier !== undefined;
+    const isRemembered = existed || hasCheck || marker !== undefined;
     const needsTouch = found !== undefined && !this.#store.notesTouches;
     const state = { key, name, existed, entry, draft: undefined, isWritten, needsTouch, isRemembered };
-    this.#recent.set(name, state);
+    this.#recentStates.set(name, state);
     return state;
   }
 
   #setDraft(state: KeyState, draft: CollectionDraft, expiresAtMs: number): void {
-    const written = draft.size === 0 ? undefined : { value: noBytes, flags: collectionFlags(draft.type), expiresAtMs };
-    this.#setEntry(state, written, draft, draft);
+    const content = draft.size === 0 ? undefined : { value: noBytes, flags: collectionFlags(draft.type), expiresAtMs };
+    this.#setEntry(state, content, draft, draft);
   }
 
   /** Records a key's new content, or its deletion, for later commands to read. */
   #setEntry(
     state: KeyState,
-    written: Written | undefined,
+    content: Written | undefined,
     collection?: Stored['collection'],
     draft?: CollectionDraft,
-    expiresAtMs = written?.expiresAtMs ?? 0,
+    expiresAtMs = content?.expiresAtMs ?? 0,
   ): void {
-    const exists = written !== undefined && !hasExpired(expiresAtMs, this.#nowMs);
-    this.#meter?.keep((exists ? valueLength(written) : 0) - valueLength(state.entry));
+    const exists = content !== undefined && !hasExpired(expiresAtMs, this.#nowMs);
+    this.#meter?.keep((exists ? valueLength(content) : 0) - valueLength(state.entry));
     if (!exists) state.entry = undefined;
-    else if (written.large)
-      state.entry = withLarge(written.large, { flags: written.flags, expiresAtMs, revision: pendingRevision });
+    else if (content.large)
+      state.entry = withLarge(content.large, { flags: content.flags, expiresAtMs, revision: pendingRevision });
     else
-      state.entry = { value: written.value, flags: written.flags, expiresAtMs, revision: pendingRevision, collection };
+      state.entry = { value: content.value, flags: content.flags, expiresAtMs, revision: pendingRevision, collection };
     state.draft = exists ? draft : undefined;
     state.isWritten = true;
     this.changes++;

@@ -22,9 +22,9 @@ import { mergeListUpdates } from './merged-list-ends.js';
 import { MergedPuts } from './merged-puts.js';
 
 /** After this many partial changes to a value, the whole value is logged instead. */
-const maxParts = 16;
+const maxPartialChanges = 16;
 /** Applying a partial change costs about as much as writing this many bytes of a value. */
-const partBytes = 1_024;
+const partialChangeCostBytes = 1_024;
 /** Maximum total size of superseded writes that are kept for keyspace notifications, in bytes. */
 const maxSupersededBytes = 65_536;
 
@@ -86,8 +86,8 @@ export class PendingWrites {
     const { positions, isWhole } = this.#writesOf(name);
     // Replace a large value only once its partial changes cost about as much as rewriting it.
     const isCheaperToReplace = result.large
-      ? positions.length >= Math.max(maxParts, result.large.length / partBytes)
-      : (isWhole && !this.#reportsEachWrite) || positions.length >= maxParts;
+      ? positions.length >= Math.max(maxPartialChanges, result.large.length / partialChangeCostBytes)
+      : (isWhole && !this.#reportsEachWrite) || positions.length >= maxPartialChanges;
     if (isCheaperToReplace) this.set(name, key, result, eventOf(update));
     else this.update(name, key, update);
   }

@@ -49,8 +49,9 @@ export class IdempotencyTable {
     this.expire(nowMs);
     const key = nameOf(stamp.key);
     const fingerprint = nameOf(stamp.fingerprint);
-    const known = this.#keys.get(key);
-    if (known) return known.fingerprint === fingerprint ? known.reply : { type: ReplyType.keyReused, revision: 0 };
+    const storedReply = this.#keys.get(key);
+    if (storedReply)
+      return storedReply.fingerprint === fingerprint ? storedReply.reply : { type: ReplyType.keyReused, revision: 0 };
     if (this.#keys.size >= maxIdempotencyKeys && !this.#makeRoom(nowMs)) return { type: ReplyType.busy, revision: 0 };
     const reply = apply();
     if (reply.type !== ReplyType.full && reply.type !== ReplyType.tooLarge)

@@ -19,14 +19,14 @@ export interface StoredReply {
 export class SessionReplies {
   /** A slot whose position is 0 is free. */
   #ring = new Float64Array(0);
-  #slots = 0;
+  #slotCount = 0;
   /** Number of used slots. */
-  #used = 0;
+  #usedSlots = 0;
   readonly #overflow = new Map<number, StoredReply>();
   #lastPosition = 0;
 
   get size(): number {
-    return this.#used + this.#overflow.size;
+    return this.#usedSlots + this.#overflow.size;
   }
 
   get(sequence: number): Reply | undefined {
@@ -47,8 +47,8 @@ export class SessionReplies {
       return;
     }
     this.#ring[at + 2] = 0;
-    this.#used--;
-    if (this.#slots > initialSlots && this.#used * 16 < this.#slots) this.#resize(this.#slots / 4);
+    this.#usedSlots--;
+    if (this.#slotCount > initialSlots && this.#usedSlots * 16 < this.#slotCount) this.#resize(this.#slotCount / 4);
   }
 
   /** Returns all replies in the order in which they were added. */
@@ -70,7 +70,7 @@ export class SessionReplies {
   }
 
   #slotOf(sequence: number): number {
-    return (sequence % this.#slots) * slotWidth;
+    return (sequence % this.#slotCount) * slotWidth;
   }
 
   #put(sequence: number, reply: Reply, position: number): void {
@@ -80,24 +80,24 @@ export class SessionReplies {
     }
     // Grow the ring on a collision, unless it is mostly empty: growing does not help with sparse sequence numbers.
     while (this.#ring[this.#slotOf(sequence) + 2] !== 0) {
-      if (this.#used * 4 < this.#slots) {
+      if (this.#usedSlots * 4 < this.#slotCount) {
         this.#overflow.set(sequence, { sequence, reply, position });
         return;
       }
-      this.#resize(Math.max(initialSlots, this.#slots * 2));
+      this.#resize(Math.max(initialSlots, this.#slotCount * 2));
     }
     const at = this.#slotOf(sequence);
     this.#ring[at] = sequence;
     this.#ring[at + 1] = reply.revision;
     this.#ring[at + 2] = position;
-    this.#used++;
+    this.#usedSlots++;
   }
 
   #resize(slots: number): void {
     const old = this.#ring;
     this.#ring = new Float64Array(slots * slotWidth);
-    this.#slots = slots;
-    this.#used = 0;
+    this.#slotCount = slots;
+    this.#usedSlots = 0;
     for (let at = 0; at < old.length; at += slotWidth)
       if (old[at + 2]! > 0) this.#put(old[at]!, { type: ReplyType.ok, revision: old[at + 1]! }, old[at + 2]!);
   }

@@ -66,16 +66,16 @@ export class SessionTable {
       this.#putLast(stamp.session, session);
     }
     this.#forgetBelow(session, stamp.lowestUnanswered);
-    const known = session.replies.get(stamp.sequence);
-    if (known) return known;
+    const earlierReply = session.replies.get(stamp.sequence);
+    if (earlierReply) return earlierReply;
     if (stamp.sequence < session.lowestUnanswered || session.replies.size >= maxUnanswered)
       return { type: ReplyType.sessionExpired, revision: 0 };
-    const before = stamp.after ? (session.replies.get(stamp.after) ?? outOfOrder) : undefined;
+    const predecessorReply = stamp.after ? (session.replies.get(stamp.after) ?? outOfOrder) : undefined;
     // Store `outOfOrder` like any reply, so that no duplicate is applied later and the client can safely resubmit.
-    const reply = before?.type === ReplyType.outOfOrder ? outOfOrder : apply();
-    const kept = keptReply(reply);
-    const bytes = replyBytes(kept);
-    session.replies.add(stamp.sequence, kept);
+    const reply = predecessorReply?.type === ReplyType.outOfOrder ? outOfOrder : apply();
+    const storedReply = keptReply(reply);
+    const bytes = replyBytes(storedReply);
+    session.replies.add(stamp.sequence, storedReply);
     session.replyBytes += bytes;
     this.#replyBytes += bytes;
     this.#replyCount++;
@@ -87,8 +87,11 @@ export class SessionTable {
 
   /** Whether this write has already been processed. Returns false if the session is unknown. */
   hasPassed({ session, sequence }: SessionStamp): boolean {
-    const known = this.#sessions.get(session);
-    return known !== undefined && (sequence < known.lowestUnanswered || known.replies.get(sequence) !== undefined);
+    const sessionState = this.#sessions.get(session);
+    return (
+      sessionState !== undefined &&
+      (sequence < sessionState.lowestUnanswered || sessionState.replies.get(sequence) !== undefined)
+    );
   }
 
   /** Deletes sessions that have been idle for longer than their TTL. */
@@ -125,11 +128,11 @@ export class SessionTable {
       const lastUsedMs = reader.varint();
       const lowestUnanswered = reader.varint();
       const replies = new SessionReplies();
-      const kept = reader.varint();
-      if (kept > maxUnanswered)
-        throw new BytesError(`a session in the snapshot has ${kept} replies; the limit is ${maxUnanswered}`);
+      const replyCount = reader.varint();
+      if (replyCount > maxUnanswered)
+        throw new BytesError(`a session in the snapshot has ${replyCount} replies; the limit is ${maxUnanswered}`);
       let bytes = 0;
-      for (let j = 0; j < kept; j++) {
+      for (let j = 0; j < replyCount; j++) {
         const sequence = reader.varint();
         const reply = readReply(reader);
         replies.add(sequence, reply);

@@ -36,7 +36,7 @@ const FREED_BYTES_PER_BYTE = 4;
 const MAX_FREED_PAGES = 500;
 
 /** A range smaller than this fraction of its collection is copied item by item. */
-const COPIED_SHARE = 1 / 8;
+const ITEM_COPY_FRACTION = 1 / 8;
 /** The number of items copied per step. */
 const STEP_ITEMS = 256;
 
@@ -142,7 +142,7 @@ export class Collections implements TreeMemory {
   /** Creates a collection from a range of another collection's items. The result is not yet assigned to an entry. */
   *parting(collection: StoredCollection, rank: number, count: number): Steps<StoredCollection> {
     const { items, type } = collection;
-    if (items instanceof PackedItems || count < items.size * COPIED_SHARE) {
+    if (items instanceof PackedItems || count < items.size * ITEM_COPY_FRACTION) {
       const part = this.create(type);
       for (let done = 0; done < count; done += STEP_ITEMS) {
         for (const item of collection.range(rank + done, Math.min(STEP_ITEMS, count - done))) append(part, item);
@@ -211,14 +211,15 @@ export class Collections implements TreeMemory {
     collection: StoredCollection | undefined,
     type: CollectionType,
     keyBytes: number,
-    added: readonly Item[],
+    addedItems: readonly Item[],
   ): number {
     const items = collection?.items ?? new PackedItems(type);
-    if (items instanceof TreeItems) return growthInTrees(type, keyBytes, added);
-    let packed = 0;
-    for (const item of added) packed += packedSize(item);
-    if (staysPacked(items, added.length, packed)) return keyBytes + ENTRY_OVERHEAD_BYTES + HEADER_BYTES + packed;
-    let bytes = growthInTrees(type, keyBytes, added);
+    if (items instanceof TreeItems) return growthInTrees(type, keyBytes, addedItems);
+    let packedBytes = 0;
+    for (const item of addedItems) packedBytes += packedSize(item);
+    if (staysPacked(items, addedItems.length, packedBytes))
+      return keyBytes + ENTRY_OVERHEAD_BYTES + HEADER_BYTES + packedBytes;
+    let bytes = growthInTrees(type, keyBytes, addedItems);
     items.each(({ member, value }) => (bytes += itemSize(type, member.length, value.length)));
     return bytes;
   }
@@ -254,9 +255,9 @@ export class Collections implements TreeMemory {
 }
 
 /** `Collections.growthOf` for a collection whose items are in trees. */
-export function growthInTrees(type: CollectionType, keyBytes: number, added: readonly Item[]): number {
+export function growthInTrees(type: CollectionType, keyBytes: number, addedItems: readonly Item[]): number {
   let bytes = keyBytes + ENTRY_OVERHEAD_BYTES + HEADER_BYTES;
-  for (const { member, value } of added) bytes += itemSize(type, member.length, value.length);
+  for (const { member, value } of addedItems) bytes += itemSize(type, member.length, value.length);
   return bytes;
 }
 

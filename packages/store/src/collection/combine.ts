@@ -86,10 +86,10 @@ class ResultBuilder {
   constructor(trees: TreeMemory, type: CollectionType, maxCount: number) {
     this.#trees = trees;
     this.#type = type;
-    const scored = type === CollectionType.sortedSet ? maxCount : 0;
-    this.#scores = new Float64Array(scored);
-    this.#pages = new Uint32Array(scored);
-    this.#positions = new Uint16Array(scored);
+    const scoreCapacity = type === CollectionType.sortedSet ? maxCount : 0;
+    this.#scores = new Float64Array(scoreCapacity);
+    this.#pages = new Uint32Array(scoreCapacity);
+    this.#positions = new Uint16Array(scoreCapacity);
     this.#members = new TreeBuilder(trees.memory, SPARE_BYTES);
   }
 
@@ -216,14 +216,14 @@ function* unite(
   for (let first = heap.pop(), count = 1; first; first = heap.pop(), count++) {
     if (count % STEP_ITEMS === 0) yield;
     let { score } = first;
-    const same = [first];
+    const matchingSources = [first];
     while (heap.first && compareMembers(heap.first, first) === 0) {
       const other = heap.pop()!;
       score = aggregate(score, other.score);
-      same.push(other);
+      matchingSources.push(other);
     }
     result.add(first, score);
-    for (const source of same) {
+    for (const source of matchingSources) {
       source.step();
       if (!source.isDone) heap.push(source);
     }

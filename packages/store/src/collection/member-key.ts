@@ -5,7 +5,7 @@ import { allocate } from './item-copy.js';
 /** Longer members do not fit into a page. Part of the format, like the functions below. */
 export const MAX_MEMBER_BYTES = 400;
 const HASH_BYTES = 32;
-const KEPT_BYTES = MAX_MEMBER_BYTES + 1 - HASH_BYTES;
+const PREFIX_BYTES = MAX_MEMBER_BYTES + 1 - HASH_BYTES;
 
 /**
  * The hash that orders the members of hashes and sets. It has no secret seed, because the order must be equal on all
@@ -19,8 +19,8 @@ export const memberHash: (bytes: Uint8Array, at: number, length: number) => numb
  */
 export function memberKey(member: Uint8Array): Uint8Array {
   if (member.length <= MAX_MEMBER_BYTES) return member;
-  const key = allocate(KEPT_BYTES + HASH_BYTES);
-  key.set(member.subarray(0, KEPT_BYTES));
-  key.set(createHash('sha256').update(member).digest(), KEPT_BYTES);
+  const key = allocate(PREFIX_BYTES + HASH_BYTES);
+  key.set(member.subarray(0, PREFIX_BYTES));
+  key.set(createHash('sha256').update(member).digest(), PREFIX_BYTES);
   return key;
 }

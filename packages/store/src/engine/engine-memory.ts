@@ -55,9 +55,9 @@ export function isWorthRebuilding(engine: Engine, callsSinceRebuild: number): bo
   const savedBytes = allocatedBytesOf(engine) - neededBytes;
   if (savedBytes <= MIN_SAVED_BYTES) return false;
   if (entries.count <= MAX_QUICK_COPIES) return true;
-  const copied = entries.count + ghosts.size;
-  const isShort = copied <= LONG_REBUILD.entries && liveBytes <= LONG_REBUILD.liveBytes;
+  const copyCount = entries.count + ghosts.size;
+  const isShort = copyCount <= LONG_REBUILD.entries && liveBytes <= LONG_REBUILD.liveBytes;
   // Without the cooldown, each burst of large values would cause a pause.
   const countedBytes = callsSinceRebuild < COOLDOWN_CALLS ? indexBytesOf(engine) - emptyIndexBytes : savedBytes;
-  return isShort && Math.min(savedBytes, countedBytes) >= copied * LONG_REBUILD.savedBytes;
+  return isShort && Math.min(savedBytes, countedBytes) >= copyCount * LONG_REBUILD.savedBytes;
 }

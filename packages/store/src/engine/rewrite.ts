@@ -117,17 +117,17 @@ export function findKey(
 /** See `Store.deleteDuplicates`. */
 export function deleteDuplicates(engine: Engine, onDamage: DamageListener | undefined): void {
   const { table, entries } = engine;
-  const kept = new Set<number>();
+  const survivorIds = new Set<number>();
   for (const id of idsOf(engine, () => true)) {
     const key = engine.keyView(id).slice();
     const hash = engine.hashOf(id);
-    const others: number[] = [];
+    const duplicateIds: number[] = [];
     for (let other = table.first(hash); other !== 0; other = table.next())
-      if (other !== id && equalBytes(engine.keyView(other), key)) others.push(other);
-    if (others.some((other) => kept.has(other))) {
+      if (other !== id && equalBytes(engine.keyView(other), key)) duplicateIds.push(other);
+    if (duplicateIds.some((other) => survivorIds.has(other))) {
       onDamage?.({ kind: 'duplicate-key', key, revision: entries.revision(id) });
       engine.remove(id, hash);
-    } else if (others.length > 0) kept.add(id);
+    } else if (duplicateIds.length > 0) survivorIds.add(id);
   }
 }
 

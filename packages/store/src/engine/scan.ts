@@ -14,14 +14,14 @@ export function scan(engine: Engine, options: ScanOptions, generation: number): 
   const prefix = options.prefix ?? new Uint8Array(0);
   const entries: ScanEntry[] = [];
   let [hash, from] = readCursor(engine, options.cursor, generation);
-  let examined = 0;
+  let examinedCount = 0;
   let last = 0;
   const visit = (_: number, id: number): boolean => {
-    if (entries.length === limit || examined === MAX_SCANNED) {
+    if (entries.length === limit || examinedCount === MAX_SCANNED) {
       last = id;
       return false;
     }
-    examined++;
+    examinedCount++;
     if (engine.isDue(id)) return true;
     const bytes = engine.read(id);
     const { keyAt, keyBytes, valueAt } = engine.record;
@@ -48,9 +48,9 @@ export function scanFrom(
   const entries: ScanEntry[] = [];
   let last = -1;
   let next = 0;
-  let examined = 0;
+  let examinedCount = 0;
   const visit = (hash: number, id: number): boolean => {
-    if (hash !== last && (entries.length >= limit || examined >= MAX_SCANNED)) {
+    if (hash !== last && (entries.length >= limit || examinedCount >= MAX_SCANNED)) {
       next = hash;
       return false;
     }
@@ -59,7 +59,7 @@ export function scanFrom(
     const bytes = engine.read(id);
     const { keyAt, keyBytes } = engine.record;
     if (group !== undefined && engine.local.groupOf(bytes, keyAt, keyBytes) !== group) {
-      examined++;
+      examinedCount++;
       return true;
     }
     const key = bytes.slice(engine.record.keyAt, engine.record.valueAt);
@@ -72,8 +72,8 @@ export function scanFrom(
     const bytes = engine.read(id);
     return engine.record.keyBytes >= prefix!.length && equalAt(bytes, engine.record.keyAt, prefix!);
   };
-  for (let hash = position, wanted = 1.25 * limit + 16; hash < 2 ** 32; wanted *= 4) {
-    hash = engine.table.walkShard(hash, 0, visit, wanted, prefix && hasPrefix);
+  for (let hash = position, targetCount = 1.25 * limit + 16; hash < 2 ** 32; targetCount *= 4) {
+    hash = engine.table.walkShard(hash, 0, visit, targetCount, prefix && hasPrefix);
     if (next !== 0) return { entries, next };
     if (prefix) return { entries, next: hash % 2 ** 32 };
   }

@@ -180,21 +180,21 @@ export class EvictionHistory {
     const first = this.#bucketOf(hash);
     const oldestSmall = (this.smallClock - this.#maxAge(true)) | 0;
     const oldestMain = (this.mainClock - this.#maxAge(false)) | 0;
-    let chosen = first;
+    let victimSlot = first;
     let mostOverdue = -(2 ** 30);
     for (let at = first; at < first + BUCKET_WORDS; at += 2) {
       const old = words[at + 1]!;
       if (old === 0) {
-        chosen = at;
+        victimSlot = at;
         break;
       }
       const overdue = (old & IS_COUNTED) !== 0 ? 0 : ageOf(old, (old & IS_SMALL) !== 0 ? oldestSmall : oldestMain);
       if (overdue <= mostOverdue) continue;
       mostOverdue = overdue;
-      chosen = at;
+      victimSlot = at;
     }
-    words[chosen] = hash;
-    words[chosen + 1] = record;
+    words[victimSlot] = hash;
+    words[victimSlot + 1] = record;
   }
 
   /** Enlarges the table if the number of entries has grown by a quarter. */

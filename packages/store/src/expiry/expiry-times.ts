@@ -51,7 +51,7 @@ export class ExpiryTimes {
     const pageIndex = id >>> PAGE_SHIFT;
     const at = id & (PAGE_IDS - 1);
     const page = this.#writablePage(pageIndex, timeMs);
-    const before = timeOf(page, at);
+    const oldTimeMs = timeOf(page, at);
     if (page.offsets !== undefined && timeMs !== Number.POSITIVE_INFINITY) {
       const offset = timeMs - page.baseMs;
       if (offset < 0 || offset >= NO_OFFSET) {
@@ -62,14 +62,14 @@ export class ExpiryTimes {
     if (page.offsets !== undefined)
       page.offsets[at] = timeMs === Number.POSITIVE_INFINITY ? NO_OFFSET : timeMs - page.baseMs;
     else page.absolute![at] = timeMs;
-    page.count += Number(before === Number.POSITIVE_INFINITY) - Number(timeMs === Number.POSITIVE_INFINITY);
+    page.count += Number(oldTimeMs === Number.POSITIVE_INFINITY) - Number(timeMs === Number.POSITIVE_INFINITY);
     // Free an empty page, so that it is recreated in the compact format.
     if (page.count === 0 && page.absolute !== undefined) {
       this.#pages[pageIndex] = undefined;
       this.#pool.give(asBlock(page.absolute));
       this.#allocatedBytes -= page.absolute.byteLength;
     }
-    return before;
+    return oldTimeMs;
   }
 
   /** Captures the current expiry times. Returns a function that looks them up by ID. */
@@ -83,15 +83,15 @@ export class ExpiryTimes {
     if (page !== undefined && page.birth > this.#epochs.newestView) return page;
     while (this.#pages.length < pageIndex) this.#pages.push(undefined);
     const birth = this.#epochs.current;
-    const owned: Page = page
+    const writablePage: Page = page
       ? { ...page, birth }
       : { baseMs: baseFor(timeMs, timeMs), offsets: undefined, absolute: undefined, count: 0, birth };
-    if (page?.absolute) owned.absolute = asTimes(this.#pool.replace(asBlock(page.absolute), page.birth));
-    else if (page) owned.offsets = this.#pool.replace(page.offsets!, page.birth);
-    else owned.offsets = this.#pool.take(PAGE_IDS).fill(NO_OFFSET);
+    if (page?.absolute) writablePage.absolute = asTimes(this.#pool.replace(asBlock(page.absolute), page.birth));
+    else if (page) writablePage.offsets = this.#pool.replace(page.offsets!, page.birth);
+    else writablePage.offsets = this.#pool.take(PAGE_IDS).fill(NO_OFFSET);
     if (page === undefined) this.#allocatedBytes += PAGE_IDS * 4;
-    this.#pages[pageIndex] = owned;
-    return owned;
+    this.#pages[pageIndex] = writablePage;
+    return writablePage;
   }
 
   /** Rebases the page, or converts it to absolute times, so that it can store a time outside its current range. */

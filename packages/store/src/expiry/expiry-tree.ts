@@ -85,11 +85,11 @@ export class ExpiryTree {
    * has changed.
    */
   set(id: number, timeMs: number): void {
-    const before = this.#times.write(id, timeMs);
-    if (before === NEVER && timeMs === NEVER) return;
-    this.#size += Number(before === NEVER) - Number(timeMs === NEVER);
+    const oldTimeMs = this.#times.write(id, timeMs);
+    if (oldTimeMs === NEVER && timeMs === NEVER) return;
+    this.#size += Number(oldTimeMs === NEVER) - Number(timeMs === NEVER);
     if (id >= this.#capacity) this.#growTo(id);
-    this.#updateAncestors(id, before, timeMs);
+    this.#updateAncestors(id, oldTimeMs, timeMs);
   }
 
   /** Captures the current expiry times for a snapshot. Returns a function that looks them up by ID. */
@@ -116,7 +116,7 @@ export class ExpiryTree {
   }
 
   /** Updates the nodes above an id whose time has changed, up to the first one that stays the same. */
-  #updateAncestors(id: number, beforeMs: number, timeMs: number): void {
+  #updateAncestors(id: number, oldTimeMs: number, timeMs: number): void {
     let node = id >>> FAN_SHIFT;
     let challenger = timeMs === NEVER ? 0 : id;
     let challengerMs = timeMs;
@@ -126,7 +126,7 @@ export class ExpiryTree {
       const at = node & (CHUNK_NODES - 1);
       const winnerMs = times[at]!;
       // This node is unaffected if both the old and new times are later than its winner's.
-      if (beforeMs > winnerMs && challengerMs > winnerMs) return;
+      if (oldTimeMs > winnerMs && challengerMs > winnerMs) return;
       const winners = level.winners[node >>> CHUNK_SHIFT]!;
       const winner = winners[at]!;
       if (winner === id && !(challenger === id && challengerMs < winnerMs)) {

@@ -11,7 +11,7 @@ const MIN_CACHED_BYTES = 2_048;
  * Maximum total size of the records waiting to be hashed, unless there is only one record. Hashing this much takes
  * about 15 ms.
  */
-const MAX_WAITING_BYTES = 32 * 2 ** 20;
+const MAX_UNHASHED_BYTES = 32 * 2 ** 20;
 
 /** The parts of `Engine` needed to read entries. */
 interface Source {
@@ -34,13 +34,13 @@ export class ContentHash {
   /** Cached hashes of large records. Views never read them. */
   readonly #cachedHashes = new Pages(2, new IndexPool());
   /** The large entries that are not included in `#sum` yet, ordered by their last write. */
-  readonly #waiting = new Set<number>();
-  #waitingBytes = 0;
+  readonly #unhashedIds = new Set<number>();
+  #unhashedBytes = 0;
   /**
-   * A persistent iterator over `#waiting`. Every ID that it has returned has left the set, and a new iterator would
+   * A persistent iterator over `#unhashedIds`. Every ID that it has returned has left the set, and a new iterator would
    * have to skip their holes again.
    */
-  readonly #oldest = this.#waiting.values();
+  readonly #oldest = this.#unhashedIds.values();
   readonly #record = new RecordView();
 
   constructor(source: Source) {
@@ -54,14 +54,14 @@ export class ContentHash {
   /** Adds an entry to the hash. Call after writing its record. `length` is the record's length. */
   add(id: number, length: number): void {
     if (length < MIN_CACHED_BYTES) return this.#term(id, length).add();
-    this.#waiting.add(id);
-    this.#waitingBytes += length;
-    while (this.#waitingBytes > MAX_WAITING_BYTES && this.#waiting.size > 1) this.#hashOldest();
+    this.#unhashedIds.add(id);
+    this.#unhashedBytes += length;
+    while (this.#unhashedBytes > MAX_UNHASHED_BYTES && this.#unhashedIds.size > 1) this.#hashOldest();
   }
 
   /** Removes an entry from the hash. Call before changing or freeing its record. */
   remove(id: number, length: number): void {
-    if (length >= MIN_CACHED_BYTES && this.#waiting.delete(id)) this.#waitingBytes -= length;
+    if (length >= MIN_CACHED_BYTES && this.#unhashedIds.delete(id)) this.#unhashedBytes -= length;
     else this.#term(id, length).subtract();
   }
 
@@ -70,14 +70,14 @@ export class ContentHash {
    * after it.
    */
   retime(id: number, length: number, sign: 1 | -1): void {
-    if (length >= MIN_CACHED_BYTES && this.#waiting.has(id)) return;
+    if (length >= MIN_CACHED_BYTES && this.#unhashedIds.has(id)) return;
     if (sign === 1) this.#term(id, length).add();
     else this.#term(id, length).subtract();
   }
 
   /** The sum for all entries, as 16 hexadecimal digits. */
   total(): string {
-    while (this.#waiting.size > 0) this.#hashOldest();
+    while (this.#unhashedIds.size > 0) this.#hashOldest();
     return this.#sum.toString();
   }
 
@@ -88,8 +88,8 @@ export class ContentHash {
     const at = entries.offset(id);
     this.#record.read(bytes, at);
     const length = this.#record.end - at;
-    this.#waiting.delete(id);
-    this.#waitingBytes -= length;
+    this.#unhashedIds.delete(id);
+    this.#unhashedBytes -= length;
     this.#cachedHashes.write(id).set(Digest.begin(bytes, at, length), this.#cachedHashes.at(id));
     this.#term(id, length).add();
   }

@@ -43,7 +43,7 @@ export interface OwnBuffer {
  */
 export class OwnBuffers {
   /** Freed buffers, oldest first. The operation that freed a buffer may still be reading it. */
-  readonly #spare: OwnBuffer[] = [];
+  readonly #spareBuffers: OwnBuffer[] = [];
   #spareBytes = 0;
   /** Whether a buffer was taken since the last call of `tidy`. */
   #isBusy = false;
@@ -54,7 +54,7 @@ export class OwnBuffers {
    */
   take(length: number, count: number): OwnBuffer {
     this.#isBusy = true;
-    const at = this.#spare.findLastIndex(
+    const at = this.#spareBuffers.findLastIndex(
       (spare) => spare.bytes.length >= length && spare.touchedBytes <= 1.25 * length,
     );
     if (at >= 0) return this.#remove(at);
@@ -65,18 +65,18 @@ export class OwnBuffers {
   give(buffer: OwnBuffer): void {
     markReusable(buffer.bytes, buffer.touchedBytes);
     while (this.#spareBytes >= MAX_SPARE_BYTES) this.#remove(0);
-    this.#spare.push(buffer);
+    this.#spareBuffers.push(buffer);
     this.#spareBytes += buffer.touchedBytes;
   }
 
   /** Returns the spare buffers to the system, unless they are in demand. Call it between operations. */
   tidy(): void {
-    while (!this.#isBusy && this.#spare.length > 0) unmap(this.#remove(0).bytes);
+    while (!this.#isBusy && this.#spareBuffers.length > 0) unmap(this.#remove(0).bytes);
     this.#isBusy = false;
   }
 
   #remove(at: number): OwnBuffer {
-    const buffer = this.#spare.splice(at, 1)[0]!;
+    const buffer = this.#spareBuffers.splice(at, 1)[0]!;
     this.#spareBytes -= buffer.touchedBytes;
     return buffer;
   }

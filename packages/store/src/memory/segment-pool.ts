@@ -84,9 +84,9 @@ export class SegmentPool {
       if (slab.used.size > 0 && spareBytes < MARGIN_BYTES) return;
       for (const [bytes, [owner, segment]] of slab.used) {
         if (!owner.canMove || count-- <= 0) return;
-        const moved = this.#takeFrom(this.#fullest(slab)!, owner, segment);
-        moved.set(bytes);
-        owner.moved(segment, moved);
+        const destination = this.#takeFrom(this.#fullest(slab)!, owner, segment);
+        destination.set(bytes);
+        owner.moved(segment, destination);
         this.give(bytes);
       }
       this.#slabs.delete(slab.buffer);

@@ -16,7 +16,7 @@ export type Stream = (typeof Stream)[keyof typeof Stream];
 
 const noBytes = new Uint8Array(0);
 const noView = new DataView(noBytes.buffer);
-const NONE = -1;
+const NO_SEGMENT = -1;
 /** Space reserved at the start of a dedicated buffer, so that the key can grow without moving the value. */
 const HEADROOM_BYTES = 256;
 
@@ -26,7 +26,7 @@ const HEADROOM_BYTES = 256;
  * counters. A segment without live records is reused. A record larger than a quarter of a segment gets its own buffer,
  * in which it can also grow.
  *
- * Invariant: the sum of `live` is `liveBytes`; `live[s] <= used[s] <= bytes[s].length`.
+ * Invariant: the live bytes of all segments sum to `liveBytes`. In each segment, live bytes <= used bytes <= length.
  */
 export class Arena implements SegmentOwner {
   readonly segmentBytes: number;
@@ -35,33 +35,33 @@ export class Arena implements SegmentOwner {
   /** The same memory as `DataView`s. */
   readonly views: DataView[] = [];
   readonly #isDedicated: boolean[] = [];
-  readonly #used: number[] = [];
-  readonly #live: number[] = [];
+  readonly #usedBytesBySegment: number[] = [];
+  readonly #liveBytesBySegment: number[] = [];
   /** The epoch in which each segment was opened. */
-  readonly #births: number[] = [];
+  readonly #birthEpochs: number[] = [];
   /** Changes each time a segment number is reused. 0 while the number is unused. */
   readonly #serials: number[] = [];
   #lastSerial = 0;
   readonly #freeNumbers: number[] = [];
   /** Free segments that are already shared with other threads. */
-  readonly #spare: Uint8Array[] = [];
+  readonly #spareSegments: Uint8Array[] = [];
   /** Segments without records that a view may still read, with their epochs. */
-  readonly #retired: (readonly [bytes: Uint8Array, birth: number, end: number])[] = [];
+  readonly #retiredSegments: (readonly [bytes: Uint8Array, birth: number, end: number])[] = [];
   readonly #pool: SegmentPool;
   /** The segment that each `Stream` is filling. */
-  readonly #active: [number, number] = [NONE, NONE];
+  readonly #activeSegments: [number, number] = [NO_SEGMENT, NO_SEGMENT];
   readonly #epochs: Epochs;
   readonly #index: SharedIndex | undefined;
   /** Each segment's ID in `#index`. Empty if the store is not shared. */
   readonly sharedIds: number[] = [];
   /** Number of standard-size segments that contain records. */
-  #standardSegments = 0;
+  #standardSegmentCount = 0;
   #standardLiveBytes = 0;
   #dedicatedLiveBytes = 0;
   #dedicatedCount = 0;
-  /** The sum of `#used` over all dedicated buffers. */
+  /** The sum of `#usedBytesBySegment` over all dedicated buffers. */
   #dedicatedUsedBytes = 0;
-  readonly #ownBuffers = new OwnBuffers();
+  readonly #dedicatedBuffers = new OwnBuffers();
   /** The position of the record that `reserve` has placed. */
   segment: number = 0;
   offset: number = 0;
@@ -79,7 +79,7 @@ export class Arena implements SegmentOwner {
   }
 
   get allocatedBytes(): number {
-    return (this.#standardSegments + this.#spare.length) * this.segmentBytes + this.#dedicatedUsedBytes;
+    return (this.#standardSegmentCount + this.#spareSegments.length) * this.segmentBytes + this.#dedicatedUsedBytes;
   }
 
   /**
@@ -87,7 +87,7 @@ export class Arena implements SegmentOwner {
    * segments to matter.
    */
   get fragmentation(): number {
-    const bytes = (this.#standardSegments - 3) * this.segmentBytes;
+    const bytes = (this.#standardSegmentCount - 3) * this.segmentBytes;
     return bytes <= this.#standardLiveBytes ? 1 : bytes / this.#standardLiveBytes;
   }
 
@@ -98,7 +98,7 @@ export class Arena implements SegmentOwner {
 
   /** The size of the used part of a segment, in bytes. */
   usedOf(segment: number): number {
-    return this.#used[segment]!;
+    return this.#usedBytesBySegment[segment]!;
   }
 
   /** A number that changes when the segment is emptied or used again. */
@@ -112,25 +112,25 @@ export class Arena implements SegmentOwner {
    */
   reserve(length: number, stream: Stream): void {
     if (length > this.segmentBytes / 4) {
-      const { bytes, touchedBytes } = this.#ownBuffers.take(HEADROOM_BYTES + length, this.#dedicatedCount);
+      const { bytes, touchedBytes } = this.#dedicatedBuffers.take(HEADROOM_BYTES + length, this.#dedicatedCount);
       this.segment = this.#open(bytes, true);
       this.offset = HEADROOM_BYTES;
       this.#setDedicatedSize(this.segment, length, Math.max(touchedBytes, HEADROOM_BYTES + length));
       this.#dedicatedCount++;
       return;
     }
-    let active = this.#active[stream];
-    if (active === NONE || this.#used[active]! + length > this.segmentBytes) {
-      const opened = this.#open(this.#allocate(), false);
-      this.#standardSegments++;
-      this.#active[stream] = opened;
-      if (active !== NONE && this.#live[active] === 0) this.#release(active);
-      active = opened;
+    let activeSegment = this.#activeSegments[stream];
+    if (activeSegment === NO_SEGMENT || this.#usedBytesBySegment[activeSegment]! + length > this.segmentBytes) {
+      const newSegment = this.#open(this.#allocate(), false);
+      this.#standardSegmentCount++;
+      this.#activeSegments[stream] = newSegment;
+      if (activeSegment !== NO_SEGMENT && this.#liveBytesBySegment[activeSegment] === 0) this.#release(activeSegment);
+      activeSegment = newSegment;
     }
-    this.segment = active;
-    this.offset = this.#used[active]!;
-    this.#used[active] = this.offset + length;
-    this.#live[active]! += length;
+    this.segment = activeSegment;
+    this.offset = this.#usedBytesBySegment[activeSegment]!;
+    this.#usedBytesBySegment[activeSegment] = this.offset + length;
+    this.#liveBytesBySegment[activeSegment]! += length;
     this.#standardLiveBytes += length;
   }
 
@@ -138,16 +138,16 @@ export class Arena implements SegmentOwner {
   resize(segment: number, offset: number, length: number): boolean {
     const fits = offset >= 0 && offset < this.segmentBytes && offset + length <= this.bytes[segment]!.length;
     if (!fits || !this.#isDedicated[segment] || this.isSeen(segment)) return false;
-    this.#setDedicatedSize(segment, length, Math.max(this.#used[segment]!, offset + length));
+    this.#setDedicatedSize(segment, length, Math.max(this.#usedBytesBySegment[segment]!, offset + length));
     return true;
   }
 
   /** Updates the size counters for a dedicated buffer. */
   #setDedicatedSize(segment: number, liveBytes: number, usedBytes: number): void {
-    this.#dedicatedLiveBytes += liveBytes - this.#live[segment]!;
-    this.#dedicatedUsedBytes += usedBytes - this.#used[segment]!;
-    this.#live[segment] = liveBytes;
-    this.#used[segment] = usedBytes;
+    this.#dedicatedLiveBytes += liveBytes - this.#liveBytesBySegment[segment]!;
+    this.#dedicatedUsedBytes += usedBytes - this.#usedBytesBySegment[segment]!;
+    this.#liveBytesBySegment[segment] = liveBytes;
+    this.#usedBytesBySegment[segment] = usedBytes;
   }
 
   /** Frees a record and marks it as dead. */
@@ -155,23 +155,23 @@ export class Arena implements SegmentOwner {
     markDead(this.bytes[segment]!, offset);
     if (this.#isDedicated[segment]) {
       if (!this.isSeen(segment))
-        this.#ownBuffers.give({ bytes: this.bytes[segment]!, touchedBytes: this.#used[segment]! });
+        this.#dedicatedBuffers.give({ bytes: this.bytes[segment]!, touchedBytes: this.#usedBytesBySegment[segment]! });
       this.#setDedicatedSize(segment, 0, 0);
       this.#dedicatedCount--;
-      this.#drop(segment);
+      this.#freeSegmentNumber(segment);
       return;
     }
-    const live = this.#live[segment]! - length;
-    this.#live[segment] = live;
+    const remainingBytes = this.#liveBytesBySegment[segment]! - length;
+    this.#liveBytesBySegment[segment] = remainingBytes;
     this.#standardLiveBytes -= length;
-    if (live > 0) return;
-    if (segment !== this.#active[0] && segment !== this.#active[1]) this.#release(segment);
-    else if (!this.isSeen(segment)) this.#used[segment] = 0;
+    if (remainingBytes > 0) return;
+    if (segment !== this.#activeSegments[0] && segment !== this.#activeSegments[1]) this.#release(segment);
+    else if (!this.isSeen(segment)) this.#usedBytesBySegment[segment] = 0;
   }
 
   /** Whether an open view may read the segment, in which case it must not be overwritten. */
   isSeen(segment: number): boolean {
-    return this.#epochs.isSeen(this.#births[segment]!);
+    return this.#epochs.isSeen(this.#birthEpochs[segment]!);
   }
 
   /**
@@ -179,13 +179,18 @@ export class Arena implements SegmentOwner {
    * segments. Called once for each segment that compaction empties.
    */
   emptiest(): number {
-    let best = NONE;
-    let bestLive = this.segmentBytes * 0.875;
+    let best = NO_SEGMENT;
+    let fewestLiveBytes = this.segmentBytes * 0.875;
     for (let segment = 0; segment < this.bytes.length; segment++) {
-      if (this.#live[segment]! >= bestLive || this.#isDedicated[segment] || this.bytes[segment] === noBytes) continue;
-      if (segment === this.#active[0] || segment === this.#active[1] || this.isSeen(segment)) continue;
+      if (
+        this.#liveBytesBySegment[segment]! >= fewestLiveBytes ||
+        this.#isDedicated[segment] ||
+        this.bytes[segment] === noBytes
+      )
+        continue;
+      if (segment === this.#activeSegments[0] || segment === this.#activeSegments[1] || this.isSeen(segment)) continue;
       best = segment;
-      bestLive = this.#live[segment]!;
+      fewestLiveBytes = this.#liveBytesBySegment[segment]!;
     }
     return best;
   }
@@ -195,10 +200,12 @@ export class Arena implements SegmentOwner {
     return this.bytes.slice();
   }
 
+  /** Whether the pool may relocate segments, which requires that no view can read them. */
   get canMove(): boolean {
-    return this.#epochs.newestView < 0 && this.#retired.length === 0;
+    return this.#epochs.newestView < 0 && this.#retiredSegments.length === 0;
   }
 
+  /** Points a segment number at its new memory. The pool calls this after relocating the segment. */
   moved(segment: number, bytes: Uint8Array): void {
     this.bytes[segment] = bytes;
     this.views[segment] = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -206,16 +213,16 @@ export class Arena implements SegmentOwner {
 
   /** Frees unused buffers, without waiting for the garbage collector. Call it between operations. */
   tidy(): void {
-    this.#ownBuffers.tidy();
+    this.#dedicatedBuffers.tidy();
     this.#freeUnreferenced();
   }
 
   /** Frees retired segments that are no longer visible to any view. */
   #freeUnreferenced(): void {
-    if (this.#retired.length === 0) return;
-    for (const retired of this.#retired.splice(0)) {
-      const [bytes, birth, end] = retired;
-      if (this.#epochs.wasSeen(birth, end)) this.#retired.push(retired);
+    if (this.#retiredSegments.length === 0) return;
+    for (const retired of this.#retiredSegments.splice(0)) {
+      const [bytes, birthEpoch, endEpoch] = retired;
+      if (this.#epochs.wasSeen(birthEpoch, endEpoch)) this.#retiredSegments.push(retired);
       else this.#pool.give(bytes);
     }
   }
@@ -233,16 +240,16 @@ export class Arena implements SegmentOwner {
     this.#freeNumbers.pop();
     this.moved(segment, bytes);
     this.#isDedicated[segment] = isDedicated;
-    this.#used[segment] = 0;
-    this.#live[segment] = 0;
-    this.#births[segment] = this.#epochs.current;
+    this.#usedBytesBySegment[segment] = 0;
+    this.#liveBytesBySegment[segment] = 0;
+    this.#birthEpochs[segment] = this.#epochs.current;
     this.#serials[segment] = ++this.#lastSerial;
     if (this.#index) this.sharedIds[segment] = isDedicated ? PRIVATE : this.#index.idOf(bytes);
     return segment;
   }
 
   #allocate(): Uint8Array {
-    if (this.#index) return this.#spare.pop() ?? this.#index.newSegment(this.segmentBytes);
+    if (this.#index) return this.#spareSegments.pop() ?? this.#index.newSegment(this.segmentBytes);
     this.#freeUnreferenced();
     return this.#pool.take(this, this.#nextNumber());
   }
@@ -251,21 +258,21 @@ export class Arena implements SegmentOwner {
   #release(segment: number): void {
     const bytes = this.bytes[segment]!;
     const isSeen = this.isSeen(segment);
-    this.#standardSegments--;
-    this.#drop(segment);
+    this.#standardSegmentCount--;
+    this.#freeSegmentNumber(segment);
     if (!this.#index) {
-      if (isSeen) this.#retired.push([bytes, this.#births[segment]!, this.#epochs.current]);
+      if (isSeen) this.#retiredSegments.push([bytes, this.#birthEpochs[segment]!, this.#epochs.current]);
       else this.#pool.give(bytes);
-    } else if (!isSeen && this.#spare.length < 2 + this.#standardSegments / 32) {
+    } else if (!isSeen && this.#spareSegments.length < 2 + this.#standardSegmentCount / 32) {
       markReusable(bytes);
-      this.#spare.push(bytes);
+      this.#spareSegments.push(bytes);
     } else this.#index.dropSegment(bytes);
   }
 
-  #drop(segment: number): void {
+  #freeSegmentNumber(segment: number): void {
     this.bytes[segment] = noBytes;
     this.views[segment] = noView;
-    this.#used[segment] = 0;
+    this.#usedBytesBySegment[segment] = 0;
     this.#serials[segment] = 0;
     this.#freeNumbers.push(segment);
   }

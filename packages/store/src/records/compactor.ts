@@ -47,8 +47,8 @@ export class Compactor {
   #isIdle = false;
   /** The segment being emptied or -1, its serial number when it was selected, and the offset of its next record. */
   #victim = -1;
-  #serial = 0;
-  #at = 0;
+  #victimSerial = 0;
+  #nextOffset = 0;
 
   constructor(
     arena: Arena,
@@ -94,15 +94,16 @@ export class Compactor {
     );
     const pace = FULL_PACE * urgency ** 2;
     const budget = Math.min(MAX_STEP_BYTES, this.#debtBytes * pace);
-    let left = budget;
-    while (left > 0 && this.#selectVictim()) left -= this.#step();
-    this.#debtBytes = left > 0 || pace === 0 ? 0 : this.#debtBytes - budget / pace;
+    let remainingBudget = budget;
+    while (remainingBudget > 0 && this.#selectVictim()) remainingBudget -= this.#step();
+    this.#debtBytes = remainingBudget > 0 || pace === 0 ? 0 : this.#debtBytes - budget / pace;
   }
 
   /** Keeps the current segment or selects the next. Returns false if none is worth compacting. */
   #selectVictim(): boolean {
     const arena = this.#arena;
-    if (this.#victim >= 0 && arena.serialOf(this.#victim) === this.#serial && !arena.isSeen(this.#victim)) return true;
+    if (this.#victim >= 0 && arena.serialOf(this.#victim) === this.#victimSerial && !arena.isSeen(this.#victim))
+      return true;
     this.#victim = -1;
     if (this.#cooldownBytes > 0 || arena.fragmentation <= START_RATIO) return false;
     this.#victim = arena.emptiest();
@@ -110,8 +111,8 @@ export class Compactor {
       this.#cooldownBytes = arena.segmentBytes / 8;
       return false;
     }
-    this.#serial = arena.serialOf(this.#victim);
-    this.#at = 0;
+    this.#victimSerial = arena.serialOf(this.#victim);
+    this.#nextOffset = 0;
     return true;
   }
 
@@ -119,12 +120,12 @@ export class Compactor {
   #step(): number {
     const arena = this.#arena;
     const from = this.#victim;
-    const at = this.#at;
+    const at = this.#nextOffset;
     if (at >= arena.usedOf(from)) assert(false, `segment ${from} has no more records, but its live count is not zero`);
     const bytes = arena.bytes[from]!;
     this.#record.read(bytes, at);
     const length = this.#record.end - at;
-    this.#at = this.#record.end;
+    this.#nextOffset = this.#record.end;
     if (this.#record.isDead) return DEAD_COST;
     const hash = this.#hash(bytes, this.#record.keyAt, this.#record.keyBytes);
     const id = this.#ownerOf(from, at, hash);

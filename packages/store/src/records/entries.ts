@@ -40,9 +40,9 @@ export class Entries {
   readonly #layout: RowLayout;
   readonly #pages: Pages;
   /** The highest id that was ever used. */
-  #highest = 0;
+  #highestId = 0;
   /** The first free id. Free ids are linked by NEWER. */
-  #free = 0;
+  #firstFreeId = 0;
 
   /** `segmentBytes` is at most 64 MiB. */
   constructor(segmentBytes: number, pool: IndexPool) {
@@ -60,19 +60,19 @@ export class Entries {
 
   /** Returns an unused id. The caller must fill its row with `place` and `push`. */
   take(): number {
-    if (this.#free === 0) return ++this.#highest;
-    const id = this.#free;
-    this.#free = this.newer(id);
+    if (this.#firstFreeId === 0) return ++this.#highestId;
+    const id = this.#firstFreeId;
+    this.#firstFreeId = this.newer(id);
     return id;
   }
 
   /** Frees an id that is in no queue. */
   give(id: number): void {
     const page = this.#pages.write(id);
-    page[this.#pages.at(id) + NEWER] = this.#free;
+    page[this.#pages.at(id) + NEWER] = this.#firstFreeId;
     // Clear the revision, so that `StoredLargeValue` detects a read after the removal.
     setRevision(page, this.#pages.at(id), 0);
-    this.#free = id;
+    this.#firstFreeId = id;
   }
 
   offset(id: number): number {
@@ -113,9 +113,9 @@ export class Entries {
   }
 
   /** Sets whether the entry has an expiry time. The digest does not depend on it. */
-  setExpires(id: number, expires: boolean): void {
+  setExpires(id: number, hasExpiry: boolean): void {
     const bits = this.bits(id);
-    setBits(this.#pages.write(id), this.#pages.at(id), expires ? bits | Bit.expires : bits & ~Bit.expires);
+    setBits(this.#pages.write(id), this.#pages.at(id), hasExpiry ? bits | Bit.expires : bits & ~Bit.expires);
   }
 
   setTouches(id: number, touches: number): void {

@@ -7,11 +7,11 @@ const MIN_SLOTS = 16;
 /** Maximum load of a shard. At this load, linear probing visits about 4 adjacent slots for a hit and 23 for a miss. */
 const MAX_LOAD = 0.85;
 /** Load after a rehash. Growing by a quarter keeps the average load near 0.76. Doubling would result in 0.6. */
-const FRESH_LOAD = 0.68;
+const LOAD_AFTER_REHASH = 0.68;
 /**
  * Up to this depth, a full shard is split even if one half gets all pairs. The directory then takes at most 512 KiB.
  */
-const FREE_DEPTH = 16;
+const ALWAYS_SPLIT_DEPTH = 16;
 /**
  * A secret odd multiplier. It makes slot positions unpredictable even to a client that knows the hash seed
  * (docs/design/store.md#key-order).
@@ -122,7 +122,7 @@ export class Table {
     }
     slots[hole * 2 + 1] = 0;
     shard.count--;
-    if (shard.count * 4 < size && size > MIN_SLOTS * 2) this.#resize(shard, shard.count / FRESH_LOAD);
+    if (shard.count * 4 < size && size > MIN_SLOTS * 2) this.#resize(shard, shard.count / LOAD_AFTER_REHASH);
     return true;
   }
 
@@ -130,27 +130,27 @@ export class Table {
    * Visits the IDs in the shard that contains `hash`, ordered by hash and then ID, starting at (`hash`, `id`). `visit`
    * returns false to stop. Returns the first hash of the next shard, or 2^32 after the last shard.
    *
-   * Sorting dominates the cost, so pass `wanted` to stop after about that many IDs. The result is then the hash to
+   * Sorting dominates the cost, so pass `targetCount` to stop after about that many IDs. The result is then the hash to
    * resume from. IDs that `accepts` rejects may be skipped.
    */
   walkShard(
     hash: number,
     id: number,
     visit: (hash: number, id: number) => boolean,
-    wanted: number = Number.POSITIVE_INFINITY,
+    targetCount: number = Number.POSITIVE_INFINITY,
     accepts?: (id: number) => boolean,
   ): number {
     const shard = this.#shardOf(hash);
     const { slots } = shard;
     const span = 2 ** (32 - shard.depth);
-    const end = Math.min((Math.floor(hash / span) + 1) * span, hash + Math.ceil((span * wanted) / shard.count));
-    const found = new Uint32Array(shard.count);
+    const end = Math.min((Math.floor(hash / span) + 1) * span, hash + Math.ceil((span * targetCount) / shard.count));
+    const hashes = new Uint32Array(shard.count);
     let count = 0;
     for (let at = 0; at < slots.length; at += 2) {
       const isWithin = (slots[at]! - hash) >>> 0 < end - hash && slots[at + 1] !== 0;
-      if (isWithin && (!accepts || accepts(slots[at + 1]!))) found[count++] = slots[at]!;
+      if (isWithin && (!accepts || accepts(slots[at + 1]!))) hashes[count++] = slots[at]!;
     }
-    const order = found.subarray(0, count).sort();
+    const order = hashes.subarray(0, count).sort();
     for (let i = 0; i < count; i++) {
       const at = order[i]!;
       if (i > 0 && at === order[i - 1]) continue;
@@ -167,8 +167,8 @@ export class Table {
   }
 
   #ensureCapacity(shard: Shard): void {
-    const larger = Math.max(MIN_SLOTS, Math.ceil(shard.size * 1.25));
-    if (larger <= MAX_SLOTS || !this.#split(shard)) this.#resize(shard, larger);
+    const newSize = Math.max(MIN_SLOTS, Math.ceil(shard.size * 1.25));
+    if (newSize <= MAX_SLOTS || !this.#split(shard)) this.#resize(shard, newSize);
   }
 
   #resize(shard: Shard, slots: number): void {
@@ -192,13 +192,13 @@ export class Table {
     let ones = 0;
     for (let i = 0; i < shard.slots.length; i += 2)
       if (shard.slots[i + 1] !== 0) ones += (shard.slots[i]! >>> shift) & 1;
-    if (shard.depth >= FREE_DEPTH && Math.min(ones, shard.count - ones) * 16 < shard.count) return false;
+    if (shard.depth >= ALWAYS_SPLIT_DEPTH && Math.min(ones, shard.count - ones) * 16 < shard.count) return false;
     if (shard.depth === this.#depth) {
       this.#directory = this.#directory.flatMap((each) => [each, each]);
       this.#depth++;
     }
     const halves = [shard.count - ones, ones].map((count) =>
-      newShard(this.#pool, Math.max(MIN_SLOTS, Math.ceil(count / FRESH_LOAD)), shard.depth + 1),
+      newShard(this.#pool, Math.max(MIN_SLOTS, Math.ceil(count / LOAD_AFTER_REHASH)), shard.depth + 1),
     );
     for (let i = 0; i < shard.slots.length; i += 2) {
       if (shard.slots[i + 1] === 0) continue;

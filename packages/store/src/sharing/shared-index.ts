@@ -18,9 +18,9 @@ import {
 } from './shared-layout.js';
 
 /** Number of used slots above which a shard is split. */
-const MAX_USED = 820;
+const SPLIT_THRESHOLD = 820;
 /** The limit for a shard that cannot be split. Searches need some empty slots. */
-const MAX_FULL = 960;
+const MAX_USED_SLOTS = 960;
 
 /** Announces an index's memory to its readers, which must know about a buffer before they find a reference to it. */
 export interface IndexListener {
@@ -88,9 +88,9 @@ export class SharedIndex {
 
   add(hash: number, segment: number, offset: number, revision: number, expiresAtMs: number): void {
     this.#selectShard(hash);
-    while (this.#words[this.#base + Head.slots]! >= MAX_USED && this.#split(hash)) this.#selectShard(hash);
+    while (this.#words[this.#base + Head.slots]! >= SPLIT_THRESHOLD && this.#split(hash)) this.#selectShard(hash);
     this.#lockShard();
-    if (this.#words[this.#base + Head.slots]! >= MAX_FULL) this.#words[this.#base + Head.omitted]!++;
+    if (this.#words[this.#base + Head.slots]! >= MAX_USED_SLOTS) this.#words[this.#base + Head.omitted]!++;
     else {
       const at = this.#allocateSlot(hash, segment, offset);
       this.#setRevisionAndExpiry(at, revision, expiresAtMs);
@@ -213,20 +213,20 @@ export class SharedIndex {
     const words = this.#words;
     const base = this.#base;
     if (depth === DIRECTORY_BITS) return false;
-    const added = this.#addShard(depth + 1);
+    const newShard = this.#addShard(depth + 1);
     this.#depths[shard] = depth + 1;
     this.#lockShard();
     const first = base + HEAD_WORDS;
     const slots = words.slice(first, first + SLOTS * SLOT_WORDS);
     words.fill(0, first, first + SLOTS * SLOT_WORDS);
     words[base + Head.slots] = 0;
-    const addedWords = this.slabs[Math.floor(added / SHARDS_PER_SLAB)]!;
-    const addedBase = (added % SHARDS_PER_SLAB) * SHARD_WORDS;
+    const newWords = this.slabs[Math.floor(newShard / SHARDS_PER_SLAB)]!;
+    const newBase = (newShard % SHARDS_PER_SLAB) * SHARD_WORDS;
     for (let at = 0; at < slots.length; at += SLOT_WORDS) {
       if (slots[at + Slot.segment] === EMPTY) continue;
       const isMoved = ((slots[at]! >>> (31 - depth)) & 1) === 1;
-      this.#words = isMoved ? addedWords : words;
-      this.#base = isMoved ? addedBase : base;
+      this.#words = isMoved ? newWords : words;
+      this.#base = isMoved ? newBase : base;
       const to = this.#allocateSlot(slots[at]!, slots[at + Slot.segment]!, slots[at + Slot.offset]!);
       for (let word = Slot.revision; word < SLOT_WORDS; word++) this.#words[to + word] = slots[at + word]!;
     }
@@ -235,7 +235,7 @@ export class SharedIndex {
     // Update the directory before unlocking, so that a reader that misses an entry in the old shard retries in the new
     // one. The store must be atomic, or a reader on arm64 could see the new shard before its slots.
     for (let position = from + span / 2; position < from + span; position++)
-      Atomics.store(this.directory, position, added);
+      Atomics.store(this.directory, position, newShard);
     this.#words = words;
     this.#base = base;
     this.#unlockShard();

@@ -95,17 +95,17 @@ export class SnapshotWriter implements StoreSnapshot {
   *#itemFrames(items: TreeItems): Generator<Uint8Array, void, undefined> {
     const { type } = items;
     const writer = this.#writer;
-    const slice = Math.ceil(Math.min(MAX_SLICE_ITEMS, (CHUNK_BYTES * items.size) / items.bytes));
-    for (let rank = 0; rank < items.size; rank += slice) {
-      for (const item of items.range(rank, slice)) {
+    const itemsPerSlice = Math.ceil(Math.min(MAX_SLICE_ITEMS, (CHUNK_BYTES * items.size) / items.bytes));
+    for (let rank = 0; rank < items.size; rank += itemsPerSlice) {
+      for (const item of items.range(rank, itemsPerSlice)) {
         if (item.member.length + item.value.length > MAX_WHOLE_VALUE_BYTES) {
           if (writer.length > 0) yield this.#flushFrame(FrameKind.items);
           writeItem(writer, type, item);
-          const large = writer.copy();
+          const encodedItem = writer.copy();
           writer.reset();
-          writer.varint(large.length);
+          writer.varint(encodedItem.length);
           yield this.#flushFrame(FrameKind.largeItem);
-          yield* partFrames(large);
+          yield* partFrames(encodedItem);
           continue;
         }
         writeItem(writer, type, item);
@@ -141,19 +141,19 @@ export class SnapshotWriter implements StoreSnapshot {
     const bytes = segments[entries.segment(id)]!;
     record.read(bytes, entries.offset(id));
     const bits = entries.bits(id);
-    const expires = (bits & Bit.expires) !== 0;
+    const hasExpiry = (bits & Bit.expires) !== 0;
     const inParts = record.valueBytes > MAX_WHOLE_VALUE_BYTES;
     this.#writer
       .u8(
         (bits & Bit.touches) |
           ((bits & Bit.small) === 0 ? 0 : EntryBit.small) |
           (id === hand ? EntryBit.hand : 0) |
-          (expires ? EntryBit.expires : 0) |
+          (hasExpiry ? EntryBit.expires : 0) |
           (record.flags === 0 ? 0 : EntryBit.flags) |
           (inParts ? EntryBit.parts : 0),
       )
       .varint(entries.revision(id));
-    if (expires) this.#writer.varint(timeMs(id));
+    if (hasExpiry) this.#writer.varint(timeMs(id));
     if (record.flags !== 0) this.#writer.varint(record.flags);
     const value = bytes.subarray(record.valueAt, record.end);
     this.#collection = hasTrees(record.flags) ? collections.open(id, record, bytes, 0) : undefined;
