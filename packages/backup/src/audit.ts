@@ -43,8 +43,8 @@ async function firstMissing(
   after: string,
   names: readonly string[],
 ): Promise<string | undefined> {
-  let found = 0;
+  let foundCount = 0;
   for await (const file of storage.list(directory, after))
-    if (`${directory}/${file}` === names[found] && ++found === names.length) break;
-  return names[found];
+    if (`${directory}/${file}` === names[foundCount] && ++foundCount === names.length) break;
+  return names[foundCount];
 }

@@ -8,7 +8,7 @@ const pollMs = 100;
 /** Maximum silence counted per poll, because an object store that stalls this node may also stall the writer. */
 const maxStepMs = 1_000;
 /** A writer that stays active without releasing the backup is replaced after this many failover timeouts. */
-const maxWaits = 30;
+const maxTakeoverPeriods = 30;
 
 export interface Claim {
   readonly cluster: string;
@@ -57,10 +57,10 @@ export async function claim(archive: Archive, options: Claim): Promise<Head> {
       if (head && !head.isReleased) onWait?.(head.cluster);
     }
     const nowMs = clock.monotonicMs();
-    const isLate = silentMs >= takeoverMs || nowMs - request.atMs >= maxWaits * takeoverMs;
+    const isLate = silentMs >= takeoverMs || nowMs - request.atMs >= maxTakeoverPeriods * takeoverMs;
     if (!head || head.isReleased || (isLate && options.mayReplace?.(head) !== false)) {
-      const claimed = await appendFirst(archive, head, await begin(head));
-      if (claimed) return claimed;
+      const newHead = await appendFirst(archive, head, await begin(head));
+      if (newHead) return newHead;
     } else {
       await pause(clock, isLate ? maxStepMs : pollMs);
       const reads = [archive.requester(), archive.signal('heartbeat'), archive.has(head.sequence + 1)] as const;
@@ -87,10 +87,10 @@ export async function claimAfter(
   options: Claim,
 ): Promise<Head | undefined> {
   const head = await options.follow();
-  const claimed = head?.hash === hash ? await appendFirst(archive, head, await options.begin(head)) : undefined;
+  const newHead = head?.hash === hash ? await appendFirst(archive, head, await options.begin(head)) : undefined;
   // Overwrite any request from a dead instance. If this fails, writes pause once, but no data is lost.
-  if (claimed) await archive.request(options.cluster).catch(() => {});
-  return claimed;
+  if (newHead) await archive.request(options.cluster).catch(() => {});
+  return newHead;
 }
 
 /**
@@ -118,7 +118,7 @@ export function isRequest(requester: string | undefined, head: Head): boolean {
 }
 
 async function appendFirst(archive: Archive, head: Head | undefined, addition: Addition): Promise<Head | undefined> {
-  const claimed = await archive.append(head, addition);
-  if (claimed && addition.snapshot) await archive.announce(claimed, addition.snapshot);
-  return claimed;
+  const newHead = await archive.append(head, addition);
+  if (newHead && addition.snapshot) await archive.announce(newHead, addition.snapshot);
+  return newHead;
 }

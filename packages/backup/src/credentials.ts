@@ -4,7 +4,7 @@ import type { Credentials, CredentialsProvider } from './storage.js';
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Credentials are renewed this long before they expire, or after this time if they do not. In milliseconds. */
-const renewMs = 300_000;
+const renewalWindowMs = 300_000;
 /** Timeout for the credentials provider, and the minimum interval between renewals. */
 const providerTimeoutMs = 10_000;
 
@@ -43,24 +43,27 @@ export function cachedCredentials(provide: CredentialsProvider, clock: Clock = s
     renewAtMs = clock.wallMs() + providerTimeoutMs;
     const timeoutError = (): Error =>
       new Error(`the credential provider did not respond within ${providerTimeoutMs} ms`);
-    const provided = await inTime(clock, providerTimeoutMs, (async () => provide())(), timeoutError);
-    if (typeof provided?.accessKeyId !== 'string' || typeof provided.secretAccessKey !== 'string')
+    const credentials = await inTime(clock, providerTimeoutMs, (async () => provide())(), timeoutError);
+    if (typeof credentials?.accessKeyId !== 'string' || typeof credentials.secretAccessKey !== 'string')
       throw new Error('the credentials function must return accessKeyId and secretAccessKey');
-    cached = provided;
-    renewAtMs = Math.max(renewAtMs, Math.min(clock.wallMs() + renewMs, expiryOf(provided) - renewMs));
-    return provided;
+    cached = credentials;
+    renewAtMs = Math.max(
+      renewAtMs,
+      Math.min(clock.wallMs() + renewalWindowMs, expiryOf(credentials) - renewalWindowMs),
+    );
+    return credentials;
   };
   return (rejected) => {
     if (rejected === cached) cached = undefined;
-    const valid = cached && expiryOf(cached) > clock.wallMs() ? cached : undefined;
-    if (!renewal && (!valid || clock.wallMs() >= renewAtMs)) {
+    const validCredentials = cached && expiryOf(cached) > clock.wallMs() ? cached : undefined;
+    if (!renewal && (!validCredentials || clock.wallMs() >= renewAtMs)) {
       renewal = renew();
       const done = (): void => {
         renewal = undefined;
       };
       renewal.then(done, done);
     }
-    return valid ? Promise.resolve(valid) : renewal!;
+    return validCredentials ? Promise.resolve(validCredentials) : renewal!;
   };
 }
 

@@ -7,7 +7,7 @@ import { entriesIn, frameBytes, type Position } from './record.js';
  * it.
  */
 const blockCount = 32;
-const maxSpare = 6;
+const maxSpareBlocks = 6;
 
 /** An applied entry, or a snapshot. Only a snapshot has a hash. */
 type EntryPosition = Pick<Position, 'index' | 'stampMs'> & Partial<Pick<Position, 'hash'>>;
@@ -33,7 +33,7 @@ interface Block {
 export class EntryBuffer {
   readonly #maxBytes: number;
   readonly #blockBytes: number;
-  readonly #spare: ByteWriter[] = [];
+  readonly #spareWriters: ByteWriter[] = [];
   /** Invariant: the blocks contain all entries after `#start`. */
   #blocks: Block[] = [];
   #start: EntryPosition = { index: 0, stampMs: 0 };
@@ -65,7 +65,7 @@ export class EntryBuffer {
     if (!block || block.freeBytes < bytes) {
       const hasStandardSize = bytes <= this.#blockBytes;
       const freeBytes = hasStandardSize ? this.#blockBytes : bytes;
-      const writer = (hasStandardSize && this.#spare.pop()) || new ByteWriter(freeBytes);
+      const writer = (hasStandardSize && this.#spareWriters.pop()) || new ByteWriter(freeBytes);
       block = { writer, freeBytes, hasStandardSize, isLent: false, lastIndex: 0, lastStampMs: 0 };
       this.#blocks.push(block);
     }
@@ -127,9 +127,9 @@ export class EntryBuffer {
   #dropFirst(): void {
     const { writer, hasStandardSize, isLent, lastIndex, lastStampMs } = this.#blocks.shift()!;
     this.#bytes -= writer.length;
-    if (hasStandardSize && !isLent && this.#spare.length < maxSpare) {
+    if (hasStandardSize && !isLent && this.#spareWriters.length < maxSpareBlocks) {
       writer.reset();
-      this.#spare.push(writer);
+      this.#spareWriters.push(writer);
     }
     this.#start = { index: lastIndex, stampMs: lastStampMs };
   }

@@ -6,7 +6,7 @@ import { isTestObject } from './test-objects.js';
 const bytesPerMs = 4_000;
 /** Transfers of at least this size are hedged only when urgent, because duplicates would compete for a slow link. */
 const bulkBytes = 262_144;
-const maxCopies = 6;
+const maxDuplicates = 6;
 const backoff = 1.3;
 /**
  * Extra delay for test objects. They rewrite one key, so a duplicate would compete with the retry after a rate limit.
@@ -33,16 +33,16 @@ export function hedged(storage: ObjectStorage, { clock, stalledMs, isUrgent, isR
     const isBulk = bytes >= bulkBytes;
     let cancel: (() => void) | undefined;
     return new Promise<Result>((resolve, reject) => {
-      const wait = (copies: number): void => {
-        if (copies >= (isBulk ? 1 : maxCopies)) return;
-        cancel = clock.after(stalledMs * backoff ** copies + bytes / bytesPerMs + delayMs, () => {
-          if (isBulk && !isUrgent()) return wait(copies);
+      const scheduleDuplicate = (duplicateCount: number): void => {
+        if (duplicateCount >= (isBulk ? 1 : maxDuplicates)) return;
+        cancel = clock.after(stalledMs * backoff ** duplicateCount + bytes / bytesPerMs + delayMs, () => {
+          if (isBulk && !isUrgent()) return scheduleDuplicate(duplicateCount);
           // Ignore a duplicate's error, because the original request may still succeed.
           send().then(resolve, () => {});
-          wait(copies + 1);
+          scheduleDuplicate(duplicateCount + 1);
         });
       };
-      wait(0);
+      scheduleDuplicate(0);
       send().then(resolve, reject);
     }).finally(() => cancel?.());
   };
@@ -57,8 +57,8 @@ export function hedged(storage: ObjectStorage, { clock, stalledMs, isUrgent, isR
     // Hedge only the first page, which is nearly always the only page.
     async *list(directory, after) {
       const { files, first } = await hedge(async () => {
-        const opened = storage.list(directory, after)[Symbol.asyncIterator]();
-        return { files: opened, first: await opened.next() };
+        const iterator = storage.list(directory, after)[Symbol.asyncIterator]();
+        return { files: iterator, first: await iterator.next() };
       });
       for (let next = first; !next.done; next = await files.next()) yield next.value;
     },

@@ -16,7 +16,7 @@ export interface HttpResponse {
 }
 
 /** A request fails if no data is transferred for this many milliseconds. */
-const idleMs = 15_000;
+const idleTimeoutMs = 15_000;
 /** Maximum response size, which is larger than any backup object. */
 const maxBodyBytes = 256 * 1_048_576;
 
@@ -30,7 +30,11 @@ function proxyEnvOf(url: URL): object | undefined {
 
 /** Creates a keep-alive agent that uses a proxy exactly when Node.js's default agent does. */
 export function agentFor(url: URL): Agent {
-  return new (moduleOf(url).Agent)({ keepAlive: true, timeout: idleMs, proxyEnv: proxyEnvOf(url) } as AgentOptions);
+  return new (moduleOf(url).Agent)({
+    keepAlive: true,
+    timeout: idleTimeoutMs,
+    proxyEnv: proxyEnvOf(url),
+  } as AgentOptions);
 }
 
 /** Returns proxy advice to append to a connection error. It omits the proxy's URL, which may contain a password. */
@@ -49,9 +53,9 @@ export function proxyAdvice(url: URL): string {
  */
 export function exchange(url: URL, { chunks = [], ...options }: HttpRequest): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
-    const request = moduleOf(url).request(url, { agent: false, ...options, timeout: idleMs });
+    const request = moduleOf(url).request(url, { agent: false, ...options, timeout: idleTimeoutMs });
     request.on('error', reject);
-    request.on('timeout', () => request.destroy(new Error(`no data received for ${idleMs} ms`)));
+    request.on('timeout', () => request.destroy(new Error(`no data received for ${idleTimeoutMs} ms`)));
     request.on('response', (response) => {
       bodyOf(response).then((body) => {
         // The server has responded before the end of the request.

@@ -41,8 +41,8 @@ export async function rebuild(archive: Archive, options: ReplayOptions = {}): Pr
     }
   }
   // A record can be uploaded long after its last write.
-  const uploadedMs = Math.min(replay.head.timeMs, options.untilMs ?? Number.POSITIVE_INFINITY);
-  return { machine, timeMs: Math.max(uploadedMs, machine.stampMs), entries: machine.keyCount, file };
+  const uploadedAtMs = Math.min(replay.head.timeMs, options.untilMs ?? Number.POSITIVE_INFINITY);
+  return { machine, timeMs: Math.max(uploadedAtMs, machine.stampMs), entries: machine.keyCount, file };
 }
 
 /** The snapshots, oldest first, and the latest state. Calls `onUnreadable` for damage and unknown keys. */
@@ -83,8 +83,8 @@ export async function verifyObjects(
       const { snapshot } = (await archive.read<Head>(name)).header;
       for (const part of snapshot?.parts.keys() ?? []) reads.push(() => archive.part(snapshot!, part));
     });
-  const last = await archive.lastSequence();
-  for (let sequence = checkpoints[0]?.sequence ?? 1; sequence <= last; sequence++)
+  const lastSequence = await archive.lastSequence();
+  for (let sequence = checkpoints[0]?.sequence ?? 1; sequence <= lastSequence; sequence++)
     reads.push(() => archive.record(sequence));
   let next = 0;
   const work = async (): Promise<void> => {

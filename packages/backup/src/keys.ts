@@ -28,8 +28,8 @@ export class BackupKeys {
    * Parses the keys. Each string may hold several, separated by spaces or commas. Throws a `TypeError` that mentions
    * `option`, but never a key.
    */
-  constructor(given: readonly (string | undefined)[] = [], option = 'the backup key') {
-    const words = given.join(' ').match(/[^\s,]+/g) ?? ['none'];
+  constructor(keyTexts: readonly (string | undefined)[] = [], option = 'the backup key') {
+    const words = keyTexts.join(' ').match(/[^\s,]+/g) ?? ['none'];
     this.#keys = words.map((word, index) => {
       if (word === 'none') return undefined;
       if (!/^[\w+/-]{43}=?$/.test(word))
@@ -62,8 +62,8 @@ export class BackupKeys {
     if (id === undefined)
       return `is not encrypted; to read it, add the word none to ${this.#option}, before the key. To encrypt, put the key first once all instances have it`;
     const ids = this.#keys.flatMap((key) => key?.id ?? []);
-    const present = ids.length === 0 ? 'no key' : `only ${ids.join(', ')}`;
-    const order = ids.length === 0 ? '' : '. List it first to keep it as the active key';
-    return `is encrypted with key id ${id}; add that key to ${this.#option}, which contains ${present}${order}`;
+    const configuredKeys = ids.length === 0 ? 'no key' : `only ${ids.join(', ')}`;
+    const orderAdvice = ids.length === 0 ? '' : '. List it first to keep it as the active key';
+    return `is encrypted with key id ${id}; add that key to ${this.#option}, which contains ${configuredKeys}${orderAdvice}`;
   }
 }

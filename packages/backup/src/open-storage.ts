@@ -19,7 +19,7 @@ export interface StorageOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-const forms = 's3://bucket/prefix or file:///absolute/directory';
+const supportedUrlForms = 's3://bucket/prefix or file:///absolute/directory';
 
 /**
  * Opens a backup location without contacting it. Throws a `TypeError` if the URL is invalid. The error omits the URL,
@@ -27,49 +27,56 @@ const forms = 's3://bucket/prefix or file:///absolute/directory';
  */
 export function openStorage(text: string, options: StorageOptions = {}): ObjectStorage {
   const { name = 'the backup', env = process.env, credentials, signal } = options;
-  const invalid = (problem: string, advice: string): TypeError => new ArgumentError(`${name} ${problem}; ${advice}`);
+  const invalidUrlError = (problem: string, advice: string): TypeError =>
+    new ArgumentError(`${name} ${problem}; ${advice}`);
   const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (!url || !/^(s3|file):\/\//i.test(text)) throw invalid('is not a supported URL', `use ${forms}`);
+  if (!url || !/^(s3|file):\/\//i.test(text))
+    throw invalidUrlError('is not a supported URL', `use ${supportedUrlForms}`);
   if (url.username || url.password)
-    throw invalid('contains credentials', 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead');
-  const known = url.protocol === 's3:' ? ['endpoint', 'region', 'style'] : [];
-  if (url.hash || [...url.searchParams.keys()].some((key) => !known.includes(key)))
-    throw invalid(
+    throw invalidUrlError('contains credentials', 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead');
+  const allowedParameters = url.protocol === 's3:' ? ['endpoint', 'region', 'style'] : [];
+  if (url.hash || [...url.searchParams.keys()].some((key) => !allowedParameters.includes(key)))
+    throw invalidUrlError(
       'has an unsupported query parameter or fragment',
       'only endpoint, region and style are supported, and only with s3://',
     );
   if (url.protocol === 'file:') {
-    if (url.host) throw invalid('has a host or a relative path', 'use three slashes: file:///absolute/directory');
+    if (url.host)
+      throw invalidUrlError('has a host or a relative path', 'use three slashes: file:///absolute/directory');
     return new DirectoryStorage(fileURLToPath(url), signal);
   }
 
   const bucket = url.host;
-  if (!/^[\w][\w.-]*$/.test(bucket)) throw invalid('has an invalid bucket name', `use ${forms}`);
+  if (!/^[\w][\w.-]*$/.test(bucket)) throw invalidUrlError('has an invalid bucket name', `use ${supportedUrlForms}`);
   const segments = url.pathname.split('/').filter((part) => part !== '');
   if (!segments.every((part) => /^[\w.=@-]+$/.test(part)))
-    throw invalid('has a special character in its prefix', 'use only letters, digits and / _ - . = @');
+    throw invalidUrlError('has a special character in its prefix', 'use only letters, digits and / _ - . = @');
   const region = url.searchParams.get('region') || env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || 'us-east-1';
-  if (!/^[\w-]+$/.test(region)) throw invalid('has an invalid region', 'use a name such as eu-west-1');
+  if (!/^[\w-]+$/.test(region)) throw invalidUrlError('has an invalid region', 'use a name such as eu-west-1');
   const endpoint = url.searchParams.get('endpoint') || env['AWS_ENDPOINT_URL_S3'] || env['AWS_ENDPOINT_URL'];
   const style = url.searchParams.get('style') ?? undefined;
   if (style !== undefined && style !== 'path' && style !== 'virtual')
-    throw invalid('has an invalid style', 'use path or virtual');
+    throw invalidUrlError('has an invalid style', 'use path or virtual');
   const base = bucketUrl(bucket, region, endpoint, style);
   if (!base)
-    throw invalid(
+    throw invalidUrlError(
       'has an invalid endpoint',
       'use https://host or http://host:port, without credentials; style=virtual requires a DNS name',
     );
-  const fixed = credentialsFromEnv(env);
-  const renewed = credentials ?? (fixed ? undefined : roleProviderFromEnv(env, awsEndpoint('sts', region), signal));
-  if (!renewed && !fixed)
-    throw invalid('has no credentials', 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an ECS or EKS role');
+  const staticCredentials = credentialsFromEnv(env);
+  const renewingProvider =
+    credentials ?? (staticCredentials ? undefined : roleProviderFromEnv(env, awsEndpoint('sts', region), signal));
+  if (!renewingProvider && !staticCredentials)
+    throw invalidUrlError(
+      'has no credentials',
+      'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an ECS or EKS role',
+    );
   // Every request in flight adds an abort listener.
   if (signal) setMaxListeners(0, signal);
-  const place = `s3://${[bucket, ...segments].join('/')}`;
-  const provide = renewed ? cachedCredentials(renewed) : async () => fixed!;
-  const client = new S3Client({ place, base, region, credentials: provide, signal });
-  return new S3Storage(client, place, segments.map((part) => `${part}/`).join(''));
+  const location = `s3://${[bucket, ...segments].join('/')}`;
+  const provide = renewingProvider ? cachedCredentials(renewingProvider) : async () => staticCredentials!;
+  const client = new S3Client({ place: location, base, region, credentials: provide, signal });
+  return new S3Storage(client, location, segments.map((part) => `${part}/`).join(''));
 }
 
 /**

@@ -48,11 +48,11 @@ export class Replay {
    * Rejects with a `BackupError`. If the backup is damaged, the message gives the latest time that can be restored.
    */
   async run(): Promise<void> {
-    const last = await this.#archive.lastSequence();
-    if (last === 0) return;
+    const lastSequence = await this.#archive.lastSequence();
+    if (lastSequence === 0) return;
     try {
-      if (!this.head) await this.#begin();
-      await this.#applyThrough(last);
+      if (!this.head) await this.#restoreLatestSnapshot();
+      await this.#applyThrough(lastSequence);
     } catch (error) {
       if (!isDamage(error)) throw error;
       // Start over if the snapshots have changed, because the writer may have pruned or repaired the backup.
@@ -69,32 +69,32 @@ export class Replay {
   }
 
   /** Restores the latest snapshot that is intact. */
-  async #begin(): Promise<void> {
-    const all = await this.#archive.checkpoints();
-    this.#initialCheckpoints = namesOf(all);
-    const usable = all.filter(({ timeMs }) => timeMs <= this.#untilMs);
+  async #restoreLatestSnapshot(): Promise<void> {
+    const checkpoints = await this.#archive.checkpoints();
+    this.#initialCheckpoints = namesOf(checkpoints);
+    const candidates = checkpoints.filter(({ timeMs }) => timeMs <= this.#untilMs);
     // Sort by time, which can differ from the record order if a clock was wrong.
-    if (Number.isFinite(this.#untilMs)) usable.sort((a, b) => a.timeMs - b.timeMs);
+    if (Number.isFinite(this.#untilMs)) candidates.sort((a, b) => a.timeMs - b.timeMs);
     let damage: BackupError | undefined;
-    for (const checkpoint of usable.reverse())
+    for (const checkpoint of candidates.reverse())
       try {
-        return await this.#beginAt(checkpoint);
+        return await this.#restoreCheckpoint(checkpoint);
       } catch (error) {
         if (!isDamage(error)) throw error;
         damage ??= error;
         this.#options.onDamage?.(error);
       }
     // The first record has a snapshot, too. Its writer may have exited before it could announce it.
-    if (all.length === 0 || (await this.#archive.has(1))) {
+    if (checkpoints.length === 0 || (await this.#archive.has(1))) {
       const first = await this.#archive.record(1);
       if (first.header.timeMs <= this.#untilMs) return this.#apply(first);
     }
     if (damage) throw damage;
-    const since = all[0] ? `; it begins at ${formatTime(all[0].timeMs)}` : '';
+    const since = checkpoints[0] ? `; it begins at ${formatTime(checkpoints[0].timeMs)}` : '';
     throw new BackupError('not-found', `${this.#archive.url} has no state at ${formatTime(this.#untilMs)}${since}`);
   }
 
-  async #beginAt({ name, sequence }: Checkpoint): Promise<void> {
+  async #restoreCheckpoint({ name, sequence }: Checkpoint): Promise<void> {
     const { header } = await this.#archive.read<Head>(name);
     if (header.sequence !== sequence || !header.snapshot) throw this.#inconsistencyError(name);
     // Reject a snapshot from another backup, even if no later record would reveal it.
@@ -104,27 +104,27 @@ export class Replay {
     this.#verifyAndAdvance(header);
   }
 
-  /** Applies the records up to sequence `last`, prefetching those that follow the current one. */
-  async #applyThrough(last: number): Promise<void> {
+  /** Applies the records up to sequence `lastSequence`, prefetching those that follow the current one. */
+  async #applyThrough(lastSequence: number): Promise<void> {
     const first = this.head!.sequence + 1;
-    const ahead: Promise<Decoded<RecordHeader>>[] = [];
+    const prefetchedRecords: Promise<Decoded<RecordHeader>>[] = [];
     let readAhead = 2;
-    for (let sequence = first; sequence <= last && !this.#hasEnded; sequence++) {
+    for (let sequence = first; sequence <= lastSequence && !this.#hasEnded; sequence++) {
       // Restoring to exactly this record's time must not require the next record, so that users can avoid a damaged
       // record.
       const mayEnd = this.head!.timeMs >= this.#untilMs;
-      while (ahead.length < readAhead && sequence + ahead.length <= last)
-        ahead.push(deferRejection(this.#archive.record(sequence + ahead.length)));
-      const record = await (mayEnd ? ahead.shift()!.catch(undefinedIfDamaged) : ahead.shift()!);
+      while (prefetchedRecords.length < readAhead && sequence + prefetchedRecords.length <= lastSequence)
+        prefetchedRecords.push(deferRejection(this.#archive.record(sequence + prefetchedRecords.length)));
+      const record = await (mayEnd ? prefetchedRecords.shift()!.catch(undefinedIfDamaged) : prefetchedRecords.shift()!);
       if (!record || (mayEnd && record.header.previous !== this.head!.hash)) return;
       readAhead = Math.max(
         2,
         Math.min(readAhead + 1, maxReadAheadRecords, maxReadAheadBytes / (record.entries.length + 1)),
       );
       await this.#apply(record);
-      const done = sequence - first + 1;
-      const all = last - first + 1;
-      this.#options.onProgress?.(`applied ${done} of ${all} log objects`, done / all);
+      const appliedCount = sequence - first + 1;
+      const totalCount = lastSequence - first + 1;
+      this.#options.onProgress?.(`applied ${appliedCount} of ${totalCount} log objects`, appliedCount / totalCount);
     }
   }
 
@@ -167,7 +167,7 @@ export class Replay {
   async *#chunksOf(snapshot: Snapshot): AsyncGenerator<Uint8Array> {
     const inMiB = (bytes: number): number => Math.ceil(bytes / 1_048_576);
     let next = this.#archive.part(snapshot, 0);
-    let read = 0;
+    let bytesRead = 0;
     for (let part = 1; part <= snapshot.parts.length; part++) {
       const bytes = await next;
       if (part < snapshot.parts.length) next = deferRejection(this.#archive.part(snapshot, part));
@@ -175,9 +175,9 @@ export class Replay {
         yield bytes.subarray(at, at + sliceBytes);
         await turn();
       }
-      read += bytes.length;
-      const text = `read ${inMiB(read)} of ${inMiB(snapshot.bytes)} MiB of the snapshot`;
-      this.#options.onProgress?.(text, read / snapshot.bytes);
+      bytesRead += bytes.length;
+      const text = `read ${inMiB(bytesRead)} of ${inMiB(snapshot.bytes)} MiB of the snapshot`;
+      this.#options.onProgress?.(text, bytesRead / snapshot.bytes);
     }
   }
 

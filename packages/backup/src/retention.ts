@@ -59,15 +59,15 @@ export async function prune(archive: Archive, head: Head, retention: Retention):
 function ageOf({ sequence }: Moment, moments: readonly Moment[], { nowMs, ranMs, isFull }: Retention) {
   let laterMs = nowMs;
   let sumMs = 0;
-  let longest = { gapMs: 0, after: moments.length };
+  let longestGap = { gapMs: 0, after: moments.length };
   for (let at = moments.length - 1; at >= 0 && moments[at]!.sequence >= sequence; at--) {
     const { timeMs } = moments[at]!;
     sumMs += Math.max(0, laterMs - timeMs);
     const gapMs = (laterMs > nowMs ? laterMs : Math.min(laterMs, nowMs - ranMs)) - timeMs;
-    if (gapMs > longest.gapMs) longest = { gapMs, after: at };
+    if (gapMs > longestGap.gapMs) longestGap = { gapMs, after: at };
     laterMs = timeMs;
   }
-  return { provenMs: isFull ? sumMs : sumMs - longest.gapMs, gapAfter: longest.after };
+  return { provenMs: isFull ? sumMs : sumMs - longestGap.gapMs, gapAfter: longestGap.after };
 }
 
 /**
@@ -82,9 +82,9 @@ async function momentsOf(
 ): Promise<Moment[]> {
   const { nowMs, retentionMs } = retention;
   const moments: Moment[] = [...checkpoints, head].sort((a, b) => a.sequence - b.sequence);
-  const due = checkpoints.slice(1).findLast(({ timeMs }) => nowMs - timeMs >= retentionMs);
-  for (let left = maxSamples; due && left > 0; left--) {
-    const { provenMs, gapAfter } = ageOf(due, moments, retention);
+  const expiredCheckpoint = checkpoints.slice(1).findLast(({ timeMs }) => nowMs - timeMs >= retentionMs);
+  for (let samplesLeft = maxSamples; expiredCheckpoint && samplesLeft > 0; samplesLeft--) {
+    const { provenMs, gapAfter } = ageOf(expiredCheckpoint, moments, retention);
     const [from, to] = moments.slice(gapAfter);
     if (provenMs >= retentionMs || !from || !to || to.sequence - from.sequence < 2) break;
     // Such a short delay is not worth a download.
@@ -103,30 +103,31 @@ async function momentsOf(
 async function checkSnapshot(archive: Archive, checkpoints: readonly Checkpoint[], at: number): Promise<void> {
   const snapshot = (await archive.read<Head>(checkpoints[at]!.name)).header.snapshot!;
   const dayOf = (index: number): number => Math.floor(checkpoints[index]!.timeMs / dayMs);
-  const listed = new Set<string>();
+  const existingParts = new Set<string>();
   if (at < checkpoints.length - 1 && dayOf(at) === dayOf(0))
     for await (const file of archive.storage.list('parts', snapshot.id)) {
       if (!file.startsWith(snapshot.id)) break;
-      listed.add(`parts/${file}`);
+      existingParts.add(`parts/${file}`);
     }
   for (const part of snapshot.parts.keys())
-    if (!listed.has(partName(snapshot.id, part))) await archive.part(snapshot, part);
+    if (!existingParts.has(partName(snapshot.id, part))) await archive.part(snapshot, part);
 }
 
 async function deleteBefore(archive: Archive, checkpoints: readonly Checkpoint[], at: number): Promise<number> {
-  const first = padded(checkpoints[at]!.sequence);
+  const firstKeptSequence = padded(checkpoints[at]!.sequence);
   const ids = (isKept: boolean): string[] =>
-    checkpoints.filter(({ sequence }) => padded(sequence) >= first === isKept).map(({ id }) => id);
+    checkpoints.filter(({ sequence }) => padded(sequence) >= firstKeptSequence === isKept).map(({ id }) => id);
   // IDs start with the upload time. Unreferenced parts may belong to a running upload, unless they predate all kept
   // snapshots.
-  const oldest = ids(true).sort()[0]!;
-  const dropped = new Set(ids(false));
-  const isUnused = (file: string): boolean => file < oldest || dropped.has(file.slice(0, file.lastIndexOf('-')));
+  const oldestKeptId = ids(true).sort()[0]!;
+  const droppedIds = new Set(ids(false));
+  const isUnused = (file: string): boolean =>
+    file < oldestKeptId || droppedIds.has(file.slice(0, file.lastIndexOf('-')));
   // In this order, an interruption leaves no snapshot that lacks its parts or its records.
   return (
-    (await deleteIn(archive, 'snapshots', first)) +
+    (await deleteIn(archive, 'snapshots', firstKeptSequence)) +
     (await deleteIn(archive, 'parts', undefined, isUnused)) +
-    (await deleteIn(archive, 'log', first))
+    (await deleteIn(archive, 'log', firstKeptSequence))
   );
 }
 
@@ -137,15 +138,15 @@ async function deleteIn(
   end: string | undefined,
   matches: (file: string) => boolean = () => true,
 ): Promise<number> {
-  let deleted = 0;
+  let deletedCount = 0;
   const batch: string[] = [];
   const flush = (): Promise<unknown> => Promise.all(batch.splice(0).map((name) => storage.delete(name)));
   for await (const file of storage.list(directory)) {
     if (!/^\d{16}(-\w+)*$/.test(file) || !matches(file)) continue;
     if (end !== undefined && file >= end) break;
-    deleted++;
+    deletedCount++;
     if (batch.push(`${directory}/${file}`) === concurrentDeletes) await flush();
   }
   await flush();
-  return deleted;
+  return deletedCount;
 }

@@ -29,9 +29,9 @@ export interface S3Request {
 }
 
 /** The maximum delay before each retry. */
-const retryMs = [100, 400, 1_200, 2_400];
+const retryDelaysMs = [100, 400, 1_200, 2_400];
 /** Minimum delay after a 429. R2 allows one write per key per second, so an earlier retry would fail. */
-const throttledMs = 1_000;
+const throttleDelayMs = 1_000;
 
 /** Signs, sends and retries requests to one bucket. */
 export class S3Client {
@@ -45,18 +45,18 @@ export class S3Client {
 
   /** Sends a request with retries. On failure, the `BackupError` says "cannot" followed by `operation`. */
   async send(operation: string, request: S3Request): Promise<HttpResponse> {
-    const { place, base, signal, credentials } = this.#options;
+    const { place: location, base, signal, credentials } = this.#options;
     const headers = { ...request.headers, ...(request.content && (await checksumOf(request.content))) };
-    let rejected: Credentials | undefined;
+    let rejectedCredentials: Credentials | undefined;
     for (let attempt = 0; ; attempt++) {
-      let used: Credentials | undefined;
+      let usedCredentials: Credentials | undefined;
       let problem: string;
       let status = 0;
       let isRetryable = true;
       let isFull = false;
       try {
-        used = await credentials(rejected);
-        const response = await this.#sendOnce({ ...request, headers }, used);
+        usedCredentials = await credentials(rejectedCredentials);
+        const response = await this.#sendOnce({ ...request, headers }, usedCredentials);
         status = response.status;
         if (status >= 200 && status < 300) return response;
         const text = response.body.toString('utf8', 0, 4_096);
@@ -68,20 +68,24 @@ export class S3Client {
         problem = `${base.origin} returned ${summary.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
         isFull = status === 507 || /QuotaExceeded/.test(code ?? '');
         // If the credentials were rejected, retry once with fresh credentials.
-        isRetryable = isTransient(status, code) || (isCredentialError(code) && !rejected);
-        if (isCredentialError(code)) rejected = used;
+        isRetryable = isTransient(status, code) || (isCredentialError(code) && !rejectedCredentials);
+        if (isCredentialError(code)) rejectedCredentials = usedCredentials;
       } catch (error) {
         const { message, code } = error as NodeJS.ErrnoException;
-        problem = used
+        problem = usedCredentials
           ? `${base.origin} did not respond: ${message || code}${proxyAdvice(base)}`
           : `failed to get credentials: ${message || code}`;
       }
-      const pauseMs = retryMs[attempt];
+      const pauseMs = retryDelaysMs[attempt];
       if (!isRetryable || pauseMs === undefined || signal?.aborted)
-        throw new BackupError(status === 501 ? 'unsupported' : 'storage', `${place}: cannot ${operation}: ${problem}`, {
-          isFull,
-        });
-      const minPauseMs = status === 429 ? throttledMs : 0;
+        throw new BackupError(
+          status === 501 ? 'unsupported' : 'storage',
+          `${location}: cannot ${operation}: ${problem}`,
+          {
+            isFull,
+          },
+        );
+      const minPauseMs = status === 429 ? throttleDelayMs : 0;
       await sleep(minPauseMs + (pauseMs * (1 + Math.random())) / 2, undefined, { signal }).catch(() => {});
     }
   }
@@ -93,7 +97,7 @@ export class S3Client {
     // Bound the cache, which gains a signing key for each day and each secret.
     if (this.#signingKeys.size > 8) this.#signingKeys.clear();
     const url = `${base.href}${path}`;
-    const signed = await new AwsV4Signer({
+    const signedRequest = await new AwsV4Signer({
       method,
       url,
       service: 's3',
@@ -107,7 +111,7 @@ export class S3Client {
     this.#agent ??= agentFor(base);
     const chunks = content?.chunks ?? [];
     const signedHeaders = {
-      ...Object.fromEntries(signed.headers),
+      ...Object.fromEntries(signedRequest.headers),
       ...(content && { 'content-length': sizeOf(chunks) }),
     };
     return exchange(new URL(url), { method, headers: signedHeaders, chunks, agent: this.#agent, signal });

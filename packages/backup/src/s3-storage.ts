@@ -6,7 +6,7 @@ import type { Content, ObjectStorage } from './storage.js';
 const isMissing = (status: number, code: string | undefined): boolean => status === 404 && code === 'NoSuchKey';
 
 /** The statuses with which object stores reject concurrent writes to one key. */
-const throttling = [409, 429, 503];
+const throttlingStatuses = [409, 429, 503];
 
 /** Objects under a prefix of a bucket. It uses only GetObject, PutObject, DeleteObject and ListObjectsV2. */
 export class S3Storage implements ObjectStorage {
@@ -37,7 +37,7 @@ export class S3Storage implements ObjectStorage {
       path: this.#prefix + name,
       headers: { 'if-none-match': '*' },
       content,
-      accepts: (status) => status === 412 || (content.mayBeThrottled === true && throttling.includes(status)),
+      accepts: (status) => status === 412 || (content.mayBeThrottled === true && throttlingStatuses.includes(status)),
     });
     return status < 300;
   }
@@ -51,18 +51,18 @@ export class S3Storage implements ObjectStorage {
     const prefix = `${this.#prefix}${directory}/`;
     const invalidListing = (problem: string): BackupError =>
       new BackupError('storage', `${this.url}: cannot list ${directory}: the response ${problem}; check the endpoint`);
-    let last = prefix + after;
+    let lastKey = prefix + after;
     for (let token: string | undefined; ; ) {
-      const from = token ? { 'continuation-token': token } : after ? { 'start-after': prefix + after } : {};
-      const query = Object.entries({ 'list-type': '2', prefix, ...from });
+      const pageParameters = token ? { 'continuation-token': token } : after ? { 'start-after': prefix + after } : {};
+      const query = Object.entries({ 'list-type': '2', prefix, ...pageParameters });
       const path = `?${query.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')}`;
       const xml = (await this.#client.send(`list ${directory}`, { method: 'GET', path })).body.toString();
       if (!xml.includes('</ListBucketResult>')) throw invalidListing('is not an S3 object listing');
       for (const key of elementsOf(xml, 'Key')) {
         // Skip the empty object that web consoles create to represent a directory.
         if (key === prefix) continue;
-        if (key <= last || !key.startsWith(prefix)) throw invalidListing('is not sorted');
-        last = key;
+        if (key <= lastKey || !key.startsWith(prefix)) throw invalidListing('is not sorted');
+        lastKey = key;
         yield key.slice(prefix.length);
       }
       if (elementsOf(xml, 'IsTruncated')[0] !== 'true') return;

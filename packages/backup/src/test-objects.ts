@@ -13,14 +13,17 @@ export function isTestObject(name: string): boolean {
 }
 
 /**
- * Deletes the test objects left by processes that exited during a test. `earlier` is the result of the previous call,
- * so that an object is deleted only when it is seen for the second time. Returns the remaining objects.
+ * Deletes the test objects left by processes that exited during a test. `previousNames` is the result of the previous
+ * call, so that an object is deleted only when it is seen for the second time. Returns the remaining objects.
  */
-export async function sweepTestObjects(storage: ObjectStorage, earlier: ReadonlySet<string>): Promise<Set<string>> {
+export async function sweepTestObjects(
+  storage: ObjectStorage,
+  previousNames: ReadonlySet<string>,
+): Promise<Set<string>> {
   const remaining = new Set<string>();
   for await (const file of storage.list('tmp')) {
     const name = `tmp/${file}`;
-    if (earlier.has(name)) await storage.delete(name);
+    if (previousNames.has(name)) await storage.delete(name);
     else if (isTestObject(name)) remaining.add(name);
   }
   return remaining;
@@ -31,22 +34,22 @@ export async function sweepTestObjects(storage: ObjectStorage, earlier: Readonly
  * deleted again. Call `endTests` at shutdown to delete the rest; it never rejects.
  */
 export function withTestCleanup(storage: ObjectStorage): ObjectStorage & { endTests(): Promise<void> } {
-  const existing = new Set<string>();
+  const existingNames = new Set<string>();
   const writes = new Map<{ readonly name: string; isDeleted: boolean }, Promise<unknown>>();
   let hasEnded = false;
   const remove = (name: string): Promise<void> => {
     for (const write of writes.keys()) write.isDeleted ||= write.name === name;
-    return storage.delete(name).finally(() => existing.delete(name));
+    return storage.delete(name).finally(() => existingNames.delete(name));
   };
   const track = <Result>(name: string, send: () => Promise<Result>): Promise<Result> => {
     if (!isTestObject(name)) return send();
     if (hasEnded) return Promise.reject(new BackupError('storage', `${storage.url}: the node is shutting down`));
     const write = { name, isDeleted: false };
     const sending = send();
-    const written = sending.then(async () => (write.isDeleted ? remove(name) : existing.add(name)));
+    const bookkeeping = sending.then(async () => (write.isDeleted ? remove(name) : existingNames.add(name)));
     writes.set(
       write,
-      written.catch(() => {}).then(() => writes.delete(write)),
+      bookkeeping.catch(() => {}).then(() => writes.delete(write)),
     );
     return sending;
   };
@@ -60,7 +63,7 @@ export function withTestCleanup(storage: ObjectStorage): ObjectStorage & { endTe
     async endTests() {
       hasEnded = true;
       await Promise.all(writes.values());
-      await Promise.allSettled([...existing].map(remove));
+      await Promise.allSettled([...existingNames].map(remove));
     },
   };
 }

@@ -7,13 +7,13 @@ const maxHashedLength = 16_383;
 const seed = (Math.random() * 2 ** 32) | 0;
 
 /** Caches the last hash, because the same string is often looked up in several maps in a row. */
-let last = { text: '', hash: seed };
+let lastHashed = { text: '', hash: seed };
 
 function hashOf(text: string): number {
-  if (text === last.text) return last.hash;
+  if (text === lastHashed.text) return lastHashed.hash;
   let hash = seed;
   for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ (hash >>> 15) ^ text.charCodeAt(at), 0x9e3779b1);
-  last = { text, hash };
+  lastHashed = { text, hash };
   return hash;
 }
 
@@ -26,7 +26,7 @@ interface LongText {
 export class TextMap<Value> {
   readonly #values = new QueueMap<string | LongText, Value>();
   /** Long keys, grouped by hash. Created on first use. */
-  #long: Map<number, readonly LongText[]> | undefined;
+  #longKeysByHash: Map<number, readonly LongText[]> | undefined;
 
   constructor(entries: Iterable<readonly [string, Value]> = []) {
     for (const [text, value] of entries) this.set(text, value);
@@ -48,8 +48,8 @@ export class TextMap<Value> {
     let key = this.#keyOf(text);
     if (text.length > maxHashedLength && typeof key === 'string') {
       key = { text };
-      this.#long ??= new Map();
-      this.#long.set(hashOf(text), [...(this.#long.get(hashOf(text)) ?? []), key]);
+      this.#longKeysByHash ??= new Map();
+      this.#longKeysByHash.set(hashOf(text), [...(this.#longKeysByHash.get(hashOf(text)) ?? []), key]);
     }
     this.#values.set(key, value);
     return this;
@@ -58,16 +58,16 @@ export class TextMap<Value> {
   delete(text: string): boolean {
     const key = this.#keyOf(text);
     if (typeof key !== 'string') {
-      const others = this.#long!.get(hashOf(text))!.filter((candidate) => candidate !== key);
-      if (others.length > 0) this.#long!.set(hashOf(text), others);
-      else this.#long!.delete(hashOf(text));
+      const others = this.#longKeysByHash!.get(hashOf(text))!.filter((candidate) => candidate !== key);
+      if (others.length > 0) this.#longKeysByHash!.set(hashOf(text), others);
+      else this.#longKeysByHash!.delete(hashOf(text));
     }
     return this.#values.delete(key);
   }
 
   clear(): void {
     this.#values.clear();
-    this.#long = undefined;
+    this.#longKeysByHash = undefined;
   }
 
   values(): IterableIterator<Value> {
@@ -87,7 +87,7 @@ export class TextMap<Value> {
   /** Returns the internal key for a string, which is the string itself if it is short or not in the map. */
   #keyOf(text: string): string | LongText {
     if (text.length <= maxHashedLength) return text;
-    return this.#long?.get(hashOf(text))?.find((candidate) => candidate.text === text) ?? text;
+    return this.#longKeysByHash?.get(hashOf(text))?.find((candidate) => candidate.text === text) ?? text;
   }
 }
 

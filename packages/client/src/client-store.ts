@@ -14,7 +14,7 @@ export interface ClientStoreOptions {
 
 const optionNames: Known<ClientStoreOptions> = { prefix: true };
 /** Number of values that `iterator` reads in one call. */
-const pageKeys = 100;
+const keysPerPage = 100;
 
 /**
  * Lets you use a dcache cluster as the `store` for bcache or Keyv 5 and 6, and therefore for cache-manager and NestJS.
@@ -65,7 +65,7 @@ export class ClientStore {
   get<Value = string>(key: string): Promise<Value | undefined>;
   get(key: string): Promise<string | undefined>;
   async get(key: string): Promise<string | undefined> {
-    return toText(await this.#client.get(this.#keyOf(key)));
+    return toText(await this.#client.get(this.#toStoredKey(key)));
   }
 
   getMany<Value = string>(keys: string[]): Promise<(Value | undefined)[]>;
@@ -73,7 +73,7 @@ export class ClientStore {
   async getMany(keys: string[]): Promise<(string | undefined)[]> {
     const pages = [];
     for (let at = 0; at < keys.length; at += maxManyKeys)
-      pages.push(this.#read(keys.slice(at, at + maxManyKeys).map((key) => this.#keyOf(key))));
+      pages.push(this.#read(keys.slice(at, at + maxManyKeys).map((key) => this.#toStoredKey(key))));
     return (await Promise.all(pages)).flat();
   }
 
@@ -81,7 +81,7 @@ export class ClientStore {
   async set(key: string, value: string, ttl?: number): Promise<void> {
     const ttlMs = ttl === undefined ? Number.POSITIVE_INFINITY : Math.max(1, Math.ceil(ttl));
     try {
-      await this.#client.set(this.#keyOf(key), value, { ttlMs });
+      await this.#client.set(this.#toStoredKey(key), value, { ttlMs });
     } catch (error) {
       if (!isTooLarge(error)) throw error;
       // The value is too large. Delete the old one, because a miss is better than a stale value.
@@ -91,7 +91,7 @@ export class ClientStore {
 
   async delete(key: string): Promise<boolean> {
     try {
-      return await this.#client.delete(this.#keyOf(key));
+      return await this.#client.delete(this.#toStoredKey(key));
     } catch (error) {
       // If the key itself is too large, it cannot exist.
       if (isTooLarge(error)) return false;
@@ -103,14 +103,14 @@ export class ClientStore {
   async clear(): Promise<void> {
     if (this.#isShared)
       throw new ArgumentError('clear cannot determine which namespace to clear; give each Keyv its own ClientStore');
-    await this.#client.deletePrefix(this.#scopeOf('clear', this.#namespace));
+    await this.#client.deletePrefix(this.#scanPrefixOf('clear', this.#namespace));
   }
 
   /** Iterates over the key-value pairs in a namespace. */
   async *iterator(namespace: string | undefined = this.#namespace): AsyncGenerator<[key: string, value: string], void> {
-    const scope = this.#scopeOf('iterator', namespace);
-    const start = (this.#addsNamespace ? scope : this.#prefix).length;
-    for await (const keys of this.#pages(scope))
+    const scanPrefix = this.#scanPrefixOf('iterator', namespace);
+    const start = (this.#addsNamespace ? scanPrefix : this.#prefix).length;
+    for await (const keys of this.#pages(scanPrefix))
       for (const [at, value] of (await this.#read(keys)).entries())
         if (value !== undefined) yield [keys[at]!.slice(start), value];
   }
@@ -120,7 +120,7 @@ export class ClientStore {
     return this.#keyvInstances > 1 && this.#namespaces.size > 1;
   }
 
-  #scopeOf(call: string, namespace: string | undefined): string {
+  #scanPrefixOf(call: string, namespace: string | undefined): string {
     if (namespace) return `${this.#prefix}${namespace}:`;
     if (this.#prefix !== '') return this.#prefix;
     throw new ArgumentError(
@@ -128,17 +128,17 @@ export class ClientStore {
     );
   }
 
-  #keyOf(key: string): string {
+  #toStoredKey(key: string): string {
     if (!this.#namespace || this.#isShared || key.startsWith(`${this.#namespace}:`)) return this.#prefix + key;
     this.#addsNamespace = true;
     return `${this.#prefix}${this.#namespace}:${key}`;
   }
 
-  async *#pages(scope: string): AsyncGenerator<string[]> {
+  async *#pages(scanPrefix: string): AsyncGenerator<string[]> {
     const keys: string[] = [];
-    for await (const { key } of this.#client.scan(scope)) {
+    for await (const { key } of this.#client.scan(scanPrefix)) {
       const text = tryFromUtf8(key);
-      if (text !== undefined && keys.push(text) === pageKeys) yield keys.splice(0);
+      if (text !== undefined && keys.push(text) === keysPerPage) yield keys.splice(0);
     }
     yield keys;
   }

@@ -54,14 +54,14 @@ export class KeyCalls {
   readonly deletions: PrefixDeletions = new PrefixDeletions((names, options) => this.#remove(names, options));
   readonly #caller: Caller;
   readonly #near: Near | undefined;
-  readonly #reads: CallQueue;
+  readonly #readQueue: CallQueue;
   readonly #scheduler: Scheduler;
 
   constructor(options: ResolvedOptions, caller: Caller, near: Near | undefined) {
     this.writer = new Writer(options, caller);
     this.#caller = caller;
     this.#near = near;
-    this.#reads = new CallQueue(maxPendingReads, caller.closing);
+    this.#readQueue = new CallQueue(maxPendingReads, caller.closing);
     this.#scheduler = new Scheduler(new BatchSender(caller, this.writer), this.writer, caller.closing);
   }
 
@@ -145,7 +145,9 @@ export class KeyCalls {
     // Send `lease` reads to the leader. A lease held by a follower can delay writes, whereas the leader's own lease
     // does not, and learners cannot hold a lease at all.
     const target = level === 'lease' ? 'leader' : 'any';
-    return this.#reads.run(limit, () => this.#caller.call(method, request, target, 'read', limit)) as Promise<Response>;
+    return this.#readQueue.run(limit, () =>
+      this.#caller.call(method, request, target, 'read', limit),
+    ) as Promise<Response>;
   }
 
   #write<Name extends WriteMethod>(
@@ -159,10 +161,10 @@ export class KeyCalls {
       this.writer.write(names, limit, (stamp) =>
         this.#caller.call(definition, toRequest(stamp), 'leader', 'stamped', limit),
       );
-    const done = this.#near?.write(keys);
+    const resumeCaching = this.#near?.write(keys);
     const call = { method, names, isWrite: true, valueBytes, limit, toRequest, send };
     const result = this.#scheduler.run(call, isFollowed);
-    if (done) result.then(done, done);
+    if (resumeCaching) result.then(resumeCaching, resumeCaching);
     return result;
   }
 }

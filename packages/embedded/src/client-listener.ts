@@ -29,7 +29,7 @@ export class ClientListener {
   /** Keyed by the requested address, whose port may be 0. */
   readonly #servers = new Map<string, Server>();
   readonly #sockets = new Set<Socket>();
-  readonly #waiting = new Set<Socket>();
+  readonly #queuedSockets = new Set<Socket>();
   #serve: ((socket: Socket) => void) | undefined;
   /** The port to try first when port 0 is requested. If it is unavailable, the system assigns one. */
   preferredPort = 0;
@@ -72,20 +72,20 @@ export class ClientListener {
     if (wildcards.includes(address)) this.#closePort(formatAddress(loopback, port));
     // Listen on loopback even after a failure, because other processes' clients may use the address that was just
     // closed.
-    const opened = await this.#listen(address, port, signal).finally(() => this.#listen(loopback, port, signal, 0));
-    this.#ownPort ??= opened;
-    return opened;
+    const boundPort = await this.#listen(address, port, signal).finally(() => this.#listen(loopback, port, signal, 0));
+    this.#ownPort ??= boundPort;
+    return boundPort;
   }
 
   async #listen(host: string, port: number, signal: AbortSignal, waitMs = portRetryMs): Promise<number> {
     const address = formatAddress(host, port);
-    const untilMs = systemClock.monotonicMs() + waitMs;
+    const deadlineMs = systemClock.monotonicMs() + waitMs;
     const options = { noDelay: true, allowHalfOpen: true, pauseOnConnect: true };
     for (;;) {
-      const open = [host, ...wildcards]
+      const existingServer = [host, ...wildcards]
         .map((candidate) => this.#servers.get(formatAddress(candidate, port)))
         .find(Boolean);
-      if (open) return (open.address() as AddressInfo).port;
+      if (existingServer) return (existingServer.address() as AddressInfo).port;
       // Another process can ask for the port that the system has chosen for this process.
       if (host === loopback && port === this.#ownPort && this.#servers.has(formatAddress(loopback, 0))) return port;
       signal.throwIfAborted();
@@ -110,7 +110,7 @@ export class ClientListener {
             `cannot use port ${port}: ${message}; choose another port, 1024 or higher`,
           );
         const inUseMessage = `${address} (${settingName('port')}) is in use; stop the program that is using it, or choose another port`;
-        if (systemClock.monotonicMs() >= untilMs) throw new StartError('address-in-use', inUseMessage);
+        if (systemClock.monotonicMs() >= deadlineMs) throw new StartError('address-in-use', inUseMessage);
         await pause(systemClock, 5 * pollIntervalMs);
       }
     }
@@ -130,8 +130,8 @@ export class ClientListener {
 
   #admit(socket: Socket): void {
     if (this.#serve) this.#serve(socket);
-    else if (this.#waiting.size < maxWaiting)
-      this.#waiting.add(socket.once('close', () => this.#waiting.delete(socket)));
+    else if (this.#queuedSockets.size < maxWaiting)
+      this.#queuedSockets.add(socket.once('close', () => this.#queuedSockets.delete(socket)));
     else socket.destroy();
   }
 
@@ -145,18 +145,18 @@ export class ClientListener {
   routeTo(serve: ((socket: Socket) => void) | undefined): void {
     this.#serve = serve;
     if (!serve) return;
-    for (const socket of this.#waiting) serve(socket);
-    this.#waiting.clear();
+    for (const socket of this.#queuedSockets) serve(socket);
+    this.#queuedSockets.clear();
   }
 
   /**
-   * Resolves once this process's clients have disconnected, or after `withinMs`. Clients of other processes are
+   * Resolves once this process's clients have disconnected, or after `timeoutMs`. Clients of other processes are
    * ignored, because they have no reason to disconnect.
    */
-  async drain(withinMs: number): Promise<void> {
-    const untilMs = systemClock.monotonicMs() + withinMs;
+  async drain(timeoutMs: number): Promise<void> {
+    const deadlineMs = systemClock.monotonicMs() + timeoutMs;
     const isOwn = (socket: Socket): boolean => socket.localPort === this.#ownPort && isFromThisMachine(socket);
-    while ([...this.#sockets].some(isOwn) && systemClock.monotonicMs() < untilMs)
+    while ([...this.#sockets].some(isOwn) && systemClock.monotonicMs() < deadlineMs)
       await pause(systemClock, pollIntervalMs);
   }
 

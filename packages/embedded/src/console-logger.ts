@@ -7,7 +7,7 @@ const holdMs = 10_000;
 /** Prints each warning and error as one line, with its fields and the time. */
 export class ConsoleLogger implements Logger {
   /** The warnings being held back. Undefined once startup has finished or has taken too long. */
-  #held: string[] | undefined = [];
+  #deferredWarnings: string[] | undefined = [];
   readonly #timer = setTimeout(() => this.release(), holdMs).unref();
 
   debug(): void {}
@@ -15,7 +15,7 @@ export class ConsoleLogger implements Logger {
 
   warn(fields: object, message: string): void {
     const line = formatLine(fields, message);
-    if (this.#held && 'waitsForPeers' in fields) this.#held.push(line);
+    if (this.#deferredWarnings && 'waitsForPeers' in fields) this.#deferredWarnings.push(line);
     else console.warn(line);
   }
 
@@ -25,14 +25,14 @@ export class ConsoleLogger implements Logger {
 
   /** Prints the held warnings, which explain why the node is waiting. */
   release(): void {
-    for (const line of this.#held ?? []) console.warn(line);
+    for (const line of this.#deferredWarnings ?? []) console.warn(line);
     this.forget();
   }
 
   /** Discards the held warnings and stops holding new ones. Call this once the node is serving. */
   forget(): void {
     clearTimeout(this.#timer);
-    this.#held = undefined;
+    this.#deferredWarnings = undefined;
   }
 }
 

@@ -19,7 +19,7 @@ const signals: readonly NodeJS.Signals[] =
   process.platform === 'win32' ? ['SIGINT'] : ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGUSR2'];
 
 /** The total timeout for all hooks, which must allow for leaving a cluster and for the final backup upload. */
-const limitMs = 20_000;
+const hookTimeoutMs = 20_000;
 const pollMs = 100;
 
 export interface ExitHook {
@@ -38,8 +38,8 @@ export interface ExitHook {
 const hooks = new Set<ExitHook>();
 const emitter: NodeJS.EventEmitter = process;
 /** Marks the listeners of every copy of this module, which would otherwise compete endlessly for first place. */
-const mark = Symbol.for('dcache.embedded.signals');
-Object.assign(onSignal, { [mark]: true });
+const listenerMarker = Symbol.for('dcache.embedded.signals');
+Object.assign(onSignal, { [listenerMarker]: true });
 
 /** Runs `hook` on `process.exit`, an uncaught exception or a fatal signal. Returns a function that removes the hook. */
 export function addExitHook(hook: ExitHook): () => void {
@@ -59,7 +59,7 @@ function stopListening(): void {
 
 /** Moves our listener back to the front. This is deferred, because `newListener` fires before the listener is added. */
 function onAdded(event: string | symbol, listener: object): void {
-  if (!(mark in listener)) queueMicrotask(() => listenFirst(event));
+  if (!(listenerMarker in listener)) queueMicrotask(() => listenFirst(event));
 }
 
 function onRemoved(event: string | symbol): void {
@@ -76,14 +76,14 @@ function listenFirst(event: string | symbol): void {
  * abort the final upload. Only a later Ctrl-C ends the wait.
  */
 function runHooks(): void {
-  const all = [...hooks];
+  const pendingHooks = [...hooks];
   hooks.clear();
-  for (const hook of all) hook.begin();
+  for (const hook of pendingHooks) hook.begin();
   let waitedMs = 0;
-  for (const hook of all) {
-    for (; waitedMs < limitMs && !hook.wait(pollMs); waitedMs += pollMs)
+  for (const hook of pendingHooks) {
+    for (; waitedMs < hookTimeoutMs && !hook.wait(pollMs); waitedMs += pollMs)
       if (waitedMs >= repeatedSignalMs) emitter.off('SIGINT', onSignal);
-    if (!hook.wait(0)) hook.giveUp(limitMs);
+    if (!hook.wait(0)) hook.giveUp(hookTimeoutMs);
   }
   stopListening();
 }

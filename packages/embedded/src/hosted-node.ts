@@ -13,7 +13,7 @@ import { queryHandlerOf } from './queries.js';
 import type { ResolvedOptions } from './resolved-options.js';
 
 /** Timeout for a connection that sends no request, in milliseconds. */
-const idleMs = 5_000;
+const idleTimeoutMs = 5_000;
 
 /** The client address and the query port, under the names that they have in the owner file. */
 export type HostedPorts = Pick<Owner, 'address' | 'questions'>;
@@ -59,7 +59,9 @@ export class HostedNode {
       cwd: await realpath('.').catch(() => ''),
       dataDir: dataDir && resolve(dataDir),
       backup,
-      proofs: (secret === undefined ? [] : [secret, ...otherSecrets]).map((known) => proofOf(known, ports)),
+      proofs: (secret === undefined ? [] : [secret, ...otherSecrets]).map((acceptedSecret) =>
+        proofOf(acceptedSecret, ports),
+      ),
     });
     return ports;
   }
@@ -85,7 +87,7 @@ export class HostedNode {
   }
 
   #readQuery(socket: Socket): void {
-    socket.setTimeout(idleMs, () => socket.destroy()).resume();
+    socket.setTimeout(idleTimeoutMs, () => socket.destroy()).resume();
     socket.once('data', (line) => {
       const [key, query, ...args] = String(line).trimEnd().split(' ');
       if (key !== this.#key) socket.destroy();

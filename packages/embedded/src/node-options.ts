@@ -9,22 +9,23 @@ import { settingIdOf } from './setting-names.js';
  * Processes that share a data directory should use the same options. These are exempt from the comparison, because they
  * are per-process, merged, or checked separately.
  */
-const notCompared = new Set(
+const exemptOptions = new Set(
   'dataDir drainMs logger signal backupCredentials port host tlsNames tlsOnly http listen secret backup'.split(' '),
 );
 
 /** Embedded defaults that differ from the standalone server's defaults. */
-const ownDefaults: Readonly<Record<string, string>> = { eviction: 'none', expect: '1', streamPort: '0' };
+const embeddedDefaults: Readonly<Record<string, string>> = { eviction: 'none', expect: '1', streamPort: '0' };
 
 /** Returns the options that the hosting process determines, keyed by setting ID and normalized for comparison. */
 export function nodeOptionsOf(config: ResolvedOptions): Record<string, string> {
-  const names = Object.keys(known).filter((name) => !notCompared.has(name));
+  const names = Object.keys(known).filter((name) => !exemptOptions.has(name));
   return Object.fromEntries(
     names.map((name) => {
       const id = settingIdOf(name);
       const setting = settingNamed(id);
-      const given: unknown = Reflect.get(config, name) ?? ownDefaults[name] ?? setting?.byDefault ?? '';
-      const value = setting && typeof given === 'string' && given !== '' ? parseSetting(setting, given) : given;
+      const rawValue: unknown = Reflect.get(config, name) ?? embeddedDefaults[name] ?? setting?.byDefault ?? '';
+      const value =
+        setting && typeof rawValue === 'string' && rawValue !== '' ? parseSetting(setting, rawValue) : rawValue;
       // Hash secrets, because the result is written to the data directory. Do not sort, because the key order matters.
       if (setting?.isSecret)
         return [
@@ -51,7 +52,7 @@ function hashOf(text: string): string {
 /** Returns the names of the options that differ between this process and the one hosting the node. */
 export function differingOptions({ backupId, options = {} }: Owner, config: ResolvedOptions): string[] {
   const ids = Object.entries(nodeOptionsOf(config))
-    .filter(([id, own]) => (options[id] ?? own) !== own)
+    .filter(([id, localValue]) => (options[id] ?? localValue) !== localValue)
     .map(([id]) => id);
   return [...(backupId === backupIdOf(config) ? [] : ['backup']), ...ids].map(settingName);
 }

@@ -45,8 +45,8 @@ export async function connectToOwner(owner: Owner, secret: string | undefined): 
  */
 function localAddressOf({ address, listen = '', options }: Owner): Address {
   const { port } = parseAddress(address)!;
-  const bound = options ? undefined : parseAddress(listen)?.host;
-  return { host: bound === undefined || isUnspecified(bound) ? '127.0.0.1' : bound, port };
+  const bindHost = options ? undefined : parseAddress(listen)?.host;
+  return { host: bindHost === undefined || isUnspecified(bindHost) ? '127.0.0.1' : bindHost, port };
 }
 
 /**
@@ -73,11 +73,11 @@ export async function negotiateWith(
       `${prefix} with ${settingName('listen')} ${owner.listen ?? 'unset'}; stop it first, or give each instance ` +
         `its own ${settingName('data-dir')}`,
     );
-  const differing = differingOptions(owner, config);
-  if (differing.length > 0)
+  const differingNames = differingOptions(owner, config);
+  if (differingNames.length > 0)
     logger.warn(
       {},
-      `${prefix} with a different value for ${differing.join(', ')}. Only the options of the process that hosts the node apply, and any ` +
+      `${prefix} with a different value for ${differingNames.join(', ')}. Only the options of the process that hosts the node apply, and any ` +
         'process can become the host, so use the same options in all of them',
     );
   if (config.http && (await queryOwner('http').catch(() => undefined)) === undefined) return false;

@@ -20,7 +20,7 @@ interface Started<Node> {
 }
 
 /** The key of the registry of running nodes. It is global, because a development server may also reload this module. */
-const registry = Symbol.for('dcache.embedded.nodes');
+const registryKey = Symbol.for('dcache.embedded.nodes');
 
 /**
  * Reuses the node that a previous run of the calling module started with the same options, or else starts a new node.
@@ -32,35 +32,44 @@ export async function keepOrStart<Node extends Reloadable>(
   start: () => Node,
 ): Promise<Node> {
   if (!site) return start();
-  const holder = globalThis as { [registry]?: Set<Started<Node>> };
-  holder[registry] ??= new Set();
-  const all = holder[registry];
+  const holder = globalThis as { [registryKey]?: Set<Started<Node>> };
+  holder[registryKey] ??= new Set();
+  const runningNodes = holder[registryKey];
   const options = JSON.stringify({ ...config, hasEnded: undefined });
-  const needs = needsOf(config);
+  const resources = exclusiveResourcesOf(config);
   for (;;) {
-    const earlier = [...all].filter((entry) => isEarlierRun(entry.site, site));
-    const reusable = earlier.find((entry) => entry.options === options && !entry.node.isStopping);
+    const earlierNodes = [...runningNodes].filter((entry) => isEarlierRun(entry.site, site));
+    const reusable = earlierNodes.find((entry) => entry.options === options && !entry.node.isStopping);
     if (reusable) {
       reusable.site = site;
       return reusable.node;
     }
-    const conflicting = earlier.find((entry) => entry.needs.some((need) => needs.includes(need)));
+    const conflicting = earlierNodes.find((entry) => entry.needs.some((resource) => resources.includes(resource)));
     if (!conflicting) break;
     conflicting.node.abandon();
     await conflicting.node.ended;
   }
-  const started = { node: start(), options, needs, site };
-  all.add(started);
-  void started.node.ended.then(() => all.delete(started));
-  return started.node;
+  const newEntry = { node: start(), options, needs: resources, site };
+  runningNodes.add(newEntry);
+  void newEntry.node.ended.then(() => runningNodes.delete(newEntry));
+  return newEntry.node;
 }
 
-function isEarlierRun(before: CallSite, now: CallSite): boolean {
-  if (before.file !== now.file) return false;
-  return before.version !== now.version || (now.isHot && before.position === now.position);
+function isEarlierRun(previousSite: CallSite, currentSite: CallSite): boolean {
+  if (previousSite.file !== currentSite.file) return false;
+  return (
+    previousSite.version !== currentSite.version ||
+    (currentSite.isHot && previousSite.position === currentSite.position)
+  );
 }
 
-function needsOf({ dataDir, listen, port, streamPort, backup }: ResolvedOptions): string[] {
-  const needs = [dataDir && resolve(dataDir), listen?.endsWith(':0') ? undefined : listen, port, streamPort, backup];
-  return needs.filter(Boolean).map(String);
+function exclusiveResourcesOf({ dataDir, listen, port, streamPort, backup }: ResolvedOptions): string[] {
+  const resources = [
+    dataDir && resolve(dataDir),
+    listen?.endsWith(':0') ? undefined : listen,
+    port,
+    streamPort,
+    backup,
+  ];
+  return resources.filter(Boolean).map(String);
 }

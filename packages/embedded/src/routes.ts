@@ -24,7 +24,7 @@ interface ProxyResponse {
   readonly body: Readable;
 }
 
-const passedHeaders = ['authorization', 'accept', 'content-type', 'last-event-id', 'upstash-encoding'];
+const forwardedHeaders = ['authorization', 'accept', 'content-type', 'last-event-id', 'upstash-encoding'];
 const connectionHeaders = new Set(['connection', 'keep-alive', 'transfer-encoding']);
 
 export class Routes {
@@ -40,14 +40,14 @@ export class Routes {
       throw new ArgumentError(
         'the web UI requires the secret option; without it, any visitor could read and change the data',
       );
-    this.#base = parse(path)!.pathname.replace(/\/+$/, '');
+    this.#base = parseRequestUrl(path)!.pathname.replace(/\/+$/, '');
     this.#port = port;
   }
 
   readonly forNode: NodeHandler = (request, response, next) => {
-    const responding = this.#handle(toIncomingRequest(request));
-    if (!responding && next) return next();
-    void Promise.resolve(responding ?? notFound()).then((reply) => send(reply, response));
+    const pendingResponse = this.#handle(toIncomingRequest(request));
+    if (!pendingResponse && next) return next();
+    void Promise.resolve(pendingResponse ?? notFound()).then((reply) => send(reply, response));
   };
 
   readonly forFetch: FetchHandler = async (request) => {
@@ -64,7 +64,7 @@ export class Routes {
 
   /** Handles a request, or returns undefined if its path is outside this route. Never rejects. */
   #handle(incoming: IncomingRequest): Promise<ProxyResponse> | undefined {
-    const url = parse(incoming.url);
+    const url = parseRequestUrl(incoming.url);
     if (!url || !`${url.pathname}/`.startsWith(`${this.#base}/`)) return undefined;
     const path = url.pathname.slice(this.#base.length);
     // Redirect to `ui`, because the web UI uses relative links and some frameworks strip a trailing slash.
@@ -80,7 +80,7 @@ export class Routes {
   /** Proxies a request to the node on a new connection. An idle pooled connection would delay `stop`. */
   #forward(incoming: IncomingRequest, path: string): Promise<ProxyResponse> {
     const { method } = incoming;
-    const given = passedHeaders.flatMap((name) =>
+    const headerEntries = forwardedHeaders.flatMap((name) =>
       incoming.header(name) ? [[name, incoming.header(name)!] as const] : [],
     );
     const target = {
@@ -89,7 +89,7 @@ export class Routes {
       agent: false,
       method,
       path,
-      headers: Object.fromEntries(given),
+      headers: Object.fromEntries(headerEntries),
     };
     return new Promise((resolve, reject) => {
       // Importing `node:http` would also load Node.js's WebSocket client, which costs every application 15 MB.
@@ -111,7 +111,7 @@ export class Routes {
 }
 
 /** Parses a request URL and resolves `.` and `..` segments, so that a request cannot escape its route. */
-function parse(url: string): URL | undefined {
+function parseRequestUrl(url: string): URL | undefined {
   const absolute = url.startsWith('/') ? `http://localhost${url}` : url;
   return URL.canParse(absolute) ? new URL(absolute) : undefined;
 }
@@ -121,13 +121,13 @@ function toIncomingRequest(
   request: IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown },
 ): IncomingRequest {
   const { method = 'GET', originalUrl, url = '', headers, body = '' } = request;
-  const parsed = (): string | Buffer =>
+  const serializeBody = (): string | Buffer =>
     typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body);
   return {
     method,
     url: originalUrl ?? url,
     header: (name) => headers[name]?.toString(),
-    body: () => (request.readableEnded ? Readable.from([parsed()]) : request),
+    body: () => (request.readableEnded ? Readable.from([serializeBody()]) : request),
   };
 }
 

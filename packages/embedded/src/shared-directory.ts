@@ -27,7 +27,8 @@ const portFile = 'dcache.port';
 const reservedNames = ['bootstrapping', 'superseded', 'replaced', 'serf.snapshot'];
 
 /** The file names that a node creates in its directory. */
-const ownNames = /^(raft|lost\+found|bootstrapping|superseded|\.DS_Store|(lock|owner|dcache|serf\.snapshot)(\..*)?)$/;
+const nodeFilePattern =
+  /^(raft|lost\+found|bootstrapping|superseded|\.DS_Store|(lock|owner|dcache|serf\.snapshot)(\..*)?)$/;
 
 /**
  * A data directory that all processes on a host can share. The process that holds its lock runs the node, and publishes
@@ -145,7 +146,7 @@ export class SharedDirectory {
    */
   async #hideFromGit(): Promise<void> {
     const names = await readdir(this.path).catch(() => undefined);
-    if (names?.every((name) => ownNames.test(name))) await this.#create('.gitignore', '*\n').catch(() => {});
+    if (names?.every((name) => nodeFilePattern.test(name))) await this.#create('.gitignore', '*\n').catch(() => {});
   }
 }
 

@@ -16,9 +16,9 @@ const { config, application, reports } = workerData as { readonly config: Resolv
 >;
 const report = (message: FromWorker): void => reports.postMessage(message);
 
-const log = (level: LogLevel) => (given: { readonly err?: unknown }, message: string) => {
-  const error = given.err instanceof Error ? packError(given.err) : undefined;
-  const fields = error ? { ...given, err: undefined } : given;
+const log = (level: LogLevel) => (rawFields: { readonly err?: unknown }, message: string) => {
+  const error = rawFields.err instanceof Error ? packError(rawFields.err) : undefined;
+  const fields = error ? { ...rawFields, err: undefined } : rawFields;
   try {
     report({ kind: 'log', level, fields, message, error });
   } catch {

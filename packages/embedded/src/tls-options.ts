@@ -15,8 +15,8 @@ const hostName = /^(?=.{1,253}$)(\*\.)?[\w-]+(\.[\w-]+)*$/;
 export function tlsOptionsOf(options: Pick<EmbeddedOptions, keyof TlsOptions>, hasSecret: boolean): TlsOptions {
   const { tlsOnly = false } = options;
   const namesOption = settingName('tls-names');
-  const given: readonly unknown[] = [options.tlsNames ?? []].flat();
-  const tlsNames = given.flatMap((entry) =>
+  const rawNames: readonly unknown[] = [options.tlsNames ?? []].flat();
+  const tlsNames = rawNames.flatMap((entry) =>
     typeof entry === 'string' ? entry.split(/[\s,]+/).filter(Boolean) : [entry],
   );
   if (!tlsNames.every(isName))

@@ -15,7 +15,7 @@ const namespaceFile = 'dcache.namespace';
  * How long to keep an unmodified directory from a different or unknown namespace. A free lock does not prove that it is
  * abandoned, because the lock is also free during a reload.
  */
-const abandonedMs = 3_600_000;
+const abandonedAfterMs = 3_600_000;
 
 /**
  * Returns the temporary directory shared by one application's workers under one primary process. Also removes
@@ -50,7 +50,7 @@ export async function workerDirectory(listen: string | undefined): Promise<strin
  */
 async function removeUnused(path: string, ownNamespace: string): Promise<void> {
   const namespace = await readFile(join(path, namespaceFile), 'utf8').catch(() => undefined);
-  if (namespace !== ownNamespace && Date.now() - (await lstat(path)).mtimeMs < abandonedMs) return;
+  if (namespace !== ownNamespace && Date.now() - (await lstat(path)).mtimeMs < abandonedAfterMs) return;
   const release = await nodeFileSystem.lock(path);
   await release();
   await rm(path, { recursive: true, force: true });

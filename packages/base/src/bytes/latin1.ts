@@ -9,9 +9,9 @@ const codes: readonly number[][] = Array.from({ length: maxShortBytes + 1 }, (_,
 export function fromLatin1(bytes: Uint8Array): string {
   const { length } = bytes;
   if (length > maxShortBytes) return Buffer.from(bytes.buffer, bytes.byteOffset, length).toString('latin1');
-  const all = codes[length]!;
-  for (let at = 0; at < length; at++) all[at] = bytes[at]!;
-  return String.fromCharCode.apply(null, all);
+  const charCodes = codes[length]!;
+  for (let at = 0; at < length; at++) charCodes[at] = bytes[at]!;
+  return String.fromCharCode.apply(null, charCodes);
 }
 
 /** Decodes a short ASCII string. Returns undefined for other input, which needs a real decoder. */

@@ -4,7 +4,7 @@
  */
 export class FairLimit {
   readonly maxBytes: number;
-  readonly #bytesOf = new Map<object, number>();
+  readonly #bytesByClient = new Map<object, number>();
   #bytes = 0;
 
   constructor(maxBytes: number) {
@@ -18,23 +18,23 @@ export class FairLimit {
 
   /** Reserves `bytes` for a client if the limit allows it. Returns whether it did. */
   take(client: object, bytes: number): boolean {
-    const held = this.#bytesOf.get(client) ?? 0;
-    if (held + bytes > this.maxBytes - this.#bytes - bytes) return false;
-    this.#bytesOf.set(client, held + bytes);
+    const reservedBytes = this.#bytesByClient.get(client) ?? 0;
+    if (reservedBytes + bytes > this.maxBytes - this.#bytes - bytes) return false;
+    this.#bytesByClient.set(client, reservedBytes + bytes);
     this.#bytes += bytes;
     return true;
   }
 
   /** Releases everything that a client has reserved. */
   giveAll(client: object): void {
-    this.give(client, this.#bytesOf.get(client) ?? 0);
+    this.give(client, this.#bytesByClient.get(client) ?? 0);
   }
 
   /** Releases bytes that were reserved with `take`. */
   give(client: object, bytes: number): void {
-    const left = (this.#bytesOf.get(client) ?? 0) - bytes;
-    if (left > 0) this.#bytesOf.set(client, left);
-    else this.#bytesOf.delete(client);
+    const remainingBytes = (this.#bytesByClient.get(client) ?? 0) - bytes;
+    if (remainingBytes > 0) this.#bytesByClient.set(client, remainingBytes);
+    else this.#bytesByClient.delete(client);
     this.#bytes -= bytes;
   }
 }

@@ -29,20 +29,22 @@ const optionsOf = ({ options, commands }: ParsedCommand): ParsedCommand['options
  * errors are returned unchanged.
  */
 export function withFlagAdvice(error: string, program: ParsedCommand): string {
-  const [unknown, flag] = /^error: unknown option '(-[^'=]*)[^\n]*/.exec(error) ?? [];
+  const [errorLine, flag] = /^error: unknown option '(-[^'=]*)[^\n]*/.exec(error) ?? [];
   if (flag === undefined) return error;
   const name = flag.replace(/^--?/, '');
-  const own = optionsOf(program).map(({ long }) => long);
-  const ours = equivalentsOf(flagHabits, name).find((equivalent) => own.includes(`--${equivalent.split('=')[0]}`));
+  const supportedFlags = optionsOf(program).map(({ long }) => long);
+  const equivalentFlag = equivalentsOf(flagHabits, name).find((equivalent) =>
+    supportedFlags.includes(`--${equivalent.split('=')[0]}`),
+  );
   const isClient = program.name() === 'dcache-client';
-  if (ours) return `${unknown}; use --${ours}\n`;
+  if (equivalentFlag) return `${errorLine}; use --${equivalentFlag}\n`;
   const usage = flagsAsCommands.find(([theirs]) => theirs.split(' ').includes(name))?.[1];
-  if (isClient && usage) return `${unknown}; use the command ${usage}\n`;
-  if (own.includes(`--${name}`)) return `${unknown}; it belongs to another command, see --help\n`;
+  if (isClient && usage) return `${errorLine}; use the command ${usage}\n`;
+  if (supportedFlags.includes(`--${name}`)) return `${errorLine}; it belongs to another command, see --help\n`;
   if (program.name() !== 'dcache' && serverFlags.includes(name))
-    return `${unknown}; it is a server flag: dcache --${name}\n`;
-  if (!isClient && clientFlags.includes(name)) return `${unknown}; it is a dcache-client flag\n`;
-  if (isClient && !flag.startsWith('--')) return `${unknown}; ${valueAdvice}\n`;
+    return `${errorLine}; it is a server flag: dcache --${name}\n`;
+  if (!isClient && clientFlags.includes(name)) return `${errorLine}; it is a dcache-client flag\n`;
+  if (isClient && !flag.startsWith('--')) return `${errorLine}; ${valueAdvice}\n`;
   return error;
 }
 
@@ -85,15 +87,15 @@ export function helpMistake(
   program: ParsedCommand,
   commands: readonly string[] = [],
 ): string | undefined {
-  const own = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
+  const leadingArgs = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
   const valueFlags = optionsOf(program).flatMap(({ long, required }) => (required ? long : []));
-  const words = own.filter((_, at) => !valueFlags.includes(own[at - 1] ?? ''));
+  const words = leadingArgs.filter((_, at) => !valueFlags.includes(leadingArgs[at - 1] ?? ''));
   const flag = words.find((word) => ['-h', '--help', '-V', '--version'].includes(word));
   const names = [...commands, ...program.commands.map((command) => command.name())];
   if (flag === undefined || words.every((word) => word.startsWith('-') || names.includes(word))) return undefined;
   const address = equivalentsOf(flagHabits, 'h').find((equivalent) => valueFlags.includes(`--${equivalent}`));
-  const shows = /^-(h|-help)$/.test(flag) ? 'help' : 'version';
-  const error = `error: ${flag} only shows the ${shows}, so nothing was done`;
-  if (flag === '-h' && address && own.at(-1) !== flag) return `${error}; to set the address, use --${address}`;
+  const topic = /^-(h|-help)$/.test(flag) ? 'help' : 'version';
+  const error = `error: ${flag} only shows the ${topic}, so nothing was done`;
+  if (flag === '-h' && address && leadingArgs.at(-1) !== flag) return `${error}; to set the address, use --${address}`;
   return program.name() === 'dcache-client' ? `${error}; ${valueAdvice}` : error;
 }

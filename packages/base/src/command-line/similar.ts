@@ -1,13 +1,13 @@
 /**
- * Returns the name that the user probably meant. If some names start with `given`, this is the name that is a prefix of
+ * Returns the name that the user probably meant. If some names start with `input`, this is the name that is a prefix of
  * all of them, if any. Otherwise, it is the name with the fewest typos.
  */
-export function similar(given: string, names: readonly string[]): string | undefined {
-  const completions = names.filter((name) => given.length > 1 && name.startsWith(given));
+export function similar(input: string, names: readonly string[]): string | undefined {
+  const completions = names.filter((name) => input.length > 1 && name.startsWith(input));
   if (completions.length > 0) return completions.find((name) => completions.every((other) => other.startsWith(name)));
   const [nearest] = names
-    .filter((name) => Math.abs(name.length - given.length) < name.length)
-    .map((name) => ({ name, distance: editDistance(given, name) }))
+    .filter((name) => Math.abs(name.length - input.length) < name.length)
+    .map((name) => ({ name, distance: editDistance(input, name) }))
     .filter(({ name, distance }) => distance <= Math.max(1, Math.floor(name.length / 3)))
     .toSorted((a, b) => a.distance - b.distance);
   return nearest?.name;

@@ -19,7 +19,9 @@ export interface LocalNodeEntry extends Required<Pick<Owner, 'pid' | 'address' |
 const prefix = 'dcache-nodes-';
 const maxEntryBytes = 65_536;
 /** Candidate temporary directories. The last is writable even in containers with a read-only file system. */
-const parents = (): string[] => [...new Set([tmpdir(), ...(process.platform === 'win32' ? [] : ['/tmp', '/dev/shm'])])];
+const temporaryDirectories = (): string[] => [
+  ...new Set([tmpdir(), ...(process.platform === 'win32' ? [] : ['/tmp', '/dev/shm'])]),
+];
 
 /** Computes a proof that an entry's author knows the secret, so a client can safely send the secret to that address. */
 export function proofOf(secret: string, { address, questions }: Pick<LocalNodeEntry, 'address' | 'questions'>): string {
@@ -31,7 +33,7 @@ export function proofOf(secret: string, { address, questions }: Pick<LocalNodeEn
  * remove the file.
  */
 export async function registerNode(entry: LocalNodeEntry): Promise<string | undefined> {
-  for (const parent of parents())
+  for (const parent of temporaryDirectories())
     try {
       const directory = join(parent, `${prefix}${process.getuid?.() ?? 'user'}`);
       await mkdir(directory, { mode: 0o700 }).catch(() => {});
@@ -52,16 +54,16 @@ export async function registerNode(entry: LocalNodeEntry): Promise<string | unde
  * know `secret`.
  */
 export async function registeredNodes(secret: string | undefined): Promise<LocalNodeEntry[]> {
-  const found: LocalNodeEntry[] = [];
-  for (const parent of parents())
+  const entries: LocalNodeEntry[] = [];
+  for (const parent of temporaryDirectories())
     for (const directory of await pathsIn(parent, prefix)) {
       const isOwn = await isOwnDirectory(directory);
       for (const path of await pathsIn(directory, '')) {
         const entry = await readEntry(path);
-        if (entry && isRunning(entry.pid) && (isOwn || hasSecret(entry, secret))) found.push(entry);
+        if (entry && isRunning(entry.pid) && (isOwn || hasSecret(entry, secret))) entries.push(entry);
       }
     }
-  return found;
+  return entries;
 }
 
 export function hasSecret(entry: LocalNodeEntry, secret: string | undefined): boolean {

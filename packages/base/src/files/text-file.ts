@@ -20,10 +20,10 @@ export function readSmallFile(path: string, maxBytes = 1_048_576): Buffer {
     const chunk = Buffer.allocUnsafe(chunkBytes);
     const parts: Buffer[] = [];
     for (let bytes = 0; bytes <= maxBytes; ) {
-      const count = readSync(descriptor, chunk);
-      if (count === 0) return Buffer.concat(parts);
-      parts.push(Buffer.from(chunk.subarray(0, count)));
-      bytes += count;
+      const bytesRead = readSync(descriptor, chunk);
+      if (bytesRead === 0) return Buffer.concat(parts);
+      parts.push(Buffer.from(chunk.subarray(0, bytesRead)));
+      bytes += bytesRead;
     }
     throw new Error(`the file exceeds the ${maxBytes}-byte limit for configuration files`);
   } finally {
@@ -92,15 +92,15 @@ export function readSecretFile(path: string, name: string, warn: (text: string) 
   const isSingle = hasOnlySecrets && lines.length === 1 && lines[0]!.words.length === 1;
   const secrets = lines.flatMap(({ number, words }) => {
     const location = `${name} line ${number}`;
-    const comment = words.findIndex((word) => /^[#;]|^[^a-z\d]+$/i.test(word));
-    if (comment >= 0 && isSingle)
+    const commentIndex = words.findIndex((word) => /^[#;]|^[^a-z\d]+$/i.test(word));
+    if (commentIndex >= 0 && isSingle)
       warn(`${location} looks like a comment, but is used as the secret because the file contains nothing else`);
-    else if (comment >= 0 && hasOnlySecrets)
+    else if (commentIndex >= 0 && hasOnlySecrets)
       warn(
         `${location} contains a comment, which is no longer accepted as a password; remove it, or move it to DCACHE_SECRET if it is a real secret`,
       );
-    const kept = comment < 0 || isSingle ? words : words.slice(0, comment);
-    for (const word of kept) {
+    const lineSecrets = commentIndex < 0 || isSingle ? words : words.slice(0, commentIndex);
+    for (const word of lineSecrets) {
       if (!isSecret(word))
         throw new ArgumentError(
           `${location} is not a valid secret; a secret must be 16 or more visible ASCII characters`,
@@ -108,7 +108,7 @@ export function readSecretFile(path: string, name: string, warn: (text: string) 
       const mistake = tokenMistake(word);
       if (mistake) warn(`${location} is used verbatim, but ${mistake}`);
     }
-    return kept;
+    return lineSecrets;
   });
   // The node would otherwise start without a password.
   if (secrets.length === 0)

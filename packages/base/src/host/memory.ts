@@ -47,8 +47,8 @@ function oldHeapBytes(): number {
   const mib = 1_048_576;
   const youngMib = process.getBuiltinModule('node:worker_threads').resourceLimits?.maxYoungGenerationSizeMb ?? 0;
   const flags = `${process.env['NODE_OPTIONS']} ${process.execArgv.join(' ')}`;
-  const givenMib = Number(/.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1]) || Number.POSITIVE_INFINITY;
-  return Math.max(32 * mib, Math.min(givenMib * mib, v8().getHeapStatistics().heap_size_limit - youngMib * mib));
+  const configuredMib = Number(/.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1]) || Number.POSITIVE_INFINITY;
+  return Math.max(32 * mib, Math.min(configuredMib * mib, v8().getHeapStatistics().heap_size_limit - youngMib * mib));
 }
 
 /** @deprecated Add the size to `limitsFor`, whose test checks how the sizes relate. */
@@ -75,16 +75,16 @@ export function hasHeapRoom(): boolean {
 }
 
 /**
- * Calls V8's `gc` function, which Node.js normally exposes only through a startup flag. If `compacts` is set, recent
- * versions also release free heap pages, which takes several times as long.
+ * Calls V8's `gc` function, which Node.js normally exposes only through a startup flag. If `shouldCompact` is set,
+ * recent versions also release free heap pages, which takes several times as long.
  */
-export function collectGarbage(compacts = false): void {
+export function collectGarbage(shouldCompact = false): void {
   // Retry, because the flag is process-wide and another thread may reset it before it takes effect here.
   for (let tries = 0; !collect && tries < 3; tries++) {
     v8().setFlagsFromString('--expose-gc');
     collect = process.getBuiltinModule('node:vm').runInNewContext('globalThis.gc') as typeof collect;
     v8().setFlagsFromString('--no-expose-gc');
   }
-  if (compacts) collect?.({ type: 'major', execution: 'sync', flavor: 'last-resort' });
+  if (shouldCompact) collect?.({ type: 'major', execution: 'sync', flavor: 'last-resort' });
   else collect?.();
 }

@@ -52,13 +52,13 @@ export function fileRemedy(error: SystemError): string {
 }
 
 /**
- * Creates the error for a file or directory that is needed at startup. An example of `what` is "--data-dir /data cannot
- * be used".
+ * Creates the error for a file or directory that is needed at startup. An example of `summary` is "--data-dir /data
+ * cannot be used".
  */
-export function fileError(what: string, cause: SystemError): StartError {
-  const known = startErrorCodes.find((code) => code === cause.code);
-  const message = `${what}: ${cause.message}${known ? '' : `; ${fileRemedy(cause)}`}`;
-  return new StartError(known ?? (isFull(cause) ? 'disk-full' : 'io'), message, { cause });
+export function fileError(summary: string, cause: SystemError): StartError {
+  const knownCode = startErrorCodes.find((code) => code === cause.code);
+  const message = `${summary}: ${cause.message}${knownCode ? '' : `; ${fileRemedy(cause)}`}`;
+  return new StartError(knownCode ?? (isFull(cause) ? 'disk-full' : 'io'), message, { cause });
 }
 
 /** Ensures that a startup error has a code. Every entry point passes its startup errors through this function. */

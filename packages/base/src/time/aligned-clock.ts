@@ -10,13 +10,13 @@ const beatMs = 200;
  */
 const stepsMs = [1_000, 400, beatMs];
 /** Tolerance for timers that fire early, in milliseconds. */
-const earlyMs = 20;
+const earlyToleranceMs = 20;
 
 /** Shortens `delayMs` by less than one step, so that it ends at a multiple of one of `stepsMs`. */
 export function toBeat(nowMs: number, delayMs: number): number {
   const stepMs = stepsMs.find((step) => delayMs % step === 0);
   if (delayMs === 0 || stepMs === undefined) return delayMs;
-  const endMs = Math.floor((nowMs + delayMs + earlyMs) / stepMs) * stepMs;
+  const endMs = Math.floor((nowMs + delayMs + earlyToleranceMs) / stepMs) * stepMs;
   return Math.max(1, Math.ceil(endMs - nowMs));
 }
 
@@ -30,7 +30,7 @@ class SharedBeat implements Beat {
   /** Callbacks by beat number. A beat remains until it is due, even if its callbacks were cancelled. */
   readonly #calls = new Map<number, Set<() => void>>();
   /** The beat that the timer is set for. Negative infinity while callbacks are running, so they do not reset it. */
-  #next = Number.POSITIVE_INFINITY;
+  #nextBeat = Number.POSITIVE_INFINITY;
   #cancel: (() => void) | undefined;
 
   constructor(clock: Clock, originMs: number) {
@@ -48,7 +48,7 @@ class SharedBeat implements Beat {
     // Wrap the callback, because the same function may be scheduled twice.
     const call = (): void => run();
     this.#calls.set(beat, calls.add(call));
-    if (beat < this.#next) this.#schedule(beat);
+    if (beat < this.#nextBeat) this.#schedule(beat);
     return () => void calls.delete(call);
   }
 
@@ -58,14 +58,14 @@ class SharedBeat implements Beat {
 
   #schedule(beat: number): void {
     this.#cancel?.();
-    this.#next = beat;
+    this.#nextBeat = beat;
     this.#cancel = this.#clock.after(Math.max(0, Math.ceil(beat * beatMs - this.#nowMs())), () => this.#run(beat));
   }
 
   #run(beat: number): void {
     const calls = this.#calls.get(beat)!;
     this.#cancel = undefined;
-    this.#next = Number.NEGATIVE_INFINITY;
+    this.#nextBeat = Number.NEGATIVE_INFINITY;
     try {
       for (const call of calls) {
         calls.delete(call);
@@ -74,8 +74,8 @@ class SharedBeat implements Beat {
       this.#calls.delete(beat);
     } finally {
       // If a callback threw, this reschedules the remaining callbacks immediately.
-      this.#next = Math.min(...this.#calls.keys());
-      if (this.#calls.size > 0) this.#schedule(this.#next);
+      this.#nextBeat = Math.min(...this.#calls.keys());
+      if (this.#calls.size > 0) this.#schedule(this.#nextBeat);
     }
   }
 }

@@ -38,7 +38,7 @@ export class BatchDelay {
   readonly #batchSize = new BatchSizeEstimate();
   /** How many turns the current batch has waited, and since when. */
   #turns = 0;
-  #sinceMs = 0;
+  #waitStartedAtMs = 0;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock;
@@ -51,8 +51,8 @@ export class BatchDelay {
   expectsMore(count: number): boolean {
     if (this.#batchSize.isMoreThan(count) && this.#turns < maxTurns) {
       const nowMs = this.#clock.monotonicMs();
-      if (this.#turns++ === 0) this.#sinceMs = nowMs;
-      if (nowMs - this.#sinceMs < maxWaitMs) return true;
+      if (this.#turns++ === 0) this.#waitStartedAtMs = nowMs;
+      if (nowMs - this.#waitStartedAtMs < maxWaitMs) return true;
     }
     this.#turns = 0;
     this.#batchSize.note(count);

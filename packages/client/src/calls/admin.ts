@@ -50,7 +50,7 @@ const saveOptionNames: Known<SaveOptions> = { signal: true, level: true, address
 const restoreOptionNames: Known<RestoreOptions> = { ...callOptions, replace: true };
 
 /** Maximum number of snapshot bytes in one upload message. */
-const pieceBytes = 256 * 1024;
+const maxChunkBytes = 256 * 1024;
 
 /** Cluster administration. Like other client methods, these methods reject with a `ClientError`. */
 export class Admin {
@@ -207,11 +207,11 @@ export class Admin {
         throw new ClientError('unknown-outcome', `${cause.message}; part of the snapshot may have been restored`, {
           cause,
         });
-      const explained = finalError(error.failure, 'prepare', false, link.address);
-      if (kind !== 'unknown') throw explained;
-      throw new ClientError(explained.code, `${cause.message}; nothing was restored`, {
+      const reportedError = finalError(error.failure, 'prepare', false, link.address);
+      if (kind !== 'unknown') throw reportedError;
+      throw new ClientError(reportedError.code, `${cause.message}; nothing was restored`, {
         cause,
-        reason: explained.reason,
+        reason: reportedError.reason,
       });
     }
   }
@@ -242,7 +242,7 @@ async function* toRequests(
   for await (const chunk of file) {
     // A stream with an encoding set yields strings, and decoding may have corrupted the data.
     checkBytes('a chunk of file', chunk);
-    for (let at = 0; at < chunk.length; at += pieceBytes)
-      yield v1SnapshotRestoreRequest(chunk.subarray(at, at + pieceBytes), replace);
+    for (let at = 0; at < chunk.length; at += maxChunkBytes)
+      yield v1SnapshotRestoreRequest(chunk.subarray(at, at + maxChunkBytes), replace);
   }
 }

@@ -19,8 +19,8 @@ export function fromJson(value: Uint8Array, key: unknown): unknown {
   try {
     return JSON.parse(tryFromUtf8(value) ?? '');
   } catch (cause) {
-    const shown = show(typeof key === 'string' ? redactKey(key) : key);
-    throw new ClientError('bad-argument', `the value of ${shown} is not valid JSON; use get to read its bytes`, {
+    const keyLabel = show(typeof key === 'string' ? redactKey(key) : key);
+    throw new ClientError('bad-argument', `the value of ${keyLabel} is not valid JSON; use get to read its bytes`, {
       cause,
     });
   }

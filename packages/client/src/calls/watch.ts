@@ -48,10 +48,10 @@ const optionNames: Known<WatchOptions> = { prefix: true, keys: true, position: t
 /**
  * The watch moves to another server after this many milliseconds of silence. Servers send a message every 2 seconds.
  */
-const silenceMs = 10_000;
+const silenceTimeoutMs = 10_000;
 /** The initial and maximum backoff before trying the next server. */
-const initialWaitMs = 50;
-const maxWaitMs = 1_000;
+const initialBackoffMs = 50;
+const maxBackoffMs = 1_000;
 /** How many `unsupported` errors to tolerate. During a rolling upgrade, another server may support watches. */
 const maxUnsupported = 10;
 /** Temporary errors, after which a watch continues. */
@@ -81,12 +81,12 @@ export function watch(
 async function* changes(
   caller: Servers,
   filter: WatchFilter,
-  from: string,
+  startPosition: string,
   signal: AbortSignal | undefined,
   onStart: ((position: string) => void) | undefined,
 ): AsyncGenerator<Change, void, undefined> {
   let hasStarted = false;
-  for await (const { changes: batch, position, isCompacted } of watchNews(caller, filter, from, signal)) {
+  for await (const { changes: batch, position, isCompacted } of watchNews(caller, filter, startPosition, signal)) {
     if (isCompacted) yield { kind: 'compacted', key: new Uint8Array(), revision: 0, position };
     if (!hasStarted) onStart?.(position);
     hasStarted = true;
@@ -101,16 +101,16 @@ async function* changes(
 export async function* watchNews(
   caller: Servers,
   filter: WatchFilter,
-  from: string,
+  startPosition: string,
   signal: AbortSignal | undefined,
   clock: Clock = systemClock,
 ): AsyncGenerator<WatchedNews, void, undefined> {
-  let position = from;
+  let position = startPosition;
   let hasStarted = false;
   /** Whether the next message comes from a different cluster than the previous message. */
   let isNewCluster = false;
-  let unsupported = 0;
-  let waitMs = initialWaitMs;
+  let unsupportedCount = 0;
+  let backoffMs = initialBackoffMs;
   for (;;) {
     let link: ServerLink | undefined;
     try {
@@ -118,7 +118,7 @@ export async function* watchNews(
       for await (const news of watchServer(link, filter, position, signal, clock)) {
         position = news.position;
         hasStarted = true;
-        waitMs = initialWaitMs;
+        backoffMs = initialBackoffMs;
         // Report a new cluster as a compaction, because anything the caller read earlier may be stale.
         yield isNewCluster ? { ...news, isCompacted: true } : news;
         isNewCluster = false;
@@ -133,7 +133,7 @@ export async function* watchNews(
         const { code } = failure.error;
         // The position belongs to an earlier cluster, and a new cluster now uses these addresses.
         const isFromEarlierCluster = hasStarted && code === 'bad-argument';
-        const isUpgrading = code === 'unsupported' && ++unsupported < maxUnsupported;
+        const isUpgrading = code === 'unsupported' && ++unsupportedCount < maxUnsupported;
         const isTransient = hasStarted && transientCodes.has(code);
         if (isStopped || (failure.kind === 'final' && !isFromEarlierCluster && !isUpgrading && !isTransient))
           throw finalError(failure, 'read', false, link!.address);
@@ -144,8 +144,8 @@ export async function* watchNews(
         }
       }
     }
-    await caller.pause(caller.limit({ signal }, false), waitMs * (0.5 + Math.random()));
-    waitMs = Math.min(maxWaitMs, waitMs * 2);
+    await caller.pause(caller.limit({ signal }, false), backoffMs * (0.5 + Math.random()));
+    backoffMs = Math.min(maxBackoffMs, backoffMs * 2);
   }
 }
 
@@ -163,7 +163,7 @@ async function* watchServer(
   try {
     for (;;) {
       // The timer runs only while waiting for the server, and not while the caller processes a change.
-      const cancel = clock.after(silenceMs, () => silence.abort(new Error('the server stopped responding')));
+      const cancel = clock.after(silenceTimeoutMs, () => silence.abort(new Error('the server stopped responding')));
       const next = await responses.next().finally(cancel);
       if (next.done) return;
       yield fromV1WatchResponse(next.value);

@@ -3,7 +3,7 @@ import type { ClientError, ClientErrorCode } from '../errors/errors.js';
 
 const rpcPort = "a server's RPC port (its --rpc-port, 9200 by default)";
 
-const byReason: Readonly<Record<ClientErrorReason, string>> = {
+const adviceByReason: Readonly<Record<ClientErrorReason, string>> = {
   refused: `is a server running there? --addr must be ${rpcPort}`,
   'unknown-host': '--addr must be host:port',
   unreachable: '--addr must be host:port',
@@ -22,13 +22,13 @@ const byReason: Readonly<Record<ClientErrorReason, string>> = {
   'no-leader': 'dcache-client status shows which voters respond',
 };
 
-const byCode: Partial<Readonly<Record<ClientErrorCode, string>>> = {
+const adviceByCode: Partial<Readonly<Record<ClientErrorCode, string>>> = {
   unauthenticated: 'pass the token as --token-file FILE, --token TOKEN or DCACHE_TOKEN',
   forbidden: 'pass a token with this permission as --token-file FILE, --token TOKEN or DCACHE_TOKEN',
 };
 
 /** Timeouts below this value can expire before even a healthy server responds. */
-const shortMs = 1_000;
+const shortTimeoutMs = 1_000;
 
 /**
  * Formats an error as one human-readable line: what happened and where, what to do on the command line, and the code.
@@ -36,8 +36,8 @@ const shortMs = 1_000;
 export function explain(error: ClientError, timeoutMs: number): string {
   const { code, reason, message } = error;
   const parts = [message];
-  const advice = reason === undefined ? byCode[code] : byReason[reason];
-  if (timeoutMs < shortMs && isTimeout(error)) {
+  const advice = reason === undefined ? adviceByCode[code] : adviceByReason[reason];
+  if (timeoutMs < shortTimeoutMs && isTimeout(error)) {
     parts.push(`--timeout is only ${timeoutMs} ms; durations without a unit are in milliseconds`);
     // After such a short time, the missing response does not indicate a wrong address.
     if (advice !== undefined && reason !== 'no-answer') parts.push(advice);

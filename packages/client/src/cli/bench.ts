@@ -52,14 +52,14 @@ export async function bench(
   // Long enough for all keys to exist at the same time, even if writing them is slow.
   const ttlMs = durationMs + 600_000 * Math.ceil(keys / 1_000_000);
   const set = (key: number) => client.set(`dcache-bench-${key}`, value, { ttlMs, signal });
-  let filled = 0;
+  let keysWritten = 0;
   await runConcurrently(clients, async () => {
-    while (filled < keys && !signal?.aborted) {
-      const key = filled++;
+    while (keysWritten < keys && !signal?.aborted) {
+      const key = keysWritten++;
       await set(key).catch((error) => {
         if (!signal?.aborted) throw error;
       });
-      onProgress(filled / keys, `wrote ${filled} of ${keys} keys`);
+      onProgress(keysWritten / keys, `wrote ${keysWritten} of ${keys} keys`);
     }
   });
   const reads = createHistogram();

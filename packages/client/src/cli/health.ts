@@ -48,24 +48,24 @@ function checkQuorum(
   const voters = servers.filter((server) => server.voteStatus === 'Voter').map((server) => server.id);
   if (voters.length === 0) return noMembers(responses);
   const restartedNodes = findRestarted(responses);
-  const responding = new Map(responses.map((view) => [view.id, view] as const));
-  const present = voters.filter((id) => responding.has(id) && !restartedNodes.has(id));
-  const lost = voters.filter((id) => restartedNodes.has(id));
+  const responsesById = new Map(responses.map((view) => [view.id, view] as const));
+  const respondingVoters = voters.filter((id) => responsesById.has(id) && !restartedNodes.has(id));
+  const lostVoters = voters.filter((id) => restartedNodes.has(id));
   // Waiting does not help: a node without its data never votes again under its old id. (Raft §5.2)
-  if (lost.length * 2 >= voters.length)
+  if (lostVoters.length * 2 >= voters.length)
     return noLeader(
-      `${describeRestarted(lost, restartedNodes)}; the remaining nodes are not a majority of the ${voters.length} voters, so no leader can be elected until the lost voters restart with their original data (docs/operations.md, Lost quorum)`,
+      `${describeRestarted(lostVoters, restartedNodes)}; the remaining nodes are not a majority of the ${voters.length} voters, so no leader can be elected until the lost voters restart with their original data (docs/operations.md, Lost quorum)`,
     );
-  if (present.length * 2 <= voters.length) {
-    const restartNote = lost.length === 0 ? '' : `; ${describeRestarted(lost, restartedNodes)}`;
+  if (respondingVoters.length * 2 <= voters.length) {
+    const restartNote = lostVoters.length === 0 ? '' : `; ${describeRestarted(lostVoters, restartedNodes)}`;
     return noLeader(
-      `only ${present.length} of ${voters.length} voters responded, which is not a majority; the cluster cannot accept writes${restartNote}`,
+      `only ${respondingVoters.length} of ${voters.length} voters responded, which is not a majority; the cluster cannot accept writes${restartNote}`,
     );
   }
   // Require a response from the leader itself, because a follower may still report a leader that is down.
-  if (!voters.some((id) => writableRoles.has(responding.get(id)?.role ?? '')))
+  if (!voters.some((id) => writableRoles.has(responsesById.get(id)?.role ?? '')))
     return noLeader(
-      `${present.length} of ${voters.length} voters responded, but there is no leader; the cluster cannot accept writes until one is elected`,
+      `${respondingVoters.length} of ${voters.length} voters responded, but there is no leader; the cluster cannot accept writes until one is elected`,
     );
   return undefined;
 }
@@ -112,14 +112,14 @@ function findRestarted(responses: readonly StatusReply[]): ReadonlyMap<string, s
     (best, view) => (best === undefined || view.appliedIndex > best.appliedIndex ? view : best),
     undefined,
   );
-  const members = new Map(
+  const raftIdsByName = new Map(
     mostRecent?.servers.flatMap(({ id, voteStatus, raftId }) =>
       voteStatus === 'Voter' ? [[id, raftId] as const] : [],
     ),
   );
   return new Map(
     responses
-      .filter(({ id, raftId }) => members.get(id) !== undefined && members.get(id) !== raftId)
+      .filter(({ id, raftId }) => raftIdsByName.get(id) !== undefined && raftIdsByName.get(id) !== raftId)
       .map(({ id }) => [id, mostRecent?.cluster]),
   );
 }

@@ -24,16 +24,17 @@ export interface Destination extends Connection {
 }
 
 /**
- * Returns a connection to the embedded node selected by the flags or environment, or `given` if there is none. Throws
- * if `action` would write to a node that may belong to another application. (docs/design/embedded.md#local-access)
+ * Returns a connection to the embedded node selected by the flags or environment, or `connection` if there is none.
+ * Throws if `action` would write to a node that may belong to another application.
+ * (docs/design/embedded.md#local-access)
  */
-export async function withLocalNode(given: Connection, action: Action): Promise<Destination> {
+export async function withLocalNode(connection: Connection, action: Action): Promise<Destination> {
   const effect = effectOf(action);
-  const destination = await destinationOf(given, action.kind === 'ui' ? 'ui' : 'clients', effect === 'bulk');
+  const destination = await destinationOf(connection, action.kind === 'ui' ? 'ui' : 'clients', effect === 'bulk');
   const { addresses, description, ownershipError } = destination;
   if (ownershipError && (effect === 'write' || effect === 'bulk')) throw ownershipError;
-  const isImplicit = given.isDefaultAddress || process.env['DCACHE_CLIENT_ADDR'] === addresses.join();
-  if (effect === 'bulk' && isImplicit && !given.isJson)
+  const isImplicit = connection.isDefaultAddress || process.env['DCACHE_CLIENT_ADDR'] === addresses.join();
+  if (effect === 'bulk' && isImplicit && !connection.isJson)
     printHint(`running ${action.kind} against ${addresses.join()}${description ? ` (${description})` : ''}`);
   return destination;
 }
@@ -45,30 +46,30 @@ export async function withLocalNode(given: Connection, action: Action): Promise<
  * If `purpose` is `ui`, only embedded nodes qualify, and the result has the web UI's address. `isBulk` marks a command
  * that affects many keys, which fails if the choice between a server and an embedded node is ambiguous.
  */
-async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBulk: boolean): Promise<Destination> {
-  const { dataDir, isDefaultAddress } = given;
+async function destinationOf(connection: Connection, purpose: 'clients' | 'ui', isBulk: boolean): Promise<Destination> {
+  const { dataDir, isDefaultAddress } = connection;
   const connectionTo = (address: string, secret = secretFromEnv()): Connection => ({
-    ...given,
+    ...connection,
     addresses: [address],
-    token: given.token ?? secret,
+    token: connection.token ?? secret,
   });
-  const maySearch = dataDir === undefined && isDefaultAddress && !given.isTls;
-  const enclosing = process.env['DCACHE_RUN_NODE'];
-  if (maySearch && enclosing && purpose === 'clients') {
-    const { address, password } = parseSourceUrl(enclosing);
+  const maySearch = dataDir === undefined && isDefaultAddress && !connection.isTls;
+  const enclosingNodeUrl = process.env['DCACHE_RUN_NODE'];
+  if (maySearch && enclosingNodeUrl && purpose === 'clients') {
+    const { address, password } = parseSourceUrl(enclosingNodeUrl);
     return { ...connectionTo(address, password || undefined), description: 'the node started by dcache run' };
   }
-  const candidates = maySearch || purpose === 'ui' ? await matchingNodes(given) : [];
+  const candidates = maySearch || purpose === 'ui' ? await matchingNodes(connection) : [];
   // Scripts rely on the default address, so a server there has priority.
-  if (candidates.length > 0 && purpose === 'clients' && (await isListening(given.addresses[0]!))) {
-    const shell = shellOf(given);
-    if (isBulk && (shell.dataDir || shell.backup) && !ownershipErrorOf(candidates[0]!, given))
+  if (candidates.length > 0 && purpose === 'clients' && (await isListening(connection.addresses[0]!))) {
+    const shell = shellOf(connection);
+    if (isBulk && (shell.dataDir || shell.backup) && !ownershipErrorOf(candidates[0]!, connection))
       throw new ClientError(
         'bad-argument',
-        `a server is listening at the default address, but the environment variables refer to an embedded node; choose --addr ${given.addresses[0]} or --addr ${candidates[0]!.address}`,
+        `a server is listening at the default address, but the environment variables refer to an embedded node; choose --addr ${connection.addresses[0]} or --addr ${candidates[0]!.address}`,
       );
-    printHint(`using ${given.addresses[0]}; the local embedded node is at --addr ${candidates[0]!.address}`);
-    return given;
+    printHint(`using ${connection.addresses[0]}; the local embedded node is at --addr ${candidates[0]!.address}`);
+    return connection;
   }
   const node = dataDir === undefined ? chooseNode(candidates) : await findNodeIn(dataDir);
   if (node && purpose === 'ui' && isInOtherContainer(node))
@@ -81,7 +82,7 @@ async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBul
     return {
       ...connectionTo(node.address),
       description: describe(node),
-      ownershipError: dataDir === undefined ? ownershipErrorOf(node, given) : undefined,
+      ownershipError: dataDir === undefined ? ownershipErrorOf(node, connection) : undefined,
     };
   if (purpose === 'ui')
     throw new ClientError(
@@ -91,19 +92,20 @@ async function destinationOf(given: Connection, purpose: 'clients' | 'ui', isBul
     );
   // Use the secret as a token only over TLS or loopback, so that it never crosses a network in plain text.
   const isPrivate =
-    given.isTls || given.addresses.every((address) => /^(localhost|127(\.\d+){3}|\[::1\]):/.test(address));
-  return isPrivate && !isDefaultAddress ? { ...given, token: given.token ?? secretFromEnv() } : given;
+    connection.isTls || connection.addresses.every((address) => /^(localhost|127(\.\d+){3}|\[::1\]):/.test(address));
+  return isPrivate && !isDefaultAddress ? { ...connection, token: connection.token ?? secretFromEnv() } : connection;
 }
 
 /**
  * Returns the local application's backup location, from `DCACHE_BACKUP` or from its running node. Throws an
  * `ArgumentError` if the location cannot be determined.
  */
-export async function localBackup(given: Connection, action: Action): Promise<string> {
-  const { backup } = shellOf(given);
+export async function localBackup(connection: Connection, action: Action): Promise<string> {
+  const { backup } = shellOf(connection);
   if (backup) return backup;
-  const node = chooseNode(await matchingNodes(given));
-  const isDoubtful = node && given.isDefaultAddress && effectOf(action) !== 'read' && ownershipErrorOf(node, given);
+  const node = chooseNode(await matchingNodes(connection));
+  const isDoubtful =
+    node && connection.isDefaultAddress && effectOf(action) !== 'read' && ownershipErrorOf(node, connection);
   if (node?.backup && !isDoubtful) return node.backup;
   throw new ArgumentError('the backup location is missing; pass its URL as an argument, or set DCACHE_BACKUP');
 }
@@ -114,8 +116,8 @@ function shellOf({ token, dataDir = process.env['DCACHE_DATA_DIR'] }: Connection
 }
 
 /** Returns the error that blocks writes to `node`, or undefined if it is known to belong to the user's application. */
-function ownershipErrorOf(node: LocalNodeEntry, given: Connection): ClientError | undefined {
-  if (evidenceFor(node, shellOf(given)) === 'proven') return undefined;
+function ownershipErrorOf(node: LocalNodeEntry, connection: Connection): ClientError | undefined {
+  if (evidenceFor(node, shellOf(connection)) === 'proven') return undefined;
   return new ClientError(
     'bad-argument',
     `the discovered embedded node (${describe(node)}) may belong to another application, so nothing was changed; ` +
@@ -149,8 +151,8 @@ type RunningNode = LocalNodeEntry & { readonly status: NodeStatus };
  * backup location and working directory. Unless `--addr` selects it, a node that matches none of these is assumed to
  * belong to another application.
  */
-async function matchingNodes(given: Connection): Promise<RunningNode[]> {
-  const shell = shellOf(given);
+async function matchingNodes(connection: Connection): Promise<RunningNode[]> {
+  const shell = shellOf(connection);
   const { secret, dataDir, backup } = shell;
   const criteria: ((node: LocalNodeEntry) => boolean)[] = [
     (node) => isSameDirectory(node.dataDir, dataDir),
@@ -158,17 +160,19 @@ async function matchingNodes(given: Connection): Promise<RunningNode[]> {
     (node) => !!backup && node.backup === backup,
     (node) => isSameDirectory(node.cwd, '.'),
   ];
-  const related = (await registeredNodes(secret)).filter((node) =>
-    given.isDefaultAddress ? criteria.some((matches) => matches(node)) : given.addresses.includes(node.address),
+  const relatedNodes = (await registeredNodes(secret)).filter((node) =>
+    connection.isDefaultAddress
+      ? criteria.some((matches) => matches(node))
+      : connection.addresses.includes(node.address),
   );
-  const queried = await Promise.all(related.map(async (node) => ({ ...node, status: await statusOf(node) })));
-  let nodes = queried.filter((node): node is RunningNode => node.status !== undefined);
-  if (given.isDefaultAddress) {
+  const queriedNodes = await Promise.all(relatedNodes.map(async (node) => ({ ...node, status: await statusOf(node) })));
+  let nodes = queriedNodes.filter((node): node is RunningNode => node.status !== undefined);
+  if (connection.isDefaultAddress) {
     // A node in another container is not in the registry.
     if (dataDir && !nodes.some(criteria[0]!)) nodes = nodes.concat(await findNodeIn(dataDir).catch(() => []));
     const [first] = nodes;
     nodes = nodes.filter((node) => evidenceFor(node, shell) !== 'other');
-    if (first && nodes.length === 0 && !given.isJson)
+    if (first && nodes.length === 0 && !connection.isJson)
       printHint(
         `ignoring the embedded node at --addr ${first.address}, which has a different ${dataDir ? 'data directory' : 'backup location'}`,
       );
@@ -186,8 +190,8 @@ function chooseNode(nodes: readonly RunningNode[]): RunningNode | undefined {
       `several embedded nodes with different data are running; choose one: ${choices}`,
     );
   }
-  const ready = nodes.filter(({ status }) => status.isReady);
-  return ready.find(({ status }) => status.role === 'leader') ?? ready[0] ?? nodes[0];
+  const readyNodes = nodes.filter(({ status }) => status.isReady);
+  return readyNodes.find(({ status }) => status.role === 'leader') ?? readyNodes[0] ?? nodes[0];
 }
 
 /** Returns the running node that owns a data directory. Throws if there is none, or if it is too old to be queried. */

@@ -45,9 +45,11 @@ export async function main(args: readonly string[]): Promise<number> {
   };
   try {
     await checkEncoding(args);
-    const { connection: given, action } = parseCommandLine(args, version);
-    ({ isJson, timeoutMs } = given);
-    const connection: Destination = needsNode(action) ? await withLocalNode(given, action) : given;
+    const { connection: requestedConnection, action } = parseCommandLine(args, version);
+    ({ isJson, timeoutMs } = requestedConnection);
+    const connection: Destination = needsNode(action)
+      ? await withLocalNode(requestedConnection, action)
+      : requestedConnection;
     const { signal } = signals;
     const { database = 0 } = connection;
     speaksRedis = database !== 0 || ['redis', 'import', 'export'].includes(action.kind);
@@ -66,7 +68,7 @@ export async function main(args: readonly string[]): Promise<number> {
       isJson: connection.isJson,
       signal,
       progress: process.stderr,
-      localBackup: () => localBackup(given, action),
+      localBackup: () => localBackup(requestedConnection, action),
     });
     return signals.received?.exitCode ?? code;
   } catch (error) {

@@ -39,7 +39,7 @@ export async function runKeys(
         signal,
       })) {
         const affectsAllKeys = kind === 'clear' || kind === 'compacted';
-        const event = { kind, ...(affectsAllKeys ? {} : nameOf(key)), revision, position };
+        const event = { kind, ...(affectsAllKeys ? {} : keyJsonFields(key)), revision, position };
         if (isJson) await print(JSON.stringify(event), '\n', signal);
         else {
           const text = affectsAllKeys
@@ -68,7 +68,7 @@ export async function printKeys(
   let isEmpty = true;
   for await (const { key, revision, ttlMs } of keys) {
     isEmpty = false;
-    if (isJson) await print(JSON.stringify({ ...nameOf(key), revision, ttlMs }), '\n', signal);
+    if (isJson) await print(JSON.stringify({ ...keyJsonFields(key), revision, ttlMs }), '\n', signal);
     else await print(keyText(key, isNull), terminatorOf(isNull), signal);
   }
   if (isEmpty && !isJson) explainPattern(prefix);
@@ -91,7 +91,7 @@ function print(text: string | Uint8Array, end: '\0' | '\n', signal: AbortSignal)
   return write(process.stdout, Buffer.concat([Buffer.from(text as string), Buffer.from(end)]), signal);
 }
 
-function nameOf(key: Uint8Array): object {
+function keyJsonFields(key: Uint8Array): object {
   return isUtf8(key) ? { key: Buffer.from(key).toString() } : { keyBase64: Buffer.from(key).toString('base64') };
 }
 

@@ -14,9 +14,9 @@ import { printEntry } from './run.js';
 import { printKeys } from './run-keys.js';
 
 /** These commands keep sending replies until the user stops the program. */
-const streaming = /^([ps]?subscribe|monitor)$/i;
+const streamingCommands = /^([ps]?subscribe|monitor)$/i;
 /** These commands have their own time limit, so --timeout does not apply. */
-const blocking = /^(b[lrz]m?pop\w*|blmove|xread(group)?|wait(aof)?)$/i;
+const blockingCommands = /^(b[lrz]m?pop\w*|blmove|xread(group)?|wait(aof)?)$/i;
 
 /**
  * Runs a command over the Redis protocol. Used for `redis` and for `--db`, because gRPC can access only database 0. If
@@ -69,8 +69,8 @@ async function* keysOf(wire: Wire, prefix: string): AsyncGenerator<{ readonly ke
 
 /** Sends a command and prints its replies. It is never retried, because it may be a write. */
 function send(wire: Wire, words: readonly string[], { isJson, timeoutMs }: ClusterSettings): Promise<ExitCode> {
-  const isStreaming = streaming.test(words[0]!);
-  if (!isStreaming && !blocking.test(words[0]!))
+  const isStreaming = streamingCommands.test(words[0]!);
+  if (!isStreaming && !blockingCommands.test(words[0]!))
     setTimeout(
       () => wire.close(`no reply within --timeout (${timeoutMs} ms)`),
       Math.min(timeoutMs, 2 ** 31 - 1),

@@ -104,7 +104,7 @@ export async function run(
         ...environment,
         restore: (chunks, replace) =>
           withCliMessage(client.admin.restoreSnapshot(chunks, { replace, signal }), (error) =>
-            withReplace(error, replace),
+            withReplaceHint(error, replace),
           ),
         describe: formatRestored,
       });
@@ -177,16 +177,19 @@ async function save(client: Client, action: ActionOf<'snapshot-save'>, environme
     signal: environment.signal,
     // Use exactly this server, because each server may have different data.
     ...(level === 'local' ? { address: environment.addresses[0] } : {}),
-    onMoment: (known) => {
-      moment = known;
+    onMoment: (savedMoment) => {
+      moment = savedMoment;
     },
   });
   const copyTo = async (put: (chunk: Uint8Array) => Promise<unknown>): Promise<void> => {
     for await (const chunk of chunks) {
       bytes += chunk.length;
       await put(chunk);
-      const expected = moment?.liveBytes ?? 0;
-      progress.show(`saved ${formatBytes(bytes)} of about ${formatBytes(expected)}`, bytes / Math.max(expected, 1));
+      const expectedBytes = moment?.liveBytes ?? 0;
+      progress.show(
+        `saved ${formatBytes(bytes)} of about ${formatBytes(expectedBytes)}`,
+        bytes / Math.max(expectedBytes, 1),
+      );
     }
   };
   const { signal } = environment;
@@ -235,7 +238,7 @@ async function restore(
     const result = await withCliMessage(restoring, (error) =>
       error.code === 'bad-argument'
         ? `${handle ? file : 'standard input'}: ${error.message}`
-        : withReplace(error, replace),
+        : withReplaceHint(error, replace),
     );
     progress.clear();
     if (environment.isJson) printJson(result);
@@ -249,7 +252,7 @@ async function restore(
   }
 }
 
-function withReplace({ code, message }: ClientError, replace: boolean): string {
+function withReplaceHint({ code, message }: ClientError, replace: boolean): string {
   return code === 'precondition-failed' && !replace ? `${message} (use --replace)` : message;
 }
 

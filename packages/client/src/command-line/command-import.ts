@@ -51,8 +51,8 @@ export function addImportCommand(
     )
     .option('--no-sync', 'with --follow: avoid connecting as a replica, which can cause the source to fork');
   addCopyOptions(importCommand, 'source').action((sources: string[], flags: Flags, self: Command) => {
-    const given = sources.find(isUrl);
-    const url = given === undefined ? undefined : parseSourceUrl(given);
+    const urlText = sources.find(isUrl);
+    const url = urlText === undefined ? undefined : parseSourceUrl(urlText);
     if (url && sources.length > 1)
       self.error('error: specify either files or a single URL; for a cluster, the URL of any node is enough');
     if (flags.follow && !url) self.error('error: --follow needs a running server, such as redis://old-host:6379');

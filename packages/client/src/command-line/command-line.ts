@@ -180,16 +180,17 @@ function createProgram(version: string, onAction: OnAction): Command {
         ),
     })
     .hook('preAction', (_, command) => {
-      const { args: given, registeredArguments: known } = command;
-      const excess = known.at(-1)?.variadic ? undefined : given[known.length];
+      const { args: actualArgs, registeredArguments: declaredArgs } = command;
+      const excess = declaredArgs.at(-1)?.variadic ? undefined : actualArgs[declaredArgs.length];
       if (command === program || excess === undefined) return;
       const flag = flagForWord(excess, command);
       const advice = flag ? `use ${flag}` : `usage: dcache-client ${command.name()} ${command.usage()}`;
       program.error(`error: unexpected argument '${excess}'; ${advice}`);
     })
     .action(() => {
-      const [unknown] = program.args;
-      if (unknown !== undefined) program.error(`error: unknown command '${unknown}'; ${clientCommandAdvice(unknown)}`);
+      const [unknownCommand] = program.args;
+      if (unknownCommand !== undefined)
+        program.error(`error: unknown command '${unknownCommand}'; ${clientCommandAdvice(unknownCommand)}`);
       const { getServers, key } = program.opts<{ getServers?: boolean; key?: string }>();
       if (getServers && key === undefined) onAction({ kind: 'servers' });
       else if (!getServers && key !== undefined)

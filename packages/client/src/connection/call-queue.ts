@@ -10,7 +10,7 @@ import { WaitingCalls } from './waiting-calls.js';
 export class CallQueue {
   readonly #maxRunning: number;
   readonly #waiting: WaitingCalls;
-  #running = 0;
+  #runningCount = 0;
 
   constructor(maxRunning: number, closing: AbortSignal) {
     this.#maxRunning = maxRunning;
@@ -25,19 +25,19 @@ export class CallQueue {
    * takes too long.
    */
   run<Result>(limit: CallLimit, send: () => Promise<Result>): Promise<Result> {
-    if (this.#running === this.#maxRunning) return this.#waiting.wait({}, limit).then(() => this.#start(send));
-    this.#running++;
+    if (this.#runningCount === this.#maxRunning) return this.#waiting.wait({}, limit).then(() => this.#start(send));
+    this.#runningCount++;
     return this.#start(send);
   }
 
   #start<Result>(send: () => Promise<Result>): Promise<Result> {
     const result = send();
-    result.then(this.#end, this.#end);
+    result.then(this.#releaseSlot, this.#releaseSlot);
     return result;
   }
 
   /** Frees a slot, or passes it to the next waiting call. */
-  readonly #end = (): void => {
-    if (!this.#waiting.wake()) this.#running--;
+  readonly #releaseSlot = (): void => {
+    if (!this.#waiting.wake()) this.#runningCount--;
   };
 }

@@ -20,7 +20,7 @@ const initialBackoffMs = 100;
 const maxBackoffMs = 2_000;
 const backoffFactor = 1.6;
 /** Timeout for a probe, which is an extra connection that diagnoses a TLS mismatch. */
-const probeMs = 1_000;
+const probeTimeoutMs = 1_000;
 
 /** The connections to one server: one for new calls, and earlier ones whose calls are still running. */
 export class Channel {
@@ -28,15 +28,15 @@ export class Channel {
   readonly #closing = new AbortController();
   readonly #sessions = new Set<ClientSession>();
   /** Callbacks that wake the calls waiting for the current connection attempt. */
-  readonly #waiting = new Set<() => void>();
-  #current: ClientSession | undefined;
+  readonly #dialWaiters = new Set<() => void>();
+  #currentSession: ClientSession | undefined;
   #isDialing = false;
   /** The error from the last connection attempt, or undefined if it succeeded. */
   #error: ConnectError | undefined;
   #backoffMs = 0;
   #retryAtMs = 0;
   /** The cached probe result. A probe runs when the server closes a connection without responding. */
-  #probing: Promise<ConnectFault | undefined> | undefined;
+  #probeResult: Promise<ConnectFault | undefined> | undefined;
 
   /** Creates the channel without connecting. Throws OpenSSL's error for an invalid certificate or key. */
   constructor(address: string, tls: TlsOptions | undefined) {
@@ -58,27 +58,28 @@ export class Channel {
 
   /** The connection for new calls, or undefined if none is usable. */
   get session(): ClientSession | undefined {
-    return this.#current?.isUsable ? this.#current : undefined;
+    return this.#currentSession?.isUsable ? this.#currentSession : undefined;
   }
 
   /**
-   * Waits for a connection until `byMs`, a `performance.now()` timestamp. Rejects with a `ConnectError`, and does so
-   * immediately while backing off after a failure. If the deadline passes or `signal` is aborted, the connection
+   * Waits for a connection until `deadlineMs`, a `performance.now()` timestamp. Rejects with a `ConnectError`, and does
+   * so immediately while backing off after a failure. If the deadline passes or `signal` is aborted, the connection
    * attempt continues in the background so that a later call can use it.
    */
-  async connect(byMs: number, signal: AbortSignal | undefined): Promise<ClientSession> {
+  async connect(deadlineMs: number, signal: AbortSignal | undefined): Promise<ClientSession> {
     if (!this.isClosed && !signal?.aborted) {
       if (!this.#isDialing && performance.now() >= this.#retryAtMs) this.#dial();
-      if (this.#isDialing) await this.#waitForDial(byMs, signal);
+      if (this.#isDialing) await this.#waitForDial(deadlineMs, signal);
     }
     // Return the session even if the server is already rejecting calls on it. The session reports that error itself.
-    if (this.#current) return this.#current;
+    if (this.#currentSession) return this.#currentSession;
     const { fault, cause } = this.#error ?? new ConnectError(noAnswer);
     const { proxy } = this.#route;
     // Do not probe, because the probe would bypass the proxy.
     if (proxy) throw new ConnectError(throughProxy(fault, proxy), cause);
-    const probed = fault.isGuess && !this.isClosed && !signal?.aborted ? await this.#probe(byMs, signal) : undefined;
-    throw new ConnectError(probed ?? fault, cause);
+    const probedFault =
+      fault.isGuess && !this.isClosed && !signal?.aborted ? await this.#probe(deadlineMs, signal) : undefined;
+    throw new ConnectError(probedFault ?? fault, cause);
   }
 
   /** Cancels all calls and connection attempts, and closes all connections. */
@@ -89,12 +90,12 @@ export class Channel {
 
   #dial(): void {
     this.#isDialing = true;
-    this.#current = undefined;
+    this.#currentSession = undefined;
     const onConnected = (session: ClientSession): void => {
       this.#sessions.add(session);
-      this.#current = session;
+      this.#currentSession = session;
       this.#error = undefined;
-      this.#probing = undefined;
+      this.#probeResult = undefined;
       this.#backoffMs = 0;
       if (this.isClosed) session.close();
     };
@@ -105,41 +106,41 @@ export class Channel {
       this.#retryAtMs = performance.now() + this.#backoffMs * (0.8 + 0.4 * Math.random());
     };
     const dialer: Dialer = {
-      isAwaited: () => this.#waiting.size > 0,
+      isAwaited: () => this.#dialWaiters.size > 0,
       onClose: (session) => this.#sessions.delete(session),
     };
     void dial(this.#route, this.#closing.signal, dialer)
       .then(onConnected, onFailed)
       .then(() => {
         this.#isDialing = false;
-        for (const wake of this.#waiting) wake();
+        for (const wake of this.#dialWaiters) wake();
       });
   }
 
-  #waitForDial(byMs: number, signal: AbortSignal | undefined): Promise<void> {
+  #waitForDial(deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         clearTimeout(timer);
         signal?.removeEventListener('abort', wake);
-        this.#waiting.delete(wake);
+        this.#dialWaiters.delete(wake);
         resolve();
       };
-      const timer = setTimeout(wake, Math.min(Math.max(0, Math.ceil(byMs - performance.now())), 2 ** 31 - 1));
+      const timer = setTimeout(wake, Math.min(Math.max(0, Math.ceil(deadlineMs - performance.now())), 2 ** 31 - 1));
       signal?.addEventListener('abort', wake);
-      this.#waiting.add(wake);
+      this.#dialWaiters.add(wake);
     });
   }
 
   /** Checks whether only one side uses TLS. The result is cached until a connection succeeds. */
-  async #probe(byMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
+  async #probe(deadlineMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
     const { target, tls } = this.#route;
-    const ms = Math.min(probeMs, byMs - performance.now());
+    const ms = Math.min(probeTimeoutMs, deadlineMs - performance.now());
     // With no time left, a probe would fail, and that failure would be cached for later calls.
-    if (ms <= 0) return this.#probing;
+    if (ms <= 0) return this.#probeResult;
     const combinedSignal = signal ? AbortSignal.any([signal, this.#closing.signal]) : this.#closing.signal;
-    this.#probing ??= tls
+    this.#probeResult ??= tls
       ? speaksHttp2(target, ms, combinedSignal).then((isSupported) => (isSupported ? speaksNoTls : undefined))
       : speaksTls(target, ms, combinedSignal).then((isSupported) => (isSupported ? wantsTls : undefined));
-    return this.#probing;
+    return this.#probeResult;
   }
 }

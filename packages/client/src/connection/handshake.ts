@@ -57,18 +57,18 @@ export async function handshake(
   { isAwaited, onClose }: Dialer,
 ): Promise<ClientSession> {
   // It is safe to unref the socket, because each waiting call has a timer that keeps the process alive.
-  const plain = openSocket({ host: ip, port: (proxy ?? target).port }, tls === undefined).unref();
-  let socket = plain;
+  const tcpSocket = openSocket({ host: ip, port: (proxy ?? target).port }, tls === undefined).unref();
+  let socket = tcpSocket;
   const destroy = (): void => {
     socket.destroy();
-    plain.destroy();
+    tcpSocket.destroy();
   };
   signal.addEventListener('abort', destroy);
   try {
-    await waitForConnect(plain, isAwaited);
-    if (proxy) await openTunnel(plain, proxy, target);
+    await waitForConnect(tcpSocket, isAwaited);
+    if (proxy) await openTunnel(tcpSocket, proxy, target);
     if (tls) {
-      socket = startTls(plain, tls);
+      socket = startTls(tcpSocket, tls);
       await waitForEvent(socket, 'secureConnect', (error) => tlsFault(error, tls.name, tls.hasCertificate));
     }
     return await startSession(socket, tls, pingInterval, onClose);
@@ -146,8 +146,8 @@ function startSession(
       pingInterval,
       onReady: () => resolve(session),
       onClose: (violation) => {
-        const closed = tls?.hasCertificate ? closedAfterHandshake : { ...closedSilently, isGuess: !tls };
-        reject(new ConnectError(violation ? notGrpc : closed, violation));
+        const closeFault = tls?.hasCertificate ? closedAfterHandshake : { ...closedSilently, isGuess: !tls };
+        reject(new ConnectError(violation ? notGrpc : closeFault, violation));
         onClose(session);
       },
     });

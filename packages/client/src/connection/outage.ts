@@ -6,11 +6,11 @@ import { AttemptError } from './link.js';
 import type { Topology } from './topology.js';
 
 /** Timeout for a probe, in milliseconds. */
-const probeMs = 2_000;
+const probeTimeoutMs = 2_000;
 /** Each address is probed several times, because a load balancer may still route some requests to a dead server. */
 const probesPerAddress = 4;
 /** Average pause between two rounds of probes, in milliseconds. New connections have their own backoff. */
-const intervalMs = 250;
+const probeIntervalMs = 250;
 /** Probing also starts if attempts are in flight but none finishes within this time. */
 const silenceMs = 500;
 
@@ -69,9 +69,9 @@ export class OutageDetector {
   async #watchForSilence(): Promise<void> {
     this.#isWatching = true;
     while (this.#attempts.size > 0 && !this.#closing.aborted) {
-      const ended = this.#endedAttempts;
+      const endedCountBefore = this.#endedAttempts;
       await pause(systemClock, silenceMs, this.#closing);
-      if (this.#endedAttempts !== ended) continue;
+      if (this.#endedAttempts !== endedCountBefore) continue;
       const { aborted, reason: error } = this.signal();
       if (!aborted) this.onLinkDown();
       else for (const reject of this.#attempts) reject(new AttemptError({ kind: 'unknown', isLinkDown: true, error }));
@@ -95,7 +95,7 @@ export class OutageDetector {
           this.#outage!.abort(new ClientError('unavailable', message, { cause, reason: cause.reason ?? 'no-answer' }));
         },
       );
-      await pause(systemClock, intervalMs * (0.5 + Math.random()), this.#closing);
+      await pause(systemClock, probeIntervalMs * (0.5 + Math.random()), this.#closing);
     }
     this.#isProbing = false;
   }
@@ -105,7 +105,7 @@ export class OutageDetector {
     const fault = await this.#topology.check(address);
     if (fault) throw fault;
     if (this.#closing.aborted) return;
-    const limit = { deadlineMs: performance.now() + probeMs, signal: undefined };
+    const limit = { deadlineMs: performance.now() + probeTimeoutMs, signal: undefined };
     try {
       await this.#topology.link(address).call(cacheService.getServers, grpcEmpty(), limit);
     } catch (error) {

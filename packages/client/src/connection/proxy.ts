@@ -17,7 +17,7 @@ const proxyVariables = ['grpc_proxy', 'https_proxy', 'http_proxy'];
 const maxHeadBytes = 16_384;
 
 /** The variables that have already triggered a warning about an invalid value. */
-const reported = new Set<string>();
+const warnedVariables = new Set<string>();
 
 /** Returns the proxy to use for `host`, if any. Loopback addresses are exempt, because a proxy cannot reach them. */
 export function proxyFor(host: string, env: NodeJS.ProcessEnv = process.env): HttpProxy | undefined {
@@ -28,11 +28,11 @@ export function proxyFor(host: string, env: NodeJS.ProcessEnv = process.env): Ht
   const url = URL.canParse(env[variable]!) ? new URL(env[variable]!) : undefined;
   if (url?.protocol !== 'http:') {
     // Do not print the value, because it may contain a password.
-    if (!reported.has(variable))
+    if (!warnedVariables.has(variable))
       process.emitWarning(
         `the dcache client ignores ${variable} and connects directly; the value must be http://host:port`,
       );
-    reported.add(variable);
+    warnedVariables.add(variable);
     return undefined;
   }
   const user = url.password ? `${url.username}:${url.password}` : url.username;
@@ -52,7 +52,7 @@ export function openTunnel(socket: Socket, { credentials }: HttpProxy, target: A
   socket.write(`${lines.join('\r\n')}\r\n\r\n`);
   return new Promise((resolve, reject) => {
     let received = Buffer.alloc(0);
-    const fail = (what: string): void => reject(new ConnectError(proxyFault(what)));
+    const fail = (reason: string): void => reject(new ConnectError(proxyFault(reason)));
     const onClose = (): void => fail('closed the connection');
     const onData = (chunk: Buffer): void => {
       received = Buffer.concat([received, chunk]);

@@ -9,7 +9,7 @@ type Listener = (addresses: readonly string[], error?: Error) => void;
 /** Resolves one host name. If a lookup fails or is slow, falls back to the last result, which is likely still valid. */
 export class Resolver {
   readonly #host: string;
-  #last: readonly string[] = [];
+  #lastAddresses: readonly string[] = [];
   /** Set during a lookup. Only one runs at a time, because each blocks a thread in the libuv pool. */
   #listener: Listener | undefined;
 
@@ -21,18 +21,18 @@ export class Resolver {
   resolve(listener: Listener): void {
     if (isIP(this.#host) !== 0) return listener([this.#host]);
     const useLast = (): void => {
-      if (this.#last.length > 0) listener(this.#last);
+      if (this.#lastAddresses.length > 0) listener(this.#lastAddresses);
     };
-    const isRunning = this.#listener !== undefined;
+    const isLookupPending = this.#listener !== undefined;
     this.#listener = listener;
-    if (isRunning) return useLast();
+    if (isLookupPending) return useLast();
     const timer = setTimeout(useLast, slowLookupMs).unref();
     dns.lookup(this.#host, { all: true }, (error, addresses) => {
       clearTimeout(timer);
-      if (!error && addresses.length > 0) this.#last = alternateFamilies(addresses);
-      const latest = this.#listener!;
+      if (!error && addresses.length > 0) this.#lastAddresses = alternateFamilies(addresses);
+      const latestListener = this.#listener!;
       this.#listener = undefined;
-      latest(this.#last, error ?? undefined);
+      latestListener(this.#lastAddresses, error ?? undefined);
     });
   }
 }

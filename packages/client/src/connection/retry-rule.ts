@@ -8,7 +8,7 @@ export const firstContactMs = 1_000;
  * with an unknown outcome, whereas failing now guarantees that nothing changed. Reads need only 1 ms, which allows for
  * timers that fire slightly early.
  */
-const minMs: Readonly<Record<Repeat, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
+const minRemainingMs: Readonly<Record<Repeat, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
 
 /** The state of a call after a failed attempt. */
 export interface RetryFacts {
@@ -62,5 +62,5 @@ export function decideRetry(facts: RetryFacts): RetryAction {
   // the outcome.
   const isTransient = failure.error.code === 'busy' || (failure.error.code === 'unsupported' && !failure.isForeign);
   if (failure.kind === 'final' && !(isInDoubt && isTransient)) return 'fail';
-  return leftMs < (mayBeApplied ? 1 : minMs[repeat]) ? 'fail' : 'retry';
+  return leftMs < (mayBeApplied ? 1 : minRemainingMs[repeat]) ? 'fail' : 'retry';
 }

@@ -6,7 +6,7 @@ import { waitingShare } from './waiting-calls.js';
 /** The minimum time for an attempt, so that a call with a very short timeout cannot cancel it for the other calls. */
 const minAttemptMs = 250;
 /** A write is not retried this close to its deadline, so its request can end this much earlier. */
-const earlyMs = 60;
+const deadlineMarginMs = 60;
 
 /**
  * Combines the limits of several calls that are batched into one request.
@@ -21,7 +21,7 @@ export class SharedLimit {
   /** The address used by the most recent attempt. */
   address = '';
   readonly #limits: readonly CallLimit[];
-  readonly #last: CallLimit;
+  readonly #extendedLimit: CallLimit;
   /** The earliest time at which queueing or retrying may be abandoned because the `first` deadline is near. */
   readonly #giveUpAtMs: number;
   readonly #onStop: (at: number, error: ClientError) => void;
@@ -36,16 +36,18 @@ export class SharedLimit {
       for (const { span } of limits) span?.onAttempt(address);
     };
     const outage = limits.find((limit) => limit.outage)?.outage;
-    const { deadlineMs: lastMs, timeoutMs } = limits.reduce((a, b) => (a.deadlineMs > b.deadlineMs ? a : b));
-    const firstMs = limits.reduce((ms, limit) => Math.min(ms, limit.deadlineMs), lastMs);
-    const endsEarly = isUnavailable || lastMs - firstMs < earlyMs;
-    const deadlineMs = endsEarly ? Math.min(lastMs, Math.max(firstMs, performance.now() + minAttemptMs)) : lastMs;
-    this.#giveUpAtMs = deadlineMs - (deadlineMs - performance.now()) * (1 - waitingShare) - earlyMs;
+    const { deadlineMs: latestDeadlineMs, timeoutMs } = limits.reduce((a, b) => (a.deadlineMs > b.deadlineMs ? a : b));
+    const earliestDeadlineMs = limits.reduce((ms, limit) => Math.min(ms, limit.deadlineMs), latestDeadlineMs);
+    const endsEarly = isUnavailable || latestDeadlineMs - earliestDeadlineMs < deadlineMarginMs;
+    const deadlineMs = endsEarly
+      ? Math.min(latestDeadlineMs, Math.max(earliestDeadlineMs, performance.now() + minAttemptMs))
+      : latestDeadlineMs;
+    this.#giveUpAtMs = deadlineMs - (deadlineMs - performance.now()) * (1 - waitingShare) - deadlineMarginMs;
     const span = { metadata: [], onAttempt };
     this.first = { deadlineMs, timeoutMs, signal: undefined, needsLeader: true, outage, span };
-    this.#last = {
+    this.#extendedLimit = {
       ...this.first,
-      deadlineMs: lastMs,
+      deadlineMs: latestDeadlineMs,
       outage: limits.every((limit) => limit.outage) ? outage : undefined,
     };
     for (const [at, limit] of limits.entries()) {
@@ -61,7 +63,9 @@ export class SharedLimit {
 
   /** Whether a call with this limit can still be resent in another request. */
   outlasts({ deadlineMs, timeoutMs, outage }: CallLimit): boolean {
-    return !outage?.aborted && deadlineMs - performance.now() > Math.max(earlyMs, timeoutMs * (1 - waitingShare));
+    return (
+      !outage?.aborted && deadlineMs - performance.now() > Math.max(deadlineMarginMs, timeoutMs * (1 - waitingShare))
+    );
   }
 
   /** Returns the limit for the retries after an attempt that may have been applied. */
@@ -70,7 +74,7 @@ export class SharedLimit {
       this.#stopAtDeadline(at);
       if (outage) this.#stopOn(outage, at, ({ reason }) => reason);
     }
-    return this.#last;
+    return this.#extendedLimit;
   }
 
   end(): void {

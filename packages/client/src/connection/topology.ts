@@ -25,7 +25,7 @@ interface Discovered {
 }
 
 /** How long to wait before checking an address again after verification fails. */
-const retryMs = 1_000;
+const reverifyDelayMs = 1_000;
 
 /**
  * The known servers of the cluster. Selects the server for each call.
@@ -43,11 +43,11 @@ export class Topology {
   /** The identity of the seed that most recently returned a server list. */
   #seed: (Identity & { readonly address: string }) | undefined;
   #identifying: Promise<void> | undefined;
-  #next: number;
+  #roundRobinIndex: number;
 
   constructor(options: TopologyOptions) {
     this.#options = options;
-    this.#next = options.start;
+    this.#roundRobinIndex = options.start;
   }
 
   get servers(): readonly ServerInfo[] {
@@ -71,10 +71,10 @@ export class Topology {
     const { seeds } = this.#options;
     this.#servers = servers.filter((server) => server.rpcAddr !== '');
     this.#leader = this.#servers.find((server) => server.isLeader);
-    const wanted = new Set([...seeds, ...this.#servers.map((server) => server.rpcAddr)]);
-    for (const address of this.#links.keys()) if (!wanted.has(address)) this.#retire(address);
-    for (const address of this.#discovered.keys()) if (!wanted.has(address)) this.#discovered.delete(address);
-    for (const address of wanted)
+    const currentAddresses = new Set([...seeds, ...this.#servers.map((server) => server.rpcAddr)]);
+    for (const address of this.#links.keys()) if (!currentAddresses.has(address)) this.#retire(address);
+    for (const address of this.#discovered.keys()) if (!currentAddresses.has(address)) this.#discovered.delete(address);
+    for (const address of currentAddresses)
       if (!seeds.includes(address) && !this.#discovered.has(address))
         this.#discovered.set(address, { checking: undefined, retryAtMs: 0 });
     if (seeds.includes(source.address) && this.#discovered.size > 0) this.#identifying = this.#identifySeed(source);
@@ -83,29 +83,29 @@ export class Topology {
   }
 
   /**
-   * Selects the next server, avoiding those in `tried` if possible. Prefers the leader if `target` asks for it.
+   * Selects the next server, avoiding those in `triedLinks` if possible. Prefers the leader if `target` asks for it.
    * Otherwise uses round robin, trying recently failed servers last.
    */
-  pick(target: Target, tried: ReadonlySet<Link>): Link {
+  pick(target: Target, triedLinks: ReadonlySet<Link>): Link {
     const { seeds } = this.#options;
     this.#checkAll();
     const leader = target === 'leader' && this.#options.discover ? this.#leader : undefined;
     if (leader && this.mayUse(leader.rpcAddr)) {
       const link = this.link(leader.rpcAddr);
-      if (!link.isDown && !tried.has(link)) return link;
+      if (!link.isDown && !triedLinks.has(link)) return link;
     }
-    const known = this.#usable();
+    const usableAddresses = this.#usableAddresses();
     return (
-      this.#roundRobin(known, (link) => !tried.has(link) && !link.isDown) ??
-      this.#roundRobin(seeds, (link) => !tried.has(link) && !link.isDown) ??
-      this.#roundRobin([...known, ...seeds], (link) => !tried.has(link)) ??
-      this.#roundRobin([...known, ...seeds], () => true)!
+      this.#roundRobin(usableAddresses, (link) => !triedLinks.has(link) && !link.isDown) ??
+      this.#roundRobin(seeds, (link) => !triedLinks.has(link) && !link.isDown) ??
+      this.#roundRobin([...usableAddresses, ...seeds], (link) => !triedLinks.has(link)) ??
+      this.#roundRobin([...usableAddresses, ...seeds], () => true)!
     );
   }
 
-  /** Whether `pick` would return a server that is not in `tried`. */
-  hasOther(tried: ReadonlySet<Link>): boolean {
-    return [...this.#usable(), ...this.#options.seeds].some((address) => !tried.has(this.link(address)));
+  /** Whether `pick` would return a server that is not in `triedLinks`. */
+  hasOther(triedLinks: ReadonlySet<Link>): boolean {
+    return [...this.#usableAddresses(), ...this.#options.seeds].some((address) => !triedLinks.has(this.link(address)));
   }
 
   /** Whether calls may use an address. An announced address must first be verified on its current connection. */
@@ -133,7 +133,7 @@ export class Topology {
     discovered.checking ??= this.#verify(address, discovered).then((fault) => {
       discovered.checking = undefined;
       if (!fault) return undefined;
-      discovered.retryAtMs = performance.now() + retryMs;
+      discovered.retryAtMs = performance.now() + reverifyDelayMs;
       this.#retire(address);
       return fault;
     });
@@ -203,7 +203,7 @@ export class Topology {
       if (!checking && !this.mayUse(address) && performance.now() >= retryAtMs) void this.check(address);
   }
 
-  #usable(): string[] {
+  #usableAddresses(): string[] {
     if (!this.#options.discover) return [];
     return this.#servers.map((server) => server.rpcAddr).filter((address) => this.mayUse(address));
   }
@@ -215,9 +215,9 @@ export class Topology {
 
   #roundRobin(addresses: readonly string[], isWanted: (link: Link) => boolean): Link | undefined {
     for (let i = 0; i < addresses.length; i++) {
-      const link = this.link(addresses[(this.#next + i) % addresses.length]!);
+      const link = this.link(addresses[(this.#roundRobinIndex + i) % addresses.length]!);
       if (!isWanted(link)) continue;
-      this.#next = (this.#next + i + 1) % Number.MAX_SAFE_INTEGER;
+      this.#roundRobinIndex = (this.#roundRobinIndex + i + 1) % Number.MAX_SAFE_INTEGER;
       return link;
     }
     return undefined;

@@ -20,7 +20,7 @@ interface Waiting {
 export class WaitingCalls {
   readonly #closing: AbortSignal;
   readonly #timeoutMessage: string;
-  readonly #waiting = new QueueMap<object, Waiting>();
+  readonly #waiters = new QueueMap<object, Waiting>();
   #bytes = 0;
 
   constructor(closing: AbortSignal, timeoutMessage: string) {
@@ -33,17 +33,17 @@ export class WaitingCalls {
   wait(ticket: object, limit: CallLimit, bytes = 0): Promise<void> {
     const { deadlineMs, signal, outage } = limit;
     return new Promise((resolve, reject) => {
-      const stop = stopReason(limit, this.#closing);
-      if (stop) throw stop;
-      if (this.#waiting.size >= maxWaiting || this.#bytes >= maxWaitingBytes)
+      const stopError = stopReason(limit, this.#closing);
+      if (stopError) throw stopError;
+      if (this.#waiters.size >= maxWaiting || this.#bytes >= maxWaitingBytes)
         throw new ClientError(
           'busy',
-          `too many calls: this client already has ${this.#waiting.size} calls waiting${this.#bytes > 0 ? ` with ${this.#bytes} bytes` : ''}; await some of them first`,
+          `too many calls: this client already has ${this.#waiters.size} calls waiting${this.#bytes > 0 ? ` with ${this.#bytes} bytes` : ''}; await some of them first`,
         );
       const settle = (error?: ClientError): void => {
         clearTimeout(timer);
         signal?.removeEventListener('abort', abort);
-        this.#waiting.delete(ticket);
+        this.#waiters.delete(ticket);
         this.#bytes -= bytes;
         if (error) reject(error);
         else resolve();
@@ -57,21 +57,21 @@ export class WaitingCalls {
       // All calls share one listener, because adding a listener takes time linear in the number already registered.
       outage?.addEventListener('abort', this.#stopAll);
       this.#bytes += bytes;
-      this.#waiting.set(ticket, { limit, settle });
+      this.#waiters.set(ticket, { limit, settle });
     });
   }
 
   /** Lets a call continue, by default the oldest. Returns whether it was waiting. */
-  wake(ticket: object | undefined = this.#waiting.oldestKey()): boolean {
-    const waiting = ticket && this.#waiting.get(ticket);
-    waiting?.settle();
-    return waiting !== undefined;
+  wake(ticket: object | undefined = this.#waiters.oldestKey()): boolean {
+    const waiter = ticket && this.#waiters.get(ticket);
+    waiter?.settle();
+    return waiter !== undefined;
   }
 
   readonly #stopAll = (): void => {
-    for (const { limit, settle } of this.#waiting.values()) {
-      const stop = stopReason(limit, this.#closing);
-      if (stop) settle(stop);
+    for (const { limit, settle } of this.#waiters.values()) {
+      const stopError = stopReason(limit, this.#closing);
+      if (stopError) settle(stopError);
     }
   };
 }

@@ -67,49 +67,49 @@ export class ConnectError extends Error {
 
 /** Classifies an error from `net.connect`. */
 export function socketFault({ code, message }: NodeJS.ErrnoException): ConnectFault {
-  if (code === 'ECONNREFUSED') return temporary('refused', `refused the connection: ${code}`);
-  return temporary('unreachable', `cannot be reached: ${code ?? message}`);
+  if (code === 'ECONNREFUSED') return temporaryFault('refused', `refused the connection: ${code}`);
+  return temporaryFault('unreachable', `cannot be reached: ${code ?? message}`);
 }
 
-/** The proxy did not open a tunnel. `what` describes its response. */
-export function proxyFault(what: string): ConnectFault {
-  return temporary('unreachable', `cannot be reached: the proxy ${what}`);
+/** The proxy did not open a tunnel. `description` describes its response. */
+export function proxyFault(description: string): ConnectFault {
+  return temporaryFault('unreachable', `cannot be reached: the proxy ${description}`);
 }
 
 /** The node has gRPC disabled. `details` is its message, which explains how to enable gRPC. */
 export function grpcDisabled(details: string): ConnectFault {
-  return permanent('grpc-disabled', details.replace(/^this node /, ''));
+  return permanentFault('grpc-disabled', details.replace(/^this node /, ''));
 }
 
 /** Mentions the proxy in a fault's text, because users may not realize that an environment variable enabled it. */
 export function throughProxy(fault: ConnectFault, proxy: Address & { readonly variable: string }): ConnectFault {
-  const where = `the proxy ${formatAddress(proxy.host, proxy.port)} from the environment variable ${proxy.variable}`;
+  const proxyLabel = `the proxy ${formatAddress(proxy.host, proxy.port)} from the environment variable ${proxy.variable}`;
   // The client resolves and dials only the proxy, so these two faults cannot come from the server.
   const isProxyFault = fault.reason === 'unknown-host' || fault.reason === 'refused';
-  const what = isProxyFault ? proxyFault(fault.text).text : fault.text;
-  return { ...fault, text: `${what}; the client uses ${where}, unless no_proxy lists the host` };
+  const description = isProxyFault ? proxyFault(fault.text).text : fault.text;
+  return { ...fault, text: `${description}; the client uses ${proxyLabel}, unless no_proxy lists the host` };
 }
 
 /** Classifies an error from `node:tls`. `name` is the name that the server's certificate should contain. */
 export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertificate: boolean): ConnectFault {
   const code = error.code ?? '';
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-    return permanent(
+    return permanentFault(
       'certificate-wrong-name',
       `presented a certificate that is not valid for ${name}${namesOf(error)}`,
     );
-  if (code === 'CERT_HAS_EXPIRED') return permanent('certificate-expired', 'presented an expired certificate');
-  if (untrusted.has(code))
-    return permanent('certificate-untrusted', `presented an untrusted certificate: ${error.message}`);
+  if (code === 'CERT_HAS_EXPIRED') return permanentFault('certificate-expired', 'presented an expired certificate');
+  if (untrustedCertificateCodes.has(code))
+    return permanentFault('certificate-untrusted', `presented an untrusted certificate: ${error.message}`);
   if (/ALERT_CERTIFICATE_REQUIRED/.test(code) && !hasCertificate)
-    return permanent('certificate-wanted', 'requires a client certificate, but none is configured');
+    return permanentFault('certificate-wanted', 'requires a client certificate, but none is configured');
   if (/ALERT_(BAD_CERTIFICATE|UNKNOWN_CA|CERTIFICATE_\w+|UNSUPPORTED_CERTIFICATE|ACCESS_DENIED)/.test(code))
-    return permanent('certificate-refused', `rejected the client certificate: ${reasonOf(error)}`);
+    return permanentFault('certificate-refused', `rejected the client certificate: ${reasonOf(error)}`);
   // The received data is not a TLS record.
   if (/WRONG_VERSION_NUMBER|HTTP_REQUEST|PACKET_LENGTH_TOO_LONG|RECORD_LENGTH_MISMATCH/.test(code))
-    return permanent('no-tls', 'does not use TLS, but this client does');
+    return permanentFault('no-tls', 'does not use TLS, but this client does');
   if (code === 'ECONNRESET' || code === 'EPIPE') return { ...closedSilently, isGuess: true };
-  return temporary('tls-failed', `failed the TLS handshake: ${reasonOf(error)}`);
+  return temporaryFault('tls-failed', `failed the TLS handshake: ${reasonOf(error)}`);
 }
 
 /** The server accepted the connection and closed it. */
@@ -128,14 +128,14 @@ export const closedAfterHandshake: ConnectFault = {
   text: `${closedSilently.text} after the handshake: it may have rejected the client certificate`,
 };
 
-export const wantsTls: ConnectFault = permanent('wants-tls', 'uses TLS, but this client does not');
-export const speaksNoTls: ConnectFault = permanent('no-tls', 'does not use TLS, but this client does');
-export const notGrpc: ConnectFault = permanent('not-grpc', 'responded, but does not speak gRPC');
-export const unknownHost: ConnectFault = temporary('unknown-host', 'has a host name that cannot be resolved');
-export const noAnswer: ConnectFault = temporary('no-answer', 'did not respond in time');
+export const wantsTls: ConnectFault = permanentFault('wants-tls', 'uses TLS, but this client does not');
+export const speaksNoTls: ConnectFault = permanentFault('no-tls', 'does not use TLS, but this client does');
+export const notGrpc: ConnectFault = permanentFault('not-grpc', 'responded, but does not speak gRPC');
+export const unknownHost: ConnectFault = temporaryFault('unknown-host', 'has a host name that cannot be resolved');
+export const noAnswer: ConnectFault = temporaryFault('no-answer', 'did not respond in time');
 
 /** OpenSSL's error codes for untrusted certificates, as named by Node. (`X509_V_ERR_…`) */
-const untrusted: ReadonlySet<string> = new Set([
+const untrustedCertificateCodes: ReadonlySet<string> = new Set([
   'SELF_SIGNED_CERT_IN_CHAIN',
   'DEPTH_ZERO_SELF_SIGNED_CERT',
   'UNABLE_TO_GET_ISSUER_CERT',
@@ -152,11 +152,11 @@ const untrusted: ReadonlySet<string> = new Set([
   'CERT_CHAIN_TOO_LONG',
 ]);
 
-function permanent(reason: ClientErrorReason, text: string): ConnectFault {
+function permanentFault(reason: ClientErrorReason, text: string): ConnectFault {
   return { reason, text, isPermanent: true };
 }
 
-function temporary(reason: ClientErrorReason, text: string): ConnectFault {
+function temporaryFault(reason: ClientErrorReason, text: string): ConnectFault {
   return { reason, text, isPermanent: false };
 }
 

@@ -84,7 +84,7 @@ const legacyPatterns = {
   noMethod: /^there is no method /,
 };
 
-const statuses: Partial<Record<number, ClientErrorCode>> = {
+const codesByStatus: Partial<Record<number, ClientErrorCode>> = {
   [Status.notFound]: 'not-found',
   [Status.invalidArgument]: 'bad-argument',
   [Status.failedPrecondition]: 'precondition-failed',
@@ -100,8 +100,8 @@ export function toFailure(error: CallFailure, address: string): Failure {
   const code = error.metadata?.get(errorMetadata)[0];
   if (typeof code === 'string' && Object.hasOwn(errorTable, code)) return fromServer(code as ErrorCode, error, address);
   const { details, isUnprocessed } = error;
-  const foreign = error.http && nonGrpcFault(error.http);
-  if (foreign) return noConnection(address, error, foreign, 'unknown');
+  const protocolFault = error.http && nonGrpcFault(error.http);
+  if (protocolFault) return noConnection(address, error, protocolFault, 'unknown');
   const fail = (kind: Failure['kind'], code: ClientErrorCode, isLinkDown: boolean, message = details): Failure => ({
     kind,
     isLinkDown,
@@ -131,7 +131,7 @@ export function toFailure(error: CallFailure, address: string): Failure {
         legacyPatterns.noMethod.test(details) ? unknownMethod(details) : details,
       );
     default:
-      return fail('final', statuses[error.code] ?? 'internal', false);
+      return fail('final', codesByStatus[error.code] ?? 'internal', false);
   }
 }
 
@@ -153,8 +153,8 @@ export function isTransportLimit(error: ClientError): boolean {
 
 /** Converts the error of one call in a batch. */
 export function batchedError({ code, message }: { code: string; message: string }, address: string): ClientError {
-  const known = Object.hasOwn(errorTable, code) ? (code as ErrorCode) : 'internal';
-  return fromServer(known, { code: errorTable[known].grpc, details: message }, address).error;
+  const errorCode = Object.hasOwn(errorTable, code) ? (code as ErrorCode) : 'internal';
+  return fromServer(errorCode, { code: errorTable[errorCode].grpc, details: message }, address).error;
 }
 
 /** Explains the error for an unknown method: the server is older than this client. */

@@ -2,9 +2,13 @@ import type { ServerInfo } from '@dcache/protocol';
 import { ClientError, type Failure } from './errors.js';
 
 /** Builds the error for a client that has never reached a server: the address is wrong, or no server is running. */
-export function noServer(addresses: readonly string[], unreached: readonly Failure[], last: Failure): ClientError {
+export function noServer(
+  addresses: readonly string[],
+  connectFailures: readonly Failure[],
+  lastFailure: Failure,
+): ClientError {
   // Prefer an error that persists until the configuration is changed.
-  const mostUseful = unreached.find((failure) => failure.fault?.isPermanent) ?? last;
+  const mostUseful = connectFailures.find((failure) => failure.fault?.isPermanent) ?? lastFailure;
   const { error, fault } = mostUseful;
   if (fault?.isPermanent && addresses.length === 1) return error;
   const reason = addresses.length === 1 && fault ? `it ${fault.text}` : error.message;

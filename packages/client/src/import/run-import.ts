@@ -165,7 +165,7 @@ class Copy {
 
   async run(): Promise<void> {
     const { source, files, isDryRun, existing } = this.#plan;
-    const before = await this.#target?.info();
+    const initialInfo = await this.#target?.info();
     const keys = (await this.#target?.size()) ?? 0;
     if (keys > 0 && existing === 'refuse') {
       const message = notEmptyText(this.#report.direction, keys);
@@ -188,7 +188,7 @@ class Copy {
         signal,
       });
     }
-    if (before) await this.#checkMemory(before);
+    if (initialInfo) await this.#checkMemory(initialInfo);
   }
 
   async #fromServer({ addresses, access, database }: NonNullable<CopyPlan['source']>): Promise<void> {
@@ -199,8 +199,8 @@ class Copy {
     const { signal } = this.#settings;
     const { isFollowing, isDryRun, maySync, existing } = this.#plan;
     const clocks = new Clocks(target, (text) => report.notes.add(text));
-    const reconnect = (known: readonly string[]): Promise<Source> =>
-      Source.open([...new Set([...addresses, ...known])], { access, clocks, signal });
+    const reconnect = (knownAddresses: readonly string[]): Promise<Source> =>
+      Source.open([...new Set([...addresses, ...knownAddresses])], { access, clocks, signal });
     using source = await reconnect([]);
     if (target instanceof RedisTarget)
       await prepareExport({ source, target, existing, report, signal, database: this.#plan.target.database });
@@ -235,9 +235,9 @@ class Copy {
   }
 
   #readAll(source: Source, mirror: Mirror): Promise<void> {
-    const onProgress = (read: number, total: number): void => {
+    const onProgress = (keysRead: number, total: number): void => {
       this.#settings.signal.throwIfAborted();
-      this.#display.progress(`read ${formatCount(read, 'key')}`, read / total);
+      this.#display.progress(`read ${formatCount(keysRead, 'key')}`, keysRead / total);
     };
     return mirror.pass(source, { onProgress });
   }
@@ -249,14 +249,14 @@ class Copy {
     if (users) this.#report.notes.add(users);
   }
 
-  async #checkMemory(before: Info): Promise<void> {
+  async #checkMemory(initialInfo: Info): Promise<void> {
     const { problems, neededBytes, isDryRun } = this.#report;
-    const maxBytes = Number(before.get('maxmemory'));
-    const freeBytes = maxBytes - (this.#plan.existing === 'merge' ? Number(before.get('used_memory')) : 0);
+    const maxBytes = Number(initialInfo.get('maxmemory'));
+    const freeBytes = maxBytes - (this.#plan.existing === 'merge' ? Number(initialInfo.get('used_memory')) : 0);
     if (isDryRun && maxBytes > 0 && neededBytes > freeBytes)
       problems.add(`${this.#report.direction.target} has only ${formatBytes(freeBytes)} free; raise --max-bytes`);
     if (isDryRun) return;
-    const evicted = Number((await this.#target!.info()).get('evicted_keys')) - Number(before.get('evicted_keys'));
+    const evicted = Number((await this.#target!.info()).get('evicted_keys')) - Number(initialInfo.get('evicted_keys'));
     if (evicted > 0)
       problems.add(
         `${this.#report.direction.target} evicted ${formatCount(evicted, 'key')} during the copy; ${this.#report.direction.memoryAdvice}`,

@@ -18,9 +18,9 @@ import { nameOf } from './near-store.js';
 /** Interval of lease requests in milliseconds. The longest lease lasts 375 ms. */
 const requestIntervalMs = 100;
 /** The client switches servers after this many milliseconds without a response. */
-const silenceMs = 2_000;
+const silenceTimeoutMs = 2_000;
 /** Lease requests stop after this many milliseconds without reads, so that writers need not wait for an idle client. */
-const idleMs = 10_000;
+const idleTimeoutMs = 10_000;
 
 /**
  * Keeps a near cache consistent through a lease from the leader. The leader makes the cache drop a key before writing
@@ -42,11 +42,11 @@ export class NearLease {
     const leader = await this.#caller.reachLeader({ signal });
     const silence = new AbortController();
     const combinedSignal = AbortSignal.any([signal, silence.signal]);
-    let stop = (): void => {};
+    let stopTimer = (): void => {};
     try {
       await leader.duplexStream(cacheServiceV1.near, combinedSignal, (send) => {
         const requests = new LeaseRequests(near, (ask, forgotten) => send(v1NearRequest({ ask, forgotten })));
-        stop = this.#clock.every(requestIntervalMs, () => {
+        stopTimer = this.#clock.every(requestIntervalMs, () => {
           if (!requests.ask()) silence.abort(new Error('the server stopped responding'));
         });
         requests.ask();
@@ -57,7 +57,7 @@ export class NearLease {
         };
       });
     } finally {
-      stop();
+      stopTimer();
       this.#cacheId = 0;
     }
   }
@@ -99,18 +99,18 @@ export class LeaseRequests {
   ask(): boolean {
     const now = this.#near.now();
     const [oldest] = this.#pending.values();
-    if (oldest && now.monotonicMs - oldest.monotonicMs > silenceMs) return false;
-    if (now.monotonicMs - this.#near.usedMs > idleMs) return true;
+    if (oldest && now.monotonicMs - oldest.monotonicMs > silenceTimeoutMs) return false;
+    if (now.monotonicMs - this.#near.usedMs > idleTimeoutMs) return true;
     // Record the time before sending, because the lease is measured from the moment of the request.
     this.#pending.set(++this.#lastRequestId, now);
     this.#send(this.#lastRequestId, 0);
     return true;
   }
 
-  onNews({ cache, ask, leaseMs, number, keys, isAll }: Required<NearNews>): void {
+  onNews({ cache, ask, leaseMs, number: invalidationId, keys, isAll }: Required<NearNews>): void {
     if (isAll) this.#near.forgetAll();
     for (const key of keys) this.#near.forget(nameOf(key));
-    if (number !== 0) this.#send(0, number);
+    if (invalidationId !== 0) this.#send(0, invalidationId);
     const sentAt = this.#pending.get(ask);
     this.#pending.delete(ask);
     if (sentAt) this.#near.extend(sentAt, leaseMs);

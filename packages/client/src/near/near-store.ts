@@ -28,9 +28,9 @@ export class NearStore {
   readonly #entries = new QueueMap<string, NearEntry>();
   readonly #promises = new Map<string, Promise<Uint8Array>>();
   /** Entry names, grouped by the span in which they expire. */
-  readonly #expiring = new Map<number, Set<string>>();
+  readonly #namesBySpan = new Map<number, Set<string>>();
   /** The earliest span that may still contain entries. */
-  #span = 0;
+  #earliestSpan = 0;
   #hits = 0;
   #bytes = 0;
 
@@ -67,8 +67,8 @@ export class NearStore {
     this.#bytes += bytes;
     if (entry.expiresAtMs === Number.POSITIVE_INFINITY) return;
     const span = spanOf(entry);
-    this.#expiring.set(span, (this.#expiring.get(span) ?? new Set()).add(name));
-    this.#span = Math.min(this.#span, span);
+    this.#namesBySpan.set(span, (this.#namesBySpan.get(span) ?? new Set()).add(name));
+    this.#earliestSpan = Math.min(this.#earliestSpan, span);
   }
 
   drop(name: string): void {
@@ -79,23 +79,23 @@ export class NearStore {
     this.#bytes -= bytesOf(name, entry);
     if (entry.expiresAtMs === Number.POSITIVE_INFINITY) return;
     const span = spanOf(entry);
-    const names = this.#expiring.get(span)!;
+    const names = this.#namesBySpan.get(span)!;
     names.delete(name);
-    if (names.size === 0) this.#expiring.delete(span);
+    if (names.size === 0) this.#namesBySpan.delete(span);
   }
 
   /** Removes the entries that expire by `untilMs`, and some that expire up to 50 ms later. */
   expire(untilMs: number): void {
-    const last = Math.floor(untilMs / spanMs);
-    if (last < this.#span) return;
-    this.#span = last + 1;
-    for (const [span, names] of this.#expiring) if (span <= last) for (const name of [...names]) this.drop(name);
+    const lastSpan = Math.floor(untilMs / spanMs);
+    if (lastSpan < this.#earliestSpan) return;
+    this.#earliestSpan = lastSpan + 1;
+    for (const [span, names] of this.#namesBySpan) if (span <= lastSpan) for (const name of [...names]) this.drop(name);
   }
 
   clear(): void {
     this.#entries.clear();
     this.#promises.clear();
-    this.#expiring.clear();
+    this.#namesBySpan.clear();
     this.#bytes = 0;
   }
 

@@ -43,13 +43,13 @@ export class Near {
   readonly #clock: Clock;
   readonly #fills = new Map<string, Set<Fill>>();
   /** The keys that this client is writing, with the number of writes in progress. */
-  readonly #writing = new Map<string, number>();
+  readonly #pendingWriteCounts = new Map<string, number>();
   readonly #stopping = new AbortController();
   /** Cached values may be used until this time, on both clocks. */
   #freshUntilMs = Number.NEGATIVE_INFINITY;
   #freshUntilWallMs = Number.NEGATIVE_INFINITY;
   /** The value of the wall clock at the last full check. Reads in the same millisecond need no further check. */
-  #polledWallMs = Number.NaN;
+  #checkedAtWallMs = Number.NaN;
   /** Whether all changes are being reported. */
   #isFollowing = false;
   #hasStarted = false;
@@ -58,7 +58,7 @@ export class Near {
   #uncheckedHits = 0;
   #isSkippingClock = false;
   /** Approximate time of the last read, on the monotonic clock. */
-  #usedMs = Number.NEGATIVE_INFINITY;
+  #lastReadAtMs = Number.NEGATIVE_INFINITY;
 
   /** `follow` reports changes to the keys under `prefix`. It is restarted whenever it returns or fails. */
   constructor(
@@ -75,14 +75,14 @@ export class Near {
 
   /** Returns the cached value if the cache is up to date. The buffer is shared, so copy it before modifying it. */
   answer(key: Bytes): Promise<Buffer> | undefined {
-    if (!this.#mayUse()) return undefined;
+    if (!this.#mayServeHit()) return undefined;
     // The cast is safe, because `toNearEntry` stores every value as a `Buffer`.
     return this.#store.answer(typeof key === 'string' ? key : nameOf(key)) as Promise<Buffer> | undefined;
   }
 
   /** Like `answer`, but returns the whole entry. */
   find(key: Bytes): NearEntry | undefined {
-    const entry = this.#mayUse() ? this.#store.find(nameOf(key)) : undefined;
+    const entry = this.#mayServeHit() ? this.#store.find(nameOf(key)) : undefined;
     if (entry) entry.isUsed = true;
     return entry;
   }
@@ -104,13 +104,13 @@ export class Near {
 
   /** Reads a key from a server, and caches the result unless it changes during the read. */
   async fill(key: Bytes, read: () => Promise<Read>): Promise<EntryView | undefined> {
-    const fill = this.#begin(key);
-    const sentMs = this.#clock.monotonicMs();
+    const fill = this.#beginFill(key);
+    const sentAtMs = this.#clock.monotonicMs();
     try {
-      const { entry, keep } = await read();
-      if (!keep || !entry || entry.revision < fill.minRevision) return entry;
+      const { entry, keep: isCacheable } = await read();
+      if (!isCacheable || !entry || entry.revision < fill.minRevision) return entry;
       // Measure the TTL from when the request was sent, so that the cached entry never outlives the server's.
-      const cached = toNearEntry(entry, sentMs);
+      const cached = toNearEntry(entry, sentAtMs);
       this.#store.put(fill.name, cached);
       // Return the cached bytes, so that later hits return the same ones.
       return { ...entry, value: cached.value };
@@ -129,13 +129,13 @@ export class Near {
     const names = keys.map(nameOf);
     for (const name of names) {
       this.forget(name);
-      this.#writing.set(name, (this.#writing.get(name) ?? 0) + 1);
+      this.#pendingWriteCounts.set(name, (this.#pendingWriteCounts.get(name) ?? 0) + 1);
     }
     return () => {
       for (const name of names) {
-        const left = this.#writing.get(name)! - 1;
-        if (left === 0) this.#writing.delete(name);
-        else this.#writing.set(name, left);
+        const remainingWrites = this.#pendingWriteCounts.get(name)! - 1;
+        if (remainingWrites === 0) this.#pendingWriteCounts.delete(name);
+        else this.#pendingWriteCounts.set(name, remainingWrites);
       }
     };
   }
@@ -158,18 +158,19 @@ export class Near {
 
   /** Approximate time of the last read, on the monotonic clock. */
   get usedMs(): number {
-    return this.#usedMs;
+    return this.#lastReadAtMs;
   }
 
   /**
-   * Records that all changes up to this clock reading were reported. Cached values may be used for `forMs` after it.
+   * Records that all changes up to this clock reading were reported. Cached values may be used for `durationMs` after
+   * it.
    */
-  extend({ monotonicMs, wallMs }: ClockReading, forMs: number): void {
+  extend({ monotonicMs, wallMs }: ClockReading, durationMs: number): void {
     if (this.#stopping.signal.aborted) return;
     this.#isFollowing = true;
-    if (monotonicMs + forMs <= this.#freshUntilMs) return;
-    this.#freshUntilMs = monotonicMs + forMs;
-    this.#freshUntilWallMs = wallMs + forMs;
+    if (monotonicMs + durationMs <= this.#freshUntilMs) return;
+    this.#freshUntilMs = monotonicMs + durationMs;
+    this.#freshUntilWallMs = wallMs + durationMs;
   }
 
   /**
@@ -192,14 +193,14 @@ export class Near {
    * call, which doubles the cost of a hit. If the level is `local`, it reads the clock only once per 64 hits within an
    * event loop turn.
    */
-  #mayUse(): boolean {
+  #mayServeHit(): boolean {
     if (this.#uncheckedHits > 0) {
       this.#uncheckedHits--;
       return true;
     }
     // Use the wall clock, because the monotonic clock may have stopped while the machine was suspended.
     const wallMs = this.#clock.wallMs();
-    if (wallMs !== this.#polledWallMs || Date.now !== systemNow) return this.#poll(wallMs);
+    if (wallMs !== this.#checkedAtWallMs || Date.now !== systemNow) return this.#checkFreshness(wallMs);
     if (this.#isLocal) this.#skipClockChecks();
     return true;
   }
@@ -214,21 +215,21 @@ export class Near {
     });
   }
 
-  #poll(wallMs: number): boolean {
+  #checkFreshness(wallMs: number): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#freshUntilMs || wallMs >= this.#freshUntilWallMs) return false;
-    this.#usedMs = nowMs;
+    this.#lastReadAtMs = nowMs;
     this.#store.expire(nowMs + 1);
-    this.#polledWallMs = nowMs + 1 < this.#freshUntilMs ? wallMs : Number.NaN;
+    this.#checkedAtWallMs = nowMs + 1 < this.#freshUntilMs ? wallMs : Number.NaN;
     return true;
   }
 
-  #begin(key: Bytes): Fill {
-    this.#usedMs = this.#clock.monotonicMs();
+  #beginFill(key: Bytes): Fill {
+    this.#lastReadAtMs = this.#clock.monotonicMs();
     if (!this.#hasStarted) void this.#run();
     const name = nameOf(key);
     // Do not cache the result if changes are not being reported yet, or if this client is writing the key.
-    const isUncacheable = !this.#isFollowing || this.#writing.has(name);
+    const isUncacheable = !this.#isFollowing || this.#pendingWriteCounts.has(name);
     const fill = { name, minRevision: isUncacheable ? Number.POSITIVE_INFINITY : 0 };
     const fills = this.#fills.get(name) ?? new Set();
     this.#fills.set(name, fills.add(fill));
@@ -253,7 +254,7 @@ export class Near {
   #invalidate(): void {
     this.#isFollowing = false;
     this.#freshUntilMs = Number.NEGATIVE_INFINITY;
-    this.#polledWallMs = Number.NaN;
+    this.#checkedAtWallMs = Number.NaN;
     this.#uncheckedHits = 0;
     this.forgetAll();
   }
@@ -269,11 +270,11 @@ const systemNow: typeof Date.now | undefined = /\[native code\]/.test(Function.p
 
 function toNearEntry(
   { value: received, revision, ttlMs }: EntryView,
-  sentMs: number,
+  sentAtMs: number,
 ): NearEntry & { readonly value: Buffer } {
   // Copy the value, because it is a view that keeps a larger buffer in memory.
   const value = Buffer.allocUnsafeSlow(received.length);
   value.set(received);
-  const expiresAtMs = ttlMs === undefined ? Number.POSITIVE_INFINITY : sentMs + ttlMs;
+  const expiresAtMs = ttlMs === undefined ? Number.POSITIVE_INFINITY : sentAtMs + ttlMs;
   return { value, revision, expiresAtMs, isUsed: false };
 }

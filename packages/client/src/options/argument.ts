@@ -16,17 +16,17 @@ export const maxTimeoutMs = 86_400_000;
 const aliases: Readonly<Record<string, string>> = { consistency: 'level', adress: 'address', revision: 'ifRevision' };
 
 /**
- * Throws unless `options` is an object whose properties are all in `known`, so that a typo is not silently ignored.
- * `subject` identifies the call in the error message, such as `set` or `new Client`.
+ * Throws unless `options` is an object whose properties are all in `allowedOptions`, so that a typo is not silently
+ * ignored. `subject` identifies the call in the error message, such as `set` or `new Client`.
  */
-export function checkKnown(subject: string, options: unknown, known: Readonly<Record<string, true>>): void {
+export function checkKnown(subject: string, options: unknown, allowedOptions: Readonly<Record<string, true>>): void {
   if (options === null || typeof options !== 'object' || Array.isArray(options))
     throw new ArgumentError(`options for ${subject} must be an object, got ${show(options)}`);
-  const fault = unknownOption(subject, options, known, aliases);
+  const fault = unknownOption(subject, options, allowedOptions, aliases);
   if (fault !== undefined) throw new ArgumentError(fault);
 }
 
-/** Validates the options that all calls share. `known` lists every option allowed for this call. */
+/** Validates the options that all calls share. `allowedOptions` lists every option allowed for this call. */
 export function checkCall(
   subject: string,
   options: {
@@ -35,9 +35,9 @@ export function checkCall(
     readonly level?: unknown;
     readonly waitForReady?: unknown;
   },
-  known: Readonly<Record<string, true>> = callOptions,
+  allowedOptions: Readonly<Record<string, true>> = callOptions,
 ): void {
-  checkKnown(subject, options, known);
+  checkKnown(subject, options, allowedOptions);
   const { signal, timeoutMs, level } = options;
   checkTimeout(timeoutMs);
   checkLevel(level);

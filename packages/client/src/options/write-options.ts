@@ -94,7 +94,7 @@ export function toTtl({ ttl, ttlMs }: TtlOptions, prefix = ''): number {
     throw new ArgumentError(
       `${prefix}ttl is ${show(ttl)}; it must be a duration above 0 and up to ${maxDurationMs / 86_400_000}d, or Infinity`,
     );
-  if (looksLikeSeconds(ttl)) warnOfSeconds(ttl);
+  if (looksLikeSeconds(ttl)) warnAboutTtlUnit(ttl);
   // Rounding down could give 0, which means the server's default.
   return Math.max(1, Math.round(ms));
 }
@@ -102,7 +102,7 @@ export function toTtl({ ttl, ttlMs }: TtlOptions, prefix = ''): number {
 let hasWarned = false;
 
 /** Warns once about a TTL that was probably meant in seconds, the unit that Redis clients use. */
-function warnOfSeconds(ttl: number): void {
+function warnAboutTtlUnit(ttl: number): void {
   if (hasWarned) return;
   hasWarned = true;
   process.emitWarning(unitWarning('ttl', ttl, "'"));

@@ -8,11 +8,11 @@ import type { QueuedCall } from './call.js';
 import type { Writer } from './writer.js';
 
 /** How long to stop batching after a server rejects a batch as unsupported. */
-const unsupportedMs = 5_000;
+const unsupportedBackoffMs = 5_000;
 const maxBatchBytes = 4_000_000;
 /** After a batch is rejected as too large, batches stay below nginx's default limit of 1 MiB for this long. */
-const reducedMs = 60_000;
-const reducedBytes = 1_000_000;
+const reducedSizePeriodMs = 60_000;
+const reducedBatchBytes = 1_000_000;
 
 /** Sends a batch under one session stamp, and gives each call its own result. */
 export class BatchSender {
@@ -31,7 +31,7 @@ export class BatchSender {
   }
 
   get maxBytes(): number {
-    return performance.now() < this.#reducedUntilMs ? reducedBytes : maxBatchBytes;
+    return performance.now() < this.#reducedUntilMs ? reducedBatchBytes : maxBatchBytes;
   }
 
   /** Returns the calls that had no effect and must be queued again, and settles all others. Never rejects. */
@@ -39,23 +39,23 @@ export class BatchSender {
     const unsettled = new Set(members);
     const fail = (member: QueuedCall, error: unknown): void => void (unsettled.delete(member) && member.reject(error));
     const limits = members.map(({ call }) => call.limit);
-    const shared = new SharedLimit(limits, this.#writer.isUnavailable, (at, error) =>
+    const sharedLimit = new SharedLimit(limits, this.#writer.isUnavailable, (at, error) =>
       fail(members[at]!, members[at]!.call.isWrite ? unknownOutcome(error, 'stamped') : error),
     );
     let outcomes: readonly BatchOutcome[] = [];
     try {
-      outcomes = await this.#request(members, shared);
+      outcomes = await this.#request(members, sharedLimit);
     } catch (thrown) {
       const error = thrown as ClientError;
-      if (isTransportLimit(error)) this.#reducedUntilMs = performance.now() + reducedMs;
+      if (isTransportLimit(error)) this.#reducedUntilMs = performance.now() + reducedSizePeriodMs;
       if (error.code !== 'unknown-outcome') {
         for (const member of unsettled)
-          if (!this.#mayRequeue(member, members.length, error, shared)) fail(member, error);
+          if (!this.#mayRequeue(member, members.length, error, sharedLimit)) fail(member, error);
         return unsettled;
       }
       for (const member of unsettled) if (member.call.isWrite) fail(member, error);
     } finally {
-      shared.end();
+      sharedLimit.end();
     }
     const overtaken =
       outcomes.length > 0 && outcomes.every((outcome) => outcome.case) ? [] : overtakenReads(members, outcomes);
@@ -63,42 +63,42 @@ export class BatchSender {
     for (const [at, outcome] of outcomes.entries()) {
       const member = members[at]!;
       const { toResult } = member.call;
-      if (outcome.case === 'error') fail(member, batchedError(outcome.value, shared.address));
+      if (outcome.case === 'error') fail(member, batchedError(outcome.value, sharedLimit.address));
       else if (!outcome.case) member.maxCalls = 1;
       else if (unsettled.delete(member)) member.resolve(toResult ? toResult(outcome.value as never) : outcome.value);
     }
     return unsettled;
   }
 
-  async #request(members: readonly QueuedCall[], shared: SharedLimit): Promise<BatchOutcome[]> {
+  async #request(members: readonly QueuedCall[], sharedLimit: SharedLimit): Promise<BatchOutcome[]> {
     const calls = members.map(({ call }) => call);
     const parts = calls.map((call) =>
       v1BatchCall(call.method as BatchMethod, call.toRequest(), call.limit.span?.metadata),
     );
-    const written = calls.flatMap(({ isWrite, names }) => (isWrite ? names : []));
-    const { results } = await this.#writer.write(written, shared.first, (stamp) => {
+    const writtenKeys = calls.flatMap(({ isWrite, names }) => (isWrite ? names : []));
+    const { results } = await this.#writer.write(writtenKeys, sharedLimit.first, (stamp) => {
       const request = v1BatchRequest(parts, stamp);
       const onDoubt = () => {
         request.retry = true;
-        return shared.extend();
+        return sharedLimit.extend();
       };
-      return this.#caller.call(cacheServiceV1.batch, request, 'leader', 'stamped', shared.first, { onDoubt });
+      return this.#caller.call(cacheServiceV1.batch, request, 'leader', 'stamped', sharedLimit.first, { onDoubt });
     });
     const outcomes = results.map(({ response }) => response);
     const matches = ({ case: name }: BatchOutcome, at: number): boolean =>
       name ? name === 'error' || name === calls[at]!.method : !calls[at]!.isWrite;
     if (outcomes.length === calls.length && outcomes.every(matches)) return outcomes;
-    throw unknownOutcome(new Error(`${shared.address}: the response does not match the batch`), 'stamped');
+    throw unknownOutcome(new Error(`${sharedLimit.address}: the response does not match the batch`), 'stamped');
   }
 
   /**
    * Returns whether to requeue a call after its batch failed without effect. Another call may have caused the error, so
    * the call's batch size limit is usually reduced as well.
    */
-  #mayRequeue(member: QueuedCall, count: number, { code }: ClientError, shared: SharedLimit): boolean {
-    if (code === 'unsupported') this.#unsupportedUntilMs = performance.now() + unsupportedMs;
-    if (code === 'unavailable' && shared.isOver) return shared.outlasts(member.call.limit);
-    member.maxCalls = code === 'too-large' ? Math.ceil(count / 2) : 1;
+  #mayRequeue(member: QueuedCall, batchSize: number, { code }: ClientError, sharedLimit: SharedLimit): boolean {
+    if (code === 'unsupported') this.#unsupportedUntilMs = performance.now() + unsupportedBackoffMs;
+    if (code === 'unavailable' && sharedLimit.isOver) return sharedLimit.outlasts(member.call.limit);
+    member.maxCalls = code === 'too-large' ? Math.ceil(batchSize / 2) : 1;
     return !member.call.isWrite || ['too-large', 'unsupported', 'disk-full', 'bad-argument'].includes(code);
   }
 }
@@ -107,11 +107,11 @@ export class BatchSender {
  * Finds reads that got no result but cannot be retried, because they could observe a later write from the same batch.
  */
 function overtakenReads(members: readonly QueuedCall[], outcomes: readonly BatchOutcome[]): QueuedCall[] {
-  const changed = new Set<string>();
-  const touched = new Set<string>();
+  const changedKeys = new Set<string>();
+  const touchedKeys = new Set<string>();
   return members.toReversed().filter(({ call }, fromEnd) => {
     const outcome = outcomes.at(-1 - fromEnd);
-    const isOvertaken = (name: string) => changed.has(name) || (touched.has(name) && !call.isValueOnly);
+    const isOvertaken = (name: string) => changedKeys.has(name) || (touchedKeys.has(name) && !call.isValueOnly);
     if (!call.isWrite) return !outcome?.case && call.names.some(isOvertaken);
     // Skip writes that changed nothing. Revision 0 means that the key did not exist.
     if (outcome?.case === 'error' || (outcome?.value as { revision?: bigint })?.revision === 0n) return false;
@@ -119,7 +119,7 @@ function overtakenReads(members: readonly QueuedCall[], outcomes: readonly Batch
     const { ttlMs, noTtl } = call.toRequest() as { ttlMs: bigint; noTtl: boolean };
     const keepsValue =
       call.method === 'touch' && (noTtl || members.every((member) => ttlMs > member.call.limit.timeoutMs));
-    for (const name of call.names) (keepsValue ? touched : changed).add(name);
+    for (const name of call.names) (keepsValue ? touchedKeys : changedKeys).add(name);
     return false;
   });
 }

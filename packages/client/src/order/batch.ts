@@ -10,9 +10,9 @@ export class Batch {
   /** The selected calls, in the order in which they must run. */
   readonly calls: Map<Position, QueuedCall> = new Map();
   /** The entries in this batch whose predecessors on the same key are all in the batch too. */
-  readonly #covered = new Set<Entry>();
+  readonly #coveredEntries = new Set<Entry>();
   #maxCalls = maxBatchCalls;
-  #keys = 0;
+  #keyCount = 0;
   #bytes = 0;
   readonly #maxBytes: number;
 
@@ -32,16 +32,17 @@ export class Batch {
       candidates.delete(position);
       const queued = queue.get(position);
       if (!queued || (position !== first && !this.#fits(queued))) continue;
-      if (!position.entries.every(({ isUnblocked, previous }) => isUnblocked || this.#covered.has(previous!))) continue;
+      if (!position.entries.every(({ isUnblocked, previous }) => isUnblocked || this.#coveredEntries.has(previous!)))
+        continue;
       queue.delete(position);
       this.calls.set(position, queued);
       this.#maxCalls = Math.min(this.#maxCalls, queued.maxCalls);
-      this.#keys += keyCount(queued);
+      this.#keyCount += keyCount(queued);
       this.#bytes += queued.bytes;
-      for (const own of position.entries) {
-        if (own.previous && !this.#covered.has(own.previous)) continue;
-        let entry: Entry | undefined = own;
-        for (; entry && this.calls.has(entry.position); entry = entry.next) this.#covered.add(entry);
+      for (const callEntry of position.entries) {
+        if (callEntry.previous && !this.#coveredEntries.has(callEntry.previous)) continue;
+        let entry: Entry | undefined = callEntry;
+        for (; entry && this.calls.has(entry.position); entry = entry.next) this.#coveredEntries.add(entry);
         if (entry) candidates.add(entry.position);
       }
     }
@@ -49,7 +50,7 @@ export class Batch {
 
   #fits(queued: QueuedCall): boolean {
     if (this.calls.size >= Math.min(this.#maxCalls, queued.maxCalls)) return false;
-    return this.#keys + keyCount(queued) <= maxBatchKeys && this.#bytes + queued.bytes <= this.#maxBytes;
+    return this.#keyCount + keyCount(queued) <= maxBatchKeys && this.#bytes + queued.bytes <= this.#maxBytes;
   }
 }
 

@@ -31,10 +31,10 @@ export interface QueuedCall {
 }
 
 /**
- * Returns a key's bytes as a Latin-1 string, for use as a map key. `given` is the application's original key, which is
- * reused if it is an ASCII string.
+ * Returns a key's bytes as a Latin-1 string, for use as a map key. `originalKey` is the application's original key,
+ * which is reused if it is an ASCII string.
  */
-export function keyName(bytes: Uint8Array, given?: unknown): string {
-  if (typeof given === 'string' && given.length === bytes.length) return given;
+export function keyName(bytes: Uint8Array, originalKey?: unknown): string {
+  if (typeof originalKey === 'string' && originalKey.length === bytes.length) return originalKey;
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }

@@ -23,7 +23,7 @@ export interface Position {
  */
 export class KeyOrder {
   readonly #wake: (position: Position) => void;
-  readonly #last = new Map<string, Entry>();
+  readonly #tailByKey = new Map<string, Entry>();
 
   /** `wake` is called when a call is no longer blocked. */
   constructor(wake: (position: Position) => void) {
@@ -33,7 +33,7 @@ export class KeyOrder {
   enter(names: readonly string[], isWrite: boolean): Position {
     const position: Position = { isWrite, entries: [], blocked: 0, onLeave: undefined };
     for (const name of names) {
-      const previous = this.#last.get(name);
+      const previous = this.#tailByKey.get(name);
       if (previous?.position === position) continue;
       const entry: Entry = { name, position, previous, next: undefined, isUnblocked: false };
       entry.isUnblocked = isUnblocked(entry);
@@ -42,7 +42,7 @@ export class KeyOrder {
       // The first `push` would reserve room for 17 entries, and most calls have one key.
       if (position.entries.length === 0) position.entries = [entry];
       else position.entries.push(entry);
-      this.#last.set(name, entry);
+      this.#tailByKey.set(name, entry);
     }
     return position;
   }
@@ -54,11 +54,15 @@ export class KeyOrder {
       entry.next = undefined;
       if (previous) previous.next = next;
       if (next) next.previous = previous;
-      else if (previous) this.#last.set(name, previous);
-      else this.#last.delete(name);
-      for (let later = next; later && !later.isUnblocked && isUnblocked(later); later = later.next) {
-        later.isUnblocked = true;
-        if (--later.position.blocked === 0) this.#wake(later.position);
+      else if (previous) this.#tailByKey.set(name, previous);
+      else this.#tailByKey.delete(name);
+      for (
+        let successor = next;
+        successor && !successor.isUnblocked && isUnblocked(successor);
+        successor = successor.next
+      ) {
+        successor.isUnblocked = true;
+        if (--successor.position.blocked === 0) this.#wake(successor.position);
       }
     }
     if (position.onLeave) for (const listener of position.onLeave) listener();
@@ -67,8 +71,8 @@ export class KeyOrder {
   /** Returns the unfinished writes of keys with this prefix. */
   writesWith(prefix: string): Set<Position> {
     const writes = new Set<Position>();
-    for (const [name, last] of this.#last)
-      for (let entry = name.startsWith(prefix) ? last : undefined; entry; entry = entry.previous)
+    for (const [name, tail] of this.#tailByKey)
+      for (let entry = name.startsWith(prefix) ? tail : undefined; entry; entry = entry.previous)
         if (entry.position.isWrite) writes.add(entry.position);
     return writes;
   }

@@ -6,7 +6,7 @@ interface Deletion {
   readonly options: TracedOptions;
   /** The keys that later calls have used. They were deleted ahead of those calls, so the scan must skip them. */
   readonly claimed: Set<string>;
-  /** The unfinished requests that add to `count`. */
+  /** The unfinished requests that add to `trackRemoval`. */
   readonly requests: Set<Promise<unknown>>;
   count: number;
   error?: unknown;
@@ -19,36 +19,36 @@ type Remove = (names: readonly string[], options: TracedOptions) => Promise<numb
 export class PrefixDeletions {
   readonly #remove: Remove;
   /** Oldest first. */
-  readonly #running = new Set<Deletion>();
+  readonly #activeDeletions = new Set<Deletion>();
 
   constructor(remove: Remove) {
     this.#remove = remove;
   }
 
   get isRunning(): boolean {
-    return this.#running.size > 0;
+    return this.#activeDeletions.size > 0;
   }
 
   /** Deletes the keys in `pages`, and returns how many keys with the prefix were deleted. */
   async run(prefix: string, options: TracedOptions, pages: AsyncIterable<readonly string[]>): Promise<number> {
     const deletion: Deletion = { prefix, options, claimed: new Set(), requests: new Set(), count: 0 };
-    this.#running.add(deletion);
+    this.#activeDeletions.add(deletion);
     try {
       for await (const page of pages) {
         if (deletion.error) break;
         let names = page.filter((name) => covers(deletion, name));
         // If prefixes overlap, credit each key to the oldest deletion, regardless of which scan finds it first.
-        const requests = [...this.#running].map((owner) => {
-          const owned = names.filter((name) => covers(owner, name));
+        const requests = [...this.#activeDeletions].map((owner) => {
+          const ownedKeys = names.filter((name) => covers(owner, name));
           names = names.filter((name) => !covers(owner, name));
-          return owned.length > 0 && count(owner, this.#remove(owned, options));
+          return ownedKeys.length > 0 && trackRemoval(owner, this.#remove(ownedKeys, options));
         });
         await Promise.all(requests);
       }
     } catch (error) {
       deletion.error = error;
     }
-    this.#running.delete(deletion);
+    this.#activeDeletions.delete(deletion);
     await Promise.allSettled(deletion.requests);
     if (deletion.error) throw deletion.error;
     return deletion.count;
@@ -58,11 +58,11 @@ export class PrefixDeletions {
    * Immediately deletes any of these keys that a running scan would delete. Call this before queueing a call on them.
    */
   claim(names: readonly string[]): void {
-    for (const deletion of this.#running)
+    for (const deletion of this.#activeDeletions)
       for (const name of names) {
         if (!covers(deletion, name)) continue;
         deletion.claimed.add(name);
-        count(deletion, this.#remove([name], deletion.options)).catch((error: ClientError) => {
+        trackRemoval(deletion, this.#remove([name], deletion.options)).catch((error: ClientError) => {
           // An invalid key cannot exist.
           if (error.code !== 'too-large' && error.code !== 'bad-argument') deletion.error ??= error;
         });
@@ -71,8 +71,8 @@ export class PrefixDeletions {
 
   /** Returns a predicate for keys that are about to be deleted, which a scan starting now must omit. */
   pendingDeletionFilter(): (name: string) => boolean {
-    const earlier = [...this.#running].map((deletion) => ({ deletion, claimed: new Set(deletion.claimed) }));
-    return (name) => earlier.some(({ deletion, claimed }) => covers(deletion, name, claimed));
+    const snapshots = [...this.#activeDeletions].map((deletion) => ({ deletion, claimed: new Set(deletion.claimed) }));
+    return (name) => snapshots.some(({ deletion, claimed }) => covers(deletion, name, claimed));
   }
 }
 
@@ -80,7 +80,7 @@ function covers(deletion: Deletion, name: string, claimed = deletion.claimed): b
   return !deletion.error && name.startsWith(deletion.prefix) && !claimed.has(name);
 }
 
-function count(owner: Deletion, removal: Promise<number>): Promise<unknown> {
+function trackRemoval(owner: Deletion, removal: Promise<number>): Promise<unknown> {
   const request = removal.then((deleted) => (owner.count += deleted)).finally(() => owner.requests.delete(request));
   owner.requests.add(request);
   return request;

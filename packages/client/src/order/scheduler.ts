@@ -18,18 +18,18 @@ export class Scheduler {
   readonly #order = new KeyOrder((position) => this.#wake(position));
   readonly #sender: BatchSender;
   readonly #writer: Writer;
-  readonly #waiting: WaitingCalls;
+  readonly #waitingCalls: WaitingCalls;
   readonly #queue = new Map<Position, QueuedCall>();
   /** Queued calls that are no longer blocked. */
-  readonly #ready: Position[] = [];
+  readonly #readyPositions: Position[] = [];
   /** Completed batched calls. They keep their keys blocked until the next flush, so that follow-up calls batch too. */
-  readonly #finished: Position[] = [];
-  #flushing: NodeJS.Immediate | undefined;
+  readonly #finishedPositions: Position[] = [];
+  #scheduledFlush: NodeJS.Immediate | undefined;
 
   constructor(sender: BatchSender, writer: Writer, closing: AbortSignal) {
     this.#writer = writer;
     this.#sender = sender;
-    this.#waiting = new WaitingCalls(
+    this.#waitingCalls = new WaitingCalls(
       closing,
       "this client's earlier calls on the same key did not complete in time; nothing was written. Check the cluster, or raise timeoutMs",
     );
@@ -53,14 +53,14 @@ export class Scheduler {
     const writes = this.#order.writesWith(prefix);
     for (const position of writes) {
       position.onLeave ??= [];
-      position.onLeave.push(() => writes.delete(position) && writes.size === 0 && this.#waiting.wake(writes));
+      position.onLeave.push(() => writes.delete(position) && writes.size === 0 && this.#waitingCalls.wake(writes));
     }
-    if (writes.size > 0) await this.#waiting.wait(writes, limit);
+    if (writes.size > 0) await this.#waitingCalls.wait(writes, limit);
   }
 
   #enqueue(position: Position, queued: QueuedCall): void {
     this.#queue.set(position, queued);
-    this.#waiting.wait(position, queued.call.limit, queued.bytes).catch((error) => {
+    this.#waitingCalls.wait(position, queued.call.limit, queued.bytes).catch((error) => {
       this.#queue.delete(position);
       this.#order.leave(position);
       queued.reject(error);
@@ -69,15 +69,15 @@ export class Scheduler {
   }
 
   #wake(position: Position): void {
-    this.#ready.push(position);
-    this.#flushing ??= setImmediate(this.#flush);
+    this.#readyPositions.push(position);
+    this.#scheduledFlush ??= setImmediate(this.#flush);
   }
 
   readonly #flush = (): void => {
-    for (const position of this.#finished.splice(0)) this.#order.leave(position);
-    this.#flushing = undefined;
+    for (const position of this.#finishedPositions.splice(0)) this.#order.leave(position);
+    this.#scheduledFlush = undefined;
     let batch = new Batch(this.#sender.maxBytes);
-    for (const position of this.#ready.splice(0)) {
+    for (const position of this.#readyPositions.splice(0)) {
       const queued = this.#queue.get(position);
       if (!queued || this.#awaitsFences(position, queued)) continue;
       if (!this.#sender.isSupported) queued.maxCalls = 1;
@@ -108,7 +108,7 @@ export class Scheduler {
   }
 
   async #send({ calls }: Batch): Promise<void> {
-    for (const position of calls.keys()) this.#waiting.wake(position);
+    for (const position of calls.keys()) this.#waitingCalls.wake(position);
     const members = [...calls.values()];
     if (members.length === 1 || !members.some(({ call }) => call.isWrite)) {
       for (const [position, { call, resolve, reject }] of calls) this.#sendAlone(position, call).then(resolve, reject);
@@ -117,8 +117,8 @@ export class Scheduler {
     const unsettled = await this.#sender.send(members);
     for (const [position, queued] of calls)
       if (unsettled.has(queued)) this.#enqueue(position, queued);
-      else this.#finished.push(position);
-    this.#flushing ??= setImmediate(this.#flush);
+      else this.#finishedPositions.push(position);
+    this.#scheduledFlush ??= setImmediate(this.#flush);
   }
 
   #sendAlone<Result>(position: Position, call: Call<Result>): Promise<Result> {

@@ -80,18 +80,18 @@ export async function writeThrough(file: string, fill: Fill, signal: AbortSignal
 export async function replaceFile(file: string, fill: Fill): Promise<void> {
   const { target, mode } = await targetOf(file);
   await removeAbandoned(target);
-  const partial = `${target}${partialMark}${hostname()}-${process.pid}`;
-  const handle = await openFor('written', file, 'wx', { path: partial, mode: privateMode });
+  const partialPath = `${target}${partialMark}${hostname()}-${process.pid}`;
+  const handle = await openFor('written', file, 'wx', { path: partialPath, mode: privateMode });
   try {
     if (mode !== privateMode) await handle.chmod(mode);
     await fill((chunk) => handle.writeFile(chunk));
     await syncFile(handle);
     await handle.close();
-    await rename(partial, target);
+    await rename(partialPath, target);
     await syncDirectory(dirname(target));
   } catch (error) {
     await handle.close().catch(() => {});
-    await rm(partial, { force: true });
+    await rm(partialPath, { force: true });
     throw isSystemError(error) ? new FileError(file, 'written', error) : error;
   }
 }
@@ -99,22 +99,22 @@ export async function replaceFile(file: string, fill: Fill): Promise<void> {
 /** Separates a file name from the suffix that identifies its writer: `backup.part-HOST-PID`. */
 const partialMark = '.part-';
 /** A partial file written by another machine counts as abandoned once it has been unmodified for this long. */
-const abandonedMs = 24 * 3_600_000;
+const abandonedAfterMs = 24 * 3_600_000;
 
 /** Removes partial files for `target` left behind by killed processes. Each can be as large as the cache. */
 async function removeAbandoned(target: string): Promise<void> {
   const directory = dirname(target);
-  const start = `${basename(target)}${partialMark}`;
+  const partialPrefix = `${basename(target)}${partialMark}`;
   // The directory may be writable but not readable, in which case cleanup is skipped.
   const names = await readdir(directory).catch(() => []);
   for (const name of names) {
-    if (!name.startsWith(start)) continue;
+    if (!name.startsWith(partialPrefix)) continue;
     const path = join(directory, name);
-    const [, host, pid] = /^(.*)-(\d+)$/.exec(name.slice(start.length)) ?? [];
+    const [, host, pid] = /^(.*)-(\d+)$/.exec(name.slice(partialPrefix.length)) ?? [];
     // Ignore other files with this prefix, such as the output of `split`.
     if (pid === undefined) continue;
-    const isOurs = host === hostname();
-    if (isOurs ? !isRunning(Number(pid)) : await isOld(path)) await rm(path, { force: true });
+    const isFromThisHost = host === hostname();
+    if (isFromThisHost ? !isRunning(Number(pid)) : await isOld(path)) await rm(path, { force: true });
   }
 }
 
@@ -129,7 +129,7 @@ function isRunning(pid: number): boolean {
 
 async function isOld(path: string): Promise<boolean> {
   const stats = await stat(path).catch(() => undefined);
-  return stats !== undefined && Date.now() - stats.mtimeMs > abandonedMs;
+  return stats !== undefined && Date.now() - stats.mtimeMs > abandonedAfterMs;
 }
 
 /**
@@ -173,8 +173,8 @@ async function targetOf(file: string): Promise<{ readonly target: string; readon
       throw new FileError(file, 'written', error as NodeJS.ErrnoException);
   }
   // The file does not exist, or is a link to a missing file.
-  const linked = await readlink(file).catch(() => undefined);
-  return { target: linked === undefined ? file : resolve(dirname(file), linked), mode: privateMode };
+  const linkTarget = await readlink(file).catch(() => undefined);
+  return { target: linkTarget === undefined ? file : resolve(dirname(file), linkTarget), mode: privateMode };
 }
 
 /** Makes the new name durable, if the directory can be opened and the file system supports it. */

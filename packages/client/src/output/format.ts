@@ -27,8 +27,10 @@ export function formatStatus(
       rows.push([id, rpcAddr, role, isReady ? 'yes' : 'no', ...numbers, formatBytes(liveBytes), stateHash]);
     }
   }
-  const full = rows.filter((row) => row.length === rows[0]!.length);
-  const widths = rows[0]!.map((_, at) => Math.max(...(at < 2 ? rows : full).map((row) => (row[at] ?? '').length)));
+  const completeRows = rows.filter((row) => row.length === rows[0]!.length);
+  const widths = rows[0]!.map((_, at) =>
+    Math.max(...(at < 2 ? rows : completeRows).map((row) => (row[at] ?? '').length)),
+  );
   const table = rows.map((row) =>
     row
       .map((text, at) => text.padEnd(widths[at]!))
@@ -59,8 +61,8 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
     faultTolerance,
   } = views.find(({ role }) => role === 'leader') ?? views[0] ?? {};
   // Merge the reports of all nodes, because the leader may not know about a lost node yet.
-  const lost = new Set(views.flatMap((view) => view.faultTolerance?.lostNodes ?? []));
-  const lines = [...lost].map(
+  const lostNodes = new Set(views.flatMap((view) => view.faultTolerance?.lostNodes ?? []));
+  const lines = [...lostNodes].map(
     (name) =>
       `${name} failed and was removed; restart it with an empty data directory, add another node, or forget it with: dcache-client leave ${name}`,
   );
@@ -70,10 +72,12 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
     views.some(({ id, isDiskFull }) => isDiskFull && text.startsWith(`the disk of ${id} is full`));
   lines.push(...(faultTolerance?.warnings ?? []).filter((text) => !isShown(text)));
   const acceptsWrites = views.some(({ leader }) => leader !== undefined) && !faultTolerance?.outage;
-  const tolerated = acceptsWrites ? faultTolerance?.toleratedFailures : undefined;
-  if (tolerated === 0) lines.push('fault tolerance: none; one more voter failure will stop the cluster');
-  else if (tolerated !== undefined)
-    lines.push(`fault tolerance: the cluster survives ${tolerated} more ${tolerated === 1 ? 'failure' : 'failures'}`);
+  const toleratedFailures = acceptsWrites ? faultTolerance?.toleratedFailures : undefined;
+  if (toleratedFailures === 0) lines.push('fault tolerance: none; one more voter failure will stop the cluster');
+  else if (toleratedFailures !== undefined)
+    lines.push(
+      `fault tolerance: the cluster survives ${toleratedFailures} more ${toleratedFailures === 1 ? 'failure' : 'failures'}`,
+    );
   if (maxBytes)
     lines.push(
       `memory: ${formatBytes(liveBytes)} of ${formatBytes(maxBytes)} (${Math.round((100 * liveBytes) / maxBytes)}%)`,
@@ -125,8 +129,8 @@ export function formatValue(value: Uint8Array): { readonly text: string; readonl
  */
 export function formatKey(key: Uint8Array, isForDisplay: boolean): string | Uint8Array {
   const text = isUtf8(key) ? Buffer.from(key).toString() : undefined;
-  const hidden = isForDisplay ? /[\p{Cc}\p{Bidi_Control}]/u : /\p{Cc}/u;
-  const hasControl = text === undefined ? key.some((byte) => byte < 32 || byte === 127) : hidden.test(text);
+  const controlPattern = isForDisplay ? /[\p{Cc}\p{Bidi_Control}]/u : /\p{Cc}/u;
+  const hasControl = text === undefined ? key.some((byte) => byte < 32 || byte === 127) : controlPattern.test(text);
   if (!hasControl && key[0] !== 34 && (text !== undefined || !isForDisplay)) return text ?? key;
   const toEscapes = (bytes: Uint8Array): string =>
     Array.from(bytes, (byte) => escapes[byte] ?? `\\x${byte.toString(16).padStart(2, '0')}`).join('');
@@ -157,11 +161,11 @@ export function formatBytes(bytes: number): string {
  * compared.
  */
 export function formatSaved(bytes: number, level: SaveLevel, moment: SavedMoment): string {
-  const saved = `saved ${formatEntryCount(moment.entries)}, ${formatBytes(bytes)}`;
-  if (level !== 'local') return saved;
+  const summary = `saved ${formatEntryCount(moment.entries)}, ${formatBytes(bytes)}`;
+  if (level !== 'local') return summary;
   const { id, appliedIndex, appliedTerm, stampMs } = moment;
   const position = `applied index ${appliedIndex}, term ${appliedTerm}, log time ${new Date(stampMs).toISOString()}`;
-  return `${saved}, from the local state of ${id}: ${position}\nthe last acknowledged writes may be missing; if several nodes survived, use the snapshot with the highest applied index`;
+  return `${summary}, from the local state of ${id}: ${position}\nthe last acknowledged writes may be missing; if several nodes survived, use the snapshot with the highest applied index`;
 }
 
 export function formatEntryCount(entries: number): string {

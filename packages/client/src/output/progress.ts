@@ -1,22 +1,22 @@
 /** Minimum interval between redraws. */
-const drawMs = 100;
+const redrawIntervalMs = 100;
 
 /** Shows the progress in one line on a terminal. Does nothing if the output is not a terminal. */
 export class Progress {
   readonly #output: Pick<NodeJS.WriteStream, 'isTTY' | 'write'>;
-  #drawnMs = Number.NEGATIVE_INFINITY;
+  #drawnAtMs = Number.NEGATIVE_INFINITY;
   #isShown = false;
 
   constructor(output: Pick<NodeJS.WriteStream, 'isTTY' | 'write'>) {
     this.#output = output;
   }
 
-  /** Redraws the line. `share` is the completed fraction, from 0 to 1. */
-  show(text: string, share?: number): void {
-    if (!this.#output.isTTY || performance.now() - this.#drawnMs < drawMs) return;
-    this.#drawnMs = performance.now();
+  /** Redraws the line. `fraction` is the completed fraction, from 0 to 1. */
+  show(text: string, fraction?: number): void {
+    if (!this.#output.isTTY || performance.now() - this.#drawnAtMs < redrawIntervalMs) return;
+    this.#drawnAtMs = performance.now();
     this.#isShown = true;
-    const percent = share === undefined ? '' : ` (${Math.min(100, Math.floor(share * 100))} %)`;
+    const percent = fraction === undefined ? '' : ` (${Math.min(100, Math.floor(fraction * 100))} %)`;
     this.#output.write(`\r\x1b[K${text}${percent}`);
   }
 

@@ -19,38 +19,46 @@ interface Member {
   readonly slots: readonly string[];
 }
 
-/** Returns the address of a server listed in a `CLUSTER SLOTS` reply. `from` is the server that sent the reply. */
-export function addressInSlots(server: readonly ServerReply[], from: string): string {
+/**
+ * Returns the address of a server listed in a `CLUSTER SLOTS` reply. `reporterAddress` is the server that sent the
+ * reply.
+ */
+export function addressInSlots(server: readonly ServerReply[], reporterAddress: string): string {
   const host = hostInSlots(server);
   if (host === undefined)
     throw new ClientError(
       'unsupported',
-      `${from} does not know the host of one of its primaries; set cluster-announce-hostname on all servers`,
+      `${reporterAddress} does not know the host of one of its primaries; set cluster-announce-hostname on all servers`,
     );
-  return addressOf(host, textOf(server[1]), from);
+  return addressOf(host, textOf(server[1]), reporterAddress);
 }
 
 /**
- * Formats an address that the server `from` has reported. An empty host means that server's host. So does `?`, which is
- * safe because a wrong server redirects again.
+ * Formats an address that the server `reporterAddress` has reported. An empty host means that server's host. So does
+ * `?`, which is safe because a wrong server redirects again.
  */
-export function addressOf(host: string, port: string, from: string): string {
-  return formatAddress(host === '' || host === '?' ? splitAddress(from).host : host, Number(port));
+export function addressOf(host: string, port: string, reporterAddress: string): string {
+  return formatAddress(host === '' || host === '?' ? splitAddress(reporterAddress).host : host, Number(port));
 }
 
-/** Returns the addresses of all primaries, given the `CLUSTER SLOTS` and `CLUSTER NODES` replies from server `from`. */
-export function parsePrimaries(slots: ServerReply, nodes: ServerReply, from: string): string[] {
+/**
+ * Returns the addresses of all primaries, given the `CLUSTER SLOTS` and `CLUSTER NODES` replies from server
+ * `reporterAddress`.
+ */
+export function parsePrimaries(slots: ServerReply, nodes: ServerReply, reporterAddress: string): string[] {
   const owners = listOf(slots).map((range) => listOf(listOf(range)[2]));
-  if (owners.length === 0) throw new ConnectionLostError(`${from} reports no slots for its cluster`);
-  const usesNames = isIP(textOf(owners[0]![0])) === 0;
+  if (owners.length === 0) throw new ConnectionLostError(`${reporterAddress} reports no slots for its cluster`);
+  const usesHostnames = isIP(textOf(owners[0]![0])) === 0;
   const withoutSlots = parseClusterNodes(nodes).filter(
     (member) => isPrimary(member) && member.slots.every((slot) => slot[0] === '['),
   );
-  const all = [
-    ...owners.map((server) => addressInSlots(server, from)),
-    ...withoutSlots.map(({ host, port, hostname }) => addressOf((usesNames && hostname) || host, port, from)),
+  const addresses = [
+    ...owners.map((server) => addressInSlots(server, reporterAddress)),
+    ...withoutSlots.map(({ host, port, hostname }) =>
+      addressOf((usesHostnames && hostname) || host, port, reporterAddress),
+    ),
   ];
-  return [...new Set(all)].sort();
+  return [...new Set(addresses)].sort();
 }
 
 /** Returns a warning if keys in a primary's slots may be on an unreadable node. `info` is its `CLUSTER INFO` reply. */
@@ -61,14 +69,14 @@ export function unreadKeys(
   info: ServerReply,
 ): string | undefined {
   if (nodes instanceof ServerError) {
-    const listed = new Set(
+    const listedServers = new Set(
       listOf(slots).flatMap((range) =>
         listOf(range)
           .slice(2)
           .map((server) => listOf(server).slice(0, 2).map(textOf).join()),
       ),
     );
-    if (Number(/cluster_known_nodes:(\d+)/.exec(textOf(info))?.[1]) <= listed.size) return undefined;
+    if (Number(/cluster_known_nodes:(\d+)/.exec(textOf(info))?.[1]) <= listedServers.size) return undefined;
     return 'the source rejected CLUSTER NODES, so nodes without slots were not read; such nodes can hold keys during a slot migration';
   }
   const members = parseClusterNodes(nodes);

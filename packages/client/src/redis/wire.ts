@@ -26,16 +26,16 @@ export class ConnectionLostError extends ClientError {
 }
 
 /** Errors after which an idempotent command may be retried. */
-const transient = /^(UNKNOWN|CLUSTERDOWN|LOADING|BUSY|TRYAGAIN|MASTERDOWN) /;
+const transientErrorPattern = /^(UNKNOWN|CLUSTERDOWN|LOADING|BUSY|TRYAGAIN|MASTERDOWN) /;
 /** The minimum reply timeout. It is generous because a large value can block the server. */
-const minSilenceMs = 30_000;
+const minReplyTimeoutMs = 30_000;
 
 /** A connection that speaks RESP2. */
 export class Wire {
   readonly address: string;
   readonly #socket: Socket;
   readonly #reader = new ReplyReader();
-  readonly #waiting: { count: number; replies: ServerReply[]; settle(error?: Error): void }[] = [];
+  readonly #pendingPipelines: { count: number; replies: ServerReply[]; settle(error?: Error): void }[] = [];
   readonly #tlsFlags: TlsFlags;
   /** How far the connection has progressed, for TLS advice. Undefined after the first reply. */
   #stage: Stage | undefined = 'connecting';
@@ -60,7 +60,7 @@ export class Wire {
         const text = reply.message.replace(/, with args.*/s, '');
         throw new ClientError('unauthenticated', `${address} replied "${text}"; ${passwordAdvice}`);
       }
-      wire.#socket.setTimeout(Math.max(timeoutMs, minSilenceMs));
+      wire.#socket.setTimeout(Math.max(timeoutMs, minReplyTimeoutMs));
       return wire;
     } catch (error) {
       wire.close();
@@ -91,7 +91,7 @@ export class Wire {
     this.#socket.on('secureConnect', () => {
       this.#stage = 'secured';
     });
-    this.#socket.on('timeout', () => this.#waiting.length > 0 && this.close('the server is not responding'));
+    this.#socket.on('timeout', () => this.#pendingPipelines.length > 0 && this.close('the server is not responding'));
     this.#socket.on('error', (error: NodeJS.ErrnoException & { reason?: string }) =>
       this.close(error.reason ?? (error.message || error.code), error.code),
     );
@@ -115,11 +115,15 @@ export class Wire {
     const replies: ServerReply[] = [];
     if (commands.length === 0) return replies;
     await new Promise<void>((resolve, reject) => {
-      this.#waiting.push({ count: commands.length, replies, settle: (error) => (error ? reject(error) : resolve()) });
+      this.#pendingPipelines.push({
+        count: commands.length,
+        replies,
+        settle: (error) => (error ? reject(error) : resolve()),
+      });
       this.#socket.write(Buffer.concat(commands.map(requestBytes)));
     });
     for (const reply of replies)
-      if (reply instanceof ServerError && transient.test(reply.message))
+      if (reply instanceof ServerError && transientErrorPattern.test(reply.message))
         throw new ConnectionLostError(`${this.address}: ${reply.message}`);
     return replies;
   }
@@ -140,7 +144,7 @@ export class Wire {
     const advice = this.#stage && tlsAdvice(this.#stage, code, this.#tlsFlags);
     this.failure ??= new ConnectionLostError(`${this.address}: ${reason}${advice ? `; ${advice}` : ''}`);
     this.#socket.destroy();
-    for (const { settle } of this.#waiting.splice(0)) settle(this.failure);
+    for (const { settle } of this.#pendingPipelines.splice(0)) settle(this.failure);
     this.onClose?.(this.failure);
   }
 
@@ -149,10 +153,10 @@ export class Wire {
     for (let reply = this.#reader.next(); reply !== undefined; reply = this.#reader.next()) {
       this.#stage = undefined;
       if (this.interceptReply?.(reply)) continue;
-      const first = this.#waiting[0];
-      if (!first)
+      const pipeline = this.#pendingPipelines[0];
+      if (!pipeline)
         throw new Error(reply instanceof ServerError ? reply.message : 'the server sent an unsolicited reply');
-      if (first.replies.push(reply) === first.count) this.#waiting.shift()!.settle();
+      if (pipeline.replies.push(reply) === pipeline.count) this.#pendingPipelines.shift()!.settle();
     }
   }
 }

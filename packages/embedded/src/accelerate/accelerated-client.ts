@@ -51,7 +51,7 @@ const readsUntilRetry = 100;
  */
 export class AcceleratedClient {
   readonly replies: LocalReplies;
-  readonly #shared: Acceleration;
+  readonly #acceleration: Acceleration;
   readonly #library: Library;
   /**
    * The connection's state, or a promise during the query. `ineligible` means that all reads must go to the node, and
@@ -61,23 +61,23 @@ export class AcceleratedClient {
   #readsSinceQuery = 0;
   #isInTransaction = false;
 
-  constructor(shared: Acceleration, library: Library) {
-    this.#shared = shared;
+  constructor(acceleration: Acceleration, library: Library) {
+    this.#acceleration = acceleration;
     this.#library = library;
-    this.replies = new LocalReplies(shared.clock.monotonicMs);
+    this.replies = new LocalReplies(acceleration.clock.monotonicMs);
   }
 
   /**
    * Tries to serve a read locally. Returns the reply as the library would decode it, or `needsNode` if the command must
-   * go to the node. The client must be connected and ready. The command's arguments start at `given[from]`.
+   * go to the node. The client must be connected and ready. The command's arguments start at `rawArgs[from]`.
    */
   tryRead(
     name: string,
-    given: readonly unknown[],
+    rawArgs: readonly unknown[],
     from: number,
     shapeOf: (connection: Connection) => ReplyShape,
   ): unknown {
-    const { cache, reads } = this.#shared;
+    const { cache, reads } = this.#acceleration;
     const read = reads.get(name);
     if (!read || !cache || this.#isInTransaction) return needsNode;
     const state = this.#state;
@@ -85,7 +85,7 @@ export class AcceleratedClient {
     // Serve locally only while the client is idle, so that a read cannot overtake its earlier reads or writes.
     if (typeof state !== 'string' && !(state instanceof Promise) && this.#library.isIdle())
       try {
-        const reply = cache.read(read, given, from, state.database);
+        const reply = cache.read(read, rawArgs, from, state.database);
         if (reply !== needsNode) {
           const value = toClientReply(reply, shapeOf(state));
           cache.countServed(read);
@@ -138,14 +138,16 @@ export class AcceleratedClient {
     const { name, newestMajor } = this.#library;
     const field = (key: string): string | undefined => new RegExp(`\\b${key}=(\\S*)`).exec(info)?.[1];
     const version = field('lib-name')?.startsWith(name) ? field('lib-ver') : undefined;
-    if (field('node') === undefined || field('laddr') !== this.#shared.address)
-      this.#shared.warnUnsupported('is not connected to redis.url');
+    if (field('node') === undefined || field('laddr') !== this.#acceleration.address)
+      this.#acceleration.warnUnsupported('is not connected to redis.url');
     else if (Number.parseInt(version ?? '', 10) > newestMajor)
-      this.#shared.warnUnsupported(
+      this.#acceleration.warnUnsupported(
         `is ${name} ${version}, but this version of dcache supports ${name} only up to ${newestMajor}`,
       );
     else if (field('redir') !== '-1')
-      this.#shared.warnUnsupported('uses key tracking, such as clientSideCache, so its reads must go to the node');
+      this.#acceleration.warnUnsupported(
+        'uses key tracking, such as clientSideCache, so its reads must go to the node',
+      );
     else if (field('flags') === 'N') {
       const mapPrototype = Array.isArray(hello) ? undefined : Object.getPrototypeOf(hello);
       return { database: Number(field('db')), nestsPairs: field('resp') === '3', mapPrototype };

@@ -16,18 +16,18 @@ export class Accelerator implements Acceleration {
   readonly reads: ReadonlyMap<string, ApplicationRead> = applicationReads();
   readonly address: string;
   cache: ApplicationCache | undefined;
-  readonly #node: MessagePort;
+  readonly #nodePort: MessagePort;
   readonly #warn: (message: string) => void;
   readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'> = realClock();
   readonly #clients = new WeakSet<object>();
-  readonly #warned = new Set<string>();
+  readonly #warnedReasons = new Set<string>();
 
   /**
    * `node` is the port to the worker thread's `ApplicationLink`. If another process is hosting the node, the port stays
    * silent until this process takes over.
    */
   constructor(node: MessagePort, address: string, warn: (message: string) => void) {
-    this.#node = node;
+    this.#nodePort = node;
     this.address = address;
     this.#warn = warn;
     node.on('message', (message: ToApplication) => this.#onMessage(message));
@@ -48,9 +48,9 @@ export class Accelerator implements Acceleration {
   }
 
   warnUnsupported(reason: string): void {
-    if (!this.#warned.has(reason))
+    if (!this.#warnedReasons.has(reason))
       this.#warn(`the client passed to accelerate() ${reason}; it still works, but its reads are not accelerated`);
-    this.#warned.add(reason);
+    this.#warnedReasons.add(reason);
   }
 
   #onMessage(message: ToApplication): void {
@@ -66,6 +66,6 @@ export class Accelerator implements Acceleration {
   }
 
   #send(message: ToNode): void {
-    this.#node.postMessage(message);
+    this.#nodePort.postMessage(message);
   }
 }

@@ -35,7 +35,7 @@ export class ApplicationCache {
   readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly #notify: (kind: 'renew' | 'active') => void;
   /** A store update that arrived as a `message` event and has not been passed to the reader yet. */
-  #arrived: SharingMessage | undefined;
+  #pendingUpdate: SharingMessage | undefined;
   /** The keys that the current command has read. `isComplete` is false if the node must read any of them. */
   #access = { keys: [] as Uint8Array[], hits: 0, bytes: 0, isComplete: true };
   /** The read statistics since the last report, or undefined if there were no reads. */
@@ -55,14 +55,14 @@ export class ApplicationCache {
     this.#findLeased = lease.guard((key) => this.#reader.entry(key), this.#maxLogTimeMs);
     this.#frequencies = new KeyFrequencies(start.frequencies);
     this.#reader = new SharedReader(start.store, () => {
-      const message = this.#arrived ?? receiveMessageOnPort(storePort)?.message;
-      this.#arrived = undefined;
+      const message = this.#pendingUpdate ?? receiveMessageOnPort(storePort)?.message;
+      this.#pendingUpdate = undefined;
       return message;
     });
     const memory = new MemoryReturn();
     // Process updates even when idle, because shared memory is freed only once this thread has released it too.
     this.#onMessage = (message) => {
-      this.#arrived = message;
+      this.#pendingUpdate = message;
       this.#reader.update();
       memory.dropped(this.#reader.droppedBytes / gcThresholdFactor);
     };
@@ -79,13 +79,18 @@ export class ApplicationCache {
     this.#storePort.once('close', freeUnused).close();
   }
 
-  /** Runs a read whose arguments start at `given[from]`. The caller must then call `countServed` or `countSent`. */
-  read(read: ApplicationRead, given: readonly unknown[], from: number, database: number): RespReply | typeof needsNode {
+  /** Runs a read whose arguments start at `rawArgs[from]`. The caller must then call `countServed` or `countSent`. */
+  read(
+    read: ApplicationRead,
+    rawArgs: readonly unknown[],
+    from: number,
+    database: number,
+  ): RespReply | typeof needsNode {
     if (this.#numbers.load(Shared.needsAll) === 1) return needsNode;
     const access = { keys: [], hits: 0, bytes: 0, isComplete: true };
     this.#access = access;
     try {
-      const args = read.argumentsOf(given, from, database);
+      const args = read.argumentsOf(rawArgs, from, database);
       if (!args) return needsNode;
       const run = (): RespReply => read.run(args, database, this.#find, this.#reader);
       const outcome = read.hasOneKey ? ({ result: run() } as const) : this.#reader.together<RespReply>(run);

@@ -36,13 +36,13 @@ export function isIoredis(client: object): client is Ioredis {
   const { sendCommand, call, duplicate, commandQueue, options } = client as Partial<Ioredis>;
   const hasMethods = [sendCommand, call, duplicate].every((method) => typeof method === 'function');
   // Detect version 4 by this option, which later versions removed. It does not report its version to the node.
-  const isOld = options?.dropBufferSupport !== undefined;
-  return hasMethods && typeof commandQueue?.length === 'number' && options !== undefined && !isOld;
+  const isVersion4 = options?.dropBufferSupport !== undefined;
+  return hasMethods && typeof commandQueue?.length === 'number' && options !== undefined && !isVersion4;
 }
 
-export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
+export function accelerateIoredis(client: Ioredis, acceleration: Acceleration): void {
   if (client.options.enableAutoPipelining)
-    return shared.warnUnsupported('uses enableAutoPipelining, and pipelines always go to the node');
+    return acceleration.warnUnsupported('uses enableAutoPipelining, and pipelines always go to the node');
   const { sendCommand, duplicate } = client;
   let isQuerying = false;
   const query = (args: readonly string[]): Promise<unknown> => {
@@ -54,7 +54,7 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
     }
   };
   const isIdle = (): boolean => client.commandQueue.length === 0;
-  const accelerated = new AcceleratedClient(shared, { name: 'ioredis', newestMajor: 6, isIdle, query });
+  const accelerated = new AcceleratedClient(acceleration, { name: 'ioredis', newestMajor: 6, isIdle, query });
   let socket = client.stream;
   const isReady = (): boolean => client.status === 'ready' && client.stream === socket && socket?.writable === true;
   const hasStringNumbers = client.options.stringNumbers === true;
@@ -84,7 +84,7 @@ export function accelerateIoredis(client: Ioredis, shared: Acceleration): void {
   client.on('close', () => accelerated.reset());
   client.duplicate = (...args) => {
     const copy = duplicate.apply(client, args);
-    shared.accelerate(copy);
+    acceleration.accelerate(copy);
     return copy;
   };
 }

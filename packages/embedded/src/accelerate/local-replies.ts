@@ -11,8 +11,8 @@ const sliceMs = 1;
 export class LocalReplies {
   readonly #nowMs: () => number;
   /** When the first reply in the current event loop turn was delivered. */
-  #sinceMs: number | undefined;
-  #waiting: (() => void)[] = [];
+  #turnStartedAtMs: number | undefined;
+  #pendingDeliveries: (() => void)[] = [];
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
@@ -20,25 +20,25 @@ export class LocalReplies {
 
   add(deliver: () => void): void {
     const nowMs = this.#nowMs();
-    if (this.#sinceMs === undefined) {
-      this.#sinceMs = nowMs;
+    if (this.#turnStartedAtMs === undefined) {
+      this.#turnStartedAtMs = nowMs;
       // Unlike `setImmediate`, this is not replaced by fake timers.
       void scheduler.yield().then(this.#endTurn);
     }
-    if (nowMs - this.#sinceMs < sliceMs) deliver();
-    else this.#waiting.push(deliver);
+    if (nowMs - this.#turnStartedAtMs < sliceMs) deliver();
+    else this.#pendingDeliveries.push(deliver);
   }
 
   /** Delivers all waiting replies. Call this before sending a command to the node, whose reply could overtake them. */
   flush(): void {
-    if (this.#waiting.length === 0) return;
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const deliver of waiting) deliver();
+    if (this.#pendingDeliveries.length === 0) return;
+    const deliveries = this.#pendingDeliveries;
+    this.#pendingDeliveries = [];
+    for (const deliver of deliveries) deliver();
   }
 
   readonly #endTurn = (): void => {
-    this.#sinceMs = undefined;
+    this.#turnStartedAtMs = undefined;
     this.flush();
   };
 }

@@ -64,28 +64,28 @@ export function isNodeRedis(client: object): client is NodeRedis {
 }
 
 /** Patches a node-redis client to serve reads locally. `base` is the client's `_self`. */
-export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void {
+export function accelerateNodeRedis(base: NodeRedis, acceleration: Acceleration): void {
   const { sendCommand, duplicate } = base;
   const query = (args: readonly string[]): Promise<unknown> => sendCommand.call(base, args, { typeMapping: {} });
-  let pending = 0;
-  const accelerated = new AcceleratedClient(shared, {
+  let pendingCount = 0;
+  const accelerated = new AcceleratedClient(acceleration, {
     name: 'node-redis',
     newestMajor: 6,
-    isIdle: () => pending === 0,
+    isIdle: () => pendingCount === 0,
     query,
   });
   const onReply = (reply: unknown): unknown => {
-    pending--;
+    pendingCount--;
     return reply;
   };
   const onError = (error: unknown): never => {
-    pending--;
+    pendingCount--;
     // The client has stopped waiting, but the node may still run the command. The next read must not overtake it.
     if (/Timeout|Abort/.test(Object(error).constructor.name)) accelerated.forgetState();
     throw error;
   };
   const track = (reply: Promise<unknown>): Promise<unknown> => {
-    pending++;
+    pendingCount++;
     return reply.then(onReply, onError);
   };
 
@@ -122,21 +122,21 @@ export function accelerateNodeRedis(base: NodeRedis, shared: Acceleration): void
     };
   }
   // Keep the transaction flag if commands were queued while disconnected, because they may include an open MULTI.
-  base.on('ready', () => (pending === 0 ? accelerated.reset() : accelerated.forgetState()));
+  base.on('ready', () => (pendingCount === 0 ? accelerated.reset() : accelerated.forgetState()));
   base.duplicate = function (...args) {
     const copy = duplicate.apply(this, args);
-    shared.accelerate(copy);
+    acceleration.accelerate(copy);
     return copy;
   };
 }
 
 /** Whether a command with these options returns bulk strings as buffers. Undefined if they rule out acceleration. */
 function returnsBuffers(
-  own: CommandOptions | undefined,
+  commandOptions: CommandOptions | undefined,
   defaults: readonly (CommandOptions | undefined)[],
 ): boolean | undefined {
-  if (preventsAcceleration(own) || defaults.some(preventsAcceleration)) return undefined;
-  const mapping = own?.typeMapping;
+  if (preventsAcceleration(commandOptions) || defaults.some(preventsAcceleration)) return undefined;
+  const mapping = commandOptions?.typeMapping;
   // Do not accelerate if there is a default mapping, because node-redis versions differ in which defaults they apply.
   if (!mapping) return defaults.some((options) => options?.typeMapping) ? undefined : false;
   const types = Object.keys(mapping);

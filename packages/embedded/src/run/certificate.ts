@@ -54,15 +54,21 @@ function rootsFor(args: readonly string[]): string {
   );
   addFlags(program, flags, () => 'Options:');
   parseArguments(program, args);
-  const given = flagValues(program, flags);
+  const flagArguments = flagValues(program, flags);
   // The node may run elsewhere, so use a secret from the environment without checking it for placeholders.
-  const hasFiles = ['dotenv', 'env-file'].some((flag) => given.has(flag) || process.env[variableName(flag)]);
-  const environment = { ...process.env, ...(hasFiles && expandSettings(given, process.env, printNotice).loaded) };
-  const secretFile = given.get('secret-file')?.toString() ?? environment['DCACHE_SECRET_FILE'];
+  const hasFiles = ['dotenv', 'env-file'].some((flag) => flagArguments.has(flag) || process.env[variableName(flag)]);
+  const environment = {
+    ...process.env,
+    ...(hasFiles && expandSettings(flagArguments, process.env, printNotice).loaded),
+  };
+  const secretFile = flagArguments.get('secret-file')?.toString() ?? environment['DCACHE_SECRET_FILE'];
   const secrets = secretsOf(environment['DCACHE_SECRET'], secretFile, printNotice).filter(Boolean);
   if (secrets.length === 0)
     throw new TypeError("the secret is missing; provide the node's secret in DCACHE_SECRET or --secret-file");
-  const { tlsNames } = tlsOptionsOf({ tlsNames: given.get('tls-names') ?? environment['DCACHE_TLS_NAMES'] }, true);
-  const permitted = tlsNames.length > 0 ? [...loopbackNames, ...tlsNames] : undefined;
-  return secrets.map((secret) => deriveRoot(secret, 'client', permitted)).join('');
+  const { tlsNames } = tlsOptionsOf(
+    { tlsNames: flagArguments.get('tls-names') ?? environment['DCACHE_TLS_NAMES'] },
+    true,
+  );
+  const permittedNames = tlsNames.length > 0 ? [...loopbackNames, ...tlsNames] : undefined;
+  return secrets.map((secret) => deriveRoot(secret, 'client', permittedNames)).join('');
 }

@@ -46,59 +46,59 @@ Examples:
  * Parses the arguments and environment of `dcache run`. Throws a `TypeError`, or a `CommanderError` after it has
  * printed the help or an error.
  */
-export function parseRunCommandLine(args: readonly string[], inherited: NodeJS.ProcessEnv): RunCommandLine {
-  const { given, command } = parseFlags(args);
+export function parseRunCommandLine(args: readonly string[], inheritedEnv: NodeJS.ProcessEnv): RunCommandLine {
+  const { given: flagArguments, command } = parseFlags(args);
   const warnings: string[] = [];
   const warn = (text: string): void => void warnings.push(text);
-  const { loaded, direct } = expandSettings(given, inherited, warn);
-  const environment = { ...inherited, ...loaded };
+  const { loaded, direct } = expandSettings(flagArguments, inheritedEnv, warn);
+  const environment = { ...inheritedEnv, ...loaded };
   // An empty variable counts as not set.
-  const { DCACHE_SECRET: secret, ...others } = Object.fromEntries(
+  const { DCACHE_SECRET: secret, ...otherVariables } = Object.fromEntries(
     Object.entries(environment).filter(([, text]) => text),
   );
-  const variables = readEnvironment(others, 'the environment', { name: 'dcache run', settings: flags });
-  const values = new Map([...variables.values, ...given]);
+  const variables = readEnvironment(otherVariables, 'the environment', { name: 'dcache run', settings: flags });
+  const values = new Map([...variables.values, ...flagArguments]);
   for (const [name, value] of direct) if (values.has(name)) values.set(name, value);
-  const written = flags
+  const rawSettings = flags
     .filter(({ name }) => values.has(name) && name !== 'env')
     .map((setting) => {
       const { name } = setting;
-      const source = given.has(name) ? 'flag' : 'environment';
+      const source = flagArguments.has(name) ? 'flag' : 'environment';
       return {
         setting,
         written: values.get(name),
         source,
-        place: given.has(name) ? `--${name}` : variables.placeOf(name),
+        place: flagArguments.has(name) ? `--${name}` : variables.placeOf(name),
       } as const;
     });
-  warnings.push(...unitWarnings(written));
+  warnings.push(...unitWarnings(rawSettings));
   const options: Record<string, unknown> = { secret: secretsOf(secret, values.get('secret-file')?.toString(), warn) };
   for (const flag of nodeFlags) {
     try {
       if (values.has(flag.name)) options[optionName(flag)] = parseSetting(flag, values.get(flag.name)!);
     } catch (error) {
-      throw given.has(flag.name)
+      throw flagArguments.has(flag.name)
         ? error
         : new TypeError(`${(error as Error).message} (${variables.placeOf(flag.name)})`);
     }
   }
-  const named = [values.get('env') ?? []].flat().flatMap(parseVariables);
-  const quiet = flags.find(({ name }) => name === 'quiet')!;
+  const customVariables = [values.get('env') ?? []].flat().flatMap(parseVariables);
+  const quietFlag = flags.find(({ name }) => name === 'quiet')!;
   return {
     options,
     command,
-    variables: { ...defaultVariables, ...Object.fromEntries(named) },
+    variables: { ...defaultVariables, ...Object.fromEntries(customVariables) },
     loaded,
-    isQuiet: parseSetting(quiet, values.get('quiet') ?? 'false') === true,
-    warnings: [...warnings, ...variables.warnings, ...environmentWarnings(environment, given)],
+    isQuiet: parseSetting(quietFlag, values.get('quiet') ?? 'false') === true,
+    warnings: [...warnings, ...variables.warnings, ...environmentWarnings(environment, flagArguments)],
   };
 }
 
 /** Returns the given flags and the command that follows them. */
 function parseFlags(args: readonly string[]) {
-  const { own, command } = splitArguments(args);
+  const { own: wrapperArgs, command } = splitArguments(args);
   const [file, ...rest] = command;
-  if (own.some((arg) => /^--?(secret|password)(=|$)/.test(arg)))
+  if (wrapperArgs.some((arg) => /^--?(secret|password)(=|$)/.test(arg)))
     throw new TypeError(
       'command-line arguments are visible to all users of this machine; provide the secret in DCACHE_SECRET or --secret-file',
     );
@@ -108,7 +108,10 @@ function parseFlags(args: readonly string[]) {
     .allowExcessArguments()
     .passThroughOptions();
   addFlags(program, flags, () => 'Options:');
-  parseArguments(program, own.some((arg) => /^-(h|-help)$/.test(arg)) ? [...own, ...command] : own);
+  parseArguments(
+    program,
+    wrapperArgs.some((arg) => /^-(h|-help)$/.test(arg)) ? [...wrapperArgs, ...command] : wrapperArgs,
+  );
   if (!file || program.args.length > 0)
     throw new TypeError(
       'the command is missing; specify it after the options, as in: dcache run --data-dir ./data -- node server.js',
@@ -122,30 +125,31 @@ function parseFlags(args: readonly string[]) {
  * the first word that is neither a flag nor a flag's value.
  */
 function splitArguments(args: readonly string[]): { own: string[]; command: string[] } {
-  const own: string[] = [];
+  const wrapperArgs: string[] = [];
   const command = [...args];
   while (command[0]?.startsWith('-')) {
     const [flag = ''] = normalizeArguments(command.splice(0, 1), flags);
     if (flag === '--') break;
     const takesValue = flags.some(({ name, kind }) => flag === `--${name}` && kind !== 'boolean');
-    own.push(flag, ...command.splice(0, takesValue && command[0] !== '--' ? 1 : 0));
+    wrapperArgs.push(flag, ...command.splice(0, takesValue && command[0] !== '--' ? 1 : 0));
     if (/^(true|false)$/.test(command[0] ?? '') && command.includes('--'))
       throw new TypeError(`unexpected argument ${command[0]}; use = to set a boolean flag, as in --http=${command[0]}`);
   }
-  return { own, command };
+  return { own: wrapperArgs, command };
 }
 
-function environmentWarnings(environment: NodeJS.ProcessEnv, given: ReadonlyMap<string, unknown>): string[] {
+function environmentWarnings(environment: NodeJS.ProcessEnv, flagArguments: ReadonlyMap<string, unknown>): string[] {
   const hasFlag = (variable: string): boolean => {
     const name = variable.slice('DCACHE_'.length).toLowerCase().replaceAll('_', '-');
-    return given.has(name) || given.has(`${name}-file`);
+    return flagArguments.has(name) || flagArguments.has(`${name}-file`);
   };
-  const unused = variablesInDotenv().filter((name) => !environment[name] && !hasFlag(name));
-  const overridden = overriddenVariables(environment);
+  const ignoredVariables = variablesInDotenv().filter((name) => !environment[name] && !hasFlag(name));
+  const overriddenNames = overriddenVariables(environment);
   const warnings: string[] = [];
-  if (unused.length > 0)
-    warnings.push(`.env is not loaded, so the node ignores ${unused.join(', ')}; add --dotenv .env`);
-  if (overridden.length > 0) warnings.push(`overriding ${overridden.join(', ')} so that the command uses this Redis`);
+  if (ignoredVariables.length > 0)
+    warnings.push(`.env is not loaded, so the node ignores ${ignoredVariables.join(', ')}; add --dotenv .env`);
+  if (overriddenNames.length > 0)
+    warnings.push(`overriding ${overriddenNames.join(', ')} so that the command uses this Redis`);
   if (environment['DCACHE_SECRET'] === '' && !hasFlag('DCACHE_SECRET') && !environment['DCACHE_SECRET_FILE'])
     warnings.push(
       'DCACHE_SECRET is empty, so every user of this machine can read and change the data; provide a secret, or remove the variable if this is intended',

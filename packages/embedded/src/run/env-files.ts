@@ -41,26 +41,28 @@ export interface Expanded {
  * environment. Throws a `TypeError` for invalid input.
  */
 export function expandSettings(
-  given: ReadonlyMap<string, string | readonly string[]>,
+  flagArguments: ReadonlyMap<string, string | readonly string[]>,
   environment: NodeJS.ProcessEnv,
   warn: Warn,
 ): Expanded {
-  const all = (['env-file', 'dotenv'] as const)
+  const allAssignments = (['env-file', 'dotenv'] as const)
     .flatMap((flag) =>
-      [given.get(flag) ?? (environment[variableName(flag)] || [])]
+      [flagArguments.get(flag) ?? (environment[variableName(flag)] || [])]
         .flat()
         .flatMap((file) => assignmentsIn(file, flag, warn)),
     )
     .filter(([name]) => !environment[name]);
-  const assignments = new Map(all.filter(([name, { flag }]) => flag === 'env-file' || isDcacheVariable(name)));
-  const file = Object.fromEntries(all.map(([name, { text }]) => [name, text]));
-  const overridden = new Set([...given.keys()].map(variableName));
-  const nodeAssignments = [...assignments].filter(([name]) => isDcacheVariable(name) && !overridden.has(name));
+  const assignments = new Map(
+    allAssignments.filter(([name, { flag }]) => flag === 'env-file' || isDcacheVariable(name)),
+  );
+  const file = Object.fromEntries(allAssignments.map(([name, { text }]) => [name, text]));
+  const overriddenNames = new Set([...flagArguments.keys()].map(variableName));
+  const nodeAssignments = [...assignments].filter(([name]) => isDcacheVariable(name) && !overriddenNames.has(name));
   const fileSettings = nodeAssignments.flatMap(([name, assignment]) => valuesOf(name, assignment));
-  const { effective, warnings } = withoutPlaceholders([...fileSettings, ...directValues(given, environment)], {
+  const { effective, warnings } = withoutPlaceholders([...fileSettings, ...directValues(flagArguments, environment)], {
     environment: Object.fromEntries(Object.entries(environment).filter(([name]) => !Object.hasOwn(file, name))),
     file,
-    quoted: new Set(all.flatMap(([name, { isQuoted }]) => (isQuoted ? name : []))),
+    quoted: new Set(allAssignments.flatMap(([name, { isQuoted }]) => (isQuoted ? name : []))),
   });
   for (const warning of warnings) warn(warning);
   const loaded = Object.fromEntries(Array.from(assignments, ([name, { text }]) => [name, text]));
@@ -89,7 +91,7 @@ const isDcacheVariable = (name: string): boolean => /^DCACHE_/i.test(name);
 
 function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string, assignment: Assignment][] {
   const { variables, lines, quoted, warnings } = parseDotenv(readTextFile(file, `--${flag} ${file}`), file);
-  const places = new Map<string | undefined, string>();
+  const locations = new Map<string | undefined, string>();
   const rejectedLines: string[] = [];
   // For backward compatibility, an invalid line in an `--env-file` only causes a warning.
   const reject = (message: string): void => {
@@ -99,18 +101,18 @@ function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string,
   for (const [index, { text, name, hasPrefix }] of lines.entries()) {
     if (!hasPrefix) continue;
     const place = `${file} line ${index + 1}`;
-    const invisible = invisibleCharacterIn(text);
-    if (invisible) reject(invisible.replace('line 1', () => place));
+    const invisibleCharacterError = invisibleCharacterIn(text);
+    if (invisibleCharacterError) reject(invisibleCharacterError.replace('line 1', () => place));
     else if (name === undefined) reject(`${place} is not NAME=value; correct it, or comment it out with #`);
-    else if (places.has(name)) reject(`${place} sets ${name} again; remove one of the lines`);
+    else if (locations.has(name)) reject(`${place} sets ${name} again; remove one of the lines`);
     else if (variables[name]?.includes('\ufffd')) reject(`${place} is not valid UTF-8; save the file as UTF-8`);
-    places.set(name, place);
+    locations.set(name, place);
     if (name === undefined) rejectedLines.push(`${place}:`);
   }
   for (const warning of warnings) if (!rejectedLines.some((place) => warning.startsWith(place))) warn(warning);
   return Object.entries(variables).map(([name, text]) => [
     name,
-    { text, flag, isQuoted: quoted.has(name), place: places.get(name) ?? file },
+    { text, flag, isQuoted: quoted.has(name), place: locations.get(name) ?? file },
   ]);
 }
 
@@ -138,12 +140,13 @@ function valuesOf(name: string, { text, place, flag }: Assignment): Effective[] 
   });
 }
 
-function directValues(given: Expanded['direct'], environment: NodeJS.ProcessEnv): Effective[] {
+function directValues(flagArguments: Expanded['direct'], environment: NodeJS.ProcessEnv): Effective[] {
   const values = flags.flatMap((setting): Effective | [] => {
     const { name } = setting;
     const variable = variableName(name);
     if (name === 'env') return [];
-    if (given.has(name)) return { setting, written: given.get(name), source: 'flag', place: `--${name}` };
+    if (flagArguments.has(name))
+      return { setting, written: flagArguments.get(name), source: 'flag', place: `--${name}` };
     return environment[variable]
       ? { setting, written: environment[variable], source: 'environment', place: variable }
       : [];

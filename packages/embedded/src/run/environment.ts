@@ -12,7 +12,7 @@ export const defaultVariables: Variables = {
   REDIS_PASSWORD: '{password}',
 };
 /** Leftovers from another Redis, which would redirect the application or break its authentication. */
-const conflicting = ['REDIS_USERNAME', 'REDIS_USER', 'REDIS_TLS_URL', 'REDIS_TLS', 'REDIS_SSL'];
+const conflictingVariables = ['REDIS_USERNAME', 'REDIS_USER', 'REDIS_TLS_URL', 'REDIS_TLS', 'REDIS_SSL'];
 const placeholders = /\{(url|host|port|password)\}/g;
 
 /**
@@ -36,7 +36,7 @@ export function parseVariables(list: string): [name: string, text: string][] {
 
 /** Returns the inherited Redis variables that are replaced or removed in the command's environment. */
 export function overriddenVariables(environment: NodeJS.ProcessEnv): string[] {
-  return [...Object.keys(defaultVariables), ...conflicting].filter((name) => environment[name]);
+  return [...Object.keys(defaultVariables), ...conflictingVariables].filter((name) => environment[name]);
 }
 
 /** Builds the command's environment. Without a secret, the password is set empty to override any inherited value. */
@@ -47,7 +47,7 @@ export function commandEnvironment(
 ): NodeJS.ProcessEnv {
   const part = (_: string, name: 'url' | 'host' | 'port' | 'password'): string => String(redis[name] ?? '');
   return Object.fromEntries([
-    ...Object.entries(process.env).filter(([name]) => !conflicting.includes(name)),
+    ...Object.entries(process.env).filter(([name]) => !conflictingVariables.includes(name)),
     ...Object.entries(variables).map(([name, text]) => [name, text.replace(placeholders, part)]),
     // Lets a `dcache-client` started by the command find this node.
     ['DCACHE_RUN_NODE', redis.url],

@@ -8,7 +8,7 @@ import { hasOwnProc } from './process-table.js';
  * Signals this close together count as one, because systemd and Heroku signal each process in turn and npm repeats
  * signals.
  */
-const spreadMs = 100;
+const signalWindowMs = 100;
 /** How long to wait for the watcher shell to respond. */
 const responseTimeoutMs = 1_000;
 
@@ -40,8 +40,8 @@ done`;
  */
 export class GroupWatcher {
   /** When the shell last reported each signal. */
-  readonly #seenMs = new Map<string, number>();
-  readonly #waiting: (() => void)[] = [];
+  readonly #signalSeenAtMs = new Map<string, number>();
+  readonly #pendingPings: (() => void)[] = [];
   /** Undefined if the system has no shell, or if the shell has exited. */
   #shell: ChildProcessByStdio<Writable, Readable, null> | undefined;
 
@@ -61,29 +61,29 @@ export class GroupWatcher {
     shell.stdin.on('error', () => {});
     shell.stdout.on('data', (lines) => {
       for (const line of String(lines).split('\n').slice(0, -1)) {
-        if (line === '') this.#waiting.shift()?.();
-        else this.#seenMs.set(line, systemClock.monotonicMs());
+        if (line === '') this.#pendingPings.shift()?.();
+        else this.#signalSeenAtMs.set(line, systemClock.monotonicMs());
       }
     });
     shell.once('exit', (_, signal) => {
       // A signal arrived before its trap was set.
-      if (signal) this.#seenMs.set(signal, systemClock.monotonicMs());
+      if (signal) this.#signalSeenAtMs.set(signal, systemClock.monotonicMs());
       this.#shell = undefined;
     });
   }
 
   /** Whether the signal was sent to the whole process group. Call this when the wrapper receives the signal. */
   async wasSentToGroup(signal: NodeJS.Signals): Promise<boolean> {
-    const sinceMs = systemClock.monotonicMs() - spreadMs;
-    await pause(systemClock, spreadMs);
+    const sinceMs = systemClock.monotonicMs() - signalWindowMs;
+    await pause(systemClock, signalWindowMs);
     const shell = this.#shell;
     if (shell) {
       // The shell runs its traps before it responds, however busy the machine is.
-      const responded = new Promise<void>((resolve) => this.#waiting.push(resolve));
+      const responded = new Promise<void>((resolve) => this.#pendingPings.push(resolve));
       shell.stdin.write('\n');
       await inTime(systemClock, responseTimeoutMs, responded, () => new Error('late')).catch(() => {});
     }
-    if ((this.#seenMs.get(signal) ?? Number.NEGATIVE_INFINITY) >= sinceMs) return true;
+    if ((this.#signalSeenAtMs.get(signal) ?? Number.NEGATIVE_INFINITY) >= sinceMs) return true;
     return !shell && isLikelyFromTerminal(signal);
   }
 

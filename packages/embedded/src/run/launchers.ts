@@ -10,20 +10,22 @@ export function isPackageManager({ command }: ProcessInfo): boolean {
 }
 
 /** Whether a process is a shell that does not trap the signal. If its traps are unknown, only `sh -c` counts. */
-export function isPlainShell({ command, caught }: ProcessInfo, signal: NodeJS.Signals): boolean {
+export function isPlainShell({ command, caught: caughtSignals }: ProcessInfo, signal: NodeJS.Signals): boolean {
   if (!/^(\S*\/)?(ba|da|a|k|z)?sh( |$)/.test(command)) return false;
-  if (caught === undefined) return / -c (?!.*\btrap )/.test(command);
-  if (signal !== 'SIGINT') return !hasSignal(caught, signal);
+  if (caughtSignals === undefined) return / -c (?!.*\btrap )/.test(command);
+  if (signal !== 'SIGINT') return !hasSignal(caughtSignals, signal);
   // Shells catch SIGINT even without a trap. For a trap on EXIT, bash catches every fatal signal, but forwards none.
-  return !hasSignal(caught, 'SIGTERM') || hasSignal(caught, 'SIGXCPU');
+  return !hasSignal(caughtSignals, 'SIGTERM') || hasSignal(caughtSignals, 'SIGXCPU');
 }
 
 /** Returns the ancestor shells, outermost first, that would run their next command if a signal ended this process. */
-export function scriptsAbove({ parent }: ProcessInfo, all: readonly ProcessInfo[]): ProcessInfo[] {
-  const above = all.find(({ pid }) => pid === parent);
-  if (!above) return [];
-  const mayContinue = !isPackageManager(above) && (!/ -c /.test(above.command) || /[;\n]|\|\|/.test(above.command));
-  return [...scriptsAbove(above, all), ...(mayContinue ? [above] : [])];
+export function scriptsAbove({ parent }: ProcessInfo, processes: readonly ProcessInfo[]): ProcessInfo[] {
+  const parentProcess = processes.find(({ pid }) => pid === parent);
+  if (!parentProcess) return [];
+  const mayContinue =
+    !isPackageManager(parentProcess) &&
+    (!/ -c /.test(parentProcess.command) || /[;\n]|\|\|/.test(parentProcess.command));
+  return [...scriptsAbove(parentProcess, processes), ...(mayContinue ? [parentProcess] : [])];
 }
 
 /**
@@ -32,12 +34,12 @@ export function scriptsAbove({ parent }: ProcessInfo, all: readonly ProcessInfo[
  */
 export function applicationsBelow(
   root: ProcessInfo,
-  all: readonly ProcessInfo[],
+  processes: readonly ProcessInfo[],
   signal: NodeJS.Signals,
 ): ProcessInfo[] {
-  const children = all.filter(({ parent }) => parent === root.pid);
+  const children = processes.filter(({ parent }) => parent === root.pid);
   const isLauncher = children.length > 0 && (isPackageManager(root) || isPlainShell(root, signal));
-  return isLauncher ? children.flatMap((child) => applicationsBelow(child, all, signal)) : [root];
+  return isLauncher ? children.flatMap((child) => applicationsBelow(child, processes, signal)) : [root];
 }
 
 export interface OuterLauncher {
@@ -50,9 +52,9 @@ export interface OuterLauncher {
 export function outerLauncher(): OuterLauncher | undefined {
   const shell = processWithId(process.ppid);
   if (!shell || !isPlainShell(shell, 'SIGTERM') || hasSignal(shell.ignored ?? 0, 'SIGTERM')) return undefined;
-  const above = processWithId(shell.parent);
+  const parentProcess = processWithId(shell.parent);
   const hasBackgroundJob = /(?<![&>])&(?![&>])/.test(shell.command.replace(/'[^']*'|"[^"]*"/g, ''));
-  if (above && isPackageManager(above))
+  if (parentProcess && isPackageManager(parentProcess))
     return { name: 'npm, npx, pnpm or yarn', waitsForUs: / -c /.test(shell.command) && !hasBackgroundJob };
   // The entry point of a container, or the main process of a service.
   const isMain = shell.pid === 1 || shell.parent === 1;

@@ -22,18 +22,18 @@ export class ProcessTree {
   /** The command's PID, or undefined if it is not running. */
   root: number | undefined;
   /** The PIDs seen in the last poll, and when it ran. PIDs are reused, so they are trusted only briefly. */
-  #seen = new Set<number>();
+  #seenPids = new Set<number>();
   #seenAtMs = 0;
   /** The processes that have received a forwarded shutdown signal. */
-  readonly #signalled = new Set<number>();
+  readonly #signalledPids = new Set<number>();
   /** The process groups of the wrapper and the command. Processes in other groups have detached themselves. */
   readonly #groups = new Set<number>();
   #shutdown: { readonly signal: NodeJS.Signals; readonly isForwarded: boolean } | undefined;
 
   /** Forwards a signal that `dcache run` received, unless the command already got it through the process group. */
   deliver(signal: NodeJS.Signals, wasSentToGroup: boolean): void {
-    const all = this.#list();
-    const root = all.find(({ pid }) => pid === this.root);
+    const processes = this.#list();
+    const root = processes.find(({ pid }) => pid === this.root);
     // Programs such as `timeout` leave the group.
     const isForwarded = !wasSentToGroup || (root !== undefined && root.group === root.pid);
     // SIGHUP can also mean "reload", so treat it as a shutdown only if the command has exited.
@@ -41,21 +41,23 @@ export class ProcessTree {
     if (isShutdown) this.#shutdown = { signal, isForwarded };
     if (!isForwarded) return;
     if (this.root !== undefined && !root) {
-      send(this.root, signal);
+      sendSignal(this.root, signal);
       return;
     }
-    const targets = (root ? [root] : this.#orphans(all)).flatMap((entry) => applicationsBelow(entry, all, signal));
+    const targets = (root ? [root] : this.#orphans(processes)).flatMap((entry) =>
+      applicationsBelow(entry, processes, signal),
+    );
     const terminating = targets.filter(({ caught = -1 }) => isShutdown || !hasSignal(caught, signal));
-    for (const { pid } of new Set([...terminating.flatMap((entry) => scriptsAbove(entry, all)), ...targets])) {
-      send(pid, signal);
-      if (isShutdown) this.#signalled.add(pid);
+    for (const { pid } of new Set([...terminating.flatMap((entry) => scriptsAbove(entry, processes)), ...targets])) {
+      sendSignal(pid, signal);
+      if (isShutdown) this.#signalledPids.add(pid);
     }
     if (isShutdown && root) void this.#stopScripts(targets, signal);
   }
 
   kill(): void {
-    for (const { pid, group } of this.#list()) if (this.#groups.has(group)) send(pid, 'SIGKILL');
-    if (this.root !== undefined) send(this.root, 'SIGKILL');
+    for (const { pid, group } of this.#list()) if (this.#groups.has(group)) sendSignal(pid, 'SIGKILL');
+    if (this.root !== undefined) sendSignal(this.root, 'SIGKILL');
   }
 
   /**
@@ -64,11 +66,11 @@ export class ProcessTree {
    */
   async settle(): Promise<ProcessInfo[]> {
     for (let waitedMs = 0; ; waitedMs += pollMs) {
-      const all = this.#list();
-      const awaited = this.#stopOrphans(all);
-      if (all.length === 0 || (awaited.length === 0 && waitedMs >= settleMs)) return all;
+      const processes = this.#list();
+      const stoppingOrphans = this.#stopOrphans(processes);
+      if (processes.length === 0 || (stoppingOrphans.length === 0 && waitedMs >= settleMs)) return processes;
       if (waitedMs === reportAfterMs)
-        printNotice(`keeping Redis running until these processes exit: ${namesOf(awaited)}`);
+        printNotice(`keeping Redis running until these processes exit: ${namesOf(stoppingOrphans)}`);
       await pause(systemClock, pollMs);
     }
   }
@@ -76,14 +78,16 @@ export class ProcessTree {
   /**
    * Returns the orphans that are shutting down, and signals those whose launcher exited without forwarding the signal.
    */
-  #stopOrphans(all: readonly ProcessInfo[]): ProcessInfo[] {
+  #stopOrphans(processes: readonly ProcessInfo[]): ProcessInfo[] {
     if (!this.#shutdown) return [];
     const { signal, isForwarded } = this.#shutdown;
     // Do not wait for processes that ignore the signal, as a script's background jobs ignore Ctrl-C.
-    const orphans = this.#orphans(all).filter(({ ignored = 0 }) => signal === 'SIGTERM' || !hasSignal(ignored, signal));
+    const orphans = this.#orphans(processes).filter(
+      ({ ignored = 0 }) => signal === 'SIGTERM' || !hasSignal(ignored, signal),
+    );
     if (isForwarded)
       this.#signalOnce(
-        orphans.flatMap((entry) => applicationsBelow(entry, all, signal)),
+        orphans.flatMap((entry) => applicationsBelow(entry, processes, signal)),
         signal,
       );
     return orphans;
@@ -95,35 +99,38 @@ export class ProcessTree {
     while (this.#list().some(isTarget)) await pause(systemClock, pollMs);
     while (this.root !== undefined) {
       await pause(systemClock, settleMs);
-      const all = this.#list();
-      const root = all.find(({ pid }) => pid === this.root);
-      const next = root ? applicationsBelow(root, all, signal).filter((entry) => !isPackageManager(entry)) : [];
+      const processes = this.#list();
+      const root = processes.find(({ pid }) => pid === this.root);
+      const next = root ? applicationsBelow(root, processes, signal).filter((entry) => !isPackageManager(entry)) : [];
       // A shell survives SIGINT if its child handles it.
-      for (const { pid } of next.flatMap((entry) => scriptsAbove(entry, all))) send(pid, 'SIGTERM');
+      for (const { pid } of next.flatMap((entry) => scriptsAbove(entry, processes))) sendSignal(pid, 'SIGTERM');
       this.#signalOnce(next, signal);
     }
   }
 
   #signalOnce(targets: readonly ProcessInfo[], signal: NodeJS.Signals): void {
     for (const { pid } of targets) {
-      if (!this.#signalled.has(pid)) send(pid, signal);
-      this.#signalled.add(pid);
+      if (!this.#signalledPids.has(pid)) sendSignal(pid, signal);
+      this.#signalledPids.add(pid);
     }
   }
 
-  #orphans(all: readonly ProcessInfo[]): ProcessInfo[] {
-    const isAttached = ({ pid, group }: ProcessInfo): boolean => this.#groups.has(group) || this.#signalled.has(pid);
-    return all.filter((entry) => isAttached(entry) && !all.some(({ pid }) => pid === entry.parent));
+  #orphans(processes: readonly ProcessInfo[]): ProcessInfo[] {
+    const isAttached = ({ pid, group }: ProcessInfo): boolean =>
+      this.#groups.has(group) || this.#signalledPids.has(pid);
+    return processes.filter((entry) => isAttached(entry) && !processes.some(({ pid }) => pid === entry.parent));
   }
 
   #list(): ProcessInfo[] {
-    if (systemClock.monotonicMs() - this.#seenAtMs > 2 * settleMs) this.#seen.clear();
+    if (systemClock.monotonicMs() - this.#seenAtMs > 2 * settleMs) this.#seenPids.clear();
     const table = listProcesses(this.mark);
     for (const { pid, group } of table) if (pid === process.pid || pid === this.root) this.#groups.add(group);
-    const members = new Set(table.filter(({ pid, isMarked }) => isMarked || pid === this.root || this.#seen.has(pid)));
+    const members = new Set(
+      table.filter(({ pid, isMarked }) => isMarked || pid === this.root || this.#seenPids.has(pid)),
+    );
     // The iteration also visits the children that it adds.
     for (const { pid } of members) for (const entry of table) if (entry.parent === pid) members.add(entry);
-    this.#seen = new Set([...members].map(({ pid }) => pid));
+    this.#seenPids = new Set([...members].map(({ pid }) => pid));
     this.#seenAtMs = systemClock.monotonicMs();
     return [...members];
   }
@@ -137,7 +144,7 @@ export function namesOf(processes: readonly ProcessInfo[]): string {
     .join(', ');
 }
 
-function send(pid: number, signal: NodeJS.Signals): void {
+function sendSignal(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch (error) {

@@ -53,10 +53,10 @@ export async function run(args: readonly string[]): Promise<number> {
 
 async function runWithNode(line: RunCommandLine): Promise<ExitStatus> {
   const { options, command } = line;
-  const starting = new AbortController();
-  const interrupt = (signal: NodeJS.Signals): void => starting.abort(signal);
+  const startupController = new AbortController();
+  const interrupt = (signal: NodeJS.Signals): void => startupController.abort(signal);
   for (const signal of terminationSignals) process.on(signal, interrupt);
-  const { signal } = starting;
+  const { signal } = startupController;
   const redis = await embedWith({ ...options, signal }, 'dcache run').catch((error) => {
     if (!signal.aborted) throw error;
   });
@@ -72,14 +72,14 @@ async function runWithNode(line: RunCommandLine): Promise<ExitStatus> {
     await redis.stop();
     return signal.aborted ? (signal.reason as NodeJS.Signals) : wrapperFailureCode;
   }
-  const ended = runChild(command, commandEnvironment(line.variables, options, redis), failure.signal);
+  const childExit = runChild(command, commandEnvironment(line.variables, options, redis), failure.signal);
   // Remove these only after `runChild` has added its own, so that the process always has a listener.
   for (const name of terminationSignals) process.off(name, interrupt);
   const noteCrash = (exitStatus: ExitStatus): ExitStatus => {
     if (exitStatus !== 0 && !terminationSignals.some((name) => name === exitStatus)) redis.noteCrash();
     return exitStatus;
   };
-  const exitStatus = await ended.then(noteCrash).finally(() => redis.stop());
+  const exitStatus = await childExit.then(noteCrash).finally(() => redis.stop());
   if (redis.hasLostWrites) printNotice(`acknowledged writes from ${command[0]} may be lost; see the messages above`);
   return failure.signal.aborted || redis.hasLostWrites ? wrapperFailureCode : exitStatus;
 }

@@ -128,12 +128,13 @@ async function* readStream(pager: Pager, value: LargeValue): AsyncGenerator<Valu
   const groups: Group[] = [];
   for (const row of await pager.call('XINFO', 'GROUPS', key)) groups.push(await readGroup(pager, value, listOf(row)));
   const info = await pager.call('XINFO', 'STREAM', key);
-  const about = {
+  const metadata = {
     lastId: parseStreamId(fieldOf(info, 'last-generated-id')),
     highestDeletedId: parseStreamId(fieldOf(info, 'max-deleted-entry-id')),
     added: Number(fieldOf(info, 'entries-added')),
   };
-  if (!pager.error) yield { end: { about, groups, hasProducers: false }, type: streamTypes.current, raw: noBytes };
+  if (!pager.error)
+    yield { end: { about: metadata, groups, hasProducers: false }, type: streamTypes.current, raw: noBytes };
 }
 
 type Group = StreamEnd['groups'][number];
@@ -154,7 +155,7 @@ async function readGroup(pager: Pager, { key, nowMs }: LargeValue, info: Row): P
     seenMs: nowMs() - Number(fieldOf(row, 'idle')),
     activeMs: undefined,
   }));
-  const read = fieldOf(info, 'entries-read');
+  const entriesRead = fieldOf(info, 'entries-read');
   const lastId = parseStreamId(fieldOf(info, 'last-delivered-id'));
-  return { name, lastId, read: typeof read === 'number' ? read : undefined, pending, consumers };
+  return { name, lastId, read: typeof entriesRead === 'number' ? entriesRead : undefined, pending, consumers };
 }

@@ -8,8 +8,8 @@ import type { KeyName } from '../report/report.js';
 const Word = { high: 0, low: 1, sum: 2, expiry: 3, pass: 4 } as const;
 const slotWords = 5;
 /** Reserved values of `Word.pass` that mark an empty slot and a tombstone. */
-const free = 0;
-const removed = 1;
+const emptySlot = 0;
+const tombstone = 1;
 const maxLoad = 0.7;
 
 /**
@@ -22,11 +22,11 @@ export class CopiedKeys {
   #words = new Int32Array(1_024 * slotWords);
   #usedSlots = 0;
   #size = 0;
-  #pass = removed + 1;
-  #seen = 0;
+  #pass = tombstone + 1;
+  #seenCount = 0;
   /** The hash of the last key that was looked up. */
-  #high = 0;
-  #low = 0;
+  #hashHigh = 0;
+  #hashLow = 0;
 
   get size(): number {
     return this.#size;
@@ -34,7 +34,7 @@ export class CopiedKeys {
 
   /** Whether any known key has not been passed to `note` since `beginPass`. */
   get hasUnseen(): boolean {
-    return this.#seen < this.#size;
+    return this.#seenCount < this.#size;
   }
 
   /** Makes the next `note` of each key report a change. */
@@ -49,7 +49,7 @@ export class CopiedKeys {
 
   beginPass(): void {
     this.#pass++;
-    this.#seen = 0;
+    this.#seenCount = 0;
   }
 
   /**
@@ -61,21 +61,21 @@ export class CopiedKeys {
     const at = this.#find(name);
     const words = this.#words;
     const pass = words[at + Word.pass]!;
-    if (pass === free) this.#usedSlots++;
-    if (pass <= removed) this.#size++;
-    if (pass !== this.#pass) this.#seen++;
+    if (pass === emptySlot) this.#usedSlots++;
+    if (pass <= tombstone) this.#size++;
+    if (pass !== this.#pass) this.#seenCount++;
     const differs = this.#differsAt(at, checksum, expiresAtMs, toleranceMs);
     words[at + Word.pass] = this.#pass;
     if (!differs) return false;
-    words[at + Word.high] = this.#high;
-    words[at + Word.low] = this.#low;
+    words[at + Word.high] = this.#hashHigh;
+    words[at + Word.low] = this.#hashLow;
     words[at + Word.sum] = checksum;
     words[at + Word.expiry] = expiresAtMs;
     return true;
   }
 
   has(name: KeyName): boolean {
-    return this.#words[this.#find(name) + Word.pass]! > removed;
+    return this.#words[this.#find(name) + Word.pass]! > tombstone;
   }
 
   /** Whether the key is known but has not been passed to `note` since `beginPass`. */
@@ -95,21 +95,23 @@ export class CopiedKeys {
   #differsAt(at: number, checksum: number, expiresAtMs: number, toleranceMs: number): boolean {
     const words = this.#words;
     // Only the lowest 32 bits of the time are stored.
-    const shiftMs = Math.abs((words[at + Word.expiry]! - expiresAtMs) | 0);
-    return words[at + Word.pass]! <= removed || words[at + Word.sum] !== (checksum | 0) || shiftMs > toleranceMs;
+    const expiryDifferenceMs = Math.abs((words[at + Word.expiry]! - expiresAtMs) | 0);
+    return (
+      words[at + Word.pass]! <= tombstone || words[at + Word.sum] !== (checksum | 0) || expiryDifferenceMs > toleranceMs
+    );
   }
 
   #isUnseenAt(at: number): boolean {
     const pass = this.#words[at + Word.pass]!;
-    return pass > removed && pass !== this.#pass;
+    return pass > tombstone && pass !== this.#pass;
   }
 
   #removeAt(at: number): boolean {
     const pass = this.#words[at + Word.pass]!;
-    if (pass <= removed) return false;
-    if (pass === this.#pass) this.#seen--;
+    if (pass <= tombstone) return false;
+    if (pass === this.#pass) this.#seenCount--;
     this.#size--;
-    this.#words[at + Word.pass] = removed;
+    this.#words[at + Word.pass] = tombstone;
     return true;
   }
 
@@ -124,26 +126,29 @@ export class CopiedKeys {
       low ^= low >>> 13;
       high = (high + low) | 0;
     }
-    this.#high = high;
-    this.#low = low;
+    this.#hashHigh = high;
+    this.#hashLow = low;
     return this.#probe(high, low);
   }
 
   #probe(high: number, low: number): number {
     const words = this.#words;
     let at = ((low >>> 0) % (words.length / slotWords)) * slotWords;
-    while (words[at + Word.pass] !== free && (words[at + Word.high] !== high || words[at + Word.low] !== low))
+    while (words[at + Word.pass] !== emptySlot && (words[at + Word.high] !== high || words[at + Word.low] !== low))
       at = (at + slotWords) % words.length;
     return at;
   }
 
   /** Rehashes the keys into a table at half of the maximum load. */
   #rebuild(): void {
-    const old = this.#words;
+    const oldWords = this.#words;
     this.#words = new Int32Array(Math.max(1_024, Math.ceil((2 * this.#size) / maxLoad)) * slotWords);
-    for (let at = 0; at < old.length; at += slotWords)
-      if (old[at + Word.pass]! > removed)
-        this.#words.set(old.subarray(at, at + slotWords), this.#probe(old[at + Word.high]!, old[at + Word.low]!));
+    for (let at = 0; at < oldWords.length; at += slotWords)
+      if (oldWords[at + Word.pass]! > tombstone)
+        this.#words.set(
+          oldWords.subarray(at, at + slotWords),
+          this.#probe(oldWords[at + Word.high]!, oldWords[at + Word.low]!),
+        );
     this.#usedSlots = this.#size;
   }
 }

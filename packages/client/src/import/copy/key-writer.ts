@@ -34,7 +34,7 @@ import { MemoryEstimate } from './memory-estimate.js';
 const pieceBytes = 262_144;
 const itemBytes = 64;
 /** A stream up to this size is sent as a single `RESTORE`, which also preserves its consumers' timestamps. */
-const wholeStreamBytes = 2 * 1_048_576;
+const maxRestoreStreamBytes = 2 * 1_048_576;
 
 /**
  * Versions of Redis encode a stream item of these sizes differently, and crash on each other's encoding.
@@ -87,7 +87,7 @@ export class KeyWriter implements FileVisitor {
   }
 
   begin({ database, key, expiresAtMs }: KeyHead): void {
-    const fault = this.#nameFault({ database, key });
+    const fault = this.#keyFault({ database, key });
     const hasExpired = expiresAtMs !== 0 && expiresAtMs <= (this.#target?.nowMs ?? Date.now());
     this.#current = {
       database,
@@ -165,7 +165,7 @@ export class KeyWriter implements FileVisitor {
   }
 
   delete(name: KeyName): void {
-    if (this.#nameFault(name) !== undefined) return;
+    if (this.#keyFault(name) !== undefined) return;
     this.#report.partial.delete(name);
     const owner = { ...name, expiresAtMs: 0, isCounted: false, hasFailed: false };
     this.#batches?.add(owner, [{ args: ['DEL', name.key] }]);
@@ -209,7 +209,7 @@ export class KeyWriter implements FileVisitor {
     report.libraries = this.loaded.size;
   }
 
-  #nameFault({ database, key }: KeyName): string | undefined {
+  #keyFault({ database, key }: KeyName): string | undefined {
     if (this.#target?.isFence({ database, key })) return 'this name is reserved for the import';
     if (database >= databaseCount) return `only databases 0 to ${databaseCount - 1} are supported`;
     try {
@@ -272,7 +272,9 @@ export class KeyWriter implements FileVisitor {
   #fitsOneCommand(raw: Uint8Array): boolean {
     const current = this.#current;
     current.bufferedBytes += raw.length;
-    return !current.needsCommands && current.bufferedBytes <= Math.min(wholeStreamBytes, this.#limits.maxValueBytes);
+    return (
+      !current.needsCommands && current.bufferedBytes <= Math.min(maxRestoreStreamBytes, this.#limits.maxValueBytes)
+    );
   }
 
   #writeEntries(): void {

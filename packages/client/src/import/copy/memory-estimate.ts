@@ -2,13 +2,13 @@ import { CollectionType } from '@dcache/base';
 import { type DumpedGroup, databasePrefixBytes } from '@dcache/protocol';
 
 /** The overhead per entry that counts toward `--max-bytes`. */
-const entryBytes = 40;
+const entryOverheadBytes = 40;
 /**
  * A collection up to these sizes is packed into its entry. A larger collection is stored as a tree, with more overhead
  * per item.
  */
-const packedItems = 128;
-const packedBytes = 4_096;
+const maxPackedItems = 128;
+const maxPackedBytes = 4_096;
 const treeItemBytes = 16;
 
 /** Estimates how much one key counts toward `--max-bytes`. */
@@ -20,11 +20,11 @@ export class MemoryEstimate {
   #indexBytes = 0;
 
   constructor(database: number, key: Uint8Array) {
-    this.#keyBytes = entryBytes + key.length + (database === 0 ? 0 : databasePrefixBytes);
+    this.#keyBytes = entryOverheadBytes + key.length + (database === 0 ? 0 : databasePrefixBytes);
   }
 
   get bytes(): number {
-    const isPacked = this.#items <= packedItems && this.#packedBytes <= packedBytes;
+    const isPacked = this.#items <= maxPackedItems && this.#packedBytes <= maxPackedBytes;
     return this.#keyBytes + this.#packedBytes + (isPacked ? 0 : this.#items * treeItemBytes + this.#indexBytes);
   }
 

@@ -39,14 +39,14 @@ export interface PassOptions {
  */
 export class Mirror {
   readonly #options: MirrorOptions;
-  readonly #copied = new CopiedKeys();
+  readonly #copiedKeys = new CopiedKeys();
   /** The source databases discovered so far, including any that have since been emptied. */
   readonly #databases = new Set<number>();
   #libraries = new Map<string, Uint8Array>();
   /** How many data losses in the target have been repaired. */
-  #losses = 0;
+  #repairedLosses = 0;
   /** The running total during `countChanges`. */
-  #changes: number | undefined;
+  #changeCount: number | undefined;
   /** The number of values written and keys deleted so far. */
   writes = 0;
   deletions = 0;
@@ -57,7 +57,7 @@ export class Mirror {
 
   /** The number of keys known to exist in the source. */
   get size(): number {
-    return this.#copied.size;
+    return this.#copiedKeys.size;
   }
 
   get hasAllDatabases(): boolean {
@@ -69,9 +69,9 @@ export class Mirror {
     const { target, writer } = this.#options;
     await writer.flush();
     await target!.check();
-    if (target!.losses === this.#losses) return false;
-    this.#losses = target!.losses;
-    this.#copied.forgetValues();
+    if (target!.losses === this.#repairedLosses) return false;
+    this.#repairedLosses = target!.losses;
+    this.#copiedKeys.forgetValues();
     this.#libraries = new Map();
     writer.loaded.clear();
     return true;
@@ -82,12 +82,12 @@ export class Mirror {
    * expiry counts as a change.
    */
   async countChanges(copy: () => Promise<void>): Promise<number> {
-    this.#changes = 0;
+    this.#changeCount = 0;
     try {
       await copy();
-      return this.#changes;
+      return this.#changeCount;
     } finally {
-      this.#changes = undefined;
+      this.#changeCount = undefined;
     }
   }
 
@@ -95,14 +95,14 @@ export class Mirror {
   async pass(source: Source, { onProgress, isComparing = false }: PassOptions): Promise<void> {
     const { report, writer } = this.#options;
     const parts: { address: string; database: number }[] = [];
-    let read = 0;
+    let keysRead = 0;
     let total = 0;
     for (const address of source.primaries)
       for (const [database, count] of await this.#discoverDatabases(source, address)) {
         parts.push({ address, database });
         total += count;
       }
-    this.#copied.beginPass();
+    this.#copiedKeys.beginPass();
     if (isComparing) {
       report.compared = 0;
       report.permanentKeys = 0;
@@ -112,21 +112,22 @@ export class Mirror {
     for (const { address, database } of parts)
       for await (const page of source.pages(address, database))
         for await (const keys of source.read(address, database, page)) {
-          const fresh = isComparing
-            ? keys.filter((entry) => !this.#copied.has(entry) || this.#copied.isUnseen(entry))
+          const unseenKeys = isComparing
+            ? keys.filter((entry) => !this.#copiedKeys.has(entry) || this.#copiedKeys.isUnseen(entry))
             : [];
           await this.#copy(keys, source.hasExactTimes(address) ? 0 : toleranceMs / 2);
-          if (isComparing) await this.#compare(source, address, fresh);
-          read += keys.length;
-          await onProgress(read, total);
+          if (isComparing) await this.#compare(source, address, unseenKeys);
+          keysRead += keys.length;
+          await onProgress(keysRead, total);
         }
     await writer.flush();
-    if (total === 0 && read > 0 && this.hasAllDatabases) await this.#noteHiddenDatabases(source, source.primaries[0]!);
-    if (read < permanentKeys && read < (await this.#countPermanent(source)))
+    if (total === 0 && keysRead > 0 && this.hasAllDatabases)
+      await this.#noteHiddenDatabases(source, source.primaries[0]!);
+    if (keysRead < permanentKeys && keysRead < (await this.#countPermanent(source)))
       report.problems.add(
-        `SCAN returned ${formatCount(read, 'key')}, but the source reports ${permanentKeys} without a TTL`,
+        `SCAN returned ${formatCount(keysRead, 'key')}, but the source reports ${permanentKeys} without a TTL`,
       );
-    if (this.#copied.hasUnseen) await this.#deleteGone(source);
+    if (this.#copiedKeys.hasUnseen) await this.#deleteRemovedKeys(source);
     await this.copyLibraries(source);
   }
 
@@ -141,18 +142,18 @@ export class Mirror {
   async copyLibraries(source: Source): Promise<void> {
     const { writer, target } = this.#options;
     const { libraries: current } = await readLibraries(source);
-    for (const [name, before] of this.#libraries) {
+    for (const [name, previousCode] of this.#libraries) {
       const code = current.get(name);
-      if (code && Buffer.compare(code, before) === 0) continue;
+      if (code && Buffer.compare(code, previousCode) === 0) continue;
       this.#libraries.delete(name);
       writer.loaded.delete(name);
       await target!.write([{ database: 0, args: ['FUNCTION', 'DELETE', name] }]);
-      if (this.#changes !== undefined) this.#changes++;
+      if (this.#changeCount !== undefined) this.#changeCount++;
     }
     for (const [name, code] of current) {
       if (this.#libraries.has(name)) continue;
       writer.library(code);
-      if (this.#changes !== undefined) this.#changes++;
+      if (this.#changeCount !== undefined) this.#changeCount++;
     }
     this.#libraries = current;
     await writer.loadLibraries();
@@ -167,7 +168,7 @@ export class Mirror {
   async reportOwnKeys(): Promise<void> {
     for await (const { database, page } of this.#options.target!.pages())
       for (const key of page)
-        if (!this.#copied.has({ database, key }) && !this.#options.target!.isFence({ database, key }))
+        if (!this.#copiedKeys.has({ database, key }) && !this.#options.target!.isFence({ database, key }))
           this.#options.report.different.add(
             { database, key },
             `it exists only in ${this.#options.report.direction.product}`,
@@ -176,14 +177,14 @@ export class Mirror {
 
   /** Records which of a server's databases are copied, and returns their key counts. */
   async #discoverDatabases(source: Source, address: string): Promise<Map<number, number>> {
-    const { database: selected, report } = this.#options;
+    const { database: selectedDatabase, report } = this.#options;
     const counts = await source.keyCounts(address);
     // A proxy may leave the databases out of INFO.
-    if (!counts.has(selected ?? 0)) counts.set(selected ?? 0, 0);
+    if (!counts.has(selectedDatabase ?? 0)) counts.set(selectedDatabase ?? 0, 0);
     for (const database of counts.keys())
-      if ((selected ?? database) === database) this.#databases.add(database);
+      if ((selectedDatabase ?? database) === database) this.#databases.add(database);
       else if (counts.delete(database))
-        report.notes.add(`database ${database} is not imported, because the URL ends with /${selected}`);
+        report.notes.add(`database ${database} is not imported, because the URL ends with /${selectedDatabase}`);
     return counts;
   }
 
@@ -209,27 +210,27 @@ export class Mirror {
   async #copy(keys: readonly SourceKey[], expiryToleranceMs: number): Promise<void> {
     const { writer, report } = this.#options;
     for (const entry of keys)
-      if (entry.payload instanceof PagedValue && (this.#copied.has(entry) || this.#changes !== undefined))
+      if (entry.payload instanceof PagedValue && (this.#copiedKeys.has(entry) || this.#changeCount !== undefined))
         await entry.payload.measure();
-    if (this.#changes !== undefined) {
+    if (this.#changeCount !== undefined) {
       const changed = keys.filter((entry) =>
         entry.payload
-          ? this.#copied.differs(entry, checksumOf(entry), entry.expiresAtMs, expiryToleranceMs)
-          : this.#copied.has(entry),
+          ? this.#copiedKeys.differs(entry, checksumOf(entry), entry.expiresAtMs, expiryToleranceMs)
+          : this.#copiedKeys.has(entry),
       );
-      this.#changes += (await this.#findDifferences(changed)).filter(([, fault]) => fault).length;
+      this.#changeCount += (await this.#findDifferences(changed)).filter(([, fault]) => fault).length;
     }
     for (const entry of keys) {
       const { payload, database, key } = entry;
       if (payload instanceof ServerError) report.skipped.add(entry, payload.message);
       else if (payload === null) {
         report.skipped.delete(entry);
-        if (!this.#copied.remove(entry)) continue;
+        if (!this.#copiedKeys.remove(entry)) continue;
         writer.delete({ database, key });
         this.deletions++;
       } else {
-        const wasCopied = this.#copied.has(entry);
-        if (!this.#copied.note(entry, checksumOf(entry), entry.expiresAtMs, expiryToleranceMs)) continue;
+        const wasCopied = this.#copiedKeys.has(entry);
+        if (!this.#copiedKeys.note(entry, checksumOf(entry), entry.expiresAtMs, expiryToleranceMs)) continue;
         report.skipped.delete(entry);
         const isWritten =
           payload instanceof PagedValue ? await this.#copyPages(entry, payload) : writer.restore(entry, payload);
@@ -245,9 +246,9 @@ export class Mirror {
    * wrong, because the source may fail between two pages.
    */
   async #copyPages(entry: SourceKey, value: PagedValue): Promise<boolean> {
-    this.#copied.note(entry, ~value.checksum, entry.expiresAtMs, 0);
+    this.#copiedKeys.note(entry, ~value.checksum, entry.expiresAtMs, 0);
     const isWritten = await this.#options.writer.writePages(entry, value.parts());
-    this.#copied.note(entry, value.checksum, entry.expiresAtMs, 0);
+    this.#copiedKeys.note(entry, value.checksum, entry.expiresAtMs, 0);
     return isWritten;
   }
 
@@ -279,13 +280,13 @@ export class Mirror {
   /**
    * Deletes keys that the source no longer has. Their names come from the target, because `CopiedKeys` has only hashes.
    */
-  async #deleteGone(source: Source): Promise<void> {
+  async #deleteRemovedKeys(source: Source): Promise<void> {
     for await (const { database, page } of this.#options.target!.pages()) {
-      const unseen = page.filter((key) => this.#copied.isUnseen({ database, key }));
+      const unseen = page.filter((key) => this.#copiedKeys.isUnseen({ database, key }));
       for await (const keys of source.read(source.primaries[0]!, database, unseen)) await this.#copy(keys, 0);
       await this.#options.writer.flush();
     }
-    this.#copied.removeUnseen();
+    this.#copiedKeys.removeUnseen();
   }
 }
 

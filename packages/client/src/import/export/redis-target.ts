@@ -63,20 +63,22 @@ export class RedisTarget extends Target {
     }
     const replies = new Map<number, Iterator<ServerReply>>();
     for (const database of new Set(writes.map((write) => write.database))) {
-      await this.#claim(database);
+      await this.#claimDatabase(database);
       const commands = writes.filter((write) => write.database === database).map(({ args }) => args);
-      const received = await this.#repeat(async () => checkPrimary(await this.#shards.route(database, commands)));
-      replies.set(database, received.values());
+      const databaseReplies = await this.#withRetries(async () =>
+        checkPrimary(await this.#shards.route(database, commands)),
+      );
+      replies.set(database, databaseReplies.values());
     }
     return writes.map(({ database }) => replies.get(database)!.next().value);
   }
 
   read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
-    return this.#repeat(() => this.#shards.route(database, commands));
+    return this.#withRetries(() => this.#shards.route(database, commands));
   }
 
   sendToShards(args: RequestArguments, database = 0): Promise<ServerReply[]> {
-    return this.#repeat(() => this.#sendToShards(args, database));
+    return this.#withRetries(() => this.#sendToShards(args, database));
   }
 
   /** Empties the exported databases. Functions are global, so they are kept if another database has keys. */
@@ -105,7 +107,7 @@ export class RedisTarget extends Target {
           if (!this.#shards.primaries.includes(address)) return ['0', []];
           return throwOnError(args, await this.#shards.send(address, database, [args]))[0]!;
         };
-        for await (const page of scanKeyPages((args) => this.#repeat(() => scan(args)))) yield { database, page };
+        for await (const page of scanKeyPages((args) => this.#withRetries(() => scan(args)))) yield { database, page };
       }
   }
 
@@ -144,7 +146,7 @@ export class RedisTarget extends Target {
   }
 
   check(): Promise<void> {
-    return this.#repeat(() => this.#connect());
+    return this.#withRetries(() => this.#connect());
   }
 
   async release(): Promise<void> {
@@ -159,7 +161,7 @@ export class RedisTarget extends Target {
   }
 
   /** Adds a database to the export. With `--follow`, the source can start using a database after the initial checks. */
-  async #claim(database: number): Promise<void> {
+  async #claimDatabase(database: number): Promise<void> {
     if (!this.databases.has(database) && !this.isMerging && (await this.sizeOf(database)) > 0)
       throw new ClientError(
         'precondition-failed',
@@ -168,7 +170,7 @@ export class RedisTarget extends Target {
     this.databases.add(database);
   }
 
-  #repeat<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  #withRetries<Result>(attempt: () => Promise<Result>): Promise<Result> {
     return this.repeat(async () => {
       if (this.#isReleased) throw new ClientError('aborted', 'the export has ended');
       if (!this.#isConnected) await this.#connect();

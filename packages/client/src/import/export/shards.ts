@@ -32,7 +32,7 @@ export class Shards {
   readonly #access: Access;
   readonly #connections = new Map<string, Connection>();
   /** The address for each slot. Empty unless the target is in cluster mode. */
-  #owners: string[] = [];
+  #slotOwners: string[] = [];
   primaries: readonly string[] = [];
 
   constructor(seed: string, access: Access) {
@@ -44,20 +44,20 @@ export class Shards {
    * Discovers the primaries from the first known server that responds, after passing that server's `INFO` to `check`.
    */
   async discover(check?: (info: Info) => void): Promise<void> {
-    const known = [...new Set([this.#seed, ...this.primaries])];
-    for (const address of known)
+    const knownAddresses = [...new Set([this.#seed, ...this.primaries])];
+    for (const address of knownAddresses)
       try {
         const wire = await this.wireTo(address);
         const info = infoOf(await wire.call('INFO'));
         check?.(info);
         return await this.#readSlots(wire, info);
       } catch (error) {
-        if (!(error instanceof ConnectionLostError) || address === known.at(-1)) throw error;
+        if (!(error instanceof ConnectionLostError) || address === knownAddresses.at(-1)) throw error;
       }
   }
 
   ownerOf(key: Uint8Array): string {
-    return this.#owners[slotOf(key)] ?? this.#seed;
+    return this.#slotOwners[slotOf(key)] ?? this.#seed;
   }
 
   async wireTo(address: string): Promise<Wire> {
@@ -104,12 +104,12 @@ export class Shards {
         const positions = routes
           .filter((route) => route.address === address)
           .flatMap((route) => (route.needsAsking ? route.positions.flatMap((at) => [-1, at]) : route.positions));
-        const received = await this.send(
+        const shardReplies = await this.send(
           address,
           database,
           positions.map((at) => commands[at] ?? ['ASKING']),
         );
-        for (const [index, at] of positions.entries()) if (at >= 0) replies[at] = received[index]!;
+        for (const [index, at] of positions.entries()) if (at >= 0) replies[at] = shardReplies[index]!;
       }
       routes = routes.flatMap((route) => this.#findRedirect(route, replies) ?? []);
     }
@@ -125,11 +125,11 @@ export class Shards {
       const reply = replies[at];
       const match = reply instanceof ServerError && /^(MOVED|ASK) (\d+) (.*):(\d+)$/.exec(reply.message);
       if (!match) continue;
-      if (this.#owners.length === 0)
+      if (this.#slotOwners.length === 0)
         throw new ClientError('unsupported', `${from} is one of several shards; allow CLUSTER SLOTS for this user`);
       const [, kind, slot, host, port] = match;
       const address = addressOf(host!, port!, from);
-      if (kind === 'MOVED') this.#owners[Number(slot)] = address;
+      if (kind === 'MOVED') this.#slotOwners[Number(slot)] = address;
       return { positions, address, needsAsking: kind === 'ASK' };
     }
     return undefined;
@@ -152,7 +152,7 @@ export class Shards {
     const primaries = parsePrimaries(slots, nodes!, address);
     // If there is only one primary, keep the current address. The announced address may be unreachable via a tunnel.
     const isAlone = primaries.length === 1 && info.get('role') !== 'slave';
-    this.#owners = isAlone ? owners.fill(address) : owners;
+    this.#slotOwners = isAlone ? owners.fill(address) : owners;
     this.primaries = isAlone ? [address] : primaries;
   }
 

@@ -42,7 +42,7 @@ export async function findMissingCapabilities(
   needsFunctions: boolean,
 ): Promise<Map<Capability, string>> {
   const missing = new Map<Capability, string>();
-  const note = (capability: Capability, replies: readonly ServerReply[]): void => {
+  const recordErrors = (capability: Capability, replies: readonly ServerReply[]): void => {
     for (const reply of replies)
       if (reply instanceof ServerError && !outOfMemoryErrors.test(reply.message) && !missing.has(capability))
         missing.set(capability, reply.message.replace(/, with args.*/s, ''));
@@ -51,21 +51,21 @@ export async function findMissingCapabilities(
   // No entries, no groups, and 0 in all ids and counters.
   const emptyStream = sealed([Uint8Array.of(streamTypes.current), new Uint8Array(10)]);
   for (const key of await target.probeKeys()) {
-    const words: Record<string, string | Uint8Array> = {
+    const placeholders: Record<string, string | Uint8Array> = {
       KEY: key,
       SOON: String(target.nowMs + probeTtlMs),
       PAYLOAD: emptyStream,
     };
-    const parse = (line: string): RequestArguments => line.split(' ').map((word) => words[word] ?? word);
+    const parse = (line: string): RequestArguments => line.split(' ').map((word) => placeholders[word] ?? word);
     for (const [capability, lines] of Object.entries(probes))
       if (!missing.has('keys'))
-        note(capability as Capability, await target.read(database, [...lines, 'DEL KEY'].map(parse)));
+        recordErrors(capability as Capability, await target.read(database, [...lines, 'DEL KEY'].map(parse)));
   }
-  note('keys', await target.sendToShards(['SCAN', '0'], database));
+  recordErrors('keys', await target.sendToShards(['SCAN', '0'], database));
   if (needsFunctions) {
     const name = `dcache_export_${randomUUID().replaceAll('-', '')}`;
     const code = `#!lua name=${name}\nredis.register_function('${name}', function() end)`;
-    note('functions', await target.sendToShards(['FUNCTION', 'LOAD', code]));
+    recordErrors('functions', await target.sendToShards(['FUNCTION', 'LOAD', code]));
     await target.sendToShards(['FUNCTION', 'DELETE', name]);
   }
   return missing;

@@ -38,17 +38,18 @@ export async function importFiles({
     readFile(file, consumer, { display, verb, signal });
   const pipes = new Set<string>();
   for (const file of files) if (file === '-' || (await stat(file).catch(() => undefined))?.isFIFO()) pipes.add(file);
-  const regular = files.filter((file) => !pipes.has(file));
+  const regularFiles = files.filter((file) => !pipes.has(file));
   if (target && existing === 'replace' && pipes.size > 0)
     throw new ClientError(
       'bad-argument',
       '--replace checks the data before it deletes anything, so it needs a file instead of a pipe',
     );
   // Check the files first, so that a corrupt file changes nothing.
-  const plan = new Report(report.direction, true);
-  if (target) for (const file of regular) await read(file, new KeyWriter(plan, undefined, false), 'checked');
+  const dryRunReport = new Report(report.direction, true);
+  if (target)
+    for (const file of regularFiles) await read(file, new KeyWriter(dryRunReport, undefined, false), 'checked');
   if (target && existing === 'replace') {
-    await checkImportReplacement(target, undefined, async () => plan.neededBytes);
+    await checkImportReplacement(target, undefined, async () => dryRunReport.neededBytes);
     await target.clear();
   }
 
@@ -60,7 +61,7 @@ export async function importFiles({
   if (!comparison) return;
 
   report.compared = 0;
-  for (const file of regular) await read(file, comparison, 'compared');
+  for (const file of regularFiles) await read(file, comparison, 'compared');
   await comparison.flush();
   await compareLibraries(target, writer.loaded, report);
   const extraKeys = existing === 'merge' ? 0 : (await target.size()) - report.keys;

@@ -26,16 +26,16 @@ export class Changes {
 
   /** Calls `copy` with each server's changed keys, and then clears them. They are kept if `copy` rejects. */
   async take(copy: (address: string, keys: readonly Uint8Array[]) => Promise<void>): Promise<void> {
-    const taken = Array.from(this.#keys, ([address, names]) => ({
+    const snapshot = Array.from(this.#keys, ([address, names]) => ({
       address,
       keys: Array.from(names, (name) => Buffer.from(name, 'latin1')),
     }));
     this.#keys = new Map();
     this.#bytes = 0;
     try {
-      for (const { address, keys } of taken) await copy(address, keys);
+      for (const { address, keys } of snapshot) await copy(address, keys);
     } catch (error) {
-      for (const { address, keys } of taken) for (const key of keys) this.add(address, key);
+      for (const { address, keys } of snapshot) for (const key of keys) this.add(address, key);
       throw error;
     }
   }

@@ -23,7 +23,7 @@ export interface FinalComparison {
 
 /** How many times to recheck the source if its write counter advances but no changed key is found. */
 const maxPasses = 3;
-const stillWriting =
+const stillWritingAdvice =
   'so clients are still writing to it; stop them before the comparison (with --follow, before you press Ctrl-C)';
 
 /**
@@ -36,7 +36,7 @@ export async function compareSides(options: FinalComparison): Promise<void> {
   const { losses } = target;
   await source.check();
   await copyChanges();
-  await mirror.pass(source, { onProgress: progress(options, 'compared'), isComparing: true });
+  await mirror.pass(source, { onProgress: progressReporter(options, 'compared'), isComparing: true });
   if (!isMerging) await mirror.reportOwnKeys();
   await mirror.compareLibraries();
   await confirmSource(options);
@@ -55,9 +55,9 @@ async function confirmSource(options: FinalComparison): Promise<void> {
     let hasSeenAll = false;
     const changes = await mirror.countChanges(async () => {
       hasSeenAll = await copyChanges();
-      if (!hasSeenAll) await mirror.pass(source, { onProgress: progress(options, 'checked') });
+      if (!hasSeenAll) await mirror.pass(source, { onProgress: progressReporter(options, 'checked') });
     });
-    if (changes > 0) report.problems.add(`the source changed during the comparison, ${stillWriting}`);
+    if (changes > 0) report.problems.add(`the source changed during the comparison, ${stillWritingAdvice}`);
     for (const address of source.primaries) await awaitPrimary(source, address, report);
     if (changes > 0) return;
     // Check the counters too, because a pass misses changes to keys that it has already read.
@@ -69,7 +69,7 @@ async function confirmSource(options: FinalComparison): Promise<void> {
     const text = 'the source reported writes during the comparison';
     // The counters also include writes to other databases, expired fields, and keys that expire on a replica.
     if (mirror.hasAllDatabases && !after.countsExpiries && before.expiredFields === after.expiredFields)
-      report.problems.add(`${text}, ${stillWriting}`);
+      report.problems.add(`${text}, ${stillWritingAdvice}`);
     else if (!hasSeenAll)
       report.notes.add(
         `${text}. No changes to imported keys were detected, but a write during the last pass may be missing`,
@@ -78,9 +78,9 @@ async function confirmSource(options: FinalComparison): Promise<void> {
   }
 }
 
-function progress({ display, signal }: FinalComparison, verb: string): (read: number, total: number) => void {
-  return (read, total) => {
+function progressReporter({ display, signal }: FinalComparison, verb: string): (read: number, total: number) => void {
+  return (keysRead, total) => {
     signal?.throwIfAborted();
-    display.progress(`${verb} ${formatCount(read, 'key')}`, read / total);
+    display.progress(`${verb} ${formatCount(keysRead, 'key')}`, keysRead / total);
   };
 }

@@ -21,8 +21,8 @@ export interface FollowOptions {
   readonly clocks: Clocks;
   readonly report: Report;
   readonly display: Display;
-  /** Reconnects to the source, falling back to the `known` addresses. */
-  readonly reconnect: (known: readonly string[]) => Promise<Source>;
+  /** Reconnects to the source, falling back to `knownAddresses`. */
+  readonly reconnect: (knownAddresses: readonly string[]) => Promise<Source>;
   /** If false, the comparison starts after the first copy. */
   readonly isFollowing: boolean;
   readonly maySync: boolean;
@@ -41,11 +41,11 @@ export interface FollowOptions {
  */
 const minPauseMs = 50;
 const maxPauseMs = 1_000;
-const reconnectMs = 500;
+const reconnectDelayMs = 500;
 /** The maximum number of connection attempts while the import is not following changes. */
 const maxReconnects = 20;
 /** Interval between health checks of the source and target. */
-const checkMs = 2_000;
+const healthCheckIntervalMs = 2_000;
 
 const replicaNotice =
   'the source lists the import as a replica without a port. A Sentinel that starts monitoring the source remembers this replica until SENTINEL RESET; use --no-sync to avoid this';
@@ -63,9 +63,9 @@ export class Follower {
   readonly #positions = new Map<string, Position>();
   #feeds: Feed[] = [];
   /** Whether every source server has a feed, which is a connection that reports changed keys. */
-  #seesChanges = false;
+  #hasAllFeeds = false;
   /** Whether the feeds report every kind of change. */
-  #seesAll = false;
+  #feedsReportAllChanges = false;
   /** Whether the source is a replica that may be missing writes from its primary. */
   #isStale = false;
   #clockChanges = 0;
@@ -81,21 +81,21 @@ export class Follower {
   }
 
   /** Runs the copy and the comparison, and reconnects if the source is lost. Rejects with a `ClientError`. */
-  async run(first: Source): Promise<void> {
+  async run(initialSource: Source): Promise<void> {
     const { display, reconnect, isFollowing, signal } = this.#options;
     let reconnects = 0;
-    this.#initialKeyCount = await countKeys(first);
-    let last = first;
-    for (let source: Source | undefined = first; ; source = undefined)
+    this.#initialKeyCount = await countKeys(initialSource);
+    let previousSource = initialSource;
+    for (let source: Source | undefined = initialSource; ; source = undefined)
       try {
         if (!source) {
-          source = await reconnect(last.primaries);
-          await this.#checkDataRetained(source, last);
+          source = await reconnect(previousSource.primaries);
+          await this.#checkDataRetained(source, previousSource);
           display.print('reconnected to the source');
-          last = source;
+          previousSource = source;
         }
         if (isFollowing) await this.#openFeeds(source);
-        await (isFollowing ? this.#follow(source) : this.#pass(source));
+        await (isFollowing ? this.#follow(source) : this.#runFullPass(source));
         return await this.#finish(source);
       } catch (error) {
         if (!(error instanceof ConnectionLostError)) throw error;
@@ -106,7 +106,7 @@ export class Follower {
           );
         display.print(`${error.message}; reconnecting to the source`);
         this.#showLag();
-        await delay(reconnectMs);
+        await delay(reconnectDelayMs);
       } finally {
         for (const feed of this.#feeds.splice(0)) feed.close();
         source?.[Symbol.dispose]();
@@ -119,13 +119,13 @@ export class Follower {
   }
 
   /** Throws if the source restarted and lost most of its keys, because following it would empty the target. */
-  async #checkDataRetained(source: Source, last: Source): Promise<void> {
-    if (source.primaries.join() !== last.primaries.join()) {
+  async #checkDataRetained(source: Source, previousSource: Source): Promise<void> {
+    if (source.primaries.join() !== previousSource.primaries.join()) {
       this.#changes.forget();
       this.#positions.clear();
     }
-    const restarted = source.restartedSince(last);
-    if (restarted.length === 0 && source.info.get('run_id') === last.info.get('run_id')) return;
+    const restarted = source.restartedSince(previousSource);
+    if (restarted.length === 0 && source.info.get('run_id') === previousSource.info.get('run_id')) return;
     for (const address of restarted)
       this.#options.report.notes.add(`${address} restarted; any writes that it lost are also removed from the copy`);
     const keys = await countKeys(source);
@@ -139,8 +139,8 @@ export class Follower {
 
   async #openFeeds(source: Source): Promise<void> {
     const { display, maySync } = this.#options;
-    this.#seesChanges = true;
-    this.#seesAll = true;
+    this.#hasAllFeeds = true;
+    this.#feedsReportAllChanges = true;
     for (const address of source.primaries) {
       display.progress(`requesting changes from ${address}`);
       const risk = maySync ? await describeReplicaRisk(source, address) : undefined;
@@ -155,12 +155,12 @@ export class Follower {
         display.printOnce(replicaNotice);
         continue;
       }
-      this.#seesAll = false;
+      this.#feedsReportAllChanges = false;
       if (replica) display.printOnce(`${address} does not accept replicas: ${withoutArguments(replica)}`);
       const feed = await openTrackingFeed(source, address, this.#changes);
       if (feed instanceof ServerError) {
         display.printOnce(`${address} does not support key tracking: ${withoutArguments(feed)}`);
-        this.#seesChanges = false;
+        this.#hasAllFeeds = false;
       } else this.#feeds.push(feed);
       display.printOnce(feed instanceof ServerError ? blindSpots.scan : blindSpots.tracking);
     }
@@ -172,14 +172,14 @@ export class Follower {
     while (!signal.aborted || this.#syncedUntilMs === undefined) {
       const startMs = performance.now();
       await this.#copyChanges(source);
-      if (this.#changes.needsPass || !this.#seesChanges) await this.#pass(source);
+      if (this.#changes.needsPass || !this.#hasAllFeeds) await this.#runFullPass(source);
       if (this.#syncedUntilMs === undefined)
         display.print(
           'all keys are copied. Stop all clients that use the source, then press Ctrl-C to compare both sides',
         );
-      if (this.#syncedUntilMs === undefined || performance.now() - checkedAtMs > checkMs) {
+      if (this.#syncedUntilMs === undefined || performance.now() - checkedAtMs > healthCheckIntervalMs) {
         this.#syncedUntilMs ??= startMs;
-        await this.#check(source);
+        await this.#checkHealth(source);
         checkedAtMs = performance.now();
       }
       if (!this.#changes.needsPass && !this.#isStale) this.#syncedUntilMs = startMs;
@@ -188,7 +188,7 @@ export class Follower {
     }
   }
 
-  async #check(source: Source): Promise<void> {
+  async #checkHealth(source: Source): Promise<void> {
     const { mirror, clocks, display } = this.#options;
     if (await mirror.checkTarget()) {
       display.print(`${lossText(this.#options.report.direction)}; copying all keys again`);
@@ -205,16 +205,16 @@ export class Follower {
     }
   }
 
-  async #pass(source: Source): Promise<void> {
+  async #runFullPass(source: Source): Promise<void> {
     const { mirror, display, signal } = this.#options;
     let copiedAtMs = performance.now();
     this.#changes.needsPass = false;
     this.#clockChanges = this.#options.clocks.changes;
-    const onProgress = async (read: number, total: number): Promise<void> => {
+    const onProgress = async (keysRead: number, total: number): Promise<void> => {
       if (this.#syncedUntilMs !== undefined) this.#showLag();
       else {
         signal.throwIfAborted();
-        display.progress(`copied ${formatCount(read, 'key')}`, read / total);
+        display.progress(`copied ${formatCount(keysRead, 'key')}`, keysRead / total);
       }
       if (performance.now() - copiedAtMs < maxPauseMs) return;
       await this.#copyChanges(source);
@@ -243,7 +243,7 @@ export class Follower {
     if (isFollowing) display.print('copying the last changes and comparing both sides');
     const copyChanges = async (): Promise<boolean> => {
       await this.#copyChanges(source);
-      const hasSeenAll = this.#seesAll && !this.#changes.needsPass;
+      const hasSeenAll = this.#feedsReportAllChanges && !this.#changes.needsPass;
       // The caller runs the full pass.
       this.#changes.needsPass = false;
       return hasSeenAll;

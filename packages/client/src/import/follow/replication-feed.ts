@@ -14,11 +14,11 @@ export interface Position {
 /** The positions of a command's keys. A negative `last` counts from the end. */
 type KeyPositions = readonly [first: number, last: number, step: number];
 
-const acknowledgeMs = 250;
+const ackIntervalMs = 250;
 /** Timeout for a silent replication stream. By default, a primary pings its replicas every ten seconds. */
 const maxSilenceMs = 90_000;
 const pollMs = 5;
-const markBytes = 40;
+const eofMarkerBytes = 40;
 const keylessCommands = new Set(['select', 'ping', 'multi', 'exec', 'publish', 'spublish', 'script']);
 const globalCommands = new Set(['flushall', 'flushdb', 'swapdb', 'sflush', 'trimslots', 'cluster']);
 
@@ -33,7 +33,7 @@ export class ReplicationFeed implements Feed {
   readonly #changes: Changes;
   readonly #keyPositions: ReadonlyMap<string, KeyPositions>;
   readonly #reader = new ReplyReader();
-  readonly #timer = setInterval(() => this.#acknowledge(), acknowledgeMs);
+  readonly #timer = setInterval(() => this.#acknowledge(), ackIntervalMs);
   /** Advances with each command. */
   readonly position: Position;
   #state: 'reply' | 'size' | 'file' | 'commands' = 'reply';
@@ -43,7 +43,7 @@ export class ReplicationFeed implements Feed {
   #rejection: ServerError | undefined;
   /** Whether the server has asked for an acknowledgement. It does so for `WAIT`, and before it shuts down. */
   #isAckRequested = false;
-  #lastDataMs = performance.now();
+  #lastDataAtMs = performance.now();
 
   /** Resumes at `from` if possible. Returns the server's error if it does not accept a replica. */
   static async open(
@@ -68,7 +68,9 @@ export class ReplicationFeed implements Feed {
       // If REPLCONF is rejected, acknowledgements cannot be sent, and the server would time this replica out.
       if (reply instanceof ServerError) feed.#rejection = reply;
       else wire.post('PSYNC', position.id, String(position.offset + 1));
-      await feed.#until(() => feed.#state === 'commands' || feed.#rejection !== undefined || signal?.aborted === true);
+      await feed.#waitUntil(
+        () => feed.#state === 'commands' || feed.#rejection !== undefined || signal?.aborted === true,
+      );
       signal?.throwIfAborted();
       if (!feed.#rejection) return feed;
     } catch (error) {
@@ -98,7 +100,7 @@ export class ReplicationFeed implements Feed {
     const info = await this.#source.infoOf(this.#wire.address, 'replication');
     if (needsGoodReplicas(info)) this.#wire.close('min-replicas-to-write is now enabled');
     const offset = Number(info.get('master_repl_offset'));
-    await this.#until(() => !(this.position.offset < offset));
+    await this.#waitUntil(() => !(this.position.offset < offset));
   }
 
   close(): void {
@@ -106,7 +108,7 @@ export class ReplicationFeed implements Feed {
     this.#wire.close();
   }
 
-  async #until(isDone: () => boolean): Promise<void> {
+  async #waitUntil(isDone: () => boolean): Promise<void> {
     while (!this.#wire.failure && !isDone()) await delay(pollMs);
     if (this.#wire.failure && !this.#rejection) throw this.#wire.failure;
   }
@@ -115,7 +117,7 @@ export class ReplicationFeed implements Feed {
     // If the server is unreachable, the next request reports that.
     if (this.#isAckRequested) this.#leaveAtShutdown().catch(() => {});
     this.#isAckRequested = false;
-    if (performance.now() - this.#lastDataMs > maxSilenceMs) this.#wire.close('its replication stream timed out');
+    if (performance.now() - this.#lastDataAtMs > maxSilenceMs) this.#wire.close('its replication stream timed out');
     // Always acknowledge offset 0, so that WAIT never counts this connection as holding a copy of a write.
     else if (this.#state === 'commands') this.#wire.post('REPLCONF', 'ACK', '0');
   }
@@ -128,7 +130,7 @@ export class ReplicationFeed implements Feed {
   }
 
   #onData(chunk: Buffer): void {
-    this.#lastDataMs = performance.now();
+    this.#lastDataAtMs = performance.now();
     let rest = chunk;
     while (rest.length > 0 && this.#state !== 'commands')
       rest = this.#state === 'file' ? this.#dropFile(rest) : this.#readLine(rest);
@@ -168,14 +170,14 @@ export class ReplicationFeed implements Feed {
    */
   #dropFile(chunk: Buffer): Buffer {
     const end = this.#fileEnd;
-    const taken = typeof end === 'number' ? Math.min(end, chunk.length) : chunk.length;
-    if (typeof end === 'number') this.#fileEnd = end - taken;
-    else this.#buffered = Buffer.concat([this.#buffered, chunk.subarray(-markBytes)]).subarray(-markBytes);
-    if (typeof end === 'number' ? end === taken : this.#buffered.equals(end)) {
+    const consumedBytes = typeof end === 'number' ? Math.min(end, chunk.length) : chunk.length;
+    if (typeof end === 'number') this.#fileEnd = end - consumedBytes;
+    else this.#buffered = Buffer.concat([this.#buffered, chunk.subarray(-eofMarkerBytes)]).subarray(-eofMarkerBytes);
+    if (typeof end === 'number' ? end === consumedBytes : this.#buffered.equals(end)) {
       this.#state = 'commands';
       this.#acknowledge();
     }
-    return chunk.subarray(taken);
+    return chunk.subarray(consumedBytes);
   }
 
   #onCommand(args: readonly Uint8Array[]): void {

@@ -11,16 +11,16 @@ export interface Lag {
 
 const barWidth = 24;
 /** The interval between lag reports if the output is not a terminal. */
-const lineMs = 2_000;
+const lagReportIntervalMs = 2_000;
 
 /** Prints an import's progress and messages. If `isJson` is set, each line is a JSON object. */
 export class Display {
   readonly #output: NodeJS.WriteStream;
   readonly #isJson: boolean;
   readonly #progress: Progress;
-  readonly #printed = new Set<string>();
+  readonly #printedMessages = new Set<string>();
   #lastMessage = '';
-  #lineAtMs = Number.NEGATIVE_INFINITY;
+  #lagReportedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(output: NodeJS.WriteStream, isJson: boolean) {
     this.#output = output;
@@ -28,30 +28,30 @@ export class Display {
     this.#progress = new Progress(output);
   }
 
-  /** Shows a progress bar. `share` is the completed fraction, from 0 to 1. */
-  progress(text: string, share?: number): void {
-    const filled = '#'.repeat(Math.floor(Math.min(1, share || 0) * barWidth));
-    this.#progress.show(share === undefined ? text : `[${filled.padEnd(barWidth, '-')}] ${text}`, share);
+  /** Shows a progress bar. `fraction` is the completed fraction, from 0 to 1. */
+  progress(text: string, fraction?: number): void {
+    const filled = '#'.repeat(Math.floor(Math.min(1, fraction || 0) * barWidth));
+    this.#progress.show(fraction === undefined ? text : `[${filled.padEnd(barWidth, '-')}] ${text}`, fraction);
   }
 
   /** Prints a message, unless it is the same as the last one. */
   print(message: string): void {
-    if (message !== this.#lastMessage) this.#line(`dcache-client: ${message}`, { message });
+    if (message !== this.#lastMessage) this.#printLine(`dcache-client: ${message}`, { message });
     this.#lastMessage = message;
   }
 
   printOnce(message: string): void {
-    if (!this.#printed.has(message)) this.print(message);
-    this.#printed.add(message);
+    if (!this.#printedMessages.has(message)) this.print(message);
+    this.#printedMessages.add(message);
   }
 
   lag(lag: Lag): void {
     const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
     const text = `lag ${seconds(lag.lagMs)}, ${formatCount(lag.keys, 'key')}, last change ${seconds(lag.quietMs)} ago`;
     if (this.#output.isTTY && !this.#isJson) this.#progress.show(text);
-    else if (performance.now() - this.#lineAtMs >= lineMs) {
-      this.#lineAtMs = performance.now();
-      this.#line(text, lag);
+    else if (performance.now() - this.#lagReportedAtMs >= lagReportIntervalMs) {
+      this.#lagReportedAtMs = performance.now();
+      this.#printLine(text, lag);
     }
   }
 
@@ -59,7 +59,7 @@ export class Display {
     this.#progress.clear();
   }
 
-  #line(text: string, data: object): void {
+  #printLine(text: string, data: object): void {
     this.#progress.clear();
     this.#output.write(`${this.#isJson ? JSON.stringify(data) : text}\n`);
   }

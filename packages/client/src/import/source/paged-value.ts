@@ -50,8 +50,8 @@ export class PagedValue {
     const digest = newDigest({ nowMs: this.#value.nowMs() });
     // Also covers what the comparison omits: consumers, and fields that expire soon.
     const fullDigest = new Digest(0);
-    for await (const read of readLarge(this.#value)) {
-      const part = shiftPart(read, this.#shiftMs);
+    for await (const sourcePart of readLarge(this.#value)) {
+      const part = shiftPart(sourcePart, this.#shiftMs);
       digest.add(part);
       fullDigest.add(part);
       for (const group of 'end' in part ? part.end.groups : [])

@@ -10,7 +10,7 @@ import type { Source } from './source.js';
 /** A link that is silent for this long counts as broken. By default, a primary pings its replicas every ten seconds. */
 const maxSilenceMs = 15_000;
 const pollMs = 50;
-const maxChain = 5;
+const maxChainLength = 5;
 
 function isReplica(info: Info): boolean {
   return info.get('role') === 'slave' && info.has('master_host');
@@ -40,7 +40,7 @@ export async function awaitPrimary(source: Source, address: string, report: Repo
   let info = await source.infoOf(address, 'replication');
   const isDcache = source.info.has('dcache_version');
   const primaryOffset =
-    isReplica(info) && !isDcache && !linkFault(address, info) ? await topOffset(source, info) : undefined;
+    isReplica(info) && !isDcache && !linkFault(address, info) ? await rootPrimaryOffset(source, info) : undefined;
   // If the primary's offset is unknown, wait for any new data, which at least proves that the link is working.
   const targetOffset = primaryOffset ?? offsetOf(info) + 1;
   for (const startMs = performance.now(); isReplica(info); await delay(pollMs)) {
@@ -62,10 +62,10 @@ export async function awaitPrimary(source: Source, address: string, report: Repo
 }
 
 /** The offset of the primary at the top of a chain of replicas. Undefined if it cannot be queried. */
-async function topOffset(source: Source, replica: Info): Promise<number | undefined> {
+async function rootPrimaryOffset(source: Source, replica: Info): Promise<number | undefined> {
   let info = replica;
   try {
-    for (let left = maxChain; left > 0 && isReplica(info); left--) {
+    for (let left = maxChainLength; left > 0 && isReplica(info); left--) {
       const wire = await source.connect(primaryOf(info));
       info = infoOf(await wire.call('INFO', 'replication').finally(() => wire.close()));
     }

@@ -4,26 +4,27 @@ import { listOf, textOf } from '../../redis/wire.js';
 import type { Source } from './source.js';
 
 /** Matches password rules and other ACL rules that do not restrict access. */
-const neutral = /^(on|nopass|[#>].*|(skip-)?sanitize-payload|~\*|%RW~\*|&\*|all(keys|channels|dbs)|resetchannels)$/;
+const unrestrictiveRulePattern =
+  /^(on|nopass|[#>].*|(skip-)?sanitize-payload|~\*|%RW~\*|&\*|all(keys|channels|dbs)|resetchannels)$/;
 
 /** Lists the source's users who would gain permissions with a token, because tokens apply to all keys. */
 export async function restrictedUsers(source: Source): Promise<string | undefined> {
   const [reply] = await source.send(source.primaries[0]!, 0, [['ACL', 'LIST']]);
-  const tokens = 'dcache tokens grant either read-only or read-write access to all keys';
+  const tokenNote = 'dcache tokens grant either read-only or read-write access to all keys';
   if (reply instanceof ServerError) {
     const hasUsers = Number.parseInt(source.info.get('redis_version')!, 10) >= 6;
-    return hasUsers ? `the source rejected ACL LIST, so its users' permissions are unknown. ${tokens}` : undefined;
+    return hasUsers ? `the source rejected ACL LIST, so its users' permissions are unknown. ${tokenNote}` : undefined;
   }
   const users = listOf(reply).map((line) => textOf(line).split(' ').slice(1));
   const names = users.flatMap(([name, ...rules]) =>
     isRestricted(rules) ? [formatKey(Buffer.from(name!, 'latin1'), true)] : [],
   );
   if (names.length === 0) return undefined;
-  return `these source users are restricted to certain keys, channels or commands: ${names.join(', ')}. ${tokens}`;
+  return `these source users are restricted to certain keys, channels or commands: ${names.join(', ')}. ${tokenNote}`;
 }
 
 function isRestricted(rules: readonly string[]): boolean {
   if (!rules.includes('on')) return false;
   const hasAll = rules.some((rule) => /^(%RW)?~\*$/.test(rule)) && rules.includes('&*');
-  return !hasAll || rules.filter((rule) => !neutral.test(rule)).join(' ') !== '+@all';
+  return !hasAll || rules.filter((rule) => !unrestrictiveRulePattern.test(rule)).join(' ') !== '+@all';
 }

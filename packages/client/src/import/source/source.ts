@@ -33,10 +33,10 @@ export interface Counters {
 }
 
 /** The target size of a reply, which determines how many keys one request reads. */
-const replyBytes = 4 * 1_048_576;
+const targetReplyBytes = 4 * 1_048_576;
 const maxRequestKeys = 1_000;
 /** When the source is a dcache node, collections above this size are read in pages. */
-const pagedBytes = 2 * 1_048_576;
+const pagingThresholdBytes = 2 * 1_048_576;
 const maxRedirections = 5;
 /** How many times to retry, and how long to wait in between, when two nodes disagree about the primaries. */
 const agreementAttempts = 60;
@@ -51,9 +51,9 @@ export class Source {
   /** Each server's `run_id` when it was first contacted, used to detect restarts. */
   readonly #runIds = new Map<string, string | undefined>();
   readonly #wires = new Map<string, Wire>();
-  readonly #selected = new WeakMap<Wire, number>();
+  readonly #selectedDatabases = new WeakMap<Wire, number>();
   #isClosed = false;
-  #requestKeys = 8;
+  #keysPerRequest = 8;
   #isCluster = false;
   /** The addresses of the servers that have the keys. */
   primaries: readonly string[] = [];
@@ -96,8 +96,8 @@ export class Source {
   /** Sends a pipeline of reads. Error replies are returned rather than thrown. */
   send(address: string, database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     return this.#withConnection(address, async (wire) => {
-      if ((this.#selected.get(wire) ?? 0) !== database) await wire.call('SELECT', String(database));
-      this.#selected.set(wire, database);
+      if ((this.#selectedDatabases.get(wire) ?? 0) !== database) await wire.call('SELECT', String(database));
+      this.#selectedDatabases.set(wire, database);
       return wire.send(commands);
     });
   }
@@ -167,12 +167,12 @@ export class Source {
   async *read(address: string, database: number, keys: readonly Uint8Array[]): AsyncGenerator<SourceKey[]> {
     if (this.info.has('dcache_version')) return yield* this.#readBySize(address, database, keys);
     for (let at = 0; at < keys.length; ) {
-      const chunk = keys.slice(at, at + this.#requestKeys);
+      const chunk = keys.slice(at, at + this.#keysPerRequest);
       at += chunk.length;
       const results = await this.#read(address, database, chunk, false, 0);
       const bytes = results.reduce((sum, { payload }) => sum + (payload instanceof Uint8Array ? payload.length : 0), 1);
-      const fitting = Math.ceil((replyBytes * chunk.length) / bytes);
-      this.#requestKeys = Math.min(fitting, 2 * this.#requestKeys, maxRequestKeys);
+      const keysThatFit = Math.ceil((targetReplyBytes * chunk.length) / bytes);
+      this.#keysPerRequest = Math.min(keysThatFit, 2 * this.#keysPerRequest, maxRequestKeys);
       yield results;
     }
   }
@@ -261,14 +261,14 @@ export class Source {
       let batchBytes = 0;
       for (const [index, key] of chunk.entries()) {
         const bytes = Number(sizes[index]) || 0;
-        const paged = bytes > pagedBytes && (await this.#openPaged(address, database, key, bytes));
+        const paged = bytes > pagingThresholdBytes && (await this.#openPaged(address, database, key, bytes));
         if (paged) {
           yield [paged];
           continue;
         }
         batch.push(key);
         batchBytes += bytes;
-        if (batchBytes < pagedBytes) continue;
+        if (batchBytes < pagingThresholdBytes) continue;
         batchBytes = 0;
         yield await this.#read(address, database, batch.splice(0), false, 0);
       }
@@ -300,13 +300,13 @@ export class Source {
     const commands = keys.flatMap((key) =>
       names.flatMap((name) => (needsAsking ? [['ASKING'], [name, key]] : [[name, key]])),
     );
-    const all = await this.send(address, database, commands);
-    const replies = needsAsking ? all.filter((_, at) => at % 2 === 1) : all;
+    const rawReplies = await this.send(address, database, commands);
+    const replies = needsAsking ? rawReplies.filter((_, at) => at % 2 === 1) : rawReplies;
     const { clocks } = this.#options;
     const shiftMs = clocks.shiftOf(address) ?? 0;
     const nowMs = clocks.nowMs;
     const results: SourceKey[] = [];
-    const redirected = new Map<string, Uint8Array[]>();
+    const keysByRedirect = new Map<string, Uint8Array[]>();
     for (const [at, key] of keys.entries()) {
       const payload = replies[2 * at] as SourceKey['payload'];
       const time = replies[2 * at + 1];
@@ -317,7 +317,7 @@ export class Source {
       // A redirect despite ASKING means that this server is not importing the slot, so the key really is missing.
       if (redirection && needsAsking && redirections === 0)
         results.push({ database, key, shiftMs, expiresAtMs: 0, payload: null });
-      else if (redirection) redirected.get(redirection)?.push(key) ?? redirected.set(redirection, [key]);
+      else if (redirection) keysByRedirect.get(redirection)?.push(key) ?? keysByRedirect.set(redirection, [key]);
       else
         results.push({
           database,
@@ -327,19 +327,21 @@ export class Source {
           payload: error ?? (time === -2 ? null : payload),
         });
     }
-    for (const [redirection, moved] of redirected) {
+    for (const [redirection, movedKeys] of keysByRedirect) {
       const [kind, host, port] = redirection.split(' ');
-      const atOwner = await this.#read(
+      const ownerResults = await this.#read(
         addressOf(host!, port!, address),
         database,
-        moved,
+        movedKeys,
         kind === 'ASK',
         redirections + 1,
       );
       // A migration may have moved keys here without the slot's owner knowing, so look for missing keys here too.
       const shouldRetryHere = kind === 'MOVED' && redirections === 0 && !needsAsking;
-      const missing = shouldRetryHere ? atOwner.filter(({ payload }) => payload === null).map(({ key }) => key) : [];
-      results.push(...atOwner.filter(({ payload }) => payload !== null || !shouldRetryHere));
+      const missing = shouldRetryHere
+        ? ownerResults.filter(({ payload }) => payload === null).map(({ key }) => key)
+        : [];
+      results.push(...ownerResults.filter(({ payload }) => payload !== null || !shouldRetryHere));
       if (missing.length > 0) results.push(...(await this.#read(address, database, missing, true, 0)));
     }
     return results;

@@ -23,8 +23,8 @@ export interface Write {
 
 type Batch = { readonly owner: Outgoing; readonly write: Write }[];
 
-const batchCommands = 1_000;
-const batchBytes = 524_288;
+const maxBatchCommands = 1_000;
+const maxBatchBytes = 524_288;
 
 /** Sends writes in batches. Only one batch is in flight while the next is collected, so retries preserve the order. */
 export class Batches {
@@ -46,7 +46,7 @@ export class Batches {
       this.#current.push({ owner, write });
       for (const arg of write.args) this.#currentBytes += arg.length + 16;
     }
-    if (this.#current.length >= batchCommands || this.#currentBytes >= batchBytes) this.#sealBatch();
+    if (this.#current.length >= maxBatchCommands || this.#currentBytes >= maxBatchBytes) this.#sealBatch();
   }
 
   /** Waits until the last full batch has been sent. */
@@ -72,10 +72,10 @@ export class Batches {
     this.#currentBytes = 0;
   }
 
-  async #send(all: Batch): Promise<void> {
-    const batch = all.filter(({ owner }) => !owner.hasFailed);
+  async #send(queuedWrites: Batch): Promise<void> {
+    const batch = queuedWrites.filter(({ owner }) => !owner.hasFailed);
     const replies = await this.#run(batch);
-    const failed: Outgoing[] = [];
+    const failedKeys: Outgoing[] = [];
     for (const [at, { owner, write }] of batch.entries()) {
       const reply = replies[at]!;
       if (write.lossIfEmpty && Array.isArray(reply) && reply.length === 0)
@@ -85,10 +85,10 @@ export class Batches {
       owner.hasFailed = true;
       if (owner.isCounted) this.#report.keys--;
       this.#report.skipped.add(owner, fault);
-      failed.push(owner);
+      failedKeys.push(owner);
     }
     // Do not leave a partial value behind.
-    await this.#run(commandForEach(failed, 'DEL'));
+    await this.#run(commandForEach(failedKeys, 'DEL'));
     await this.#removeDefaultTtl(batch);
   }
 
@@ -115,9 +115,14 @@ function commandForEach(owners: readonly Outgoing[], command: string): Batch {
   return owners.map((owner) => ({ owner, write: { args: [command, owner.key] } }));
 }
 
-function faultOf({ expects, repeated }: Write, reply: ServerReply): string | undefined {
-  if (reply instanceof ServerError) return repeated?.test(reply.message) ? undefined : reply.message;
-  return expects === undefined || reply === expects ? undefined : `expected ${expects} items, got ${String(reply)}`;
+function faultOf(
+  { expects: expectedReply, repeated: alreadyAppliedPattern }: Write,
+  reply: ServerReply,
+): string | undefined {
+  if (reply instanceof ServerError) return alreadyAppliedPattern?.test(reply.message) ? undefined : reply.message;
+  return expectedReply === undefined || reply === expectedReply
+    ? undefined
+    : `expected ${expectedReply} items, got ${String(reply)}`;
 }
 
 /** Throws if the error would also affect all remaining keys. */

@@ -14,7 +14,7 @@ export class Fence {
   readonly #id = randomUUID();
   /** The connection that is currently watching the fence key. */
   #watcher: Wire | undefined;
-  #changes = 0;
+  #markCount = 0;
   #wasWritten = false;
   /**
    * The database that holds the fence key. The last one is used, to keep the key out of the application's `DBSIZE`. On
@@ -37,7 +37,7 @@ export class Fence {
 
   /** The command that creates or changes the key. */
   mark(): RequestArguments {
-    return ['HSET', fenceKey, this.#id, String(++this.#changes)];
+    return ['HSET', fenceKey, this.#id, String(++this.#markCount)];
   }
 
   unmark(): RequestArguments {
@@ -52,20 +52,20 @@ export class Fence {
 
   async #sendAndWatch(wire: Wire, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     this.#watcher = undefined;
-    const replies = await wire.send([...commands, ...this.#watch(), ['HEXISTS', fenceKey, this.#id]]);
+    const replies = await wire.send([...commands, ...this.#watchCommands(), ['HEXISTS', fenceKey, this.#id]]);
     if (replies.at(-1) === 1 && replies.at(-2) === 'OK') this.#watcher = wire;
     return replies.slice(0, commands.length);
   }
 
-  #watch(): RequestArguments[] {
+  #watchCommands(): RequestArguments[] {
     return [['SELECT', String(this.database)], ['UNWATCH'], ['WATCH', fenceKey]];
   }
 
   async #acquire(wire: Wire): Promise<void> {
-    const exists = (await wire.send([...this.#watch(), ['EXISTS', fenceKey]])).at(-1);
+    const exists = (await wire.send([...this.#watchCommands(), ['EXISTS', fenceKey]])).at(-1);
     if (exists === 0 && this.#wasWritten) this.losses++;
     // Delete the key on first use, to clean up after killed imports. Any import still running restores its own field.
-    const cleanup = this.#changes === 0 ? [['DEL', fenceKey]] : [];
+    const cleanup = this.#markCount === 0 ? [['DEL', fenceKey]] : [];
     if (exists === 0) this.#wasWritten = false;
     const writes = [...cleanup, this.mark(), ['PERSIST', fenceKey]];
     const replies = await this.#sendAndWatch(wire, [['MULTI'], ...writes, ['EXEC']]);

@@ -23,7 +23,7 @@ export class NodeTarget extends Target {
   readonly #addresses: readonly string[];
   readonly #access: Access;
   #wire: Wire;
-  #attempts = 0;
+  #addressIndex = 0;
   #fence!: Fence;
   /** Whether the fence key may exist in the cluster. */
   #isFenced = false;
@@ -53,7 +53,7 @@ export class NodeTarget extends Target {
     this.#addresses = addresses;
     this.#access = access;
     this.#wire = wire;
-    this.#attempts = addresses.indexOf(wire.address);
+    this.#addressIndex = addresses.indexOf(wire.address);
   }
 
   get losses(): number {
@@ -103,11 +103,11 @@ export class NodeTarget extends Target {
   async read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     // A batch may still be pending when the import fails. It must not reconnect or recreate the fence key.
     if (this.#isReleased) throw new ClientError('aborted', 'the import has ended');
-    const all = [['SELECT', String(database)], ...commands];
-    const [selected, ...replies] = await this.#repeat((wire) =>
-      this.#isFenced ? this.#fence.send(wire, all) : wire.send(all),
+    const pipeline = [['SELECT', String(database)], ...commands];
+    const [selectReply, ...replies] = await this.#withRetries((wire) =>
+      this.#isFenced ? this.#fence.send(wire, pipeline) : wire.send(pipeline),
     );
-    if (selected instanceof ServerError) throw rejectionError(this.#wire.address, `SELECT ${database}`, selected);
+    if (selectReply instanceof ServerError) throw rejectionError(this.#wire.address, `SELECT ${database}`, selectReply);
     return replies;
   }
 
@@ -137,7 +137,7 @@ export class NodeTarget extends Target {
     this.#isFenced = true;
     // The first call detects that the key has changed, and the second call finds out why.
     for (let left = 2; left > 0; left--) await this.read(0, []);
-    await this.#repeat((wire) => this.readClock(wire));
+    await this.#withRetries((wire) => this.readClock(wire));
   }
 
   /**
@@ -148,7 +148,7 @@ export class NodeTarget extends Target {
     this.#isReleased = true;
     if (!this.#isFenced) return;
     const commands = [['SELECT', String(this.#fence.database)], this.#fence.unmark()];
-    await this.#repeat((wire) => wire.send(commands), shouldRetry ? undefined : this.#addresses.length + 1);
+    await this.#withRetries((wire) => wire.send(commands), shouldRetry ? undefined : this.#addresses.length + 1);
   }
 
   [Symbol.dispose](): void {
@@ -162,10 +162,10 @@ export class NodeTarget extends Target {
     return reply!;
   }
 
-  #repeat<Result>(attempt: (wire: Wire) => Promise<Result>, maxAttempts?: number): Promise<Result> {
+  #withRetries<Result>(attempt: (wire: Wire) => Promise<Result>, maxAttempts?: number): Promise<Result> {
     return this.repeat(async () => {
       if (this.#wire.failure)
-        this.#wire = await Wire.open(this.#addresses[++this.#attempts % this.#addresses.length]!, this.#access);
+        this.#wire = await Wire.open(this.#addresses[++this.#addressIndex % this.#addresses.length]!, this.#access);
       return attempt(this.#wire);
     }, maxAttempts);
   }

@@ -8,7 +8,7 @@ import { type ClockReading, readClock } from '../time/clocks.js';
 
 /** How long to keep trying to reconnect to an unavailable target. */
 const reconnectTimeoutMs = 120_000;
-const retryMs = 200;
+const retryDelayMs = 200;
 
 export interface TargetWrite {
   readonly database: number;
@@ -87,7 +87,7 @@ export abstract class Target {
    */
   protected repeat<Result>(attempt: () => Promise<Result>, maxAttempts?: number): Promise<Result> {
     const result = this.#queue.then(async () => {
-      for (let count = 1, failedAtMs: number | undefined; ; count++, await delay(retryMs))
+      for (let attemptCount = 1, failedAtMs: number | undefined; ; attemptCount++, await delay(retryDelayMs))
         try {
           return await attempt();
         } catch (error) {
@@ -97,7 +97,7 @@ export abstract class Target {
           failedAtMs ??= performance.now();
           if (
             maxAttempts
-              ? count >= maxAttempts
+              ? attemptCount >= maxAttempts
               : this.signal?.aborted || performance.now() - failedAtMs > reconnectTimeoutMs
           )
             throw new ClientError('unknown-outcome', `${error.message}; the ${this.direction.verb} is incomplete`, {

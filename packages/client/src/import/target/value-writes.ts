@@ -4,6 +4,9 @@ import type { Write } from './batches.js';
 
 /*
  * The commands that create a collection piece by piece. Each piece is idempotent.
+ *
+ * A piece is a run of items that is sent in one batch. If a command fails when it is sent twice, its `repeated` pattern
+ * matches that error, so that a retry counts as a success. For hash items, `score` is the expiry time, or 0 for none.
  */
 
 /** Returns the commands for one piece of a collection. `offset` is the number of items in earlier pieces. */
@@ -40,24 +43,24 @@ export const deletedPending = 'entries that were deleted from the stream are no 
  */
 export function* streamEndWrites(
   key: Uint8Array,
-  { about, groups }: StreamEnd,
-  { written, topId }: { readonly written: number; readonly topId: StreamId | undefined },
+  { about: metadata, groups }: StreamEnd,
+  { written: entryCount, topId: lastEntryId }: { readonly written: number; readonly topId: StreamId | undefined },
   canSetCounters: boolean,
 ): Generator<Write> {
   if (canSetCounters) {
     // Creates a stream without entries.
-    if (written === 0) yield { args: ['XADD', key, 'MAXLEN', '0', '0-1', '', ''], repeated: /equal or smaller/ };
-    const counters = ['ENTRIESADDED', String(about.added), 'MAXDELETEDID', idText(about.highestDeletedId)];
-    yield { args: ['XSETID', key, idText(about.lastId), ...counters] };
-  } else if (about.lastId !== topId) yield* lastIdWrites(key, about.lastId);
-  yield { args: ['XLEN', key], expects: written };
-  for (const { name, lastId, read, consumers, pending } of groups) {
-    const position = [idText(lastId), ...(canSetCounters ? ['ENTRIESREAD', String(read ?? -1)] : [])];
-    yield { args: ['XGROUP', 'CREATE', key, name, ...position], repeated: /^BUSYGROUP/ };
-    for (const consumer of consumers) yield { args: ['XGROUP', 'CREATECONSUMER', key, name, consumer.name] };
-    for (const { id, consumer, deliveredMs, deliveries } of pending) {
-      const delivery = ['TIME', String(deliveredMs), 'RETRYCOUNT', String(deliveries)];
-      const args = ['XCLAIM', key, name, consumer, '0', idText(id), ...delivery, 'FORCE', 'JUSTID'];
+    if (entryCount === 0) yield { args: ['XADD', key, 'MAXLEN', '0', '0-1', '', ''], repeated: /equal or smaller/ };
+    const counterArgs = ['ENTRIESADDED', String(metadata.added), 'MAXDELETEDID', idText(metadata.highestDeletedId)];
+    yield { args: ['XSETID', key, idText(metadata.lastId), ...counterArgs] };
+  } else if (metadata.lastId !== lastEntryId) yield* lastIdWrites(key, metadata.lastId);
+  yield { args: ['XLEN', key], expects: entryCount };
+  for (const { name: groupName, lastId, read: entriesRead, consumers, pending } of groups) {
+    const positionArgs = [idText(lastId), ...(canSetCounters ? ['ENTRIESREAD', String(entriesRead ?? -1)] : [])];
+    yield { args: ['XGROUP', 'CREATE', key, groupName, ...positionArgs], repeated: /^BUSYGROUP/ };
+    for (const consumer of consumers) yield { args: ['XGROUP', 'CREATECONSUMER', key, groupName, consumer.name] };
+    for (const { id, consumer, deliveredMs: deliveredAtMs, deliveries } of pending) {
+      const deliveryArgs = ['TIME', String(deliveredAtMs), 'RETRYCOUNT', String(deliveries)];
+      const args = ['XCLAIM', key, groupName, consumer, '0', idText(id), ...deliveryArgs, 'FORCE', 'JUSTID'];
       yield { args, lossIfEmpty: deletedPending };
     }
   }

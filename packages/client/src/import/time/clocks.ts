@@ -15,7 +15,7 @@ const maxErrorMs = 100;
 /** Measures a server's clock offset. Returns undefined if the server does not report its time. */
 export async function readClock(wire: Wire): Promise<ClockReading | undefined> {
   let best: ClockReading | undefined;
-  for (let left = 3; left > 0 && !(best && best.errorMs < maxErrorMs); left--) {
+  for (let attemptsLeft = 3; attemptsLeft > 0 && !(best && best.errorMs < maxErrorMs); attemptsLeft--) {
     const startMs = performance.now();
     const [time] = await wire.send([['TIME']]);
     const [seconds, microseconds] = listOf(time).map((part) => Number(textOf(part)));
@@ -35,7 +35,7 @@ export async function readClock(wire: Wire): Promise<ClockReading | undefined> {
  * server's shift is the difference between the target's clock and its own.
  */
 export class Clocks {
-  readonly #cluster: () => ClockReading;
+  readonly #targetClock: () => ClockReading;
   readonly #note: (text: string) => void;
   readonly #shifts = new Map<string, number>();
   /** How many times a shift has changed. */
@@ -43,13 +43,13 @@ export class Clocks {
 
   /** If `target` is undefined, the local clock is used. `note` receives messages for the user. */
   constructor(target: { readonly clock: ClockReading } | undefined, note: (text: string) => void) {
-    this.#cluster = () => target?.clock ?? { offsetMs: Date.now() - performance.now(), errorMs: 0 };
+    this.#targetClock = () => target?.clock ?? { offsetMs: Date.now() - performance.now(), errorMs: 0 };
     this.#note = note;
   }
 
   /** The target's current time. */
   get nowMs(): number {
-    return Math.floor(performance.now() + this.#cluster().offsetMs);
+    return Math.floor(performance.now() + this.#targetClock().offsetMs);
   }
 
   /** Returns the offset that converts this server's times to the target's clock, or undefined if it is unknown. */
@@ -61,13 +61,13 @@ export class Clocks {
    * Measures a server's shift. The old shift is kept unless it is certainly wrong, because a change recopies all keys.
    */
   async measure(wire: Wire): Promise<void> {
-    const theirs = await readClock(wire);
-    const ours = this.#cluster();
-    if (!theirs) return;
-    const before = this.#shifts.get(wire.address) ?? 0;
-    const shiftMs = Math.round(ours.offsetMs - theirs.offsetMs);
-    const isSame = Math.abs(shiftMs - before) <= toleranceMs + theirs.errorMs + ours.errorMs;
-    this.#shifts.set(wire.address, isSame ? before : shiftMs);
+    const sourceClock = await readClock(wire);
+    const targetClock = this.#targetClock();
+    if (!sourceClock) return;
+    const previousShiftMs = this.#shifts.get(wire.address) ?? 0;
+    const shiftMs = Math.round(targetClock.offsetMs - sourceClock.offsetMs);
+    const isSame = Math.abs(shiftMs - previousShiftMs) <= toleranceMs + sourceClock.errorMs + targetClock.errorMs;
+    this.#shifts.set(wire.address, isSame ? previousShiftMs : shiftMs);
     if (isSame) return;
     this.changes++;
     const difference = `${Math.round(Math.abs(shiftMs) / 1_000)} s ${shiftMs > 0 ? 'behind' : 'ahead'}`;
