@@ -51,12 +51,12 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   #requestBytes = 0;
   /** Whether a large request is waiting for its client's request budget. Its window does not grow during that time. */
   #isWaitingForBudget = false;
-  #unary: UnaryCall | undefined;
+  #unaryCall: UnaryCall | undefined;
   /** Called when the handler has responded or failed. */
   #onSettled: (() => void) | undefined;
   /** Memory reserved for the response while the handler is producing it. */
   #reservedBytes = 0;
-  #streaming: StreamCall | undefined;
+  #streamCall: StreamCall | undefined;
   /** Set if the method has a stream of requests. */
   #requestStream: RequestStream | undefined;
   /** Whether the response has already been postponed for lack of memory. If so, the next attempt is always sent. */
@@ -151,18 +151,18 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   #grantWindow(bytes: number): void {
     const { connection, requests } = this.#host;
     const reader = this.#reader!;
-    const needed = reader.neededBytes ?? 0;
-    if (needed <= initialWindow) return connection.consume(this.#stream, bytes);
+    const messageBytes = reader.neededBytes ?? 0;
+    if (messageBytes <= initialWindow) return connection.consume(this.#stream, bytes);
     // Once admitted, the request gets enough window for the whole message.
     if (this.#requestBytes > 0 || this.#isWaitingForBudget) return;
     const start = (): void => {
-      this.#requestBytes = needed;
-      reader.reserve(() => connection.consume(this.#stream, needed));
+      this.#requestBytes = messageBytes;
+      reader.reserve(() => connection.consume(this.#stream, messageBytes));
     };
-    if (requests.enter(needed)) return start();
+    if (requests.enter(messageBytes)) return start();
     this.#isWaitingForBudget = true;
     reader.isPaused = true;
-    requests.wait(needed, 0, () => {
+    requests.wait(messageBytes, 0, () => {
       this.#isWaitingForBudget = false;
       if (this.#isOver) return false;
       reader.isPaused = false;
@@ -175,25 +175,25 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   cancel(): void {
     if (this.#isOver) return;
     this.#reader?.release();
-    if (this.#unary) {
+    if (this.#unaryCall) {
       // The handler continues, and the call counts towards the limit until it responds.
-      this.#unary.cancelled = true;
+      this.#unaryCall.cancelled = true;
       return;
     }
     this.#releaseResources();
-    this.#streaming?.cancel();
+    this.#streamCall?.cancel();
   }
 
   /** Sends a deadline error to the client and cancels the call, as gRPC's guide to deadlines specifies. */
   expire(): void {
     if (this.#isOver) return;
-    if (!this.#unary) {
-      this.end(this.#streaming ? deadlineWhileRunning : deadlineBeforeStart);
-      this.#streaming?.cancel();
+    if (!this.#unaryCall) {
+      this.end(this.#streamCall ? deadlineWhileRunning : deadlineBeforeStart);
+      this.#streamCall?.cancel();
       return;
     }
     // A handler that observes the deadline itself may give a more precise error: let it respond first.
-    const unary = this.#unary;
+    const unary = this.#unaryCall;
     afterDueTimers(() => {
       if (this.#isOver || unary.cancelled) return;
       // As for a cancelled call, the handler counts towards the limit until it responds. Its response is ignored.
@@ -203,7 +203,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   }
 
   drained(): void {
-    this.#streaming?.drained();
+    this.#streamCall?.drained();
   }
 
   consume(bytes: number): void {
@@ -286,14 +286,14 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     }
     if (this.#decompressedShare) this.#decompressedShare.isPaused = true;
     const call = new UnaryCall(request, this.#metadata, this, this.deadlineMs);
-    this.#unary = call;
+    this.#unaryCall = call;
     const { responses } = this.#host;
-    const reserved = this.#route.isRepeatable ? responses.reserve() : 0;
-    if (reserved === undefined) {
+    const reservedBytes = this.#route.isRepeatable ? responses.reserve() : 0;
+    if (reservedBytes === undefined) {
       responses.postpone(this);
       return;
     }
-    this.#reservedBytes = reserved;
+    this.#reservedBytes = reservedBytes;
     this.#runHandler();
   }
 
@@ -306,21 +306,21 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     this.#reservedBytes = bytes;
   }
 
-  /** Runs the handler. `settled` is called once, when the handler responds or fails. */
-  #runHandler(settled?: () => void): void {
-    this.#onSettled = settled;
+  /** Runs the handler. `onSettled` is called once, when the handler responds or fails. */
+  #runHandler(onSettled?: () => void): void {
+    this.#onSettled = onSettled;
     const { responses } = this.#host;
     try {
-      this.#route.handler(this.#unary!, (error, response) => {
+      this.#route.handler(this.#unaryCall!, (error, response) => {
         this.#settle();
         if (error instanceof ResponsePostponed) {
           this.#isPostponed = true;
           responses.postpone(this, error.bytes);
           return false;
         }
-        const isKept = this.#respond(error, response, this.#isPostponed);
+        const isFinal = this.#respond(error, response, this.#isPostponed);
         responses.poll();
-        return isKept;
+        return isFinal;
       });
     } catch (error) {
       this.#onHandlerError(error);
@@ -329,27 +329,27 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   }
 
   #settle(): void {
-    const settled = this.#onSettled;
+    const onSettled = this.#onSettled;
     this.#onSettled = undefined;
-    settled?.();
+    onSettled?.();
     if (this.#reservedBytes > 0) this.#host.responses.release(this.#reservedBytes);
     this.#reservedBytes = 0;
   }
 
   /** Whether the client has stopped waiting for the response. */
   get isGone(): boolean {
-    return this.#unary?.cancelled ?? true;
+    return this.#unaryCall?.cancelled ?? true;
   }
 
   /** Runs the handler again, now that there is memory for the postponed response. */
-  retry(settled: () => void): void {
-    const call = this.#unary!;
+  retry(onSettled: () => void): void {
+    const call = this.#unaryCall!;
     if (call.cancelled) {
-      settled();
+      onSettled();
       this.end(undefined);
       return;
     }
-    this.#runHandler(settled);
+    this.#runHandler(onSettled);
   }
 
   /** Decodes a request. Returns undefined if it is invalid and the call has failed. */
@@ -366,7 +366,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   /** Sends a single response. Returns false if the handler must produce it again later, which happens at most once. */
   #respond(error: StatusError | null | undefined, response: unknown, hasMemory: boolean): boolean {
     const { responses } = this.#host;
-    if (error || this.#isOver || this.#unary?.cancelled) {
+    if (error || this.#isOver || this.#unaryCall?.cancelled) {
       if (error) responses.learn(0);
       this.end(error ?? undefined);
       return true;
@@ -380,7 +380,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
       return true;
     }
     responses.learn(bytes.length);
-    if (this.#unary && !hasMemory && !responses.has(bytes.length) && this.#route.isRepeatable) {
+    if (this.#unaryCall && !hasMemory && !responses.has(bytes.length) && this.#route.isRepeatable) {
       this.#isPostponed = true;
       responses.postpone(this, bytes.length);
       return false;
@@ -393,7 +393,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   #startStreaming(request: unknown): void {
     const { method, handler } = this.#route;
     const call = new StreamCall(method, this.#metadata, this, this.deadlineMs, request);
-    this.#streaming = call;
+    this.#streamCall = call;
     if (method.requestStream) {
       this.#requestStream = new RequestStream(this, call);
       this.#host.connection.consume(this.#stream, streamWindow);
@@ -419,7 +419,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   /** Ends the call with an error, and cancels the handler. */
   fail(error: StatusError): void {
     this.end(error);
-    this.#streaming?.cancel();
+    this.#streamCall?.cancel();
   }
 
   #releaseResources(): void {

@@ -71,7 +71,7 @@ export class StreamCall extends Duplex {
   #onWritable: (() => void) | undefined;
   #isEnded = false;
   /** Messages that the handler has not read yet, in order, with their size on the wire. Null marks the end. */
-  readonly #unread: { readonly message: unknown; readonly bytes: number }[] = [];
+  readonly #unreadMessages: { readonly message: unknown; readonly bytes: number }[] = [];
   #isReadRequested = false;
 
   constructor(method: Method, metadata: CallMetadata, responder: Responder, deadlineMs: number, request?: unknown) {
@@ -117,12 +117,12 @@ export class StreamCall extends Duplex {
 
   /** Whether the queue of unread messages is full. */
   get isFull(): boolean {
-    return this.#unread.length >= maxUnreadMessages;
+    return this.#unreadMessages.length >= maxUnreadMessages;
   }
 
   /** Queues a received message for the handler. `bytes` is its size on the wire. */
   receive(message: unknown, bytes: number): void {
-    this.#unread.push({ message, bytes });
+    this.#unreadMessages.push({ message, bytes });
     this.#deliver();
   }
 
@@ -143,7 +143,7 @@ export class StreamCall extends Duplex {
     this.cancelled = true;
     this.#isEnded = true;
     this.emit('cancelled', 'the client is no longer waiting');
-    this.#unread.length = 0;
+    this.#unreadMessages.length = 0;
     this.receiveEnd();
     this.drained();
   }
@@ -156,12 +156,12 @@ export class StreamCall extends Duplex {
   /** Passes the next message to a waiting handler. Only this reopens the client's window, which bounds the queue. */
   #deliver(): void {
     if (!this.#isReadRequested) return;
-    const next = this.#unread.shift();
+    const next = this.#unreadMessages.shift();
     if (!next) return;
     this.#isReadRequested = false;
     if (next.bytes > 0) this.#responder.consume(next.bytes);
     this.push(next.message);
-    if (this.#unread.length === 0) this.#responder.onAllRead();
+    if (this.#unreadMessages.length === 0) this.#responder.onAllRead();
   }
 
   override _write(message: unknown, _encoding: string, done: (error?: Error | null) => void): void {

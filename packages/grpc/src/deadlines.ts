@@ -17,9 +17,9 @@ const maxDelayMs = 2 ** 31 - 1;
  */
 export class Deadlines {
   readonly #clock: Clock;
-  readonly #tracked = new Set<HasDeadline>();
+  readonly #calls = new Set<HasDeadline>();
   /** When the timer will fire, or Infinity if it is not armed. */
-  #dueMs = Number.POSITIVE_INFINITY;
+  #dueAtMs = Number.POSITIVE_INFINITY;
   #cancelTimer: () => void = () => {};
   /** The `setTimeout` that armed the timer. If a test has since removed its fake timers, the timer must be rearmed. */
   #armedWith: unknown;
@@ -30,44 +30,46 @@ export class Deadlines {
 
   /** Number of calls that can expire. */
   get size(): number {
-    return this.#tracked.size;
+    return this.#calls.size;
   }
 
   add(item: HasDeadline, nowMs: number): void {
-    this.#tracked.add(item);
-    if (item.deadlineMs < this.#dueMs || this.#armedWith !== setTimeout)
-      this.#arm(Math.min(item.deadlineMs, Math.max(this.#dueMs, nowMs)), nowMs);
+    this.#calls.add(item);
+    if (item.deadlineMs < this.#dueAtMs || this.#armedWith !== setTimeout)
+      this.#arm(Math.min(item.deadlineMs, Math.max(this.#dueAtMs, nowMs)), nowMs);
   }
 
   delete(item: HasDeadline): void {
-    this.#tracked.delete(item);
+    this.#calls.delete(item);
   }
 
   /** Cancels the timer and removes all calls. */
   close(): void {
     this.#cancelTimer();
-    this.#tracked.clear();
+    this.#calls.clear();
   }
 
-  #arm(dueMs: number, nowMs: number): void {
+  #arm(dueAtMs: number, nowMs: number): void {
     this.#cancelTimer();
-    this.#dueMs = dueMs;
+    this.#dueAtMs = dueAtMs;
     this.#armedWith = setTimeout;
-    this.#cancelTimer = this.#clock.after(Math.max(0, Math.min(dueMs - nowMs, maxDelayMs)), () => this.#poll());
+    this.#cancelTimer = this.#clock.after(Math.max(0, Math.min(dueAtMs - nowMs, maxDelayMs)), () =>
+      this.#expireDueCalls(),
+    );
   }
 
-  #poll(): void {
+  #expireDueCalls(): void {
     const nowMs = this.#clock.monotonicMs();
-    let nextMs = Number.POSITIVE_INFINITY;
-    this.#dueMs = nextMs;
-    for (const item of this.#tracked) {
-      if (item.deadlineMs > nowMs) nextMs = Math.min(nextMs, item.deadlineMs);
+    let nextDeadlineMs = Number.POSITIVE_INFINITY;
+    this.#dueAtMs = nextDeadlineMs;
+    for (const item of this.#calls) {
+      if (item.deadlineMs > nowMs) nextDeadlineMs = Math.min(nextDeadlineMs, item.deadlineMs);
       else {
-        this.#tracked.delete(item);
+        this.#calls.delete(item);
         item.expire();
       }
     }
-    if (nextMs < this.#dueMs) this.#arm(nextMs, nowMs);
+    if (nextDeadlineMs < this.#dueAtMs) this.#arm(nextDeadlineMs, nowMs);
   }
 }
 

@@ -60,7 +60,7 @@ export class HttpRefusal implements StreamOwner {
     if (!isEnd && this.#droppedBytes <= maxDroppedBytes) return;
     const { status, isHead, error, headers } = this.#response;
     const body = Buffer.from(`${error.details}\n`);
-    const others = [
+    const extraHeaders = [
       'content-type',
       'text/plain; charset=utf-8',
       'content-length',
@@ -68,7 +68,7 @@ export class HttpRefusal implements StreamOwner {
       ...headers,
       ...this.#host.errorHeaders(error),
     ];
-    connection.respond(this.#stream, status, sharedHeaders.forHttp(), others, isHead);
+    connection.respond(this.#stream, status, sharedHeaders.forHttp(), extraHeaders, isHead);
     if (isHead) return;
     connection.send(this.#stream, body);
     connection.end(this.#stream);

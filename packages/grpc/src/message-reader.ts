@@ -28,8 +28,8 @@ export abstract class MessageReader {
     this.#maxBytes = maxBytes;
   }
 
-  /** Makes `buffer` at least `length` bytes long. `needed` is the size of the message, or Infinity if it is unknown. */
-  protected abstract ensureCapacity(length: number, needed: number): void;
+  /** Makes `buffer` at least `length` bytes long. `messageBytes` is the message size, or Infinity if unknown. */
+  protected abstract ensureCapacity(length: number, messageBytes: number): void;
 
   /** Whether a partial message has arrived. */
   get hasPartialMessage(): boolean {
@@ -50,19 +50,20 @@ export abstract class MessageReader {
     const messages: Message[] = [];
     let at = 0;
     while (at < bytes.length) {
-      const needed =
+      const messageBytes =
         this.#heldBytes === 0
           ? this.#messageSize(bytes, at, bytes.length)
           : this.#messageSize(this.buffer, 0, this.#heldBytes);
-      if (typeof needed === 'string') return needed;
-      if (this.#heldBytes === 0 && needed <= bytes.length - at && needed !== unknownSize) {
-        messages.push(messageOf(bytes.subarray(at, at + needed)));
-        at += needed;
+      if (typeof messageBytes === 'string') return messageBytes;
+      if (this.#heldBytes === 0 && messageBytes <= bytes.length - at && messageBytes !== unknownSize) {
+        messages.push(messageOf(bytes.subarray(at, at + messageBytes)));
+        at += messageBytes;
         continue;
       }
       const length =
-        Math.min(needed === unknownSize ? prefixBytes : needed, this.#heldBytes + bytes.length - at) - this.#heldBytes;
-      this.#hold(bytes.subarray(at, at + length), needed);
+        Math.min(messageBytes === unknownSize ? prefixBytes : messageBytes, this.#heldBytes + bytes.length - at) -
+        this.#heldBytes;
+      this.#appendToBuffer(bytes.subarray(at, at + length), messageBytes);
       at += length;
       // The prefix may be complete only now. Check its size before a caller reserves memory for it.
       const totalBytes = this.#messageSize(this.buffer, 0, this.#heldBytes);
@@ -81,9 +82,9 @@ export abstract class MessageReader {
   }
 
   /** Copies the bytes, because a few of them would keep the whole socket buffer in memory. */
-  #hold(part: Buffer, needed: number): void {
+  #appendToBuffer(part: Buffer, messageBytes: number): void {
     const length = this.#heldBytes + part.length;
-    this.ensureCapacity(length, needed);
+    this.ensureCapacity(length, messageBytes);
     part.copy(this.buffer, this.#heldBytes);
     this.#heldBytes = length;
   }

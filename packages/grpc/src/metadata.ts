@@ -11,10 +11,10 @@ export class CallMetadata {
 
   /** Returns all values for a header name, in order. Values of `…-bin` headers are decoded to bytes. */
   get(name: string): (string | Buffer)[] {
-    const wanted = name.toLowerCase();
+    const lowerCaseName = name.toLowerCase();
     const values: (string | Buffer)[] = [];
     for (let i = 0; i < this.headers.length; i += 2)
-      if (this.headers[i] === wanted) values.push(...valuesOf(wanted, this.headers[i + 1]!));
+      if (this.headers[i] === lowerCaseName) values.push(...valuesOf(lowerCaseName, this.headers[i + 1]!));
     return values;
   }
 

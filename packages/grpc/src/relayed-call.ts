@@ -21,8 +21,8 @@ export class RelayedCall {
   readonly #onEnd: (error: StatusError | undefined) => void;
   readonly #metadata: CallMetadata;
   readonly #responder: Responder;
-  #streaming: StreamCall | undefined;
-  #unary: UnaryCall | undefined;
+  #streamCall: StreamCall | undefined;
+  #unaryCall: UnaryCall | undefined;
   /** The request, unless the method is client-streaming. */
   #request: Buffer | undefined;
   #isOver = false;
@@ -60,9 +60,9 @@ export class RelayedCall {
   /** Handles a client message, without its length prefix. */
   receive(message: Buffer): void {
     if (this.#isOver) return;
-    if (this.#streaming) {
+    if (this.#streamCall) {
       const request = this.#decode(message);
-      if (request !== undefined) this.#streaming.receive(request, message.length);
+      if (request !== undefined) this.#streamCall.receive(request, message.length);
     } else if (this.#request) this.#end(secondMessage);
     else {
       this.#request = message;
@@ -73,7 +73,7 @@ export class RelayedCall {
   /** Signals that the client has sent all its messages. */
   receiveEnd(): void {
     if (this.#isOver) return;
-    if (this.#streaming) return this.#streaming.receiveEnd();
+    if (this.#streamCall) return this.#streamCall.receiveEnd();
     if (!this.#request) return this.#end(truncatedMessage);
     const request = this.#decode(this.#request);
     if (request === undefined) return;
@@ -81,21 +81,21 @@ export class RelayedCall {
       this.#startStreaming(request).receiveEnd();
       return;
     }
-    this.#unary = new UnaryCall(request, this.#metadata, this.#responder, this.#origin.deadlineMs);
-    this.#runHandler(this.#unary);
+    this.#unaryCall = new UnaryCall(request, this.#metadata, this.#responder, this.#origin.deadlineMs);
+    this.#runHandler(this.#unaryCall);
   }
 
   /** Cancels the call because the client has stopped waiting. */
   cancel(): void {
     this.#isOver = true;
     this.#share?.close();
-    if (this.#unary) this.#unary.cancelled = true;
-    this.#streaming?.cancel();
+    if (this.#unaryCall) this.#unaryCall.cancelled = true;
+    this.#streamCall?.cancel();
   }
 
   /** Signals that the client has accepted all data. */
   drained(): void {
-    this.#streaming?.drained();
+    this.#streamCall?.drained();
     if (this.#share) this.#end(undefined);
   }
 
@@ -116,7 +116,7 @@ export class RelayedCall {
   #startStreaming(request: unknown): StreamCall {
     const { method } = this.#route;
     const call = new StreamCall(method, this.#metadata, this.#responder, this.#origin.deadlineMs, request);
-    this.#streaming = call;
+    this.#streamCall = call;
     this.#runHandler(call);
     return call;
   }

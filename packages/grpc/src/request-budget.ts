@@ -15,8 +15,8 @@ interface Waiting {
 export class RequestBudget {
   readonly #maxBytes: number;
   readonly #onFull: (isFull: boolean) => void;
-  readonly #waiting: Waiting[] = [];
-  #runningBytes = 0;
+  readonly #queue: Waiting[] = [];
+  #activeBytes = 0;
   /** Total size of the complete requests that are waiting. */
   #heldBytes = 0;
 
@@ -28,8 +28,8 @@ export class RequestBudget {
 
   /** Returns whether a request can start now. If so, call `leave` after responding. If not, call `wait`. */
   enter(bytes: number): boolean {
-    if (bytes > smallBytes && (this.#waiting.length > 0 || !this.#fits(bytes))) return false;
-    this.#runningBytes += bytes;
+    if (bytes > smallBytes && (this.#queue.length > 0 || !this.#fits(bytes))) return false;
+    this.#activeBytes += bytes;
     return true;
   }
 
@@ -38,24 +38,24 @@ export class RequestBudget {
    * is the part of the request that has arrived.
    */
   wait(bytes: number, heldBytes: number, start: () => boolean): void {
-    this.#hold(heldBytes);
+    this.#adjustHeldBytes(heldBytes);
     const resume = (): boolean => {
-      this.#hold(-heldBytes);
+      this.#adjustHeldBytes(-heldBytes);
       return start();
     };
-    this.#waiting.push({ bytes, start: resume });
+    this.#queue.push({ bytes, start: resume });
   }
 
   leave(bytes: number): void {
-    this.#runningBytes -= bytes;
-    for (let next = this.#waiting[0]; next && this.#fits(next.bytes); next = this.#waiting[0]) {
-      this.#waiting.shift();
-      this.#runningBytes += next.bytes;
-      if (!next.start()) this.#runningBytes -= next.bytes;
+    this.#activeBytes -= bytes;
+    for (let next = this.#queue[0]; next && this.#fits(next.bytes); next = this.#queue[0]) {
+      this.#queue.shift();
+      this.#activeBytes += next.bytes;
+      if (!next.start()) this.#activeBytes -= next.bytes;
     }
   }
 
-  #hold(bytes: number): void {
+  #adjustHeldBytes(bytes: number): void {
     const wasFull = this.#heldBytes > this.#maxBytes;
     this.#heldBytes += bytes;
     const isFull = this.#heldBytes > this.#maxBytes;
@@ -63,6 +63,6 @@ export class RequestBudget {
   }
 
   #fits(bytes: number): boolean {
-    return this.#runningBytes === 0 || this.#runningBytes + bytes <= this.#maxBytes;
+    return this.#activeBytes === 0 || this.#activeBytes + bytes <= this.#maxBytes;
   }
 }

@@ -31,14 +31,14 @@ export class RequestReader extends MessageReader {
   /** Calls `run` when there is memory for the whole message. It must be incomplete, and its size known. */
   reserve(run: () => void): void {
     const share = this.#share!;
-    const needed = this.neededBytes!;
-    const missing = needed - this.buffer.length;
+    const messageBytes = this.neededBytes!;
+    const missingBytes = messageBytes - this.buffer.length;
     const grow = (): void => {
-      this.buffer = growBuffer(this.buffer, this.heldBytes, needed);
+      this.buffer = growBuffer(this.buffer, this.heldBytes, messageBytes);
       run();
     };
-    if (share.take(missing)) return grow();
-    void share.wait(missing).then((isReserved) => {
+    if (share.take(missingBytes)) return grow();
+    void share.wait(missingBytes).then((isReserved) => {
       // A failed wait means that the call has ended.
       if (isReserved) grow();
     });
@@ -61,19 +61,19 @@ export class RequestReader extends MessageReader {
     super.release();
   }
 
-  protected ensureCapacity(length: number, needed: number): void {
+  protected ensureCapacity(length: number, messageBytes: number): void {
     this.#share ??= this.#budget.open(this.#evict);
     this.#share.moved();
     if (length <= this.buffer.length) return;
-    const capacity = Math.max(length, Math.min(needed, Math.max(initialBytes, this.buffer.length * 2)));
+    const capacity = Math.max(length, Math.min(messageBytes, Math.max(initialBytes, this.buffer.length * 2)));
     this.#share.hold(capacity - this.buffer.length);
     this.buffer = growBuffer(this.buffer, this.heldBytes, capacity);
   }
 }
 
 function growBuffer(bytes: Buffer, length: number, capacity: number): Buffer {
-  const larger = lendBuffer(capacity);
-  bytes.copy(larger, 0, 0, length);
+  const newBuffer = lendBuffer(capacity);
+  bytes.copy(newBuffer, 0, 0, length);
   returnBuffer(bytes);
-  return larger;
+  return newBuffer;
 }

@@ -36,7 +36,7 @@ const initialEstimateBytes = 1_048_576;
 export class ResponseBudget {
   readonly #maxBytes: number;
   readonly #waitingBytes: () => number;
-  readonly #postponed: { readonly call: Postponed; readonly bytes: number | undefined }[] = [];
+  readonly #postponedCalls: { readonly call: Postponed; readonly bytes: number | undefined }[] = [];
   /** Reserved for responses that are being created. */
   #reservedBytes = 0;
   /** The expected size of a response, based on the largest recent ones. */
@@ -45,7 +45,7 @@ export class ResponseBudget {
   #isProbing = false;
   #isPolling = false;
   readonly #share: Share;
-  #waitsForShare = false;
+  #isWaitingForShare = false;
 
   /**
    * `waitingBytes` returns the number of bytes queued for the client. `share` is the client's share of the server-wide
@@ -60,8 +60,8 @@ export class ResponseBudget {
   /** Whether a response fits. A single response may exceed `maxBytes`, but must still fit in the shared memory. */
   has(bytes: number): boolean {
     if (bytes <= smallBytes) return true;
-    const waiting = this.#waitingBytes() + this.#reservedBytes;
-    return (waiting === 0 || waiting + bytes <= this.#maxBytes) && this.#share.fits(bytes);
+    const usedBytes = this.#waitingBytes() + this.#reservedBytes;
+    return (usedBytes === 0 || usedBytes + bytes <= this.#maxBytes) && this.#share.fits(bytes);
   }
 
   /**
@@ -75,18 +75,18 @@ export class ResponseBudget {
       this.#isProbing = true;
       return 0;
     }
-    this.#reserve(this.#expectedBytes);
+    this.#adjustReservation(this.#expectedBytes);
     return this.#expectedBytes;
   }
 
   /** Reserves room for a response whose size is known. Returns false if there is none. */
   take(bytes: number): boolean {
     if (!this.has(bytes)) return false;
-    this.#reserve(bytes);
+    this.#adjustReservation(bytes);
     return true;
   }
 
-  #reserve(bytes: number): void {
+  #adjustReservation(bytes: number): void {
     this.#reservedBytes += bytes;
     if (bytes > 0) this.#share.hold(bytes);
     else this.#share.give(-bytes);
@@ -94,7 +94,7 @@ export class ResponseBudget {
 
   /** Releases a reservation once the response has been created. */
   release(reservedBytes: number): void {
-    this.#reserve(-reservedBytes);
+    this.#adjustReservation(-reservedBytes);
   }
 
   /** Updates the size estimate. Call with the size of each response. */
@@ -105,34 +105,34 @@ export class ResponseBudget {
 
   /** Adds a call to the queue. `bytes` is the size of its response, if known. */
   postpone(call: Postponed, bytes?: number): void {
-    this.#postponed.push({ call, bytes });
+    this.#postponedCalls.push({ call, bytes });
     this.#waitForShare(bytes ?? this.#expectedBytes);
   }
 
   /** Retries postponed calls that now fit. Call when the client has accepted data or cancelled calls. */
   poll(): void {
     // A handler can respond synchronously, which calls this method again.
-    if (this.#isPolling || this.#postponed.length === 0) return;
+    if (this.#isPolling || this.#postponedCalls.length === 0) return;
     this.#isPolling = true;
-    for (let next = this.#postponed[0]; next; next = this.#postponed[0]) {
+    for (let next = this.#postponedCalls[0]; next; next = this.#postponedCalls[0]) {
       const { call, bytes = this.#expectedBytes } = next;
       if (!call.isGone && !this.has(bytes)) {
         this.#waitForShare(bytes);
         break;
       }
-      this.#postponed.shift();
-      this.#reserve(bytes);
-      call.retry(() => this.#reserve(-bytes));
+      this.#postponedCalls.shift();
+      this.#adjustReservation(bytes);
+      call.retry(() => this.#adjustReservation(-bytes));
     }
     this.#isPolling = false;
   }
 
   /** Polls again once other clients have freed enough shared memory. */
   #waitForShare(bytes: number): void {
-    if (this.#waitsForShare || this.#share.fits(bytes)) return;
-    this.#waitsForShare = true;
+    if (this.#isWaitingForShare || this.#share.fits(bytes)) return;
+    this.#isWaitingForShare = true;
     void this.#share.wait(bytes).then((isReserved) => {
-      this.#waitsForShare = false;
+      this.#isWaitingForShare = false;
       if (!isReserved) return;
       this.#share.give(bytes);
       this.poll();
@@ -141,6 +141,6 @@ export class ResponseBudget {
 
   /** Ends all postponed calls after the client has disconnected. */
   close(): void {
-    for (const { call } of this.#postponed.splice(0)) call.retry(() => {});
+    for (const { call } of this.#postponedCalls.splice(0)) call.retry(() => {});
   }
 }

@@ -37,9 +37,9 @@ export class Routes {
 
   add(service: Service, implementation: Implementation): void {
     for (const [name, method] of Object.entries(service)) {
-      const ownName = method.path.slice(method.path.lastIndexOf('/') + 1);
-      const lower = name.charAt(0).toLowerCase() + name.slice(1);
-      const handler = implementation[name] ?? implementation[lower] ?? implementation[ownName];
+      const pathName = method.path.slice(method.path.lastIndexOf('/') + 1);
+      const camelCaseName = name.charAt(0).toLowerCase() + name.slice(1);
+      const handler = implementation[name] ?? implementation[camelCaseName] ?? implementation[pathName];
       if (typeof handler !== 'function') throw new TypeError(`${method.path} has no implementation`);
       if (this.#routes.has(method.path)) throw new TypeError(`${method.path} has two implementations`);
       const isRepeatable = this.#isRepeatable(method.path);

@@ -48,7 +48,7 @@ export interface StatusError {
 }
 
 /** Names that a handler cannot set as trailers, because the transport uses them. */
-const reserved = /^(grpc-(status|message)$|:|content-type$|te$|connection$|transfer-encoding$)/;
+const reservedTrailerPattern = /^(grpc-(status|message)$|:|content-type$|te$|connection$|transfer-encoding$)/;
 
 /** A header value must not begin or end with a space (RFC 9113 §8.2.1). */
 const outerSpace = /^ | $/g;
@@ -66,7 +66,7 @@ export function statusHeaders(error: StatusError): readonly string[] {
 export function metadataHeaders({ metadata }: StatusError): readonly string[] {
   const headers: string[] = [];
   for (const [name, value] of Object.entries(metadata?.getMap() ?? {})) {
-    if (reserved.test(name)) continue;
+    if (reservedTrailerPattern.test(name)) continue;
     const bytes =
       typeof value === 'string'
         ? undefined

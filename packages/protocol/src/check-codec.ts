@@ -32,12 +32,12 @@ function checkedConditionType(type: number): ConditionType {
 
 export function writeChecks(writer: ByteWriter, checks: readonly Check[], isCompact: boolean): void {
   writer.varint(checks.length);
-  let last: Uint8Array = noKey;
+  let previousKey: Uint8Array = noKey;
   for (const { key, condition } of checks) {
     if (isCompact) {
-      const shared = sharedBytes(last, key);
-      writer.u8(shared).bytes(key.subarray(shared));
-      last = key;
+      const prefixLength = sharedBytes(previousKey, key);
+      writer.u8(prefixLength).bytes(key.subarray(prefixLength));
+      previousKey = key;
     } else writer.bytes(key);
     writeCondition(writer, condition);
   }
@@ -46,16 +46,18 @@ export function writeChecks(writer: ByteWriter, checks: readonly Check[], isComp
 export function readChecks(reader: ByteReader, isCompact: boolean): Check[] {
   if (!isCompact) return reader.many(() => ({ key: reader.bytes(), condition: readCondition(reader) }));
   const copies = new Copies();
-  let last: Uint8Array = noKey;
+  let previousKey: Uint8Array = noKey;
   return reader.many(() => {
-    const shared = reader.u8();
-    if (shared > last.length)
-      throw new BytesError(`shared key prefix is ${shared} bytes, but the previous key is only ${last.length} bytes`);
-    const rest = reader.bytes();
-    const key = copies.allocate(shared + rest.length);
-    copyBytes(last, 0, key, 0, shared);
-    copyBytes(rest, 0, key, shared, rest.length);
-    last = key;
+    const prefixLength = reader.u8();
+    if (prefixLength > previousKey.length)
+      throw new BytesError(
+        `shared key prefix is ${prefixLength} bytes, but the previous key is only ${previousKey.length} bytes`,
+      );
+    const suffix = reader.bytes();
+    const key = copies.allocate(prefixLength + suffix.length);
+    copyBytes(previousKey, 0, key, 0, prefixLength);
+    copyBytes(suffix, 0, key, prefixLength, suffix.length);
+    previousKey = key;
     return { key, condition: readCondition(reader) };
   });
 }
@@ -63,10 +65,10 @@ export function readChecks(reader: ByteReader, isCompact: boolean): Check[] {
 /** The approximate size of the encoded checks. */
 export function checksBytes(checks: readonly Check[], isCompact: boolean): number {
   let bytes = 0;
-  let last: Uint8Array = noKey;
+  let previousKey: Uint8Array = noKey;
   for (const { key } of checks) {
-    bytes += key.length + 8 - (isCompact ? sharedBytes(last, key) : 0);
-    last = key;
+    bytes += key.length + 8 - (isCompact ? sharedBytes(previousKey, key) : 0);
+    previousKey = key;
   }
   return bytes;
 }

@@ -10,16 +10,16 @@ export const manyWrites = 1_024;
  */
 export class CompactDelete implements DeleteCommand {
   readonly type: typeof CommandType.delete = CommandType.delete;
-  readonly #name: string;
+  readonly #keyText: string;
 
-  constructor(name: string) {
-    this.#name = name;
+  constructor(keyText: string) {
+    this.#keyText = keyText;
   }
 
   get key(): Uint8Array {
-    const name = this.#name;
-    const key = new Uint8Array(name.length);
-    for (let at = 0; at < name.length; at++) key[at] = name.charCodeAt(at);
+    const keyText = this.#keyText;
+    const key = new Uint8Array(keyText.length);
+    for (let at = 0; at < keyText.length; at++) key[at] = keyText.charCodeAt(at);
     return key;
   }
 }

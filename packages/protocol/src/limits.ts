@@ -42,7 +42,7 @@ export function oversize(what: keyof typeof oversizeClauses, bytes: number | str
   return oversizeClauses[what].replace('#', String(bytes));
 }
 
-const aboutValueLimit = new RegExp(
+const valueLimitPattern = new RegExp(
   ['max-value-bytes', 'proto-max-bulk-len', ...Object.values(oversizeClauses)]
     .join('|')
     .replaceAll('#', '[a-z ]{0,20}\\d+'),
@@ -53,7 +53,7 @@ const aboutValueLimit = new RegExp(
  * survives a Lua script or an engine.
  */
 export function isAboutValueLimit(message: string): boolean {
-  return aboutValueLimit.test(message);
+  return valueLimitPattern.test(message);
 }
 
 /** Returns an error message if a value exceeds the size limit, or undefined otherwise. */

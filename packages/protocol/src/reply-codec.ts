@@ -7,7 +7,7 @@ const hasCount = 0x80;
 const hasValue = 0x40;
 const hasResults = 0x20;
 
-const nestedResults = (): BytesError => new BytesError('transaction results must not be nested');
+const nestedResultsError = (): BytesError => new BytesError('transaction results must not be nested');
 
 /**
  * Writes a reply: `type:u8 | revision:varint | [count:varint] | [value:bytes] | [count:varint | count x reply]`. Throws
@@ -15,18 +15,18 @@ const nestedResults = (): BytesError => new BytesError('transaction results must
  */
 export function writeReply(writer: ByteWriter, reply: Reply): void {
   const { type, revision, count, value, results } = reply;
-  const parts =
+  const fieldBits =
     (count === undefined ? 0 : hasCount) |
     (value === undefined ? 0 : hasValue) |
     (results === undefined ? 0 : hasResults);
-  writer.u8(type | parts).varint(revision);
-  if (parts === 0) return;
+  writer.u8(type | fieldBits).varint(revision);
+  if (fieldBits === 0) return;
   if (count !== undefined) writer.varint(count);
   if (value !== undefined) writer.bytes(value);
   if (results === undefined) return;
   writer.varint(results.length);
   for (const result of results) {
-    if (result.results) throw nestedResults();
+    if (result.results) throw nestedResultsError();
     writeReply(writer, result);
   }
 }
@@ -36,15 +36,15 @@ export function writeReply(writer: ByteWriter, reply: Reply): void {
  * their own. Throws a `BytesError`.
  */
 export function readReply(reader: ByteReader, isResult = false): Reply {
-  const first = reader.u8();
+  const typeByte = reader.u8();
   const revision = reader.varint();
-  if (first < hasResults) return { type: first as ReplyType, revision };
-  const type = (first & 0x1f) as ReplyType;
-  const count = (first & hasCount) === 0 ? undefined : reader.varint();
-  const value = (first & hasValue) === 0 ? undefined : new Uint8Array(reader.bytes());
-  if ((first & hasResults) === 0)
+  if (typeByte < hasResults) return { type: typeByte as ReplyType, revision };
+  const type = (typeByte & 0x1f) as ReplyType;
+  const count = (typeByte & hasCount) === 0 ? undefined : reader.varint();
+  const value = (typeByte & hasValue) === 0 ? undefined : new Uint8Array(reader.bytes());
+  if ((typeByte & hasResults) === 0)
     return value === undefined ? { type, revision, count } : { type, revision, count, value };
-  if (isResult) throw nestedResults();
+  if (isResult) throw nestedResultsError();
   return { type, revision, count, value, results: reader.many(() => readReply(reader, true)) };
 }
 

@@ -16,12 +16,12 @@ const ringLength = 4_096;
 export class WriteSequence {
   /** The id of the session. */
   readonly session: number;
-  #last = 0;
+  #lastSequence = 0;
   /** Holds 1 for each unanswered write, indexed by sequence number modulo `ringLength`. */
   readonly #ring = new Uint8Array(ringLength);
-  #unanswered = 0;
+  #unansweredCount = 0;
   /** All writes below this number have received a reply. */
-  #lowest = 1;
+  #lowestUnanswered = 1;
 
   constructor(session: number) {
     this.session = session;
@@ -29,7 +29,7 @@ export class WriteSequence {
 
   /** Number of unanswered writes. */
   get unanswered(): number {
-    return this.#unanswered;
+    return this.#unansweredCount;
   }
 
   /**
@@ -37,21 +37,23 @@ export class WriteSequence {
    * caller must then open a new session. See `SessionStamp.after` for `after`.
    */
   next(after?: number): SessionStamp | undefined {
-    while (this.#lowest <= this.#last && this.#ring[this.#lowest % ringLength] === 0) this.#lowest++;
-    const sequence = this.#last + 1;
-    if (sequence - this.#lowest >= maxUnanswered) return undefined;
-    this.#last = sequence;
+    while (this.#lowestUnanswered <= this.#lastSequence && this.#ring[this.#lowestUnanswered % ringLength] === 0)
+      this.#lowestUnanswered++;
+    const sequence = this.#lastSequence + 1;
+    if (sequence - this.#lowestUnanswered >= maxUnanswered) return undefined;
+    this.#lastSequence = sequence;
     this.#ring[sequence % ringLength] = 1;
-    this.#unanswered++;
+    this.#unansweredCount++;
     const { session } = this;
-    const lowestUnanswered = this.#lowest;
+    const lowestUnanswered = this.#lowestUnanswered;
     return after ? { session, sequence, lowestUnanswered, after } : { session, sequence, lowestUnanswered };
   }
 
   /** Call once a write has its reply or is cancelled, and will not be resent. Ignores stamps from other sessions. */
   end({ session, sequence }: SessionStamp): void {
-    if (session !== this.session || sequence < this.#lowest || this.#ring[sequence % ringLength] === 0) return;
+    if (session !== this.session || sequence < this.#lowestUnanswered || this.#ring[sequence % ringLength] === 0)
+      return;
     this.#ring[sequence % ringLength] = 0;
-    this.#unanswered--;
+    this.#unansweredCount--;
   }
 }

@@ -84,7 +84,7 @@ export function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
-export function unknownFormatError(path: string, found: unknown, known: number): RaftError {
-  const problem = `${path} has format version ${String(found)}, but this program supports ${known}`;
+export function unknownFormatError(path: string, fileVersion: unknown, supportedVersion: number): RaftError {
+  const problem = `${path} has format version ${String(fileVersion)}, but this program supports ${supportedVersion}`;
   return new RaftError('foreign', `${problem}; run the version that wrote it, or use another directory`);
 }

@@ -72,7 +72,7 @@ export class FullDiskPolicy {
    * The voters that were tried since the last pause, with their suitability at that time. They are tried again only
    * when it has increased.
    */
-  readonly #tried = new Map<NodeId, Suitability>();
+  readonly #triedVoters = new Map<NodeId, Suitability>();
   /** Number of pauses since this leader's disk became full. */
   #pauses = 0;
   #pausedUntilMs: number | undefined;
@@ -109,7 +109,7 @@ export class FullDiskPolicy {
     if (isLeader && this.#isFull) {
       this.#retryImprovedVoters(this.#status(core));
     } else {
-      this.#tried.clear();
+      this.#triedVoters.clear();
       this.#pauses = 0;
       this.#pausedUntilMs = undefined;
     }
@@ -143,13 +143,13 @@ export class FullDiskPolicy {
    */
   #retryImprovedVoters(status: Status): void {
     for (const peer of status.peers) {
-      const before = this.#tried.get(peer.id);
-      if (before === undefined) continue;
-      const now = suitabilityOf(peer, status);
-      const isBetter = now > before;
-      if (isBetter && status.leadTransferee !== peer.id) this.#tried.delete(peer.id);
+      const oldSuitability = this.#triedVoters.get(peer.id);
+      if (oldSuitability === undefined) continue;
+      const suitability = suitabilityOf(peer, status);
+      const isBetter = suitability > oldSuitability;
+      if (isBetter && status.leadTransferee !== peer.id) this.#triedVoters.delete(peer.id);
       // A voter that is only briefly behind has not become less suitable.
-      else if (isBetter || now === Suitability.none) this.#tried.set(peer.id, now);
+      else if (isBetter || suitability === Suitability.none) this.#triedVoters.set(peer.id, suitability);
     }
   }
 
@@ -166,16 +166,16 @@ export class FullDiskPolicy {
     const nowMs = clock.monotonicMs();
     if (this.#pausedUntilMs !== undefined && nowMs >= this.#pausedUntilMs) {
       this.#pausedUntilMs = undefined;
-      this.#tried.clear();
+      this.#triedVoters.clear();
     }
     const canLead = (peer: PeerStatus): boolean => suitabilityOf(peer, status) !== Suitability.none;
-    const to = bestSuccessor(status, (peer) => canLead(peer) && !this.#tried.has(peer.id));
+    const to = bestSuccessor(status, (peer) => canLead(peer) && !this.#triedVoters.has(peer.id));
     if (to === undefined) {
       this.#pausedUntilMs ??=
         nowMs + Math.min(initialPauseTimeouts * 2 ** this.#pauses++, maxPauseTimeouts) * electionTimeoutMs;
       return false;
     }
-    this.#tried.set(to, suitabilityOf(status.peers.find(({ id }) => id === to)!, status));
+    this.#triedVoters.set(to, suitabilityOf(status.peers.find(({ id }) => id === to)!, status));
     const level = this.#pauses === 0 ? 'warn' : 'debug';
     logger[level]({ to }, 'this disk is full; transferring leadership to a node with free space');
     transfer(to);

@@ -9,17 +9,17 @@ export async function restoreState(
   storage: LogStorage,
   stateMachine: StateMachine<unknown>,
 ): Promise<SnapshotMetadata | undefined> {
-  const stored = await storage.openSnapshot();
-  if (stored === undefined) return undefined;
+  const snapshot = await storage.openSnapshot();
+  if (snapshot === undefined) return undefined;
   try {
-    await stateMachine.restore(stored.chunks(), stored.metadata);
+    await stateMachine.restore(snapshot.chunks(), snapshot.metadata);
   } catch (cause) {
     if (cause instanceof RaftError) throw cause;
-    throw new RaftError('state-machine', `failed to restore snapshot ${stored.metadata.index}: ${messageOf(cause)}`, {
+    throw new RaftError('state-machine', `failed to restore snapshot ${snapshot.metadata.index}: ${messageOf(cause)}`, {
       cause,
     });
   }
-  return stored.metadata;
+  return snapshot.metadata;
 }
 
 /**

@@ -38,15 +38,15 @@ export class CallError extends Error implements CallFailure {
   constructor(
     code: number,
     details: string,
-    facts: Pick<CallFailure, 'isUnprocessed' | 'isRefused' | 'http'> & { readonly trailers?: HeaderList } = {},
+    options: Pick<CallFailure, 'isUnprocessed' | 'isRefused' | 'http'> & { readonly trailers?: HeaderList } = {},
   ) {
     super(`gRPC status ${code}: ${details}`);
     this.code = code;
     this.details = details;
-    this.metadata = new CallMetadata(facts.trailers ?? []);
-    this.isUnprocessed = facts.isUnprocessed ?? false;
-    this.isRefused = facts.isRefused ?? false;
-    this.http = facts.http;
+    this.metadata = new CallMetadata(options.trailers ?? []);
+    this.isUnprocessed = options.isUnprocessed ?? false;
+    this.isRefused = options.isRefused ?? false;
+    this.http = options.http;
   }
 }
 

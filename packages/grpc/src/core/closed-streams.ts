@@ -28,7 +28,7 @@ const maxGaps = 64;
  * not end normally on both sides.
  */
 export class ClosedStreams {
-  readonly #closed = new QueueMap<number, ClosedBy>();
+  readonly #reasons = new QueueMap<number, ClosedBy>();
   /** Ranges of skipped stream IDs. Both bounds are exclusive. */
   readonly #gaps: (readonly [below: number, above: number])[] = [];
 
@@ -40,19 +40,19 @@ export class ClosedStreams {
     if (this.#gaps.length > maxGaps) this.#gaps.shift();
   }
 
-  remember(id: number, by: ClosedBy): void {
-    this.#closed.set(id, by);
-    if (this.#closed.size > maxRemembered) this.#closed.delete(this.#closed.oldestKey()!);
+  remember(id: number, reason: ClosedBy): void {
+    this.#reasons.set(id, reason);
+    if (this.#reasons.size > maxRemembered) this.#reasons.delete(this.#reasons.oldestKey()!);
   }
 
   /** Call when the client finishes a stream that the server had already closed. */
   onClientEnded(id: number): void {
-    this.#closed.delete(id);
+    this.#reasons.delete(id);
   }
 
   reasonOf(id: number): ClosedBy {
-    const by = this.#closed.get(id);
-    if (by) return by;
+    const reason = this.#reasons.get(id);
+    if (reason) return reason;
     return this.#gaps.some(([below, above]) => id > below && id < above) ? 'skipped' : 'end';
   }
 }

@@ -12,7 +12,7 @@ import { Stream } from './stream.js';
 /** The server side of an HTTP/2 connection (RFC 9113): it accepts streams, and responds on them. */
 export class Connection<Owner> extends Endpoint<Owner> {
   readonly #events: ConnectionEvents<Owner>;
-  readonly #closed = new ClosedStreams();
+  readonly #closedStreams = new ClosedStreams();
   readonly #shutdown: GracefulShutdown;
   /** Caches the most recent request headers and their parsed form, because the next request usually repeats them. */
   #lastList: HeaderList | undefined;
@@ -62,13 +62,14 @@ export class Connection<Owner> extends Endpoint<Owner> {
   }
 
   protected onHeaderList({ stream: id, isEnd, dependsOn }: BlockHead, headers: HeaderList): void {
-    const open = this.streams.get(id);
-    if (open) {
-      if (this.endWithTrailers(open, headers, isEnd)) this.#events.data(open, new Uint8Array(0), 0, 0, true);
+    const openStream = this.streams.get(id);
+    if (openStream) {
+      if (this.endWithTrailers(openStream, headers, isEnd))
+        this.#events.data(openStream, new Uint8Array(0), 0, 0, true);
       return;
     }
     if (id <= this.lastStream) return this.onLateFrame(id, isEnd);
-    this.#closed.onOpened(id, this.lastStream);
+    this.#closedStreams.onOpened(id, this.lastStream);
     this.lastStream = id;
     if (headers !== this.#lastList) {
       this.#lastHead = requestHead(headers);
@@ -96,15 +97,15 @@ export class Connection<Owner> extends Endpoint<Owner> {
   /** Resets a stream that was not reported to the user. */
   #refuse(stream: Stream<Owner>, code: ErrorCode): void {
     this.sender.resetStream(stream.id, code);
-    if (!stream.isRemoteEnded) this.#closed.remember(stream.id, 'server');
+    if (!stream.isRemoteEnded) this.#closedStreams.remember(stream.id, 'server');
   }
 
   /** Handles DATA or HEADERS on a closed stream (RFC 9113 §5.1, §5.1.1). */
   protected onLateFrame(id: number, isEnd: boolean): void {
-    switch (this.#closed.reasonOf(id)) {
+    switch (this.#closedStreams.reasonOf(id)) {
       case 'server':
         // Ignore the frame, because the client sent it before it saw our reset.
-        if (isEnd) this.#closed.onClientEnded(id);
+        if (isEnd) this.#closedStreams.onClientEnded(id);
         return;
       case 'client':
         return this.sender.resetStream(id, ErrorCode.streamClosed);
@@ -123,7 +124,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
   }
 
   protected override onEarlyClose(id: number, by: 'local' | 'remote'): void {
-    this.#closed.remember(id, by === 'local' ? 'server' : 'client');
+    this.#closedStreams.remember(id, by === 'local' ? 'server' : 'client');
   }
 
   protected override onPingAck(payload: Uint8Array): void {

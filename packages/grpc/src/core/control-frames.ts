@@ -15,11 +15,11 @@ export class ControlFrames<Owner> {
   readonly #sender: Sender<Owner>;
   readonly #openStreams: () => Iterable<Stream<Owner>>;
 
-  /** `open` returns the open streams. */
-  constructor(role: 'client' | 'server', sender: Sender<Owner>, open: () => Iterable<Stream<Owner>>) {
+  /** `openStreams` returns the open streams. */
+  constructor(role: 'client' | 'server', sender: Sender<Owner>, openStreams: () => Iterable<Stream<Owner>>) {
     this.#isClient = role === 'client';
     this.#sender = sender;
-    this.#openStreams = open;
+    this.#openStreams = openStreams;
   }
 
   onSettings(flags: number, id: number, bytes: Uint8Array, start: number, end: number): void {

@@ -30,7 +30,7 @@ export abstract class Endpoint<Owner> {
   readonly #blocks: HeaderBlocks;
   readonly #reader: Http2FrameReader;
   /** Bytes received on all streams since the last WINDOW_UPDATE for the connection. */
-  #consumed = 0;
+  #consumedBytes = 0;
   /** The last trailers that were checked. The next ones are usually the same. */
   #validTrailers: HeaderList | undefined;
   #error: Http2Error | undefined;
@@ -212,8 +212,8 @@ export abstract class Endpoint<Owner> {
     const id = u32(bytes, at + 5) & maxStreamId;
     if (!this.control.hasSettings && type !== FrameType.settings)
       throw protocolError('the first frame is not SETTINGS');
-    const { stream: unfinished } = this.#blocks;
-    if (unfinished !== 0 && (type !== FrameType.continuation || id !== unfinished))
+    const { stream: partialBlockStream } = this.#blocks;
+    if (partialBlockStream !== 0 && (type !== FrameType.continuation || id !== partialBlockStream))
       throw protocolError('a header block is interrupted by another frame');
     switch (type) {
       case FrameType.data:
@@ -273,10 +273,10 @@ export abstract class Endpoint<Owner> {
 
   /** Replenishes the connection window on receipt. The per-stream windows limit unprocessed data. */
   protected replenishWindow(bytes: number): void {
-    this.#consumed += bytes;
-    if (this.#consumed * 2 < this.limits.connectionWindow) return;
-    this.sender.windowUpdate(0, this.#consumed);
-    this.#consumed = 0;
+    this.#consumedBytes += bytes;
+    if (this.#consumedBytes * 2 < this.limits.connectionWindow) return;
+    this.sender.windowUpdate(0, this.#consumedBytes);
+    this.#consumedBytes = 0;
   }
 
   /** Checks the length of the body against its content-length (RFC 9113 §8.1.1). Resets the stream if it is wrong. */

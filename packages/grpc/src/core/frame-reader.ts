@@ -32,9 +32,9 @@ export class Http2FrameReader {
         throw protocolError('the connection does not start with the HTTP/2 preface');
     while (at < bytes.length) {
       if (this.#partial) {
-        const used = this.#gather(this.#partial, bytes, at);
-        if (used === undefined) return;
-        at += used;
+        const bytesConsumed = this.#gather(this.#partial, bytes, at);
+        if (bytesConsumed === undefined) return;
+        at += bytesConsumed;
         continue;
       }
       const start = at + frameHeaderBytes;
@@ -57,9 +57,9 @@ export class Http2FrameReader {
     if (part.length < part.bytes.length) return length;
     const frameBytes = frameHeaderBytes + frameLength(part.bytes, 0);
     if (part.length < frameBytes) {
-      const grown = new Uint8Array(frameBytes);
-      grown.set(part.bytes);
-      part.bytes = grown;
+      const frameBuffer = new Uint8Array(frameBytes);
+      frameBuffer.set(part.bytes);
+      part.bytes = frameBuffer;
       return length;
     }
     this.#partial = undefined;

@@ -25,7 +25,7 @@ export class HeaderBlocks {
   readonly #maxBytes: number;
   readonly #onBlock: OnBlock;
   /** The incomplete block, if there is one. */
-  #open: { readonly head: BlockHead; readonly parts: Uint8Array[]; bytes: number } | undefined;
+  #partialBlock: { readonly head: BlockHead; readonly parts: Uint8Array[]; bytes: number } | undefined;
 
   constructor(maxBytes: number, onBlock: OnBlock) {
     this.#maxBytes = maxBytes;
@@ -34,7 +34,7 @@ export class HeaderBlocks {
 
   /** The stream of the incomplete block, or 0. */
   get stream(): number {
-    return this.#open?.head.stream ?? 0;
+    return this.#partialBlock?.head.stream ?? 0;
   }
 
   onHeaders(flags: number, id: number, bytes: Uint8Array, start: number, end: number): void {
@@ -52,28 +52,28 @@ export class HeaderBlocks {
     if (from > to) throw protocolError('the padding is longer than the frame');
     const head = { stream: id, isEnd: (flags & Flag.endStream) !== 0, dependsOn };
     if ((flags & Flag.endHeaders) !== 0) this.#onBlock(head, bytes, from, to);
-    else this.#open = { head, parts: [new Uint8Array(bytes.subarray(from, to))], bytes: to - from };
+    else this.#partialBlock = { head, parts: [new Uint8Array(bytes.subarray(from, to))], bytes: to - from };
   }
 
   onContinuation(flags: number, id: number, part: Uint8Array): void {
-    const open = this.#open;
-    if (!open) throw protocolError(`CONTINUATION on stream ${id} without HEADERS`);
-    open.bytes += part.length;
-    if (open.bytes > this.#maxBytes || open.parts.length >= maxFrames)
+    const partialBlock = this.#partialBlock;
+    if (!partialBlock) throw protocolError(`CONTINUATION on stream ${id} without HEADERS`);
+    partialBlock.bytes += part.length;
+    if (partialBlock.bytes > this.#maxBytes || partialBlock.parts.length >= maxFrames)
       throw new Http2Error(
         ErrorCode.enhanceYourCalm,
         `the header block exceeds ${this.#maxBytes} bytes or ${maxFrames} frames`,
       );
     // `slice` of a `Buffer` would not copy.
-    open.parts.push(new Uint8Array(part));
+    partialBlock.parts.push(new Uint8Array(part));
     if ((flags & Flag.endHeaders) === 0) return;
-    this.#open = undefined;
-    const joined = new Uint8Array(open.bytes);
+    this.#partialBlock = undefined;
+    const block = new Uint8Array(partialBlock.bytes);
     let at = 0;
-    for (const piece of open.parts) {
-      joined.set(piece, at);
+    for (const piece of partialBlock.parts) {
+      block.set(piece, at);
       at += piece.length;
     }
-    this.#onBlock(open.head, joined, 0, joined.length);
+    this.#onBlock(partialBlock.head, block, 0, block.length);
   }
 }

@@ -40,17 +40,17 @@ class CachedBlock {
 export class HeaderDecoder {
   readonly #maxTableBytes: number;
   readonly #maxListBytes: number;
-  /** Oldest first. Entries before `#from` were evicted. */
+  /** Oldest first. Entries before `#firstLiveEntry` were evicted. */
   #entries: (readonly [name: string, value: string])[] = [];
-  #from = 0;
+  #firstLiveEntry = 0;
   #tableBytes = 0;
   #tableLimit: number;
   /** Two cached blocks, because response headers and trailers alternate. */
-  #newer = new CachedBlock();
-  #older = new CachedBlock();
+  #newerBlock = new CachedBlock();
+  #olderBlock = new CachedBlock();
 
   /** The current block. */
-  #bytes: Uint8Array = this.#newer.bytes;
+  #bytes: Uint8Array = this.#newerBlock.bytes;
   #at = 0;
   #end = 0;
   #hasTableChanged = false;
@@ -63,23 +63,23 @@ export class HeaderDecoder {
 
   /** Decodes `bytes[start, end)`. Throws an `Http2Error` for an invalid block, which closes the connection. */
   decode(bytes: Uint8Array, start: number, end: number): HeaderList {
-    if (this.#newer.equals(bytes, start, end)) return this.#newer.list;
-    if (this.#older.equals(bytes, start, end)) return this.#older.list;
+    if (this.#newerBlock.equals(bytes, start, end)) return this.#newerBlock.list;
+    if (this.#olderBlock.equals(bytes, start, end)) return this.#olderBlock.list;
     this.#bytes = bytes;
     this.#at = start;
     this.#end = end;
     this.#hasTableChanged = false;
     const list = this.#readList();
     if (this.#hasTableChanged) {
-      this.#newer.length = 0;
-      this.#older.length = 0;
+      this.#newerBlock.length = 0;
+      this.#olderBlock.length = 0;
     } else if (end - start <= maxCachedBytes && list !== tooLong) {
-      const block = this.#older;
+      const block = this.#olderBlock;
       for (let i = start; i < end; i++) block.bytes[i - start] = bytes[i]!;
       block.length = end - start;
       block.list = list;
-      this.#older = this.#newer;
-      this.#newer = block;
+      this.#olderBlock = this.#newerBlock;
+      this.#newerBlock = block;
     }
     return list;
   }
@@ -92,14 +92,14 @@ export class HeaderDecoder {
     let list: string[] | undefined = [];
     let listBytes = 0;
     while (this.#at < this.#end) {
-      const first = this.#bytes[this.#at]!;
+      const firstByte = this.#bytes[this.#at]!;
       let entry: readonly [string, string];
-      if (first >= 0x80) {
+      if (firstByte >= 0x80) {
         entry = this.#entry(this.#readInteger(7));
-      } else if (first >= 0x40) {
+      } else if (firstByte >= 0x40) {
         entry = this.#readLiteral(6);
         this.#insert(entry);
-      } else if (first >= 0x20) {
+      } else if (firstByte >= 0x20) {
         if (list?.length !== 0) throw invalidBlock('the table size changes in the middle of a block');
         this.#resize(this.#readInteger(5));
         continue;
@@ -120,10 +120,10 @@ export class HeaderDecoder {
   }
 
   #entry(index: number): readonly [string, string] {
-    const fixed = index === 0 ? undefined : staticTable[index - 1];
-    if (fixed) return fixed;
+    const staticEntry = index === 0 ? undefined : staticTable[index - 1];
+    if (staticEntry) return staticEntry;
     const at = this.#entries.length - (index - staticTable.length);
-    const entry = index > staticTable.length && at >= this.#from ? this.#entries[at] : undefined;
+    const entry = index > staticTable.length && at >= this.#firstLiveEntry ? this.#entries[at] : undefined;
     if (!entry) throw invalidBlock(`the table has no entry ${index}`);
     return entry;
   }
@@ -179,16 +179,16 @@ export class HeaderDecoder {
   }
 
   #shrinkTo(bytes: number): void {
-    while (this.#tableBytes > bytes && this.#from < this.#entries.length) {
-      const [name, value] = this.#entries[this.#from++]!;
+    while (this.#tableBytes > bytes && this.#firstLiveEntry < this.#entries.length) {
+      const [name, value] = this.#entries[this.#firstLiveEntry++]!;
       this.#tableBytes -= name.length + value.length + entryOverhead;
     }
-    if (this.#from <= 256 && this.#from < this.#entries.length) return;
-    this.#entries = this.#entries.slice(this.#from);
-    this.#from = 0;
+    if (this.#firstLiveEntry <= 256 && this.#firstLiveEntry < this.#entries.length) return;
+    this.#entries = this.#entries.slice(this.#firstLiveEntry);
+    this.#firstLiveEntry = 0;
   }
 }
 
-function invalidBlock(what: string): Http2Error {
-  return new Http2Error(ErrorCode.compressionError, `invalid header block: ${what}`);
+function invalidBlock(reason: string): Http2Error {
+  return new Http2Error(ErrorCode.compressionError, `invalid header block: ${reason}`);
 }

@@ -33,10 +33,10 @@ interface CachedBlock {
  */
 export class HeaderEncoder {
   /** The insertion sequence number of each entry in the peer's table. */
-  readonly #positions = new Map<FixedHeader, number>();
+  readonly #insertionNumbers = new Map<FixedHeader, number>();
   /** The same entries in order, oldest first. */
   readonly #entries: FixedHeader[] = [];
-  #inserted = 0;
+  #insertCount = 0;
   #usedBytes = 0;
   /** The size of the peer's table that this encoder uses. At most the default. */
   #tableBytes = defaultTableBytes;
@@ -71,13 +71,13 @@ export class HeaderEncoder {
       hasSameOthers &&
       last?.fixed === fixed &&
       last.status === status &&
-      last.inserted === this.#inserted
+      last.inserted === this.#insertCount
     )
       return last.bytes;
-    const inserted = this.#inserted;
+    const inserted = this.#insertCount;
     const bytes = this.#encode(status, fixed, others);
     // A newly inserted header becomes an index in the next block, so this block cannot be reused.
-    if (!isCacheable || inserted !== this.#inserted) return bytes;
+    if (!isCacheable || inserted !== this.#insertCount) return bytes;
     const cached = { status, fixed, others, inserted, bytes };
     if (status === 0) this.#lastTrailers = cached;
     else this.#lastResponse = cached;
@@ -94,20 +94,20 @@ export class HeaderEncoder {
     return out;
   }
 
-  #resize(out: number[], smallest: number): void {
+  #resize(out: number[], smallestLimit: number): void {
     this.#smallestLimit = undefined;
     this.#lastResponse = undefined;
     this.#lastTrailers = undefined;
     this.#tableBytes = Math.min(this.#limit, defaultTableBytes);
-    if (smallest < this.#tableBytes) writeInteger(out, 0x20, 5, smallest);
+    if (smallestLimit < this.#tableBytes) writeInteger(out, 0x20, 5, smallestLimit);
     writeInteger(out, 0x20, 5, this.#tableBytes);
-    this.#shrinkTo(smallest);
+    this.#shrinkTo(smallestLimit);
   }
 
   #writeFixed(out: number[], header: FixedHeader): void {
-    const at = this.#positions.get(header);
+    const at = this.#insertionNumbers.get(header);
     if (at !== undefined) {
-      writeInteger(out, 0x80, 7, firstIndex + this.#inserted - 1 - at);
+      writeInteger(out, 0x80, 7, firstIndex + this.#insertCount - 1 - at);
       return;
     }
     const bytes = sizeOf(header);
@@ -115,7 +115,7 @@ export class HeaderEncoder {
     writeLiteral(out, header.name, header.value, isIndexed ? 0x40 : 0);
     if (!isIndexed) return;
     this.#shrinkTo(this.#tableBytes - bytes);
-    this.#positions.set(header, this.#inserted++);
+    this.#insertionNumbers.set(header, this.#insertCount++);
     this.#entries.push(header);
     this.#usedBytes += bytes;
   }
@@ -124,7 +124,7 @@ export class HeaderEncoder {
   #shrinkTo(bytes: number): void {
     while (this.#usedBytes > bytes) {
       const oldest = this.#entries.shift()!;
-      this.#positions.delete(oldest);
+      this.#insertionNumbers.delete(oldest);
       this.#usedBytes -= sizeOf(oldest);
     }
   }

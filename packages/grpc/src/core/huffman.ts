@@ -54,42 +54,42 @@ export function huffmanDecode(bytes: Uint8Array, start: number, end: number): st
   let text = '';
   /** Undecoded bits. There can be up to 37, which is too many for bitwise operators. */
   let bits = 0;
-  let count = 0;
+  let bitCount = 0;
   let at = start;
   for (;;) {
-    while (count < 8 && at < end) {
+    while (bitCount < 8 && at < end) {
       bits = bits * 256 + bytes[at++]!;
-      count += 8;
+      bitCount += 8;
     }
-    if (count === 0) return text;
+    if (bitCount === 0) return text;
     const nextByte =
-      count >= 8 ? Math.floor(bits / 2 ** (count - 8)) : bits * 2 ** (8 - count) + (2 ** (8 - count) - 1);
-    const found = shortCodes[nextByte]!;
-    const length = found & 15;
-    if (length > 0 && length <= count) {
-      text += String.fromCharCode(found >> 4);
-      count -= length;
-      bits %= 2 ** count;
+      bitCount >= 8 ? Math.floor(bits / 2 ** (bitCount - 8)) : bits * 2 ** (8 - bitCount) + (2 ** (8 - bitCount) - 1);
+    const tableEntry = shortCodes[nextByte]!;
+    const length = tableEntry & 15;
+    if (length > 0 && length <= bitCount) {
+      text += String.fromCharCode(tableEntry >> 4);
+      bitCount -= length;
+      bits %= 2 ** bitCount;
       continue;
     }
     // Fewer than eight bits are left, and all are ones: they are padding.
-    if (count < 8) return bits === 2 ** count - 1 ? text : undefined;
+    if (bitCount < 8) return bits === 2 ** bitCount - 1 ? text : undefined;
     let codeLength = 9;
     for (; ; codeLength++) {
       if (codeLength > maxLength) return undefined;
-      while (count < codeLength) {
+      while (bitCount < codeLength) {
         // An incomplete code at the end is valid padding only if it is shorter than a byte.
-        if (at >= end) return count < 8 && bits === 2 ** count - 1 ? text : undefined;
+        if (at >= end) return bitCount < 8 && bits === 2 ** bitCount - 1 ? text : undefined;
         bits = bits * 256 + bytes[at++]!;
-        count += 8;
+        bitCount += 8;
       }
-      const offset = Math.floor(bits / 2 ** (count - codeLength)) - firstCode[codeLength]!;
+      const offset = Math.floor(bits / 2 ** (bitCount - codeLength)) - firstCode[codeLength]!;
       if (offset < 0 || offset >= codeCounts[codeLength]!) continue;
       const symbol = sortedSymbols[firstSymbolIndex[codeLength]! + offset]!;
       if (symbol === endOfString) return undefined;
       text += String.fromCharCode(symbol);
-      count -= codeLength;
-      bits %= 2 ** count;
+      bitCount -= codeLength;
+      bits %= 2 ** bitCount;
       break;
     }
   }

@@ -16,8 +16,8 @@ const fieldName = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 /** No NUL, CR or LF, and no white space at either end (RFC 9113 §8.2.1). */
 const invalidValue = /[\0\r\n]|^[ \t]|[ \t]$/;
 
-const method = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
-const scheme = /^[A-Za-z][A-Za-z0-9+\-.]*$/;
+const methodPattern = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
+const schemePattern = /^[A-Za-z][A-Za-z0-9+\-.]*$/;
 
 /** Connection-specific headers, which HTTP/2 forbids (RFC 9113 §8.2.2). */
 const connectionHeaders: ReadonlySet<string> = new Set([
@@ -34,19 +34,19 @@ const noFault: MessageHead = {};
 export function requestHead(headers: HeaderList): MessageHead {
   // The list was not stored, so it cannot be checked. The request is refused anyway.
   if (headers === tooLong) return noFault;
-  return evaluate(headers, pseudoFault);
+  return parseHead(headers, pseudoFault);
 }
 
 /** Validates and parses response headers (RFC 9113 §8.3.2). HTTP/2 has no status 101 (§8.6). */
 export function responseHead(headers: HeaderList): MessageHead {
-  const head = evaluate(headers, (pseudo) => {
+  const head = parseHead(headers, (pseudo) => {
     if (!/^(?!101)[1-9]\d\d$/.test(pseudo.get(':status') ?? '')) return ':status is missing or invalid';
     return pseudo.size > 1 ? 'a response must have no pseudo-headers other than :status' : undefined;
   });
   return head.fault === undefined ? { ...head, status: Number(headers[1]) } : head;
 }
 
-function evaluate(headers: HeaderList, checkPseudo: typeof pseudoFault): MessageHead {
+function parseHead(headers: HeaderList, checkPseudo: typeof pseudoFault): MessageHead {
   const pseudo = new Map<string, string>();
   let host: string | undefined;
   let bodyBytes: number | undefined;
@@ -95,17 +95,17 @@ function fieldFault(name: string, value: string): string | undefined {
 
 /** Checks the pseudo-headers (RFC 9113 §8.3.1, and §8.5 for CONNECT). */
 function pseudoFault(pseudo: ReadonlyMap<string, string>, host: string | undefined): string | undefined {
-  const verb = pseudo.get(':method');
+  const method = pseudo.get(':method');
   const path = pseudo.get(':path');
   const authority = pseudo.get(':authority');
-  if (verb === undefined || !method.test(verb)) return ':method is missing or invalid';
+  if (method === undefined || !methodPattern.test(method)) return ':method is missing or invalid';
   for (const name of pseudo.keys())
     if (name !== ':method' && name !== ':scheme' && name !== ':path' && name !== ':authority')
       return `${name.slice(0, 40)} is not a valid request pseudo-header`;
-  if (verb === 'CONNECT')
+  if (method === 'CONNECT')
     return authority === undefined || pseudo.size !== 2 ? 'CONNECT must have only :method and :authority' : undefined;
-  if (!scheme.test(pseudo.get(':scheme') ?? '')) return ':scheme is missing or invalid';
-  if (path === undefined || !(path.startsWith('/') || (path === '*' && verb === 'OPTIONS')))
+  if (!schemePattern.test(pseudo.get(':scheme') ?? '')) return ':scheme is missing or invalid';
+  if (path === undefined || !(path.startsWith('/') || (path === '*' && method === 'OPTIONS')))
     return ':path is missing or invalid';
   if (authority?.includes('@')) return ':authority must not contain user information';
   if (host !== undefined && authority !== undefined && normalizeAuthority(host) !== normalizeAuthority(authority))

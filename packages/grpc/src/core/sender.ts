@@ -28,10 +28,10 @@ export class Sender<Owner> {
    * Streams blocked only by the connection window or `allow`, in round-robin order. Streams whose own window is
    * exhausted are excluded, so that connection window updates do not visit them.
    */
-  readonly #blocked = new Set<Stream<Owner>>();
+  readonly #blockedStreams = new Set<Stream<Owner>>();
   #window = defaultWindow;
   #streamWindow = defaultWindow;
-  #frameBytes = defaultFrameBytes;
+  #maxFrameBytes = defaultFrameBytes;
   #waitingBytes = 0;
   /** How many more bytes of multi-frame messages may be sent before the next `allow`. The last frame may overshoot. */
   #allowedBytes = Number.POSITIVE_INFINITY;
@@ -108,7 +108,7 @@ export class Sender<Owner> {
   }
 
   /** Sets the initial stream window, and adjusts the windows of open streams (RFC 9113 §6.9.2). */
-  setStreamWindow(window: number, open: Iterable<Stream<Owner>>): void {
+  setStreamWindow(window: number, openStreams: Iterable<Stream<Owner>>): void {
     if (window > maxWindow)
       throw new Http2Error(
         ErrorCode.flowControlError,
@@ -116,17 +116,17 @@ export class Sender<Owner> {
       );
     const increment = window - this.#streamWindow;
     this.#streamWindow = window;
-    for (const stream of open) {
+    for (const stream of openStreams) {
       stream.sendWindow += increment;
       if (stream.sendWindow > maxWindow) throw windowTooLarge();
-      if (stream.waitingBytes > 0 && stream.sendWindow > 0) this.#blocked.add(stream);
+      if (stream.waitingBytes > 0 && stream.sendWindow > 0) this.#blockedStreams.add(stream);
     }
   }
 
   setFrameBytes(bytes: number): void {
     if (bytes < defaultFrameBytes || bytes >= 2 ** 24)
       throw protocolError(`SETTINGS_MAX_FRAME_SIZE must be from 16384 to 16777215, got ${bytes}`);
-    this.#frameBytes = bytes;
+    this.#maxFrameBytes = bytes;
   }
 
   /** Increases the window of the connection. */
@@ -140,8 +140,8 @@ export class Sender<Owner> {
   allow(bytes: number): void {
     this.#allowedBytes = bytes;
     // A peer may accept frames of 16 MiB, and nothing can interrupt a frame (RFC 9113 §4.2).
-    this.#frameBytes = Math.min(this.#frameBytes, bytes);
-    if (this.#blocked.size > 0) this.flushAll();
+    this.#maxFrameBytes = Math.min(this.#maxFrameBytes, bytes);
+    if (this.#blockedStreams.size > 0) this.flushAll();
   }
 
   /** Increases the window of a stream. Returns false if it would exceed the maximum. */
@@ -155,9 +155,9 @@ export class Sender<Owner> {
   /** Gives each blocked stream one turn to send, until the connection window or the allowance is used up. */
   flushAll(): void {
     // Streams that must wait again move to the end of the set.
-    let left = this.#blocked.size;
-    for (const stream of this.#blocked) {
-      if (this.#window <= 0 || this.#allowedBytes <= 0 || left-- === 0) return;
+    let turnsLeft = this.#blockedStreams.size;
+    for (const stream of this.#blockedStreams) {
+      if (this.#window <= 0 || this.#allowedBytes <= 0 || turnsLeft-- === 0) return;
       this.#flush(stream);
     }
   }
@@ -170,17 +170,17 @@ export class Sender<Owner> {
     isEnd: boolean,
   ): void {
     const block = this.#encoder.encode(status, fixed, others);
-    const ends = isEnd ? Flag.endStream : 0;
-    if (block.length <= this.#frameBytes) {
-      this.#out.frame(block.length, FrameType.headers, ends | Flag.endHeaders, stream.id);
+    const endStreamFlag = isEnd ? Flag.endStream : 0;
+    if (block.length <= this.#maxFrameBytes) {
+      this.#out.frame(block.length, FrameType.headers, endStreamFlag | Flag.endHeaders, stream.id);
       this.#out.copy(block);
       return;
     }
-    for (let at = 0; at < block.length; at += this.#frameBytes) {
-      const part = block.slice(at, at + this.#frameBytes);
-      const last = at + part.length === block.length ? Flag.endHeaders : 0;
-      if (at === 0) this.#out.frame(part.length, FrameType.headers, ends | last, stream.id);
-      else this.#out.frame(part.length, FrameType.continuation, last, stream.id);
+    for (let at = 0; at < block.length; at += this.#maxFrameBytes) {
+      const part = block.slice(at, at + this.#maxFrameBytes);
+      const endHeadersFlag = at + part.length === block.length ? Flag.endHeaders : 0;
+      if (at === 0) this.#out.frame(part.length, FrameType.headers, endStreamFlag | endHeadersFlag, stream.id);
+      else this.#out.frame(part.length, FrameType.continuation, endHeadersFlag, stream.id);
       this.#out.copy(part);
     }
   }
@@ -190,7 +190,7 @@ export class Sender<Owner> {
     let at = 0;
     if (stream.waitingBytes === 0) {
       while (at < bytes.length) {
-        const length = Math.min(bytes.length - at, this.#window, stream.sendWindow, this.#frameBytes);
+        const length = Math.min(bytes.length - at, this.#window, stream.sendWindow, this.#maxFrameBytes);
         if (length <= 0 || this.#allowedBytes <= 0) break;
         this.#writeDataFrame(
           stream,
@@ -204,13 +204,13 @@ export class Sender<Owner> {
     stream.waiting.push(tailOf(bytes, at));
     stream.waitingBytes += bytes.length - at;
     this.#waitingBytes += bytes.length - at;
-    if (stream.sendWindow > 0) this.#blocked.add(stream);
+    if (stream.sendWindow > 0) this.#blockedStreams.add(stream);
   }
 
   /** Sends `prefix` and `bytes`, in one frame if possible. The prefix is copied. `isEnd` ends the message. */
   prefixed(stream: Stream<Owner>, prefix: Uint8Array, bytes: Uint8Array, isEnd: boolean): void {
     const length = prefix.length + bytes.length;
-    if (stream.waitingBytes === 0 && length <= Math.min(this.#window, stream.sendWindow, this.#frameBytes)) {
+    if (stream.waitingBytes === 0 && length <= Math.min(this.#window, stream.sendWindow, this.#maxFrameBytes)) {
       this.#writeDataHeader(stream, length, isEnd ? Flag.endStream : 0);
       this.#out.copy(prefix);
       this.#out.bytes(bytes);
@@ -243,7 +243,7 @@ export class Sender<Owner> {
   /** Discards a closed stream's queued data. */
   forget(stream: Stream<Owner>): void {
     if (stream.waitingBytes === 0) return;
-    this.#blocked.delete(stream);
+    this.#blockedStreams.delete(stream);
     this.#waitingBytes -= stream.waitingBytes;
     stream.waiting = undefined;
     stream.waitingBytes = 0;
@@ -266,11 +266,11 @@ export class Sender<Owner> {
     const { waiting = [] } = stream;
     while (stream.waitingBytes > 0) {
       const first = waiting[0]!;
-      const length = Math.min(first.length, this.#window, stream.sendWindow, this.#frameBytes);
+      const length = Math.min(first.length, this.#window, stream.sendWindow, this.#maxFrameBytes);
       if (length <= 0 || this.#allowedBytes <= 0) {
-        this.#blocked.delete(stream);
+        this.#blockedStreams.delete(stream);
         // Moves this stream to the end, so that one large message does not delay the others.
-        if (stream.sendWindow > 0) this.#blocked.add(stream);
+        if (stream.sendWindow > 0) this.#blockedStreams.add(stream);
         return;
       }
       this.#writeDataFrame(stream, length === first.length ? first : first.subarray(0, length));
@@ -279,7 +279,7 @@ export class Sender<Owner> {
       if (length === first.length) waiting.shift();
       else waiting[0] = tailOf(first, length);
     }
-    this.#blocked.delete(stream);
+    this.#blockedStreams.delete(stream);
     if (stream.trailers) this.trailers(stream, stream.trailers);
     else this.#events.drained(stream);
   }

@@ -33,19 +33,19 @@ export function v1BatchResponse(outcomes: readonly BatchOutcome[]): BatchRespons
 /** Validates the structure of a batch, and returns its stamp. Each call's handler validates its own arguments. */
 export function checkBatch({ calls, session }: BatchRequest): SessionStamp | undefined {
   if (calls.length === 0) throw new DcacheError('bad-argument', 'a batch must have at least one call');
-  let keys = 0;
+  let keyCount = 0;
   for (const [at, { request, metadata }] of calls.entries()) {
     if (request.case === undefined) throw malformedError(at, 'has no request that this server supports');
     if ('session' in request.value && request.value.session)
       throw malformedError(at, 'has its own session; set one session for the whole batch');
     if (metadata.length % 2 !== 0) throw malformedError(at, 'has a metadata name without a value');
-    if (request.case === 'getMany') keys += request.value.keys.length;
-    else keys += request.case === 'setMany' ? request.value.sets.length : 1;
+    if (request.case === 'getMany') keyCount += request.value.keys.length;
+    else keyCount += request.case === 'setMany' ? request.value.sets.length : 1;
   }
-  if (calls.length > maxBatchCalls || keys > maxBatchKeys)
+  if (calls.length > maxBatchCalls || keyCount > maxBatchKeys)
     throw new DcacheError(
       'too-large',
-      `the batch has ${calls.length} calls and ${keys} keys, but the limits are ${maxBatchCalls} and ${maxBatchKeys}, so nothing was done; split the batch`,
+      `the batch has ${calls.length} calls and ${keyCount} keys, but the limits are ${maxBatchCalls} and ${maxBatchKeys}, so nothing was done; split the batch`,
     );
   return sessionStamp(session);
 }

@@ -63,13 +63,13 @@ export const cacheServiceV1: GrpcMethods<typeof Cache> = withFastCodecs(grpcMeth
 
 function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof Cache> {
   const { batch, get, increment, set } = methods;
-  const fast: GrpcMethods<typeof Cache> = {
+  const fastMethods: GrpcMethods<typeof Cache> = {
     ...methods,
     batch: {
       ...batch,
-      requestSerialize: (request) => encodeBatchRequest(request, fast) ?? batch.requestSerialize(request),
+      requestSerialize: (request) => encodeBatchRequest(request, fastMethods) ?? batch.requestSerialize(request),
       responseSerialize: encodeBatchResponse,
-      responseDeserialize: (bytes) => decodeBatchResponse(bytes, fast) ?? batch.responseDeserialize(bytes),
+      responseDeserialize: (bytes) => decodeBatchResponse(bytes, fastMethods) ?? batch.responseDeserialize(bytes),
     },
     get: {
       ...get,
@@ -88,7 +88,7 @@ function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof 
       responseDeserialize: (bytes) => decodeSetResponse(bytes) ?? set.responseDeserialize(bytes),
     },
   };
-  return fast;
+  return fastMethods;
 }
 
 const defaultSessionTtlMs = 300_000;
@@ -126,14 +126,14 @@ export function v1SetCommand(request: SetRequest, limits: Limits): Command {
 export function v1SetManyCommand(request: SetManyRequest, limits: Limits): SetManyCommand {
   checkCount(request.sets.length, 'sets');
   let bytes = 0;
-  const seen = new TextSet();
+  const seenKeys = new TextSet();
   const sets = request.sets.map((set, at) => {
     if (set.session)
       throw new DcacheError('bad-argument', `set ${at} has its own session; use one session for the whole request`);
     bytes += set.key.length + set.value.length;
-    const name = Buffer.from(set.key).toString('latin1');
-    if (seen.has(name)) throw new DcacheError('bad-argument', `set ${at} writes the same key as an earlier one`);
-    seen.add(name);
+    const keyText = Buffer.from(set.key).toString('latin1');
+    if (seenKeys.has(keyText)) throw new DcacheError('bad-argument', `set ${at} writes the same key as an earlier one`);
+    seenKeys.add(keyText);
     return entryWrite(set, limits);
   });
   const maxBytes = limits.maxValueBytes + limits.maxKeyBytes;
@@ -186,9 +186,9 @@ export function v1SetResponse(reply: Reply): SetResponse {
 /** Builds the response to a `SetMany`. The keys have consecutive revisions, and the reply contains the last one. */
 export function v1SetManyResponse(reply: Reply, count: number): SetManyResponse {
   if (reply.type !== ReplyType.ok && reply.count !== undefined) throwSetManyError(reply, reply.count);
-  const last = checkStamped(reply);
+  const lastRevision = checkStamped(reply);
   return create(SetManyResponseSchema, {
-    revisions: Array.from({ length: count }, (_, at) => BigInt(last - count + 1 + at)),
+    revisions: Array.from({ length: count }, (_, at) => BigInt(lastRevision - count + 1 + at)),
   });
 }
 

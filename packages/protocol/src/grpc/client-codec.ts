@@ -80,8 +80,8 @@ function isPlainStamp({ session, sequence, lowestUnanswered, ordered, $unknown }
 function writeStamp(field: number, { session, sequence, lowestUnanswered, ordered }: SessionStamp): void {
   // A stamp has fewer than 128 bytes, so each length takes one byte.
   const orderedBytes = ordered ? numberBytes(ordered.sequence) + numberBytes(ordered.after) : 0;
-  const ownBytes = numberBytes(session) + numberBytes(sequence) + numberBytes(lowestUnanswered);
-  writer.u8(bytesTag(field)).u8(ownBytes + (ordered ? 2 + orderedBytes : 0));
+  const scalarBytes = numberBytes(session) + numberBytes(sequence) + numberBytes(lowestUnanswered);
+  writer.u8(bytesTag(field)).u8(scalarBytes + (ordered ? 2 + orderedBytes : 0));
   writeNumber(1, session);
   writeNumber(2, sequence);
   writeNumber(3, lowestUnanswered);

@@ -14,19 +14,19 @@ export function checkFieldCount(schema: DescMessage, bytes: Uint8Array): void {
     throw new Error(`the message has more than ${maxFields} fields; a call is limited to ${maxManyKeys} keys`);
 }
 
-/** Subtracts a message's fields, including nested ones, from the budget `left`. Stops once it is negative. */
-function fieldsLeft(schema: DescMessage, bytes: Uint8Array, left: number): number {
+/** Subtracts a message's fields, including nested ones, from `budget`. Stops once it is negative. */
+function fieldsLeft(schema: DescMessage, bytes: Uint8Array, budget: number): number {
   const reader = new BinaryReader(bytes);
-  while (reader.pos < reader.len && --left >= 0) {
+  while (reader.pos < reader.len && --budget >= 0) {
     const [number, type] = reader.tag();
     const field = schema.fields.find((candidate) => candidate.number === number);
     // The library parses known fields by their schema, so a wrong wire type could hide fields from this count.
     if (field && type !== wireTypeOf(field)) throw new Error(`field ${number} has unsupported wire type ${type}`);
-    if (field?.message) left = fieldsLeft(field.message, reader.bytes(), left);
+    if (field?.message) budget = fieldsLeft(field.message, reader.bytes(), budget);
     // Do not skip unknown groups, so that their fields are counted too.
     else if (type !== WireType.StartGroup && type !== WireType.EndGroup) reader.skip(type);
   }
-  return left;
+  return budget;
 }
 
 /** Returns a field's expected wire type. Assumes that requests have no fixed-width or repeated numbers. */

@@ -6,8 +6,8 @@ import { fromUtf8, lendBuffer, maxEagerBytes, returnBuffer } from '@dcache/base'
  * short length. The library decodes everything else and decides what is invalid.
  */
 
-const field1 = 0x0a;
-const field2 = 0x12;
+const field1Tag = 0x0a;
+const field2Tag = 0x12;
 const noBytes = new Uint8Array(0);
 
 /** A request that keeps its key as bytes and decodes it only when `key` is accessed. */
@@ -33,7 +33,7 @@ export function readFlat<Name extends string>(
   bytes: Uint8Array,
   hasValue: boolean,
 ): FlatRequest<Name> | undefined {
-  if (bytes[0] !== field1) return undefined;
+  if (bytes[0] !== field1Tag) return undefined;
   const keyLength = lengthAt(bytes, 1);
   if (keyLength === -1) return undefined;
   const keyStart = 1 + lengthBytes(keyLength);
@@ -43,7 +43,7 @@ export function readFlat<Name extends string>(
   for (let i = keyStart; i < keyEnd; i++) if (bytes[i]! > 0x7f) return undefined;
   const key = new Uint8Array(bytes.buffer, bytes.byteOffset + keyStart, keyLength);
   if (keyEnd === bytes.length) return new FlatRequest(typeName, key, noBytes);
-  if (!hasValue || bytes[keyEnd] !== field2) return undefined;
+  if (!hasValue || bytes[keyEnd] !== field2Tag) return undefined;
   const valueLength = lengthAt(bytes, keyEnd + 1);
   const valueStart = keyEnd + 1 + lengthBytes(valueLength);
   if (valueLength === -1 || valueStart + valueLength !== bytes.length) return undefined;
@@ -56,7 +56,7 @@ export function writeFlat(value: Uint8Array): Buffer {
   if (length === 0) return Buffer.alloc(0);
   const start = 1 + lengthBytes(length);
   const bytes = length > maxEagerBytes ? lendBuffer(start + length) : Buffer.allocUnsafe(start + length);
-  bytes[0] = field1;
+  bytes[0] = field1Tag;
   let at = 1;
   for (let rest = length; ; rest >>>= 7) {
     if (rest < 0x80) {

@@ -12,8 +12,8 @@ import { smallBytes } from '../limits.js';
 import { asBuffer } from './method.js';
 
 /** The tags of length-delimited fields 1 and 2. */
-const firstField = 0x0a;
-const secondField = 0x12;
+const field1Tag = 0x0a;
+const field2Tag = 0x12;
 
 /**
  * Encodes a `GetResponse`. The library encodes nested messages separately, so it would copy a large value twice. For a
@@ -42,17 +42,17 @@ export function encodeBatchResponse(batch: BatchResponse): Buffer {
   const hasLargeValue = (gets: GetResponse[]) => gets.some(({ entry }) => entry && entry.value.length > smallBytes);
   if (!reads.some(hasLargeValue)) return asBuffer(toBinary(BatchResponseSchema, batch));
   const parts = batch.results.flatMap((result, at) => {
-    if (!hasLargeValue(reads[at]!)) return encodeField(firstField, [toBinary(BatchResultSchema, result)]);
-    const gets = reads[at]!.flatMap((get) => encodeField(firstField, encodeGetParts(get)));
-    return encodeField(firstField, result.response.case === 'get' ? gets : encodeField(secondField, gets));
+    if (!hasLargeValue(reads[at]!)) return encodeField(field1Tag, [toBinary(BatchResultSchema, result)]);
+    const gets = reads[at]!.flatMap((get) => encodeField(field1Tag, encodeGetParts(get)));
+    return encodeField(field1Tag, result.response.case === 'get' ? gets : encodeField(field2Tag, gets));
   });
   return joinParts(parts);
 }
 
 function encodeGetParts({ entry }: GetResponse): Uint8Array[] {
   if (!entry) return [];
-  const rest = toBinary(EntrySchema, create(EntrySchema, { revision: entry.revision, ttlMs: entry.ttlMs }));
-  return encodeField(firstField, [...encodeField(firstField, [entry.value]), rest]);
+  const otherFields = toBinary(EntrySchema, create(EntrySchema, { revision: entry.revision, ttlMs: entry.ttlMs }));
+  return encodeField(field1Tag, [...encodeField(field1Tag, [entry.value]), otherFields]);
 }
 
 /** Prepends a field's tag and length to its content. */
@@ -76,7 +76,7 @@ function joinParts(parts: readonly Uint8Array[]): Buffer {
 
 function encodeVarint(value: number): readonly number[] {
   const bytes: number[] = [];
-  let left = value;
-  for (; left > 0x7f; left >>>= 7) bytes.push((left & 0x7f) | 0x80);
-  return [...bytes, left];
+  let remainingBits = value;
+  for (; remainingBits > 0x7f; remainingBits >>>= 7) bytes.push((remainingBits & 0x7f) | 0x80);
+  return [...bytes, remainingBits];
 }

@@ -107,9 +107,9 @@ function parseEtags(name: string, header: Header, expected = listSyntax): EtagLi
   let at = 0;
   for (;;) {
     etagPattern.lastIndex = at;
-    const found = etagPattern.exec(text);
-    if (!found) break;
-    etags.push(found[1]!);
+    const match = etagPattern.exec(text);
+    if (!match) break;
+    etags.push(match[1]!);
     at = etagPattern.lastIndex;
   }
   if (etags.length === 0 || !onlySeparators.test(text.slice(at)))

@@ -188,13 +188,13 @@ export const allowedMethods = 'GET, HEAD, POST, PUT, DELETE';
 /** Creates the command for a `write` request with its body. */
 export function httpWriteCommand(request: HttpRequest & { kind: 'write' }, value: Uint8Array): Command {
   const { key, ttlMs, condition } = request;
-  const typed = typedValue(request.contentType, value);
+  const storedForm = typedValue(request.contentType, value);
   return {
     type: CommandType.set,
     key,
-    value: typed.value,
+    value: storedForm.value,
     ttlMs,
-    flags: typed.flags,
+    flags: storedForm.flags,
     condition,
     session: undefined,
     idempotency: undefined,
@@ -209,14 +209,14 @@ function textOf(header: string | readonly string[] | undefined): string | undefi
  * Returns a value's response headers: its revision, type and remaining TTL in milliseconds, if any. Typed values are
  * sandboxed, because an HTML page written by another client could otherwise read and write every key.
  */
-export function httpFoundHeaders(found: Found, nowMs: number): Record<string, string | number> {
+export function httpFoundHeaders(parsedQuery: Found, nowMs: number): Record<string, string | number> {
   const headers = {
-    'content-type': found.contentType ?? contentTypeOf(found.flags),
-    'content-length': found.value.length,
-    etag: formatEtag(found.revision),
-    ...(found.expiresAtMs === 0 ? {} : { 'dcache-ttl': ttlLeft(found.expiresAtMs, nowMs) }),
+    'content-type': parsedQuery.contentType ?? contentTypeOf(parsedQuery.flags),
+    'content-length': parsedQuery.value.length,
+    etag: formatEtag(parsedQuery.revision),
+    ...(parsedQuery.expiresAtMs === 0 ? {} : { 'dcache-ttl': ttlLeft(parsedQuery.expiresAtMs, nowMs) }),
   };
-  if (found.contentType === undefined && (found.flags & 0xff) === 0) return headers;
+  if (parsedQuery.contentType === undefined && (parsedQuery.flags & 0xff) === 0) return headers;
   return { ...headers, 'x-content-type-options': 'nosniff', 'content-security-policy': 'sandbox' };
 }
 
@@ -230,7 +230,7 @@ interface Parameters {
 const noParameters: Parameters = {};
 
 /** The query parameters of each method. */
-const parameters: Readonly<Record<string, readonly (keyof Parameters)[]>> = {
+const parametersByMethod: Readonly<Record<string, readonly (keyof Parameters)[]>> = {
   GET: ['consistency'],
   HEAD: ['consistency'],
   POST: ['ttl', 'add', 'touch'],
@@ -246,9 +246,9 @@ let lastQuery: { readonly method: string; readonly query: string; readonly found
 
 function parseQuery(method: string, query: string): Parameters {
   if (lastQuery?.query === query && lastQuery.method === method) return lastQuery.found;
-  const found = readQuery(method, query);
-  lastQuery = { method, query, found };
-  return found;
+  const parsedQuery = readQuery(method, query);
+  lastQuery = { method, query, found: parsedQuery };
+  return parsedQuery;
 }
 
 /**
@@ -256,22 +256,22 @@ function parseQuery(method: string, query: string): Parameters {
  * would store a value that never expires.
  */
 function readQuery(method: string, query: string): Parameters {
-  const allowed = Object.hasOwn(parameters, method) ? parameters[method]! : undefined;
+  const allowedNames = Object.hasOwn(parametersByMethod, method) ? parametersByMethod[method]! : undefined;
   // The caller reports the unsupported method.
-  if (allowed === undefined) return noParameters;
-  const found: { -readonly [Name in keyof Parameters]: Parameters[Name] } = {};
+  if (allowedNames === undefined) return noParameters;
+  const parsedQuery: { -readonly [Name in keyof Parameters]: Parameters[Name] } = {};
   for (const [name, value] of new URLSearchParams(query)) {
-    const known = allowed.find((candidate) => candidate === name);
-    if (known === undefined)
+    const parameterName = allowedNames.find((candidate) => candidate === name);
+    if (parameterName === undefined)
       throw new DcacheError(
         'bad-argument',
-        `${method} has no parameter ${JSON.stringify(name.slice(0, 40))}; valid parameters: ${allowed.length === 0 ? 'none' : allowed.join(', ')} (encode a ? in the key as %3F)`,
+        `${method} has no parameter ${JSON.stringify(name.slice(0, 40))}; valid parameters: ${allowedNames.length === 0 ? 'none' : allowedNames.join(', ')} (encode a ? in the key as %3F)`,
       );
-    if (found[known] !== undefined)
-      throw new DcacheError('bad-argument', `the parameter ${known} must not be repeated`);
-    found[known] = value;
+    if (parsedQuery[parameterName] !== undefined)
+      throw new DcacheError('bad-argument', `the parameter ${parameterName} must not be repeated`);
+    parsedQuery[parameterName] = value;
   }
-  return found;
+  return parsedQuery;
 }
 
 /** Rejects any query parameter, because the server's own pages have none. */

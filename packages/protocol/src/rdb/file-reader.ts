@@ -95,8 +95,8 @@ export class RdbFileReader {
     const { position } = this.#reader;
     this.#checksum = crc64(this.#bytes.subarray(0, position), this.#checksum);
     this.#offset += position;
-    const all = concatBytes([this.#bytes.subarray(position), ...this.#pendingChunks]);
-    this.#bytes = new Uint8Array(all.buffer, all.byteOffset, all.length);
+    const input = concatBytes([this.#bytes.subarray(position), ...this.#pendingChunks]);
+    this.#bytes = new Uint8Array(input.buffer, input.byteOffset, input.length);
     this.#reader = new PayloadReader(this.#bytes);
     this.#pendingChunks = [];
     this.#parser.next();
@@ -112,10 +112,10 @@ export class RdbFileReader {
       } catch (error) {
         if (reader.missingBytes === 0) throw error;
       }
-      const heldBytes = this.#bytes.length - position;
-      if (heldBytes + reader.missingBytes > maxStringBytes) throw new PayloadError('a value is larger than 1 GiB');
+      const bufferedBytes = this.#bytes.length - position;
+      if (bufferedBytes + reader.missingBytes > maxStringBytes) throw new PayloadError('a value is larger than 1 GiB');
       // Wait for at least twice the input, so that the retries take linear time overall.
-      this.#neededBytes = Math.max(reader.missingBytes, heldBytes);
+      this.#neededBytes = Math.max(reader.missingBytes, bufferedBytes);
       this.#reader = new PayloadReader(this.#bytes);
       this.#reader.take(position);
       yield;
@@ -124,17 +124,17 @@ export class RdbFileReader {
 
   *#readFile(): Generator<undefined, void> {
     const version = yield* this.#step((reader) => this.#readHeader(reader));
-    const record = (reader: PayloadReader): ValueSteps | boolean => this.#readRecord(reader);
-    for (let steps = yield* this.#step(record); steps; steps = yield* this.#step(record)) {
+    const readRecord = (reader: PayloadReader): ValueSteps | boolean => this.#readRecord(reader);
+    for (let steps = yield* this.#step(readRecord); steps; steps = yield* this.#step(readRecord)) {
       if (steps === true) continue;
       const { count, read } = steps;
       for (let at = 0; at < count; at++) this.#visitor.add(yield* this.#step((reader) => read(reader, at)));
       this.#visitor.end();
     }
-    const sum = crc64(this.#reader.since(0), this.#checksum);
-    const stored = version < 5 ? 0n : yield* this.#step((reader) => BigInt.asUintN(64, reader.integer(8)));
+    const checksum = crc64(this.#reader.since(0), this.#checksum);
+    const storedChecksum = version < 5 ? 0n : yield* this.#step((reader) => BigInt.asUintN(64, reader.integer(8)));
     // The stored checksum is 0 with `rdbchecksum no`.
-    if (stored !== 0n && stored !== sum) throw new PayloadError('checksum mismatch');
+    if (storedChecksum !== 0n && storedChecksum !== checksum) throw new PayloadError('checksum mismatch');
     this.#isComplete = true;
     while (replicationMark.test(fromLatin1(this.#bytes.subarray(this.#reader.position).subarray(0, 41)))) yield;
     throw new PayloadError(`unexpected data after the RDB end marker, as in an append-only file (AOF); ${aofAdvice}`);

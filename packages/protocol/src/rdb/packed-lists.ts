@@ -15,8 +15,8 @@ const toDecimal = (value: bigint | number): Uint8Array => utf8(String(value));
 export function decodeListpack(reader: PayloadReader): Uint8Array[] {
   reader.take(6);
   const elements: Uint8Array[] = [];
-  for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
-    const [element, bytes] = readListpackElement(reader, first);
+  for (let firstByte = reader.u8(); firstByte !== endMarker; firstByte = reader.u8()) {
+    const [element, bytes] = readListpackElement(reader, firstByte);
     elements.push(chargeElement(element));
     // Skip the backlen. A leading 0 means that it has one extra byte (see `backlenSize`).
     const isPadded = reader.u8() === 0;
@@ -79,24 +79,24 @@ function encodeString(value: Uint8Array): readonly Uint8Array[] {
   return [header, value];
 }
 
-/** Reads the element that starts with the byte `first`. Also returns its encoded size, excluding the backlen. */
-function readListpackElement(reader: PayloadReader, first: number): readonly [Uint8Array, bytes: number] {
-  if (first < 0x80) return [toDecimal(first), 1];
-  if (first < 0xc0) return [reader.take(first & 0x3f), 1 + (first & 0x3f)];
-  if (first < 0xe0) {
-    const value = ((first & 0x1f) << 8) | reader.u8();
+/** Reads the element that starts with `firstByte`. Also returns its encoded size, excluding the backlen. */
+function readListpackElement(reader: PayloadReader, firstByte: number): readonly [Uint8Array, bytes: number] {
+  if (firstByte < 0x80) return [toDecimal(firstByte), 1];
+  if (firstByte < 0xc0) return [reader.take(firstByte & 0x3f), 1 + (firstByte & 0x3f)];
+  if (firstByte < 0xe0) {
+    const value = ((firstByte & 0x1f) << 8) | reader.u8();
     return [toDecimal(value >= 4_096 ? value - 8_192 : value), 2];
   }
-  if (first < 0xf0) {
-    const length = ((first & 0x0f) << 8) | reader.u8();
+  if (firstByte < 0xf0) {
+    const length = ((firstByte & 0x0f) << 8) | reader.u8();
     return [reader.take(length), 2 + length];
   }
-  if (first === 0xf0) {
+  if (firstByte === 0xf0) {
     const length = reader.unsigned(4);
     return [reader.take(length), 5 + length];
   }
-  const size = [2, 3, 4, 8][first - 0xf1];
-  if (size === undefined) throw new PayloadError(`unknown listpack encoding ${first}`);
+  const size = [2, 3, 4, 8][firstByte - 0xf1];
+  if (size === undefined) throw new PayloadError(`unknown listpack encoding ${firstByte}`);
   return [toDecimal(reader.integer(size)), 1 + size];
 }
 
@@ -104,28 +104,28 @@ function readListpackElement(reader: PayloadReader, first: number): readonly [Ui
 export function decodeZiplist(reader: PayloadReader): Uint8Array[] {
   reader.take(10);
   const elements: Uint8Array[] = [];
-  for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
-    if (first === 0xfe) reader.take(4);
+  for (let firstByte = reader.u8(); firstByte !== endMarker; firstByte = reader.u8()) {
+    if (firstByte === 0xfe) reader.take(4);
     const encoding = reader.u8();
     elements.push(chargeElement(readZiplistElement(reader, encoding)));
   }
   return elements;
 }
 
-function readZiplistElement(reader: PayloadReader, first: number): Uint8Array {
-  if (first < 0x40) return reader.take(first);
-  if (first < 0x80) return reader.take(((first & 0x3f) << 8) | reader.u8());
-  if (first < 0xc0) return reader.take(reader.big(4));
+function readZiplistElement(reader: PayloadReader, firstByte: number): Uint8Array {
+  if (firstByte < 0x40) return reader.take(firstByte);
+  if (firstByte < 0x80) return reader.take(((firstByte & 0x3f) << 8) | reader.u8());
+  if (firstByte < 0xc0) return reader.take(reader.big(4));
   const size = new Map([
     [0xc0, 2],
     [0xd0, 4],
     [0xe0, 8],
     [0xf0, 3],
     [0xfe, 1],
-  ]).get(first);
+  ]).get(firstByte);
   if (size !== undefined) return toDecimal(reader.integer(size));
-  if (first < 0xf1 || first > 0xfd) throw new PayloadError(`unknown ziplist encoding ${first}`);
-  return toDecimal((first & 0x0f) - 1);
+  if (firstByte < 0xf1 || firstByte > 0xfd) throw new PayloadError(`unknown ziplist encoding ${firstByte}`);
+  return toDecimal((firstByte & 0x0f) - 1);
 }
 
 /** Decodes an intset: `bytes per integer:u32 | count:u32 | integer*`. */
@@ -134,7 +134,8 @@ export function decodeIntset(reader: PayloadReader): Uint8Array[] {
   if (size !== 2 && size !== 4 && size !== 8)
     throw new PayloadError(`intset elements must be 2, 4 or 8 bytes, got ${size}`);
   const elements: Uint8Array[] = [];
-  for (let left = reader.unsigned(4); left > 0; left--) elements.push(chargeElement(toDecimal(reader.integer(size))));
+  for (let remaining = reader.unsigned(4); remaining > 0; remaining--)
+    elements.push(chargeElement(toDecimal(reader.integer(size))));
   return elements;
 }
 
@@ -144,14 +145,14 @@ export function decodeIntset(reader: PayloadReader): Uint8Array[] {
  */
 export function decodeZipmap(reader: PayloadReader): Uint8Array[] {
   reader.u8();
-  const readLength = (first: number): number => (first < 254 ? first : reader.unsigned(4));
+  const readLength = (firstByte: number): number => (firstByte < 254 ? firstByte : reader.unsigned(4));
   const elements: Uint8Array[] = [];
-  for (let first = reader.u8(); first !== endMarker; first = reader.u8()) {
-    const field = reader.take(readLength(first));
+  for (let firstByte = reader.u8(); firstByte !== endMarker; firstByte = reader.u8()) {
+    const field = reader.take(readLength(firstByte));
     const length = readLength(reader.u8());
-    const unused = reader.u8();
+    const paddingBytes = reader.u8();
     elements.push(chargeElement(field), chargeElement(reader.take(length)));
-    reader.take(unused);
+    reader.take(paddingBytes);
   }
   return elements;
 }

@@ -138,18 +138,18 @@ export class PayloadReader {
     if (encoding === undefined) return this.take(length);
     if (encoding < 3) return utf8(String(this.integer(2 ** encoding)));
     if (encoding > 3) throw new PayloadError(`unknown string encoding ${encoding}`);
-    const packedBytes = this.length();
+    const compressedBytes = this.length();
     const bytes = this.length();
-    if (bytes > Math.min(packedBytes * maxExpansion, maxStringBytes)) throw truncatedError();
-    const packed = this.take(packedBytes);
+    if (bytes > Math.min(compressedBytes * maxExpansion, maxStringBytes)) throw truncatedError();
+    const compressedData = this.take(compressedBytes);
     spend(bytes);
-    return decompressLzf(packed, bytes);
+    return decompressLzf(compressedData, bytes);
   }
 
   /** Reads a count, followed by that many elements. */
   many<Element>(read: () => Element): Element[] {
     const elements: Element[] = [];
-    for (let left = this.length(); left > 0; left--) elements.push(chargeElement(read()));
+    for (let remaining = this.length(); remaining > 0; remaining--) elements.push(chargeElement(read()));
     return elements;
   }
 
@@ -185,21 +185,21 @@ export class PayloadReader {
 }
 
 /** Decompresses LZF data, which consists of literal runs and back-references. */
-function decompressLzf(packed: Uint8Array, bytes: number): Uint8Array {
+function decompressLzf(compressedData: Uint8Array, bytes: number): Uint8Array {
   // Every byte is written below. Small results share a block, which costs the garbage collector far less.
   const block = Buffer.allocUnsafe(bytes);
   const result = new Uint8Array(block.buffer, block.byteOffset, bytes);
   let from = 0;
   let to = 0;
   const next = (): number => {
-    if (from >= packed.length) throw truncatedError();
-    return packed[from++]!;
+    if (from >= compressedData.length) throw truncatedError();
+    return compressedData[from++]!;
   };
-  while (from < packed.length) {
+  while (from < compressedData.length) {
     const control = next();
     if (control < 32) {
-      if (from + control >= packed.length || to + control >= bytes) throw truncatedError();
-      for (let count = 0; count <= control; count++) result[to++] = packed[from++]!;
+      if (from + control >= compressedData.length || to + control >= bytes) throw truncatedError();
+      for (let count = 0; count <= control; count++) result[to++] = compressedData[from++]!;
       continue;
     }
     const length = (control >> 5 === 7 ? 7 + next() : control >> 5) + 2;

@@ -27,7 +27,7 @@ import { orUnreadable, PayloadError, PayloadReader, type Unreadable } from './pa
  * `count | count x id:16 bytes`.
  */
 export const streamTypes = { old: 15, current: 19, withActivity: 21, withProducers: 26, withReleased: 27 } as const;
-const deleted = 1;
+const deletedFlag = 1;
 export const sameFields = 2;
 
 export interface DumpedEntry {
@@ -50,6 +50,7 @@ export interface DumpedGroup {
 
 /** The stream metadata that follows the entries. */
 export interface StreamEnd {
+  /** The stream metadata. `added` counts all entries ever added, including deleted ones. */
   readonly about: { readonly lastId: StreamId; readonly highestDeletedId: StreamId; readonly added: number };
   readonly groups: readonly DumpedGroup[];
   /** Whether the stream has producer IDs from `XADD … IDMP`, which dcache does not support. */
@@ -64,7 +65,7 @@ export type StreamPart =
 /** Reads a stream's nodes, then its metadata. A call that throws a `PayloadError` can be retried with more input. */
 export class StreamReader {
   readonly #type: number;
-  #length = 0;
+  #entryCount = 0;
   #firstId = 0n;
   #highestId = -1n;
 
@@ -80,7 +81,7 @@ export class StreamReader {
     if ('fault' in entries) return entries;
     for (const { id } of entries) {
       if (id <= this.#highestId) return { fault: 'stream IDs are out of order' };
-      if (this.#length++ === 0) this.#firstId = id;
+      if (this.#entryCount++ === 0) this.#firstId = id;
       this.#highestId = id;
     }
     return { entries, raw: reader.since(start) };
@@ -91,23 +92,23 @@ export class StreamReader {
     const start = reader.position;
     const type = this.#type;
     const isOld = type === streamTypes.old;
-    if (reader.length() !== this.#length) faults.push('the stream length does not match the number of entries');
+    if (reader.length() !== this.#entryCount) faults.push('the stream length does not match the number of entries');
     const lastId = readId(reader);
     if (this.#highestId > lastId) faults.push('an entry ID exceeds the last ID of the stream');
     if (!isOld) readId(reader);
     const highestDeletedId = isOld ? 0n : readId(reader);
-    const about = { lastId, highestDeletedId, added: isOld ? this.#length : reader.length() };
+    const metadata = { lastId, highestDeletedId, added: isOld ? this.#entryCount : reader.length() };
     const groups = reader.many((): DumpedGroup => {
       const name = reader.string();
       const last = readId(reader);
-      const read = isOld ? this.#estimateEntriesRead(lastId, last) : entriesReadOf(reader.wideLength());
-      return { name, lastId: last, read, ...readConsumers(reader, type, faults) };
+      const entriesRead = isOld ? this.#estimateEntriesRead(lastId, last) : entriesReadOf(reader.wideLength());
+      return { name, lastId: last, read: entriesRead, ...readConsumers(reader, type, faults) };
     });
     if (new TextSet(groups.map(({ name }) => fromLatin1(name))).size < groups.length)
       faults.push('duplicate consumer group');
     const hasProducers = type >= streamTypes.withProducers && countProducers(reader) > 0;
     if (faults.length > 0) return { fault: faults[0]! };
-    return { end: { about, groups, hasProducers }, type, raw: reader.since(start) };
+    return { end: { about: metadata, groups, hasProducers }, type, raw: reader.since(start) };
   }
 
   /**
@@ -115,8 +116,8 @@ export class StreamReader {
    * so it is known only at the start or end of the stream, and otherwise undefined.
    */
   #estimateEntriesRead(last: StreamId, start: StreamId): number | undefined {
-    if (this.#length === 0 || start < this.#firstId) return 0;
-    if (start === last) return this.#length;
+    if (this.#entryCount === 0 || start < this.#firstId) return 0;
+    if (start === last) return this.#entryCount;
     return start === this.#firstId ? 1 : undefined;
   }
 }
@@ -143,28 +144,29 @@ function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] 
     if (done) throw new PayloadError('a stream entry is truncated');
     return value;
   };
-  const integer = (): bigint => {
+  const readInteger = (): bigint => {
     const text = fromLatin1(next());
     if (!/^-?\d{1,20}$/.test(text)) throw new PayloadError('expected a number, got a string');
     return BigInt(text);
   };
   const readElements = (count: bigint): Uint8Array[] => {
-    const found: Uint8Array[] = [];
-    for (let left = count; left > 0n; left--) found.push(next());
-    return found;
+    const values: Uint8Array[] = [];
+    for (let remaining = count; remaining > 0n; remaining--) values.push(next());
+    return values;
   };
-  const count = integer() + integer();
-  const names = readElements(integer());
-  integer();
+  const count = readInteger() + readInteger();
+  const fieldNames = readElements(readInteger());
+  readInteger();
   const entries: DumpedEntry[] = [];
-  for (let left = count; left > 0n; left--) {
-    const flags = Number(integer());
-    const ms = msOf(first) + integer();
-    const sequence = sequenceOf(first) + integer();
+  for (let remaining = count; remaining > 0n; remaining--) {
+    const flags = Number(readInteger());
+    const ms = msOf(first) + readInteger();
+    const sequence = sequenceOf(first) + readInteger();
     const id = idOf(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
-    const fields = (flags & sameFields) === 0 ? readElements(2n * integer()) : names.flatMap((name) => [name, next()]);
-    integer();
-    if ((flags & deleted) === 0) entries.push({ id, fields });
+    const fields =
+      (flags & sameFields) === 0 ? readElements(2n * readInteger()) : fieldNames.flatMap((name) => [name, next()]);
+    readInteger();
+    if ((flags & deletedFlag) === 0) entries.push({ id, fields });
   }
   if (!elements.next().done) throw new PayloadError('unexpected data after the stream entries');
   return entries;
@@ -175,34 +177,34 @@ function readConsumers(
   type: number,
   faults: string[],
 ): Pick<DumpedGroup, 'pending' | 'consumers'> {
-  const times = new IdMap<Pick<Pending, 'deliveredMs' | 'deliveries'>>();
-  reader.many(() => times.set(readRawId(reader), { deliveredMs: reader.time(), deliveries: reader.length() }));
+  const deliveriesById = new IdMap<Pick<Pending, 'deliveredMs' | 'deliveries'>>();
+  reader.many(() => deliveriesById.set(readRawId(reader), { deliveredMs: reader.time(), deliveries: reader.length() }));
   const pending: Pending[] = [];
-  const readOwned = (consumer: Uint8Array): number =>
+  const readPendingOf = (consumer: Uint8Array): number =>
     reader.many(() => {
       const id = readRawId(reader);
-      const time = times.get(id);
-      if (time) pending.push({ id, consumer, ...time });
+      const delivery = deliveriesById.get(id);
+      if (delivery) pending.push({ id, consumer, ...delivery });
       else faults.push('a consumer owns an entry that is not pending');
-      times.delete(id);
+      deliveriesById.delete(id);
     }).length;
   const consumers = reader.many((): Consumer => {
     const name = reader.string();
     const seenMs = reader.time();
     // -1 means never.
-    const active = type >= streamTypes.withActivity ? Number(reader.integer(8)) : seenMs;
-    readOwned(name);
-    return { name, seenMs, activeMs: Number.isSafeInteger(active) && active >= 0 ? active : undefined };
+    const activeAtMs = type >= streamTypes.withActivity ? Number(reader.integer(8)) : seenMs;
+    readPendingOf(name);
+    return { name, seenMs, activeMs: Number.isSafeInteger(activeAtMs) && activeAtMs >= 0 ? activeAtMs : undefined };
   });
   // Give unowned pending entries to an unnamed consumer. Their time is 0, so others can claim them immediately.
   const noName = new Uint8Array();
-  const hasReleased = type >= streamTypes.withReleased && readOwned(noName) > 0;
+  const hasReleased = type >= streamTypes.withReleased && readPendingOf(noName) > 0;
   if (hasReleased && consumers.every((consumer) => consumer.name.length > 0))
     consumers.push({ name: noName, seenMs: 0, activeMs: undefined });
-  if (times.size > 0) faults.push('a pending entry has no consumer');
+  if (deliveriesById.size > 0) faults.push('a pending entry has no consumer');
   return { pending, consumers };
 }
 
-function entriesReadOf(read: bigint): number | undefined {
-  return read > Number.MAX_SAFE_INTEGER ? undefined : Number(read);
+function entriesReadOf(entriesRead: bigint): number | undefined {
+  return entriesRead > Number.MAX_SAFE_INTEGER ? undefined : Number(entriesRead);
 }

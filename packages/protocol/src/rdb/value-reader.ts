@@ -42,13 +42,13 @@ const singleStep = (read: Read): ValueSteps => ({ count: 1, read });
 const stringSteps = singleStep((reader) => ({ value: reader.string() }));
 
 /** Wraps a reader so that it decodes a structure nested inside a string. */
-const nested =
+const nestedReader =
   (read: Read): Read =>
   (reader) => {
     const part = reader.part();
     return orUnreadable(() => read(part));
   };
-const listNode = nested((part) => listOf(decodeListpack(part)));
+const listNode = nestedReader((part) => listOf(decodeListpack(part)));
 
 /** Readers for the RDB types that start with an element count. Each element is one step. */
 const elementReaders: Readonly<Record<number, Read>> = {
@@ -57,7 +57,7 @@ const elementReaders: Readonly<Record<number, Read>> = {
   3: (reader) => sortedSetOf([item(reader.string(), undefined, readTextScore(reader))]),
   [ValueType.hash]: (reader) => hashOf([item(reader.string(), reader.string())]),
   [ValueType.sortedSet]: (reader) => sortedSetOf([item(reader.string(), undefined, reader.double())]),
-  14: nested((part) => listOf(decodeZiplist(part))),
+  14: nestedReader((part) => listOf(decodeZiplist(part))),
   // A quicklist: each node is either one large element or a listpack.
   18: (reader) => (reader.length() === 1 ? listOf([reader.string()]) : listNode(reader)),
 };
@@ -65,14 +65,14 @@ const elementReaders: Readonly<Record<number, Read>> = {
 /** Readers for the RDB types that are decoded in a single step. */
 const singleStepReaders: Readonly<Record<number, Read>> = {
   7: (reader) => ({ foreign: `a value of the module type ${skipModule(reader)}` }),
-  9: nested((part) => hashOf(pairItems(decodeZipmap(part)))),
-  10: nested((part) => listOf(decodeZiplist(part))),
-  11: nested((part) => setOf(decodeIntset(part))),
-  12: nested((part) => sortedSetOf(itemsWithScores(decodeZiplist(part)))),
-  13: nested((part) => hashOf(pairItems(decodeZiplist(part)))),
-  16: nested((part) => hashOf(pairItems(decodeListpack(part)))),
-  17: nested((part) => sortedSetOf(itemsWithScores(decodeListpack(part)))),
-  20: nested((part) => setOf(decodeListpack(part))),
+  9: nestedReader((part) => hashOf(pairItems(decodeZipmap(part)))),
+  10: nestedReader((part) => listOf(decodeZiplist(part))),
+  11: nestedReader((part) => setOf(decodeIntset(part))),
+  12: nestedReader((part) => sortedSetOf(itemsWithScores(decodeZiplist(part)))),
+  13: nestedReader((part) => hashOf(pairItems(decodeZiplist(part)))),
+  16: nestedReader((part) => hashOf(pairItems(decodeListpack(part)))),
+  17: nestedReader((part) => sortedSetOf(itemsWithScores(decodeListpack(part)))),
+  20: nestedReader((part) => setOf(decodeListpack(part))),
 };
 
 /** Reads a value's header and returns the steps that read the rest. Throws a `PayloadError`. */
@@ -108,23 +108,28 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
     case streamTypes.withProducers:
     case streamTypes.withReleased: {
       const stream = new StreamReader(type);
-      const nodes = header.length();
-      return { count: nodes + 1, read: (reader, step) => (step < nodes ? stream.node(reader) : stream.end(reader)) };
+      const nodeCount = header.length();
+      return {
+        count: nodeCount + 1,
+        read: (reader, step) => (step < nodeCount ? stream.node(reader) : stream.end(reader)),
+      };
     }
     // Types 22 and 23 come from Redis 7.4 previews, and do not start with the earliest expiry time.
     case 22:
     case ValueType.timedHash: {
-      const firstMs = type === 22 ? 1 : header.time();
+      const earliestExpiryMs = type === 22 ? 1 : header.time();
       const read: Read = (reader) => {
         const offset = reader.length();
-        return hashOf([item(reader.string(), reader.string(), offset === 0 ? 0 : expiryOf(firstMs + offset - 1))]);
+        return hashOf([
+          item(reader.string(), reader.string(), offset === 0 ? 0 : expiryOf(earliestExpiryMs + offset - 1)),
+        ]);
       };
       return { count: header.length(), read };
     }
     case 23:
     case 25:
       if (type === 25) header.take(8);
-      return singleStep(nested((part) => hashOf(itemsWithExpiry(decodeListpack(part)))));
+      return singleStep(nestedReader((part) => hashOf(itemsWithExpiry(decodeListpack(part)))));
     case 28: {
       const count = header.length();
       // The next insertion index.
@@ -141,7 +146,7 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
     case 30: {
       const inlineFields = type === 29 ? readInlineTemplate(header) : undefined;
       return singleStep(
-        nested((part) => {
+        nestedReader((part) => {
           const [id, ...values] = decodeListpack(part);
           const fields = inlineFields ?? template(integerOf(id));
           if (values.length !== fields.length) throw new PayloadError('a hash does not match its template');

@@ -11,7 +11,7 @@ const minExponent = -1_074;
 /** A double is less than 2 to the power of this number. */
 const maxExponent = 1_024;
 /** The number of hexadecimal digits needed to round a significand correctly. */
-const keptDigits = 16;
+const significantDigits = 16;
 
 /**
  * Parses a number like C's `strtod`, allowing overflow and underflow. Returns undefined for invalid text, never NaN.
@@ -43,21 +43,21 @@ export function numberPartOf(text: string): string {
 /** Rounds `text` * 2^`power` to the nearest double, with ties to even. */
 function fromHexadecimal(text: string, power: number): number {
   const [whole = '', fraction = ''] = text.split('.');
-  const all = whole + fraction;
-  const first = all.search(/[^0]/);
+  const allDigits = whole + fraction;
+  const first = allDigits.search(/[^0]/);
   if (first === -1) return 0;
   // Append a sticky bit, which is set if any discarded digit is nonzero.
-  const kept = BigInt(`0x${all.slice(first, first + keptDigits).padEnd(keptDigits, '0')}`);
-  const digits = 2n * kept + (/[^0]/.test(all.slice(first + keptDigits)) ? 1n : 0n);
-  const exponent = power + 4 * (whole.length - first - keptDigits) - 1;
-  const top = exponent + digits.toString(2).length;
-  if (top > maxExponent) return Number.POSITIVE_INFINITY;
-  if (top < minExponent) return 0;
-  const unit = Math.max(top - significandBits, minExponent);
-  const dropped = BigInt(unit - exponent);
-  const belowHalf = (1n << (dropped - 1n)) - 1n;
-  const rounded = (digits + belowHalf + ((digits >> dropped) & 1n)) >> dropped;
-  return scaleByPowerOfTwo(Number(rounded), unit);
+  const leadingDigits = BigInt(`0x${allDigits.slice(first, first + significantDigits).padEnd(significantDigits, '0')}`);
+  const digits = 2n * leadingDigits + (/[^0]/.test(allDigits.slice(first + significantDigits)) ? 1n : 0n);
+  const exponent = power + 4 * (whole.length - first - significantDigits) - 1;
+  const topExponent = exponent + digits.toString(2).length;
+  if (topExponent > maxExponent) return Number.POSITIVE_INFINITY;
+  if (topExponent < minExponent) return 0;
+  const ulpExponent = Math.max(topExponent - significandBits, minExponent);
+  const droppedBits = BigInt(ulpExponent - exponent);
+  const belowHalf = (1n << (droppedBits - 1n)) - 1n;
+  const rounded = (digits + belowHalf + ((digits >> droppedBits) & 1n)) >> droppedBits;
+  return scaleByPowerOfTwo(Number(rounded), ulpExponent);
 }
 
 /** Returns `value` * 2^`exponent`. The result must be exactly representable as a double. */

@@ -59,18 +59,18 @@ export class ReplyReader {
       if (item === undefined) return undefined;
       const isTooLarge = this.#countElement(item instanceof Uint8Array ? item.length : 0);
       let value = item;
-      let top = this.#openAggregates.at(-1);
+      let parent = this.#openAggregates.at(-1);
       // An array that was just opened is not an element yet.
-      if (top && value === top.items) continue;
-      while (top) {
-        if (isTooLarge) top.items.length = 0;
-        else top.items.push(value);
-        if (--top.missing > 0) break;
+      if (parent && value === parent.items) continue;
+      while (parent) {
+        if (isTooLarge) parent.items.length = 0;
+        else parent.items.push(value);
+        if (--parent.missing > 0) break;
         this.#openAggregates.pop();
-        value = buildAggregate(top);
-        top = this.#openAggregates.at(-1);
+        value = buildAggregate(parent);
+        parent = this.#openAggregates.at(-1);
       }
-      if (top) continue;
+      if (parent) continue;
       this.#replyBytes = 0;
       return isTooLarge ? this.#tooLargeError() : value;
     }
@@ -134,10 +134,10 @@ export class ReplyReader {
       case Kind.set: {
         const missing = parseDecimal(bytes, at + 1, end - 1) * (kind === Kind.map ? 2 : 1);
         if (missing < 0) return nullArray;
-        const open: PartialAggregate = { kind, items: [], missing };
-        if (missing === 0) return buildAggregate(open);
-        this.#openAggregates.push(open);
-        return open.items;
+        const aggregate: PartialAggregate = { kind, items: [], missing };
+        if (missing === 0) return buildAggregate(aggregate);
+        this.#openAggregates.push(aggregate);
+        return aggregate.items;
       }
       case Kind.null:
         return null;

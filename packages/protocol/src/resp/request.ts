@@ -7,8 +7,8 @@ import { concatBytes, lendBuffer, maxEagerBytes, returnBuffer, tie } from '@dcac
 export class RespProtocolError extends Error {
   override readonly name = 'RespProtocolError';
 
-  constructor(what: string) {
-    super(`Protocol error: ${what}`);
+  constructor(reason: string) {
+    super(`Protocol error: ${reason}`);
   }
 }
 
@@ -73,22 +73,22 @@ export class RespRequestReader {
   #buffer: ArrayBufferLike = this.#bytes.buffer;
   #offset = 0;
   #at = 0;
-  /** Received chunks, buffered until `#wantedBytes` bytes are available. */
+  /** Received chunks, buffered until `#neededBytes` bytes are available. */
   #pendingChunks: Uint8Array[] = [];
   #pendingBytes = 0;
-  #wantedBytes = 0;
-  /** The incomplete argument's length. If it is large, `#joined` holds it once it has fully arrived. */
-  #wantedLength = 0;
-  #joined: Uint8Array | undefined;
+  #neededBytes = 0;
+  /** The incomplete argument's length. If it is large, `#assembledArgument` holds it once it has fully arrived. */
+  #pendingArgumentLength = 0;
+  #assembledArgument: Uint8Array | undefined;
   /** Whether the current command began at the start of `#bytes`. */
   #startsChunk = false;
   /** The current command's large argument within `#bytes`, if any. */
   #largeArgument: Uint8Array | undefined;
   /** Whether the next line is incomplete. */
-  #waitsForLine = false;
+  #isAwaitingLineEnd = false;
   /** The current command's arguments so far. `#missingArguments` counts the rest, and is -1 between commands. */
   #arguments = noArguments;
-  #count = 0;
+  #argumentCount = 0;
   #missingArguments = -1;
   #argumentBytes = 0;
   /** Number of bytes to skip for an argument, and the length of the longest skipped argument of this command. */
@@ -102,13 +102,14 @@ export class RespRequestReader {
 
   /** The approximate memory held by input and arguments that `next` has not yet returned. */
   get heldBytes(): number {
-    const argumentBytes = this.#argumentBytes + (this.#joined?.length ?? 0) + this.#count * argumentOverheadBytes;
+    const argumentBytes =
+      this.#argumentBytes + (this.#assembledArgument?.length ?? 0) + this.#argumentCount * argumentOverheadBytes;
     return this.#bytes.length - this.#at + this.#pendingBytes + argumentBytes;
   }
 
   /** The number of bytes still missing from the current argument, or 0 if its length is not yet known. */
   get missingBytes(): number {
-    return Math.max(0, this.#wantedBytes - (this.#bytes.length - this.#at) - this.#pendingBytes);
+    return Math.max(0, this.#neededBytes - (this.#bytes.length - this.#at) - this.#pendingBytes);
   }
 
   /** Adds received bytes. A lent chunk goes back to the buffer pool once it has been copied. */
@@ -117,13 +118,14 @@ export class RespRequestReader {
     this.#bytesToSkip -= skipped;
     const chunk = skipped === 0 ? bytes : bytes.subarray(skipped);
     if (chunk.length === 0) return;
-    const left = this.#bytes.length - this.#at;
-    if (left === 0 && this.#pendingBytes === 0) return this.#setInput(chunk);
+    const unreadBytes = this.#bytes.length - this.#at;
+    if (unreadBytes === 0 && this.#pendingBytes === 0) return this.#setInput(chunk);
     this.#pendingChunks.push(chunk);
     this.#pendingBytes += chunk.length;
-    if (left + this.#pendingBytes < this.#wantedBytes) return;
-    if (this.#wantedLength > maxEagerBytes) return this.#joinLargeArgument(left);
-    if (this.#waitsForLine && left + this.#pendingBytes <= maxLineBytes && !chunk.includes(lineFeed)) return;
+    if (unreadBytes + this.#pendingBytes < this.#neededBytes) return;
+    if (this.#pendingArgumentLength > maxEagerBytes) return this.#joinLargeArgument(unreadBytes);
+    if (this.#isAwaitingLineEnd && unreadBytes + this.#pendingBytes <= maxLineBytes && !chunk.includes(lineFeed))
+      return;
     this.#setInput(concatBytes([this.#bytes.subarray(this.#at), ...this.#pendingChunks]));
     for (const chunk of this.#pendingChunks) returnBuffer(chunk);
     this.#pendingChunks = [];
@@ -131,29 +133,33 @@ export class RespRequestReader {
   }
 
   /** Assembles a large argument from its chunks, then continues with the rest of the last chunk. */
-  #joinLargeArgument(left: number): void {
-    const joined = lendBuffer(this.#wantedBytes);
-    joined.set(this.#bytes.subarray(this.#at));
+  #joinLargeArgument(unreadBytes: number): void {
+    const assembledBytes = lendBuffer(this.#neededBytes);
+    assembledBytes.set(this.#bytes.subarray(this.#at));
     if (this.#startsChunk && this.#at <= maxCopiedBytes) {
-      for (let i = 0; i < this.#count; i++) this.#arguments[i] = this.#arguments[i]!.slice();
+      for (let i = 0; i < this.#argumentCount; i++) this.#arguments[i] = this.#arguments[i]!.slice();
       returnBuffer(this.#bytes);
     }
     const last = this.#pendingChunks.pop()!;
-    let at = left;
+    let at = unreadBytes;
     for (const chunk of this.#pendingChunks) {
-      joined.set(chunk, at);
+      assembledBytes.set(chunk, at);
       at += chunk.length;
       returnBuffer(chunk);
     }
-    const usedBytes = joined.length - at;
-    joined.set(last.subarray(0, usedBytes), at);
-    this.#joined = new Uint8Array(joined.buffer, joined.length - 2 - this.#wantedLength, this.#wantedLength);
-    tie(this.#joined, joined);
+    const usedBytes = assembledBytes.length - at;
+    assembledBytes.set(last.subarray(0, usedBytes), at);
+    this.#assembledArgument = new Uint8Array(
+      assembledBytes.buffer,
+      assembledBytes.length - 2 - this.#pendingArgumentLength,
+      this.#pendingArgumentLength,
+    );
+    tie(this.#assembledArgument, assembledBytes);
     this.#pendingChunks = [];
     this.#pendingBytes = 0;
-    const isKept = last.length - usedBytes > maxCopiedBytes;
-    this.#setInput(isKept ? last.subarray(usedBytes) : new Uint8Array(last.subarray(usedBytes)));
-    if (!isKept) returnBuffer(last);
+    const keepsLastChunk = last.length - usedBytes > maxCopiedBytes;
+    this.#setInput(keepsLastChunk ? last.subarray(usedBytes) : new Uint8Array(last.subarray(usedBytes)));
+    if (!keepsLastChunk) returnBuffer(last);
   }
 
   #setInput(bytes: Uint8Array): void {
@@ -163,9 +169,9 @@ export class RespRequestReader {
     this.#at = 0;
     this.#startsChunk = false;
     this.#largeArgument = undefined;
-    this.#wantedBytes = 0;
-    this.#wantedLength = 0;
-    this.#waitsForLine = false;
+    this.#neededBytes = 0;
+    this.#pendingArgumentLength = 0;
+    this.#isAwaitingLineEnd = false;
   }
 
   /**
@@ -195,7 +201,7 @@ export class RespRequestReader {
       if (this.#bytesToSkip > 0) return undefined;
       const argument = this.#readArgument();
       if (argument === undefined) return undefined;
-      if (!this.#hasTooManyArguments) this.#arguments[this.#count++] = argument;
+      if (!this.#hasTooManyArguments) this.#arguments[this.#argumentCount++] = argument;
       this.#missingArguments--;
     }
     const args = this.#arguments;
@@ -203,7 +209,7 @@ export class RespRequestReader {
       this.#tieToChunk(this.#largeArgument);
     this.#largeArgument = undefined;
     this.#arguments = noArguments;
-    this.#count = 0;
+    this.#argumentCount = 0;
     this.#argumentBytes = 0;
     this.#missingArguments = -1;
     if (this.#longestSkippedBytes === 0 && !this.#hasTooManyArguments) return args;
@@ -216,21 +222,21 @@ export class RespRequestReader {
    * Ties a single-command chunk to its large argument. Copies the other arguments, because keys outlive the value in
    * plans and metrics.
    */
-  #tieToChunk(large: Uint8Array): void {
-    if (this.#bytes.length - large.length > maxCopiedBytes) return;
+  #tieToChunk(largeArgument: Uint8Array): void {
+    if (this.#bytes.length - largeArgument.length > maxCopiedBytes) return;
     for (const [at, argument] of this.#arguments.entries())
-      if (argument !== large) this.#arguments[at] = argument.slice();
-    tie(large, this.#bytes);
+      if (argument !== largeArgument) this.#arguments[at] = argument.slice();
+    tie(largeArgument, this.#bytes);
   }
 
   /** Reads the next bulk string, or skips it if it is oversized. Returns undefined if more input is needed. */
   #readArgument(): Uint8Array | undefined {
     const start = this.#at;
-    const joined = this.#joined;
-    if (joined) {
-      this.#joined = undefined;
-      this.#argumentBytes += joined.length;
-      return joined;
+    const assembledBytes = this.#assembledArgument;
+    if (assembledBytes) {
+      this.#assembledArgument = undefined;
+      this.#argumentBytes += assembledBytes.length;
+      return assembledBytes;
     }
     if (start >= this.#bytes.length) return undefined;
     if (this.#bytes[start] !== dollar)
@@ -243,8 +249,8 @@ export class RespRequestReader {
     if (length > maxArgumentBytes || this.#argumentBytes + length > maxCommandBytes) return this.#skip(length);
     const end = this.#at + length;
     if (end + 2 > this.#bytes.length) {
-      this.#wantedBytes = end + 2 - start;
-      this.#wantedLength = length;
+      this.#neededBytes = end + 2 - start;
+      this.#pendingArgumentLength = length;
       this.#at = start;
       return undefined;
     }
@@ -269,7 +275,7 @@ export class RespRequestReader {
     const end = lineEndIn(this.#bytes, this.#at + 1);
     if (end === -1 || end + 1 >= this.#bytes.length) {
       if (this.#bytes.length - this.#at > maxLineBytes) throw new RespProtocolError(tooLongMessage);
-      this.#waitsForLine = true;
+      this.#isAwaitingLineEnd = true;
       return undefined;
     }
     const value = toNumber(this.#bytes, this.#at + 1, end);
@@ -282,7 +288,7 @@ export class RespRequestReader {
     const end = this.#bytes.indexOf(lineFeed, this.#at);
     if (end === -1) {
       if (this.#bytes.length - this.#at > maxLineBytes) throw new RespProtocolError('too big inline request');
-      this.#waitsForLine = true;
+      this.#isAwaitingLineEnd = true;
       return undefined;
     }
     const line = this.#bytes.subarray(
@@ -298,9 +304,9 @@ export class RespRequestReader {
 
 /** Finds the next carriage return, or returns -1. It is usually close enough that a loop beats `indexOf`. */
 function lineEndIn(bytes: Uint8Array, from: number): number {
-  const near = Math.min(from + 8, bytes.length);
-  for (let at = from; at < near; at++) if (bytes[at] === carriageReturn) return at;
-  return bytes.indexOf(carriageReturn, near);
+  const scanEnd = Math.min(from + 8, bytes.length);
+  for (let at = from; at < scanEnd; at++) if (bytes[at] === carriageReturn) return at;
+  return bytes.indexOf(carriageReturn, scanEnd);
 }
 
 /** Parses a canonical decimal integer, with at most 15 digits and an optional minus sign. */

@@ -24,7 +24,7 @@ export class RaftLog {
   /** Size of the entries that have been handed to the driver but not yet reported as applied. */
   #applyingBytes = 0;
   /** Whether `nextCommitted` is holding back entries until the driver has applied earlier ones. */
-  #applyingPaused = false;
+  #isApplyingPaused = false;
 
   constructor(storage: LogReader, maxApplyingBytes: number, trace: Trace | undefined) {
     this.#storage = storage;
@@ -150,21 +150,23 @@ export class RaftLog {
       return this.unstable.slice(lo, lo + count);
     }
     const storedEnd = Math.min(hi, offset);
-    const stored = this.#storage.entries(lo, storedEnd, maxBytes);
+    const storedEntries = this.#storage.entries(lo, storedEnd, maxBytes);
     // If storage returned fewer entries, the next one would exceed the limit.
-    if (stored === undefined || hi <= offset || stored.length < storedEnd - lo) return stored;
-    const remainingBytes = maxBytes - entriesSize(stored);
-    if (remainingBytes <= 0) return stored;
+    if (storedEntries === undefined || hi <= offset || storedEntries.length < storedEnd - lo) return storedEntries;
+    const remainingBytes = maxBytes - entriesSize(storedEntries);
+    if (remainingBytes <= 0) return storedEntries;
     const unstable = this.unstable.peek();
     const count = countWithin(unstable, 0, hi - offset, remainingBytes);
-    if (count === 1 && entriesSize(unstable.slice(0, 1)) > remainingBytes) return stored;
-    return stored.concat(this.unstable.slice(offset, offset + count));
+    if (count === 1 && entriesSize(unstable.slice(0, 1)) > remainingBytes) return storedEntries;
+    return storedEntries.concat(this.unstable.slice(offset, offset + count));
   }
 
   /** Whether `nextCommitted` would return entries. */
   hasNextCommitted(allowUnstable: boolean): boolean {
     return (
-      !this.#applyingPaused && this.unstable.snapshot === undefined && this.applying < this.#maxAppliable(allowUnstable)
+      !this.#isApplyingPaused &&
+      this.unstable.snapshot === undefined &&
+      this.applying < this.#maxAppliable(allowUnstable)
     );
   }
 
@@ -191,7 +193,7 @@ export class RaftLog {
     this.applying = index;
     this.#applyingBytes += bytes;
     // If entries were left out because of the limit, the next one would exceed it.
-    this.#applyingPaused = this.#applyingBytes >= this.#maxApplyingBytes || index < this.#maxAppliable(allowUnstable);
+    this.#isApplyingPaused = this.#applyingBytes >= this.#maxApplyingBytes || index < this.#maxAppliable(allowUnstable);
   }
 
   appliedTo(index: number, bytes: number): void {
@@ -200,7 +202,7 @@ export class RaftLog {
     this.applied = index;
     this.applying = Math.max(this.applying, index);
     this.#applyingBytes = Math.max(0, this.#applyingBytes - bytes);
-    this.#applyingPaused = this.#applyingBytes >= this.#maxApplyingBytes;
+    this.#isApplyingPaused = this.#applyingBytes >= this.#maxApplyingBytes;
   }
 
   snapshot(): Snapshot | undefined {
@@ -250,6 +252,6 @@ export class RaftLog {
  * Reports a violated invariant. Unlike with `assert`, the message is built only on failure, which matters on the write
  * path.
  */
-function invariantViolated(what: string): never {
-  throw new AssertionError(what);
+function invariantViolated(message: string): never {
+  throw new AssertionError(message);
 }

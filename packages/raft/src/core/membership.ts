@@ -31,9 +31,9 @@ export function refusalOf(state: RaftState, change: ConfChange | undefined): Con
   if (change === undefined) return 'malformed';
   if (state.options.disableConfChangeValidation) return undefined;
   if (state.pendingConfIndex > state.log.applied) return 'pending-change';
-  const leaves = asConfChangeV2(change).changes.length === 0;
-  if (state.tracker.isJoint && !leaves) return 'joint';
-  if (!state.tracker.isJoint && leaves) return 'not-joint';
+  const isLeavingJoint = asConfChangeV2(change).changes.length === 0;
+  if (state.tracker.isJoint && !isLeavingJoint) return 'joint';
+  if (!state.tracker.isJoint && isLeavingJoint) return 'not-joint';
   try {
     // No other change is pending, so this configuration will still be the current one. An impossible change must not be
     // committed: every node would fail on it, again after each restart.
@@ -62,8 +62,8 @@ function switchTo(state: RaftState, next: ChangedConfiguration): void {
   const { configuration } = tracker;
   state.trace?.({ kind: 'configuration-switched', configuration });
   if (state.role !== Role.leader) return;
-  const own = tracker.get(state.id);
-  if (own === undefined || !tracker.mayLead(own)) {
+  const selfProgress = tracker.get(state.id);
+  if (selfProgress === undefined || !tracker.mayLead(selfProgress)) {
     if (state.options.stepDownOnRemoval) state.becomeFollower(state.term, noNode);
     return;
   }

@@ -36,16 +36,16 @@ export async function lockDirectory(
 ): Promise<() => Promise<void>> {
   const path = resolve(directory, 'lock');
   // Check the current owner first, so that a process that is waiting for the lock does not write to the directory.
-  let stale = await findStaleOwner(directory, path);
+  let staleOwner = await findStaleOwner(directory, path);
   const token = randomBytes(8).toString('hex');
   const stopListening = await listenIn(directory, token);
-  const ownPath = `${path}.${token}`;
+  const candidatePath = `${path}.${token}`;
   try {
-    await createFile(ownPath, `${JSON.stringify(currentProcessOwner(token, stopListening !== undefined))}\n`);
+    await createFile(candidatePath, `${JSON.stringify(currentProcessOwner(token, stopListening !== undefined))}\n`);
     for (let attempt = 0; attempt < 8; attempt++) {
-      if (stale) await removeStale(directory, path, stale, ownPath);
-      if (await tryLink(ownPath, path)) return monitorLock(directory, path, onLost, stopListening);
-      stale = await findStaleOwner(directory, path);
+      if (staleOwner) await removeStale(directory, path, staleOwner, candidatePath);
+      if (await tryLink(candidatePath, path)) return monitorLock(directory, path, onLost, stopListening);
+      staleOwner = await findStaleOwner(directory, path);
     }
     throw new RaftError(
       'foreign',
@@ -56,7 +56,7 @@ export async function lockDirectory(
     await stopListening?.();
     throw error;
   } finally {
-    await unlink(ownPath).catch(() => {});
+    await unlink(candidatePath).catch(() => {});
   }
 }
 
@@ -64,10 +64,10 @@ export async function lockDirectory(
 async function findStaleOwner(directory: string, path: string): Promise<Owner | undefined> {
   const owner = await readOwner(path);
   if (!owner || !(await isAlive(directory, owner))) return owner;
-  const who = `process ${owner.pid}${owner.host ? ` on ${owner.host}` : ''}`;
+  const ownerName = `process ${owner.pid}${owner.host ? ` on ${owner.host}` : ''}`;
   throw new RaftError(
     'foreign',
-    `${directory} is in use by ${who}; stop that process first, or use another directory`,
+    `${directory} is in use by ${ownerName}; stop that process first, or use another directory`,
     { reason: 'locked' },
   );
 }
@@ -83,10 +83,10 @@ function monitorLock(
   const fd = openSync(path, 'r');
   const mark: LockMark = { path, file: fileIdOf(fstatSync(fd, { bigint: true })) };
   heldLocks.set(key, mark);
-  let releasing: Promise<void> | undefined;
+  let releasePromise: Promise<void> | undefined;
   const check = async (): Promise<void> => {
     const loss = await detectLockLoss(mark);
-    if (releasing) return;
+    if (releasePromise) return;
     if (loss) onLost(new RaftError('foreign', loss));
     else timer.refresh();
   };
@@ -101,8 +101,8 @@ function monitorLock(
     await stopListening?.();
   };
   return () => {
-    releasing ??= release();
-    return releasing;
+    releasePromise ??= release();
+    return releasePromise;
   };
 }
 
@@ -131,18 +131,18 @@ async function tryLink(from: string, to: string): Promise<boolean> {
  * then reads the file again. Only the holder of this takeover file removes the file, so it cannot belong to another
  * process by then. A takeover file whose own holder is dead is removed in the same way.
  */
-async function removeStale(directory: string, path: string, stale: Owner, ownPath: string): Promise<void> {
-  const guard = resolve(directory, `lock.takeover.${stale.token}`);
-  if (!(await tryLink(ownPath, guard))) {
-    const holder = await readOwner(guard);
+async function removeStale(directory: string, path: string, staleOwner: Owner, candidatePath: string): Promise<void> {
+  const takeoverPath = resolve(directory, `lock.takeover.${staleOwner.token}`);
+  if (!(await tryLink(candidatePath, takeoverPath))) {
+    const holder = await readOwner(takeoverPath);
     if (holder !== undefined && !(await isAlive(directory, holder)))
-      await removeStale(directory, guard, holder, ownPath);
+      await removeStale(directory, takeoverPath, holder, candidatePath);
     return;
   }
   try {
-    if ((await readOwner(path))?.token === stale.token) await unlink(path);
-    await removeSocket(directory, stale.token);
+    if ((await readOwner(path))?.token === staleOwner.token) await unlink(path);
+    await removeSocket(directory, staleOwner.token);
   } finally {
-    await unlink(guard);
+    await unlink(takeoverPath);
   }
 }

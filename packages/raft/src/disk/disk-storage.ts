@@ -77,7 +77,7 @@ export class DiskStorage implements LogStorage {
   #snapshot: SnapshotMetadata | undefined;
   #confState: ConfState = emptyConfState;
   /** The index of the last membership change that was appended. */
-  #changeIndex = 0;
+  #membershipChangeIndex = 0;
   #temporaryCount = 0;
   /** Resolves when all earlier `#adoptSnapshot` calls have finished. */
   #lastAdoption: Promise<void> = Promise.resolve();
@@ -127,8 +127,8 @@ export class DiskStorage implements LogStorage {
     const segments = new SegmentStore({ fileSystem, directory, segmentBytes, random, clock, logger });
     try {
       await syncDirectories(fileSystem, directory);
-      const wanted = { nodeId: options.nodeId, clusterId: options.clusterId };
-      const identity = await claimDirectory(fileSystem, directory, wanted, random);
+      const expectedIdentity = { nodeId: options.nodeId, clusterId: options.clusterId };
+      const identity = await claimDirectory(fileSystem, directory, expectedIdentity, random);
       storage = new DiskStorage({ ...options, fileSystem }, identity, segments, unlock);
       await storage.#recover();
       return storage;
@@ -153,9 +153,9 @@ export class DiskStorage implements LogStorage {
 
   /** Stores the cluster id durably. Rejects with `foreign` if the log belongs to another cluster. */
   async adoptCluster(clusterId: string): Promise<void> {
-    const known = this.#identity.clusterId;
-    if (known === clusterId) return;
-    if (known !== undefined) throw foreignClusterError(this.#directory, known, clusterId);
+    const currentClusterId = this.#identity.clusterId;
+    if (currentClusterId === clusterId) return;
+    if (currentClusterId !== undefined) throw foreignClusterError(this.#directory, currentClusterId, clusterId);
     const identity = { nodeId: this.nodeId, clusterId };
     await writeIdentity(this.#fileSystem, this.#directory, identity);
     this.#identity = identity;
@@ -263,15 +263,15 @@ export class DiskStorage implements LogStorage {
     const isDeferred = isAlone && keepsVote && this.#fsync === 'everysec';
     // A new commit index can be written lazily, unless it commits a membership change. A node that forgot a committed
     // removal would need the removed member's vote to learn about it again.
-    if (entries.length === 0 && hardState !== undefined && keepsVote && commit >= this.#changeIndex)
+    if (entries.length === 0 && hardState !== undefined && keepsVote && commit >= this.#membershipChangeIndex)
       return this.#writer.writeLazily(hardState, isDeferred);
-    for (const entry of entries) this.#noteChange(entry);
+    for (const entry of entries) this.#noteMembershipChange(entry);
     this.#entries.append(entries);
     return this.#writer.write({ entries, hardState, isDeferred });
   }
 
-  #noteChange({ type, index }: Pick<Entry, 'type' | 'index'>): void {
-    if (type !== EntryType.normal) this.#changeIndex = index;
+  #noteMembershipChange({ type, index }: Pick<Entry, 'type' | 'index'>): void {
+    if (type !== EntryType.normal) this.#membershipChangeIndex = index;
   }
 
   async applySnapshot(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void> {
@@ -328,18 +328,18 @@ export class DiskStorage implements LogStorage {
    * serialized, because a local snapshot and one from the leader can finish at the same time.
    */
   #adoptSnapshot(temporary: string, metadata: SnapshotMetadata, fileBytes: number): Promise<void> {
-    const adopted = this.#lastAdoption.then(() => this.#replaceSnapshot(temporary, metadata, fileBytes));
-    this.#lastAdoption = adopted.catch(() => {});
-    return adopted;
+    const adoption = this.#lastAdoption.then(() => this.#replaceSnapshot(temporary, metadata, fileBytes));
+    this.#lastAdoption = adoption.catch(() => {});
+    return adoption;
   }
 
   async #replaceSnapshot(temporary: string, metadata: SnapshotMetadata, fileBytes: number): Promise<void> {
-    const old = this.#snapshot;
-    if (old !== undefined && old.index >= metadata.index) return this.#fileSystem.remove(temporary);
+    const oldSnapshot = this.#snapshot;
+    if (oldSnapshot !== undefined && oldSnapshot.index >= metadata.index) return this.#fileSystem.remove(temporary);
     await this.#fileSystem.rename(temporary, this.#pathOf(metadata));
     await this.#fileSystem.syncDirectory(this.#directory);
     this.#snapshot = metadata;
-    if (old !== undefined) await this.#fileSystem.remove(this.#pathOf(old));
+    if (oldSnapshot !== undefined) await this.#fileSystem.remove(this.#pathOf(oldSnapshot));
     this.#snapshotBytes = fileBytes;
   }
 
@@ -357,7 +357,7 @@ export class DiskStorage implements LogStorage {
       readRecords(payload, `${segment.path} at offset ${position}`, (record) => {
         if (record.type === 'hardState') this.#hardState = record.hardState;
         else this.#entries.replay(record, segment, position);
-        if (record.type === 'entry') this.#noteChange(record.entry);
+        if (record.type === 'entry') this.#noteMembershipChange(record.entry);
       });
       this.#entries.shrink();
     });
@@ -393,8 +393,8 @@ export class DiskStorage implements LogStorage {
     this.#snapshotBytes = fileBytes;
     await this.#segments.removeLeftovers(metadata.index >= this.firstIndex() - 1);
     if (metadata.index < this.firstIndex() - 1) {
-      const why = `the log begins at ${this.firstIndex()}, after the snapshot at index ${metadata.index}`;
-      throw new RaftError('corrupt', `${this.#directory}: ${why}`);
+      const reason = `the log begins at ${this.firstIndex()}, after the snapshot at index ${metadata.index}`;
+      throw new RaftError('corrupt', `${this.#directory}: ${reason}`);
     }
     this.#snapshot = metadata;
     this.#confState = metadata.confState;

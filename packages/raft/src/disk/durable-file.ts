@@ -22,7 +22,7 @@ export async function syncDirectories(fileSystem: FileSystem, directory: string)
     try {
       await fileSystem.syncDirectory(ancestor);
     } catch (error) {
-      if (!unsyncableCodes.has((error as { code?: string }).code ?? '')) throw cannotSync(ancestor, error);
+      if (!unsyncableCodes.has((error as { code?: string }).code ?? '')) throw syncError(ancestor, error);
     }
   }
 }
@@ -58,16 +58,16 @@ export async function replaceFile(
   name: string,
   bytes: Uint8Array,
 ): Promise<void> {
-  const temporary = `${directory}/${name}.tmp`;
-  if ((await fileSystem.list(directory)).includes(`${name}.tmp`)) await fileSystem.remove(temporary);
-  const file = await fileSystem.open(temporary, 'create');
+  const tempPath = `${directory}/${name}.tmp`;
+  if ((await fileSystem.list(directory)).includes(`${name}.tmp`)) await fileSystem.remove(tempPath);
+  const file = await fileSystem.open(tempPath, 'create');
   try {
     await file.write(bytes, 0);
-    await syncFile(file, temporary);
+    await syncFile(file, tempPath);
   } finally {
     await file.close();
   }
-  await fileSystem.rename(temporary, `${directory}/${name}`);
+  await fileSystem.rename(tempPath, `${directory}/${name}`);
   await withPathInError(directory, () => fileSystem.syncDirectory(directory));
 }
 
@@ -75,11 +75,11 @@ async function withPathInError(path: string, sync: () => Promise<void>): Promise
   try {
     await sync();
   } catch (cause) {
-    throw cannotSync(path, cause);
+    throw syncError(path, cause);
   }
 }
 
-function cannotSync(path: string, cause: unknown): unknown {
+function syncError(path: string, cause: unknown): unknown {
   const { code } = cause as { code?: string };
   // Do not wrap these errors, because callers use the code to detect a full disk.
   if (code === 'ENOSPC' || code === 'EDQUOT') return cause;

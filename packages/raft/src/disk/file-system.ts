@@ -174,9 +174,9 @@ async function makeDirectory(path: string): Promise<void> {
     }
     if (code !== 'ENOENT' || dirname(path) === path) throw error;
     await makeDirectory(dirname(path));
-    await mkdir(path, { mode: 0o700 }).catch((second: NodeJS.ErrnoException) => {
+    await mkdir(path, { mode: 0o700 }).catch((retryError: NodeJS.ErrnoException) => {
       // Another process may have created it meanwhile.
-      if (second.code !== 'EEXIST') throw second;
+      if (retryError.code !== 'EEXIST') throw retryError;
     });
   }
   await inheritOwnership(path);

@@ -16,39 +16,39 @@ const fileName = 'identity.json';
 const format = 1;
 
 /**
- * Returns the identity of the directory. If it has none, stores `wanted`. Rejects with `foreign` if it has another one,
+ * Returns the directory's identity. If it has none, stores `expected`. Rejects with `foreign` if it has another one,
  * or if it contains a log without an identity.
  */
 export async function claimDirectory(
   fileSystem: FileSystem,
   directory: string,
-  wanted: { readonly nodeId: NodeId | undefined; readonly clusterId: string | undefined },
+  expected: { readonly nodeId: NodeId | undefined; readonly clusterId: string | undefined },
   random: Random,
 ): Promise<Identity> {
-  const found = await readIdentity(fileSystem, directory);
-  if (found === undefined) {
+  const actual = await readIdentity(fileSystem, directory);
+  if (actual === undefined) {
     const names = await fileSystem.list(directory);
     if (names.some((file) => file.endsWith('.wal') || file.endsWith('.snap')))
       throw new RaftError(
         'foreign',
         `${directory} holds a log, but no ${fileName}; restore that file, or use another directory`,
       );
-    const identity = { nodeId: wanted.nodeId ?? 1 + random.below(2 ** 52 - 1), clusterId: wanted.clusterId };
+    const identity = { nodeId: expected.nodeId ?? 1 + random.below(2 ** 52 - 1), clusterId: expected.clusterId };
     await writeIdentity(fileSystem, directory, identity);
     return identity;
   }
-  if (wanted.nodeId !== undefined && wanted.nodeId !== found.nodeId)
-    throw new RaftError('foreign', `${directory} belongs to node ${found.nodeId}, not ${wanted.nodeId}`);
-  if (wanted.clusterId === undefined || found.clusterId === wanted.clusterId) return found;
-  if (found.clusterId !== undefined) throw foreignClusterError(directory, found.clusterId, wanted.clusterId);
-  const identity = { nodeId: found.nodeId, clusterId: wanted.clusterId };
+  if (expected.nodeId !== undefined && expected.nodeId !== actual.nodeId)
+    throw new RaftError('foreign', `${directory} belongs to node ${actual.nodeId}, not ${expected.nodeId}`);
+  if (expected.clusterId === undefined || actual.clusterId === expected.clusterId) return actual;
+  if (actual.clusterId !== undefined) throw foreignClusterError(directory, actual.clusterId, expected.clusterId);
+  const identity = { nodeId: actual.nodeId, clusterId: expected.clusterId };
   await writeIdentity(fileSystem, directory, identity);
   return identity;
 }
 
 /** Creates the error for a directory that belongs to another cluster. */
-export function foreignClusterError(directory: string, found: string, wanted: string): RaftError {
-  return new RaftError('foreign', `${directory} belongs to cluster ${found}, not ${wanted}`);
+export function foreignClusterError(directory: string, actual: string, expected: string): RaftError {
+  return new RaftError('foreign', `${directory} belongs to cluster ${actual}, not ${expected}`);
 }
 
 /** Reads the identity file, or returns undefined if there is none. May reject with `corrupt` or `foreign`. */
@@ -72,8 +72,8 @@ function parse(text: string, path: string): Identity {
   }
   if (value.format !== format) throw unknownFormatError(path, value.format, format);
   const { nodeId, clusterId } = value;
-  const isNode = typeof nodeId === 'number' && Number.isSafeInteger(nodeId) && nodeId >= 1 && nodeId < 2 ** 52;
-  if (!isNode || (clusterId !== undefined && typeof clusterId !== 'string'))
+  const isValidNodeId = typeof nodeId === 'number' && Number.isSafeInteger(nodeId) && nodeId >= 1 && nodeId < 2 ** 52;
+  if (!isValidNodeId || (clusterId !== undefined && typeof clusterId !== 'string'))
     throw new RaftError('corrupt', `${path} contains no node ID`);
   const identity = { nodeId, clusterId };
   if (value.checksum !== checksum(identity)) throw new RaftError('corrupt', `${path}: checksum mismatch`);

@@ -44,8 +44,8 @@ export async function detectLockLoss(mark: LockMark): Promise<string | undefined
   }
 }
 
-function lockLossFromStats({ path, file }: LockMark, found: BigIntStats): string | undefined {
-  if (fileIdOf(found) === file) return undefined;
+function lockLossFromStats({ path, file }: LockMark, stats: BigIntStats): string | undefined {
+  if (fileIdOf(stats) === file) return undefined;
   return `this process no longer holds the lock ${path}: the directory was replaced, or another process took it over; give each node its own directory, and restart this node`;
 }
 

@@ -88,14 +88,14 @@ function isFromAnotherContainer({ started }: Owner): boolean {
 
 /** Whether any file in the directory or its subdirectories changes within `watchMs`. */
 async function isBeingModified(directory: string): Promise<boolean> {
-  const poll = async (): Promise<string> => {
+  const readModificationTimes = async (): Promise<string> => {
     const names = (await readdir(directory, { recursive: true })).filter((name) => !/(^|\/)lock\./.test(name));
-    const all = await Promise.all(names.map((name) => stat(`${directory}/${name}`).catch(() => undefined)));
-    return all.map((found) => found?.isFile() && found.mtimeMs).join();
+    const fileStats = await Promise.all(names.map((name) => stat(`${directory}/${name}`).catch(() => undefined)));
+    return fileStats.map((stats) => stats?.isFile() && stats.mtimeMs).join();
   };
-  const before = await poll();
+  const before = await readModificationTimes();
   await pause(watchMs);
-  return (await poll()) !== before;
+  return (await readModificationTimes()) !== before;
 }
 
 /**

@@ -20,7 +20,7 @@ const maxAddressBytes = 103;
  */
 const noListenerCodes = new Set(['ENOENT', 'ECONNREFUSED', 'ENOTSOCK']);
 
-const nameOf = (token: string): string => `lock.${token}.sock`;
+const socketName = (token: string): string => `lock.${token}.sock`;
 
 /** Listens until the returned function is called. Returns undefined if the file system does not support sockets. */
 export async function listenIn(directory: string, token: string): Promise<(() => Promise<void>) | undefined> {
@@ -37,7 +37,7 @@ export async function listenIn(directory: string, token: string): Promise<(() =>
     // A failure to accept a connection must not crash the process.
     server.on('error', () => {});
     if (process.platform !== 'win32') await chmod(address.path, 0o600);
-    await inheritOwnership(resolve(directory, nameOf(token)));
+    await inheritOwnership(resolve(directory, socketName(token)));
     return close;
   } catch {
     await close();
@@ -61,7 +61,7 @@ export async function isListening(directory: string, token: string): Promise<boo
 
 /** Removes the socket file, which a killed process leaves behind. */
 export async function removeSocket(directory: string, token: string): Promise<void> {
-  await rm(resolve(directory, nameOf(token)), { force: true }).catch(() => {});
+  await rm(resolve(directory, socketName(token)), { force: true }).catch(() => {});
 }
 
 interface Address {
@@ -72,7 +72,7 @@ interface Address {
 
 /** Returns the socket's address. If the path is too long, the address uses a short alias for the directory. */
 async function addressOf(directory: string, token: string): Promise<Address> {
-  const name = nameOf(token);
+  const name = socketName(token);
   const path = process.platform === 'win32' ? `\\\\.\\pipe\\dcache-${name}` : resolve(directory, name);
   if (Buffer.byteLength(path) <= maxAddressBytes) return { path, release: () => {} };
   if (existsSync('/proc/self/fd')) {
@@ -80,7 +80,7 @@ async function addressOf(directory: string, token: string): Promise<Address> {
     return { path: `/proc/self/fd/${fd}/${name}`, release: () => closeSync(fd) };
   }
   // Use /tmp, because the per-user temporary directory on macOS also has a long path.
-  const temporary = await mkdtemp('/tmp/dcache-');
-  await symlink(resolve(directory), `${temporary}/to`);
-  return { path: `${temporary}/to/${name}`, release: () => rm(temporary, { recursive: true, force: true }) };
+  const tempDirectory = await mkdtemp('/tmp/dcache-');
+  await symlink(resolve(directory), `${tempDirectory}/to`);
+  return { path: `${tempDirectory}/to/${name}`, release: () => rm(tempDirectory, { recursive: true, force: true }) };
 }

@@ -43,25 +43,25 @@ export function writeEntryIdRecord(writer: ByteWriter, type: 'reset' | 'base', i
 }
 
 /** Calls `onRecord` for each record of a frame. Throws the `RaftError` `corrupt` with the position of the error. */
-export function readRecords(payload: Uint8Array, where: string, onRecord: (record: LogRecord) => void): void {
+export function readRecords(payload: Uint8Array, location: string, onRecord: (record: LogRecord) => void): void {
   const reader = new ByteReader(payload);
   try {
     while (reader.remaining > 0) onRecord(readRecord(reader));
   } catch (error) {
     if (!(error instanceof BytesError)) throw error;
-    throw new RaftError('corrupt', `${where}: ${error.message}`, { cause: error });
+    throw new RaftError('corrupt', `${location}: ${error.message}`, { cause: error });
   }
 }
 
 /** Decodes an entry record that was read separately. Throws the `RaftError` `corrupt`. */
-export function readEntryRecord(bytes: Uint8Array, index: number, term: number, where: string): Entry {
-  let found: Entry | undefined;
-  readRecords(bytes, where, (record) => {
-    if (record.type === 'entry') found = record.entry;
+export function readEntryRecord(bytes: Uint8Array, index: number, term: number, location: string): Entry {
+  let entry: Entry | undefined;
+  readRecords(bytes, location, (record) => {
+    if (record.type === 'entry') entry = record.entry;
   });
-  if (found === undefined || found.index !== index || found.term !== term)
-    throw new RaftError('corrupt', `${where}: entry ${index} of term ${term} is missing`);
-  return found;
+  if (entry === undefined || entry.index !== index || entry.term !== term)
+    throw new RaftError('corrupt', `${location}: entry ${index} of term ${term} is missing`);
+  return entry;
 }
 
 function readRecord(reader: ByteReader): LogRecord {

@@ -63,26 +63,26 @@ const zeros = new Uint8Array(1024 * 1024);
 export class SegmentStore {
   readonly #options: SegmentStoreOptions;
   readonly #segments: Segment[] = [];
-  readonly #newest: NewestSegment;
+  readonly #newestMarker: NewestSegment;
   /** Sequence numbers of the segments that precede a gap in the numbering. See `removeLeftovers`. */
   #leftovers: readonly number[] = [];
   #position = 0;
   #frameNumber = 1;
-  #unsynced = 0;
+  #unsyncedFrames = 0;
   #spare: Promise<Spare> | undefined;
   #spareCount = 0;
   /** Whether a write may wait for disk space. False while the log is opening or closing. */
   #mayWaitForSpace = false;
   /** Callbacks that wake the writes waiting for disk space. */
-  readonly #waiting: Set<() => void> = new Set();
+  readonly #spaceWaiters: Set<() => void> = new Set();
   /** Number of writes that failed on a full disk and have not succeeded yet. */
   #blockedWrites = 0;
   #removingBytes = 0;
-  #removing: Promise<void> = Promise.resolve();
+  #lastRemoval: Promise<void> = Promise.resolve();
 
   constructor(options: SegmentStoreOptions) {
     this.#options = options;
-    this.#newest = new NewestSegment(options.fileSystem, options.directory);
+    this.#newestMarker = new NewestSegment(options.fileSystem, options.directory);
   }
 
   /** Whether there is no space for the next segment. */
@@ -109,7 +109,7 @@ export class SegmentStore {
 
   /** The number of frames at the end of the current segment that are not known to be durable. */
   get unsynced(): number {
-    return this.#unsynced;
+    return this.#unsyncedFrames;
   }
 
   get(sequence: number): Segment {
@@ -128,8 +128,9 @@ export class SegmentStore {
     const names = await fileSystem.list(directory);
     for (const name of names) if (name.startsWith('spare-')) await fileSystem.remove(`${directory}/${name}`);
     const sequences = names.flatMap((name) => parseSegmentName(name) ?? []).sort((a, b) => a - b);
-    this.#newest.recover(names);
-    if ((sequences.at(-1) ?? 0) < this.#newest.sequence) throw this.#missingSegmentError(this.#newest.sequence);
+    this.#newestMarker.recover(names);
+    if ((sequences.at(-1) ?? 0) < this.#newestMarker.sequence)
+      throw this.#missingSegmentError(this.#newestMarker.sequence);
     if (sequences.length === 0 && names.some((name) => name.endsWith('.snap')))
       throw this.#missingSegmentError(undefined);
     const afterGap = sequences.findLastIndex((sequence, at) => sequences[at - 1] !== sequence - 1);
@@ -145,7 +146,7 @@ export class SegmentStore {
     // A segment is removed only when the next one has a frame.
     if (oldest && oldest.sequence > 1 && !oldest.hasFrame) throw this.#missingSegmentError(oldest.sequence - 1);
     if (this.current === undefined) await this.roll(0);
-    else await this.#newest.advance(this.current.sequence);
+    else await this.#newestMarker.advance(this.current.sequence);
     this.#mayWaitForSpace = true;
     this.#prepareSpare();
   }
@@ -180,14 +181,14 @@ export class SegmentStore {
       segment !== undefined && payload.length <= this.availableBytes,
       'the current segment has no room for this frame',
     );
-    assert(isDeferred || this.#unsynced === 0, 'a synced frame must not follow frames that are not yet durable');
+    assert(isDeferred || this.#unsyncedFrames === 0, 'a synced frame must not follow frames that are not yet durable');
     const position = this.#position;
     const frame = encodeCommitFrame(
       payload,
       this.#frameNumber,
       segment.salt,
       position,
-      isDeferred ? this.#unsynced + 1 : 0,
+      isDeferred ? this.#unsyncedFrames + 1 : 0,
     );
     const complete = (): PayloadLocation => this.#advance(segment, frame.length, maxIndex, isDeferred);
     if (!isDeferred) return this.#retryUntilSpace(() => segment.file.writeDurably(frame, position)).then(complete);
@@ -199,7 +200,7 @@ export class SegmentStore {
     const position = this.#position;
     this.#position += bytes;
     this.#frameNumber++;
-    if (isDeferred) this.#unsynced++;
+    if (isDeferred) this.#unsyncedFrames++;
     segment.maxIndex = Math.max(segment.maxIndex, maxIndex);
     segment.hasFrame = true;
     return { segment, position: position + frameOverheadBytes - 1 };
@@ -207,16 +208,16 @@ export class SegmentStore {
 
   /** Makes all completely written frames durable. More deferred frames can be written during the sync. */
   async sync(): Promise<void> {
-    const covered = this.#unsynced;
-    if (covered === 0) return;
+    const frameCount = this.#unsyncedFrames;
+    if (frameCount === 0) return;
     await this.current!.file.sync();
-    this.#unsynced -= covered;
+    this.#unsyncedFrames -= frameCount;
   }
 
   /** Switches to the next segment, which has space for at least `payloadBytes`. Can wait for disk space. */
   async roll(payloadBytes: number): Promise<void> {
     const { fileSystem, directory, segmentBytes } = this.#options;
-    assert(this.#unsynced === 0, 'only the last segment may have a torn end');
+    assert(this.#unsyncedFrames === 0, 'only the last segment may have a torn end');
     const neededBytes = segmentHeaderBytes + frameBytes(payloadBytes);
     let spare = await (this.#spare ?? this.#makeSpare(Math.max(segmentBytes, neededBytes)));
     this.#spare = undefined;
@@ -233,7 +234,7 @@ export class SegmentStore {
     this.#segments.push({ sequence, path, file, size, salt, maxIndex: 0, hasFrame: false });
     this.#position = segmentHeaderBytes;
     this.#frameNumber = 1;
-    await this.#newest.advance(sequence);
+    await this.#newestMarker.advance(sequence);
     if (this.#mayWaitForSpace) this.#prepareSpare();
   }
 
@@ -243,7 +244,7 @@ export class SegmentStore {
     while (this.#segments.length > 1 && this.#segments[1]!.hasFrame && this.#segments[0]!.maxIndex <= index) {
       const { file, path, size } = this.#segments.shift()!;
       this.#removingBytes += size;
-      this.#removing = this.#removing
+      this.#lastRemoval = this.#lastRemoval
         .then(async () => {
           await file.close();
           await fileSystem.remove(path);
@@ -264,7 +265,7 @@ export class SegmentStore {
   /** Makes writes fail on a full disk instead of waiting for space. */
   stopWaiting(): void {
     this.#mayWaitForSpace = false;
-    for (const wake of this.#waiting) wake();
+    for (const wake of this.#spaceWaiters) wake();
   }
 
   /** Closes all files and removes the spare. Call only after `stopWaiting`, with no write in progress. */
@@ -272,7 +273,7 @@ export class SegmentStore {
     const spare = await this.#spare?.catch(() => undefined);
     await spare?.file.close();
     if (spare !== undefined) await this.#options.fileSystem.remove(spare.path).catch(() => undefined);
-    await this.#removing;
+    await this.#lastRemoval;
     for (const { file } of this.#segments) await file.close();
   }
 
@@ -369,7 +370,7 @@ export class SegmentStore {
             );
           if (!isBlocked) this.#blockedWrites++;
           isBlocked = true;
-          await this.#wait();
+          await this.#waitForRetry();
         }
       }
     } finally {
@@ -377,15 +378,15 @@ export class SegmentStore {
     }
   }
 
-  async #wait(): Promise<void> {
+  async #waitForRetry(): Promise<void> {
     await new Promise<void>((resolve) => {
       const wake = (): void => {
         cancel();
-        this.#waiting.delete(wake);
+        this.#spaceWaiters.delete(wake);
         resolve();
       };
       const cancel = this.#options.clock.after(retryMs, wake);
-      this.#waiting.add(wake);
+      this.#spaceWaiters.add(wake);
     });
   }
 }

@@ -40,7 +40,7 @@ const frameHeaderBytes = 32;
 const trailer = 0xdc;
 const magic = new TextEncoder().encode('DCRAFTWL');
 const version = 1;
-const frames = new Copies();
+const frameAllocator = new Copies();
 
 export interface SegmentHeader {
   /** The first segment of a log has number 1. Each new one gets the next number. */
@@ -105,7 +105,7 @@ export function encodeCommitFrame(
   position: number,
   unsynced = 0,
 ): Uint8Array {
-  const bytes = frames.allocate(frameBytes(payload.length));
+  const bytes = frameAllocator.allocate(frameBytes(payload.length));
   const view = new DataView(bytes.buffer, bytes.byteOffset, frameHeaderBytes);
   bytes.set(payload, frameHeaderBytes);
   bytes[frameHeaderBytes + payload.length] = trailer;
@@ -153,10 +153,13 @@ export function scanFrames(
     const unsynced = unsyncedAt(bytes, view, position, salt);
     if (unsynced !== undefined) isDeferred = unsynced > 0;
     if (damage !== undefined) {
-      const later = findLaterFrame(bytes, view, position + frameAlignment, number, salt);
-      if (!isLast || later !== undefined || !(damage.mayBeTorn || isDeferred)) {
-        const why = later === undefined ? '' : `; frame ${view.getUint32(later + 8)} at offset ${later} is intact`;
-        throw new RaftError('corrupt', `${path} at offset ${position}: ${damage.what}${why}`);
+      const laterFrameOffset = findLaterFrame(bytes, view, position + frameAlignment, number, salt);
+      if (!isLast || laterFrameOffset !== undefined || !(damage.mayBeTorn || isDeferred)) {
+        const detail =
+          laterFrameOffset === undefined
+            ? ''
+            : `; frame ${view.getUint32(laterFrameOffset + 8)} at offset ${laterFrameOffset} is intact`;
+        throw new RaftError('corrupt', `${path} at offset ${position}: ${damage.what}${detail}`);
       }
       return { position, number, tornBytes: lastNonZero(bytes, position) + 1 - position };
     }
@@ -192,8 +195,8 @@ function damageAt(
   }
   if (view.getUint32(position + 16) !== headerCrc(bytes, position, salt))
     return { what: `checksum mismatch in the header of frame ${number}`, mayBeTorn: false };
-  const found = view.getUint32(position + 8);
-  if (found !== number) return { what: `expected frame ${number}, got frame ${found}`, mayBeTorn: false };
+  const actualNumber = view.getUint32(position + 8);
+  if (actualNumber !== number) return { what: `expected frame ${number}, got frame ${actualNumber}`, mayBeTorn: false };
   const length = view.getUint32(position);
   const end = position + frameHeaderBytes + length + 1;
   if (end > bytes.length)

@@ -32,8 +32,8 @@ export class SimulatedDisk {
   readonly #random: Random;
   readonly #directories = new Map<string, Directory>();
   #generation = 0;
-  #failSyncs = 0;
-  #held: (() => void)[] = [];
+  #syncsToFail = 0;
+  #syncWaiters: (() => void)[] = [];
 
   constructor(options: { random?: Random; capacityBytes?: number } = {}) {
     this.#random = options.random ?? new SeededRandom(1);
@@ -152,25 +152,25 @@ export class SimulatedDisk {
   /** Simulates killing all processes. The page cache survives, and held syncs never complete. */
   endProcess(): void {
     this.#generation++;
-    this.#held = [];
+    this.#syncWaiters = [];
     this.holdSyncs = false;
   }
 
   /** Makes the next `count` file syncs fail with `EIO` and lose the unsynced data. */
   failNextSync(count = 1): void {
-    this.#failSyncs += count;
+    this.#syncsToFail += count;
   }
 
   /** Number of syncs that are waiting for `releaseSyncs()`. */
   get heldSyncs(): number {
-    return this.#held.length;
+    return this.#syncWaiters.length;
   }
 
   /** Completes the syncs that `holdSyncs` delayed. */
   releaseSyncs(): void {
-    const held = this.#held;
-    this.#held = [];
-    for (const release of held) release();
+    const waiters = this.#syncWaiters;
+    this.#syncWaiters = [];
+    for (const release of waiters) release();
   }
 
   /** Flips the lowest bit of the byte at `position`, in both the durable and the cached data. */
@@ -217,10 +217,10 @@ export class SimulatedDisk {
   /** @internal */
   async sync(inode: Inode, path: string): Promise<void> {
     // A sync promises nothing about the writes that arrive while it runs.
-    const before = this.holdSyncs ? inode.bytes.slice() : inode.bytes;
-    if (this.holdSyncs) await new Promise<void>((resolve) => this.#held.push(resolve));
-    if (this.#failSyncs > 0) {
-      this.#failSyncs--;
+    const bytesAtStart = this.holdSyncs ? inode.bytes.slice() : inode.bytes;
+    if (this.holdSyncs) await new Promise<void>((resolve) => this.#syncWaiters.push(resolve));
+    if (this.#syncsToFail > 0) {
+      this.#syncsToFail--;
       inode.dirty.clear();
       throw systemError('EIO', path);
     }
@@ -230,8 +230,11 @@ export class SimulatedDisk {
       inode.durable = durable;
     }
     for (const sector of inode.dirty) {
-      copySector(before, inode.durable, sector);
-      if (before === inode.bytes || Buffer.compare(sectorOf(before, sector), sectorOf(inode.bytes, sector)) === 0)
+      copySector(bytesAtStart, inode.durable, sector);
+      if (
+        bytesAtStart === inode.bytes ||
+        Buffer.compare(sectorOf(bytesAtStart, sector), sectorOf(inode.bytes, sector)) === 0
+      )
         inode.dirty.delete(sector);
     }
     this.syncs++;
@@ -239,15 +242,15 @@ export class SimulatedDisk {
 
   /** Applies a power failure to one file: each unsynced sector is randomly kept or lost. */
   #tear(inode: Inode): void {
-    const after = new Uint8Array(inode.bytes.length);
-    after.set(inode.durable.subarray(0, after.length));
+    const survivingBytes = new Uint8Array(inode.bytes.length);
+    survivingBytes.set(inode.durable.subarray(0, survivingBytes.length));
     let size = inode.durable.length;
     for (const sector of inode.dirty) {
       if (this.#random.below(2) === 0) continue;
-      copySector(inode.bytes, after, sector);
-      size = Math.max(size, Math.min(after.length, (sector + 1) * sectorBytes));
+      copySector(inode.bytes, survivingBytes, sector);
+      size = Math.max(size, Math.min(survivingBytes.length, (sector + 1) * sectorBytes));
     }
-    inode.bytes = after.slice(0, size);
+    inode.bytes = survivingBytes.slice(0, size);
     inode.durable = inode.bytes.slice();
     inode.dirty = new Set();
   }
@@ -269,8 +272,8 @@ export class SimulatedDisk {
   }
 
   #split(path: string): [Directory, string] {
-    const cut = path.lastIndexOf('/');
-    return [this.#directoryAt(path.slice(0, cut)), path.slice(cut + 1)];
+    const lastSlash = path.lastIndexOf('/');
+    return [this.#directoryAt(path.slice(0, lastSlash)), path.slice(lastSlash + 1)];
   }
 
   #directoryAt(path: string): Directory {
@@ -329,7 +332,7 @@ class SimulatedFile implements DiskFile {
   }
 
   #write(bytes: Uint8Array, position: number): void {
-    this.#check();
+    this.#assertProcessAlive();
     this.#disk.grow(this.#inode, position + bytes.length, this.#path);
     this.#inode.bytes.set(bytes, position);
     const last = Math.floor((position + bytes.length - 1) / sectorBytes);
@@ -350,21 +353,21 @@ class SimulatedFile implements DiskFile {
   }
 
   readSync(into: Uint8Array, position: number): number {
-    this.#check();
+    this.#assertProcessAlive();
     const part = this.#inode.bytes.subarray(position, position + into.length);
     into.set(part);
     return part.length;
   }
 
   async sync(): Promise<void> {
-    this.#check();
+    this.#assertProcessAlive();
     await this.#disk.sync(this.#inode, this.#path);
-    this.#check();
+    this.#assertProcessAlive();
   }
 
   async close(): Promise<void> {}
 
-  #check(): void {
+  #assertProcessAlive(): void {
     if (this.#generation !== this.#disk.generation) throw systemError('EBADF', this.#path);
   }
 }

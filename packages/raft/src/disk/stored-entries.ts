@@ -69,15 +69,15 @@ export class StoredEntries {
   }
 
   /**
-   * Records that entries were written in a frame whose payload starts at `position`. `firstWaiting` is the first
+   * Records that entries were written in a frame whose payload starts at `position`. `firstUnwritten` is the first
    * unwritten index.
    */
-  written(written: readonly WrittenEntry[], segment: Segment, position: number, firstWaiting: number): void {
+  written(writtenEntries: readonly WrittenEntry[], segment: Segment, position: number, firstUnwritten: number): void {
     // Entries may have been replaced during the write.
-    for (const { entry, offset, length } of written)
+    for (const { entry, offset, length } of writtenEntries)
       if (this.#cache.at(entry.index) === entry)
         this.#locations.setLocation(entry.index, segment.sequence, position + offset, length);
-    this.#evict(firstWaiting, written[0]?.entry.index);
+    this.#evict(firstUnwritten, writtenEntries[0]?.entry.index);
   }
 
   /** Removes everything. The log then starts after `index`. */
@@ -95,13 +95,13 @@ export class StoredEntries {
   /** See `LogReader.entries`. Reads older entries from disk, which blocks the thread. */
   read(lo: number, hi: number, maxBytes: number): readonly Entry[] | undefined {
     if (lo < this.#locations.firstIndex) return undefined;
-    const cached = this.#cache.firstIndex;
-    if (lo >= cached) return this.#cache.slice(lo, hi, maxBytes);
-    const entries = this.#readEntries(lo, Math.min(hi, cached), maxBytes);
-    if (hi <= cached || entries.length < cached - lo) return entries;
-    const left = maxBytes - entriesSize(entries);
-    if (entrySize(this.#cache.at(cached)!) > left) return entries;
-    return entries.concat(this.#cache.slice(cached, hi, left)!);
+    const firstCachedIndex = this.#cache.firstIndex;
+    if (lo >= firstCachedIndex) return this.#cache.slice(lo, hi, maxBytes);
+    const entries = this.#readEntries(lo, Math.min(hi, firstCachedIndex), maxBytes);
+    if (hi <= firstCachedIndex || entries.length < firstCachedIndex - lo) return entries;
+    const remainingBytes = maxBytes - entriesSize(entries);
+    if (entrySize(this.#cache.at(firstCachedIndex)!) > remainingBytes) return entries;
+    return entries.concat(this.#cache.slice(firstCachedIndex, hi, remainingBytes)!);
   }
 
   /**
@@ -109,7 +109,7 @@ export class StoredEntries {
    * does not follow the earlier records.
    */
   replay(record: Exclude<LogRecord, { readonly type: 'hardState' }>, segment: Segment, position: number): void {
-    const where = `${segment.path} at offset ${position}`;
+    const location = `${segment.path} at offset ${position}`;
     switch (record.type) {
       case 'reset':
         this.reset(record.index, record.term);
@@ -120,13 +120,13 @@ export class StoredEntries {
         } else if (record.index !== this.lastIndex || record.term !== this.term(record.index)) {
           throw new RaftError(
             'corrupt',
-            `${where}: the record follows entry ${record.index}, but the log ends at ${this.lastIndex}`,
+            `${location}: the record follows entry ${record.index}, but the log ends at ${this.lastIndex}`,
           );
         }
         return;
       case 'entry':
         segment.maxIndex = Math.max(segment.maxIndex, record.entry.index);
-        this.#replayEntry(record.entry, where);
+        this.#replayEntry(record.entry, location);
         if (record.entry.index >= this.firstIndex)
           this.#locations.setLocation(record.entry.index, segment.sequence, position + record.offset, record.length);
         return;
@@ -138,10 +138,10 @@ export class StoredEntries {
     this.#evict(Number.POSITIVE_INFINITY);
   }
 
-  #replayEntry(entry: Entry, where: string): void {
+  #replayEntry(entry: Entry, location: string): void {
     const { index, term } = entry;
     if (index > this.lastIndex + 1)
-      throw new RaftError('corrupt', `${where}: unexpected entry ${index} after entry ${this.lastIndex}`);
+      throw new RaftError('corrupt', `${location}: unexpected entry ${index} after entry ${this.lastIndex}`);
     if (index < this.firstIndex) {
       // The entry replaced entries in segments that were removed. The entries before it are not needed.
       this.reset(index, term);
@@ -204,12 +204,12 @@ export class StoredEntries {
    * Evicts written entries to shrink the cache. Entries at or after `firstWritten` are about to be applied, so they are
    * kept as long as they fit in `#cacheBytes`.
    */
-  #evict(firstWaiting: number, firstWritten = firstWaiting): void {
-    this.#cache.archive(firstWaiting - 1);
+  #evict(firstUnwritten: number, firstWritten = firstUnwritten): void {
+    this.#cache.archive(firstUnwritten - 1);
     const usefulBytes = Math.min(this.#cacheBytes, this.isAlone ? singleNodeCacheBytes : followerCacheBytes);
     if (this.#cache.sizeBytes <= usefulBytes) return;
     const firstUseful = Math.min(this.#cache.firstIndexWithin(usefulBytes), firstWritten);
     const firstKept = Math.max(firstUseful, this.#cache.firstIndexWithin(this.#cacheBytes));
-    this.#cache.compact(Math.min(firstKept, firstWaiting) - 1);
+    this.#cache.compact(Math.min(firstKept, firstUnwritten) - 1);
   }
 }

@@ -65,6 +65,7 @@ interface WorkerData {
 const role = 'raft write worker';
 
 export interface WriteOptions {
+  /** Whether to sync the file after the write. */
   readonly syncs: boolean;
   /** The write is rejected if this lock is lost or the file is deleted, because the data could not be recovered. */
   readonly lock?: LockMark | undefined;
@@ -93,7 +94,7 @@ interface Writer {
 
 let writer: Writer | undefined;
 const queue: QueuedWrite[] = [];
-let isWorking = false;
+let isDraining = false;
 
 /**
  * Writes all of `bytes` at `position`. `bytes` must not change during the call. A failed write rejects with the system
@@ -102,31 +103,31 @@ let isWorking = false;
 export function writeInWorker(fd: number, bytes: Uint8Array, position: number, options: WriteOptions): Promise<void> {
   return new Promise((resolve, reject) => {
     queue.push({ fd, bytes, position, options, resolve, reject });
-    if (!isWorking) void drainQueue();
+    if (!isDraining) void drainQueue();
   });
 }
 
 /** Runs the queued writes in order. Never rejects. */
 async function drainQueue(): Promise<void> {
-  isWorking = true;
-  let used: Writer | undefined;
-  for (let queued = queue.shift(); queued !== undefined; queued = queue.shift()) {
+  isDraining = true;
+  let referencedWriter: Writer | undefined;
+  for (let queuedWrite = queue.shift(); queuedWrite !== undefined; queuedWrite = queue.shift()) {
     try {
       if (writer === undefined) {
         writer = startWriter();
-        used = undefined;
+        referencedWriter = undefined;
       }
       // The process must not exit during a write.
-      if (used !== writer) writer.worker.ref();
-      used = writer;
-      await write(writer, queued);
-      queued.resolve();
+      if (referencedWriter !== writer) writer.worker.ref();
+      referencedWriter = writer;
+      await write(writer, queuedWrite);
+      queuedWrite.resolve();
     } catch (error) {
-      queued.reject(error as Error);
+      queuedWrite.reject(error as Error);
     }
   }
-  used?.worker.unref();
-  isWorking = false;
+  referencedWriter?.worker.unref();
+  isDraining = false;
 }
 
 async function write(target: Writer, { fd, bytes, position, options }: QueuedWrite): Promise<void> {
@@ -158,16 +159,16 @@ async function sendRequest(
   fields[Field.positionHigh] = Math.floor(position / 2 ** 31);
   fields[Field.positionLow] = position % 2 ** 31;
   fields[Field.syncs] = syncs ? 1 : 0;
-  const before = Atomics.load(fields, Field.done);
+  const previousSequence = Atomics.load(fields, Field.done);
   Atomics.add(fields, Field.requested, 1);
   Atomics.notify(fields, Field.requested);
   // Check again after each wake-up, which may be a late notification for the previous write.
-  while (Atomics.load(fields, Field.done) === before) {
-    const waiting = waitAsync(fields, Field.done, before);
-    if (waiting.async)
+  while (Atomics.load(fields, Field.done) === previousSequence) {
+    const waitResult = waitAsync(fields, Field.done, previousSequence);
+    if (waitResult.async)
       await new Promise<void>((resolve, reject) => {
         target.fail = reject;
-        waiting.value.then(() => resolve(), reject);
+        waitResult.value.then(() => resolve(), reject);
       });
   }
   target.fail = undefined;
@@ -191,14 +192,14 @@ function startWriter(): Writer {
   const options = { name: 'raft-log', workerData: data, execArgv: [], env: { ...process.env, NODE_OPTIONS: '' } };
   const worker = new Worker(new URL('./write-worker.js', import.meta.url), options);
   worker.unref();
-  const started: Writer = { worker, mailbox, lock: undefined, fail: undefined };
-  const end = (cause: unknown): void => {
-    if (writer === started) writer = undefined;
-    started.fail?.(systemError('EIO', `the log writer thread exited: ${String(cause)}`));
+  const newWriter: Writer = { worker, mailbox, lock: undefined, fail: undefined };
+  const onExit = (cause: unknown): void => {
+    if (writer === newWriter) writer = undefined;
+    newWriter.fail?.(systemError('EIO', `the log writer thread exited: ${String(cause)}`));
   };
-  worker.on('error', end);
-  worker.on('exit', (code) => end(`exit code ${code}`));
-  return started;
+  worker.on('error', onExit);
+  worker.on('exit', (code) => onExit(`exit code ${code}`));
+  return newWriter;
 }
 
 function systemError(code: string, message: string): Error {
@@ -211,14 +212,14 @@ function systemError(code: string, message: string): Error {
 function serve(mailbox: Mailbox): never {
   const { fields } = mailbox;
   let mark: LockMark | undefined;
-  for (let seen = 0; ; ) {
-    Atomics.wait(fields, Field.requested, seen);
-    const requested = Atomics.load(fields, Field.requested);
-    if (requested === seen) continue;
-    seen = requested;
+  for (let handledSequence = 0; ; ) {
+    Atomics.wait(fields, Field.requested, handledSequence);
+    const requestedSequence = Atomics.load(fields, Field.requested);
+    if (requestedSequence === handledSequence) continue;
+    handledSequence = requestedSequence;
     if (fields[Field.lockLength] !== sameLock) mark = readMark(mailbox);
     Atomics.store(fields, Field.outcome, handleRequest(mailbox, mark));
-    Atomics.store(fields, Field.done, seen);
+    Atomics.store(fields, Field.done, handledSequence);
     Atomics.notify(fields, Field.done);
   }
 }

@@ -19,21 +19,21 @@ export class ArchivedEntry {
   readonly type: EntryType;
   readonly length: number;
   readonly #bytes: Uint8Array;
-  readonly #at: number;
+  readonly #offset: number;
 
-  constructor({ index, term, type, data }: Entry, bytes: Uint8Array, at: number) {
+  constructor({ index, term, type, data }: Entry, bytes: Uint8Array, offset: number) {
     this.index = index;
     this.term = term;
     this.type = type;
     this.length = data.length;
     this.#bytes = bytes;
-    this.#at = at;
+    this.#offset = offset;
   }
 
   /** The entry with a copy of its data. */
   restore(): Entry {
     const { index, term, type } = this;
-    return { index, term, type, data: this.#bytes.slice(this.#at, this.#at + this.length) };
+    return { index, term, type, data: this.#bytes.slice(this.#offset, this.#offset + this.length) };
   }
 }
 
@@ -44,36 +44,39 @@ export class ArchivedEntry {
  */
 export class EntryArchive {
   /** The segments in use, oldest first. */
-  readonly #used: Segment[] = [];
-  readonly #spare: Segment[] = [];
+  readonly #liveSegments: Segment[] = [];
+  readonly #spareSegments: Segment[] = [];
 
   /** Returns the form in which the log keeps the entry. */
   add(entry: Entry): Entry | ArchivedEntry {
     const { data, index } = entry;
     if (data.length > maxEntryBytes) return entry;
-    let segment = this.#used.at(-1);
+    let segment = this.#liveSegments.at(-1);
     if (!segment || segment.usedBytes + data.length > segmentBytes) {
-      segment = this.#spare.pop() ?? { bytes: new Uint8Array(segmentBytes), usedBytes: 0, lastIndex: 0 };
-      this.#used.push(segment);
+      segment = this.#spareSegments.pop() ?? { bytes: new Uint8Array(segmentBytes), usedBytes: 0, lastIndex: 0 };
+      this.#liveSegments.push(segment);
     }
-    const at = segment.usedBytes;
-    segment.bytes.set(data, at);
+    const offset = segment.usedBytes;
+    segment.bytes.set(data, offset);
     segment.usedBytes += data.length;
     segment.lastIndex = Math.max(segment.lastIndex, index);
-    return new ArchivedEntry(entry, segment.bytes, at);
+    return new ArchivedEntry(entry, segment.bytes, offset);
   }
 
   /** Recycles segments after the log has removed the entries up to `index`. */
   release(index: number): void {
-    const kept = this.#used.findIndex(({ lastIndex }) => lastIndex > index);
-    if (kept === 0) return;
-    for (const segment of this.#used.splice(0, kept === -1 ? this.#used.length : kept)) {
+    const firstLiveSegment = this.#liveSegments.findIndex(({ lastIndex }) => lastIndex > index);
+    if (firstLiveSegment === 0) return;
+    for (const segment of this.#liveSegments.splice(
+      0,
+      firstLiveSegment === -1 ? this.#liveSegments.length : firstLiveSegment,
+    )) {
       markReusable(segment.bytes, segment.usedBytes);
       segment.usedBytes = 0;
       segment.lastIndex = 0;
-      this.#spare.push(segment);
+      this.#spareSegments.push(segment);
     }
     // A log is compacted when it exceeds its limit by a quarter. Keep enough spares for that, and free the rest.
-    this.#spare.length = Math.min(this.#spare.length, Math.ceil(this.#used.length / 3));
+    this.#spareSegments.length = Math.min(this.#spareSegments.length, Math.ceil(this.#liveSegments.length / 3));
   }
 }

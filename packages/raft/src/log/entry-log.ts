@@ -13,7 +13,7 @@ export function entryWeight(entry: Entry): number {
 }
 
 /** Maximum total weight of the newest entries, which are not archived because they are still being sent and applied. */
-const recentBytes = 524_288;
+const maxRecentBytes = 524_288;
 
 /** Consecutive entries of a log in memory. */
 export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
@@ -68,7 +68,7 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
 
   /** Moves older entries up to `index` into the archive. Afterwards, `at` and `slice` return copies of them. */
   archive(index: number): void {
-    while (this.#recentBytes > recentBytes && this.#archivedIndex < index) {
+    while (this.#recentBytes > maxRecentBytes && this.#archivedIndex < index) {
       const at = this.position(++this.#archivedIndex);
       this.#recentBytes -= this.weightAt(at);
       this.items[at] = this.#archive.add(this.items[at] as Entry);

@@ -17,9 +17,9 @@ export abstract class LogWindow<Item> {
   #beforeTerm = 0;
   #sizeBytes = 0;
 
-  constructor(stride: number, removed: Item) {
+  constructor(stride: number, placeholder: Item) {
     this.#stride = stride;
-    this.#placeholder = removed;
+    this.#placeholder = placeholder;
   }
 
   /** The term of the entry whose items begin at `at`. */

@@ -46,7 +46,7 @@ export class Applier<Reply> {
   readonly #options: ApplierOptions<Reply>;
   readonly #queue: Message[] = [];
   /** Position in the first message of `#queue`. */
-  #at = 0;
+  #entryCursor = 0;
   /** Index of the last large entry that was postponed to the next event loop turn. */
   #postponedIndex = 0;
   #index = 0;
@@ -97,19 +97,19 @@ export class Applier<Reply> {
     let bytes = 0;
     for (let message = this.#queue[0]; message !== undefined; message = this.#queue[0]) {
       const { entries } = message;
-      while (this.#at < entries.length) {
-        const entry = entries[this.#at]!;
+      while (this.#entryCursor < entries.length) {
+        const entry = entries[this.#entryCursor]!;
         if (entry.data.length >= ownTurnBytes && entry.index > this.#postponedIndex) {
           this.#postponedIndex = entry.index;
           return { done, bytes };
         }
-        this.#at++;
+        this.#entryCursor++;
         this.#apply(entry);
         bytes += entry.data.length;
-        if (this.#at < entries.length && clock.monotonicMs() - startMs >= sliceMs) return { done, bytes };
+        if (this.#entryCursor < entries.length && clock.monotonicMs() - startMs >= sliceMs) return { done, bytes };
       }
       this.#queue.shift();
-      this.#at = 0;
+      this.#entryCursor = 0;
       done.push(message);
       if (clock.monotonicMs() - startMs >= sliceMs) break;
     }

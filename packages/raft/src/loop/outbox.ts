@@ -17,7 +17,7 @@ const learnerDelayMs = 10;
 const maxDelayedLearnerMessages = 32;
 const maxDelayedLearnerBytes = 65_536;
 /** For this long after receiving entries from its source, a learner acknowledges only once per tick. */
-const sourceMs = 500;
+const sourceActiveMs = 500;
 
 export interface OutboxOptions {
   readonly transport: Pick<Transport, 'send'>;
@@ -48,14 +48,14 @@ export class Outbox {
   /** Queued messages by recipient. The arrays are reused. */
   readonly #messages = new Map<NodeId, Message[]>();
   /** Whether a timer is running to send a delayed commit index. */
-  #delaysCommit = false;
+  #hasCommitTimer = false;
   /** Whether the commit index delay has elapsed. */
   #isCommitDue = false;
   /** Like the two fields above, but for entries sent to learners. */
-  #delaysLearners = false;
+  #hasLearnerTimer = false;
   #areLearnersDue = false;
   /** The highest acknowledgement of an append so far, with its receiver and term. */
-  #acknowledged: Pick<Message, 'to' | 'term' | 'index'> = { to: 0, term: 0, index: 0 };
+  #highestAck: Pick<Message, 'to' | 'term' | 'index'> = { to: 0, term: 0, index: 0 };
   /** A delayed acknowledgement without new information. */
   #delayedAck: Message | undefined;
   #hasSourceUntilMs = Number.NEGATIVE_INFINITY;
@@ -66,7 +66,7 @@ export class Outbox {
 
   /** Records that this learner has received entries from a follower. See `core/source.ts`. */
   learned(): void {
-    this.#hasSourceUntilMs = this.#options.clock.monotonicMs() + sourceMs;
+    this.#hasSourceUntilMs = this.#options.clock.monotonicMs() + sourceActiveMs;
   }
 
   post(message: Message): void {
@@ -129,9 +129,9 @@ export class Outbox {
    * lost. If writes arrive one at a time, this saves a third of all messages.
    */
   #checkRedundantAck({ to, term, index }: Message): boolean {
-    const last = this.#acknowledged;
+    const last = this.#highestAck;
     if (to === last.to && term === last.term && index <= last.index) return true;
-    this.#acknowledged = { to, term, index };
+    this.#highestAck = { to, term, index };
     this.#delayedAck = undefined;
     return false;
   }
@@ -153,11 +153,11 @@ export class Outbox {
   }
 
   #delayCommit(): void {
-    if (this.#delaysCommit) return;
-    this.#delaysCommit = true;
+    if (this.#hasCommitTimer) return;
+    this.#hasCommitTimer = true;
     const { sent } = this;
     this.#options.clock.after(commitDelayMs, () => {
-      this.#delaysCommit = false;
+      this.#hasCommitTimer = false;
       // A newer commit index is now pending, so restart the delay.
       if (this.sent !== sent) return this.#delayCommit();
       this.#isCommitDue = true;
@@ -177,10 +177,10 @@ export class Outbox {
   }
 
   #delayLearners(): void {
-    if (this.#delaysLearners) return;
-    this.#delaysLearners = true;
+    if (this.#hasLearnerTimer) return;
+    this.#hasLearnerTimer = true;
     this.#options.clock.after(learnerDelayMs, () => {
-      this.#delaysLearners = false;
+      this.#hasLearnerTimer = false;
       this.#areLearnersDue = true;
       this.#options.schedule();
     });

@@ -27,7 +27,7 @@ export class OwnWork {
   #term = 0;
   #excusedUntilMs = 0;
   /** The number of `hold` calls that have not been released yet. */
-  #holds = 0;
+  #holdCount = 0;
 
   /**
    * `send` must write synchronously. The messages carry no commit index and confirm no read, so they may overtake
@@ -65,21 +65,21 @@ export class OwnWork {
   /** Begins or extends the announcement. Call it only on the leader. */
   announce(): void {
     const { term } = this.#core;
-    const running = this.#work?.term === term ? this.#work : undefined;
-    if (running === undefined) this.#sequence++;
+    const currentWork = this.#work?.term === term ? this.#work : undefined;
+    if (currentWork === undefined) this.#sequence++;
     if (this.#term !== term) this.#excusedUntilMs = 0;
     this.#term = term;
     const announcedMs = this.#clock.monotonicMs();
-    this.#work = { term, announcedMs, blockedSinceMs: running?.blockedSinceMs ?? announcedMs, lastIndex: 0 };
+    this.#work = { term, announcedMs, blockedSinceMs: currentWork?.blockedSinceMs ?? announcedMs, lastIndex: 0 };
     this.#broadcast(true);
   }
 
   /** Keeps the announcement running until the returned function is called. */
   hold(): () => void {
     let isHeld = true;
-    this.#holds++;
+    this.#holdCount++;
     return () => {
-      if (isHeld) this.#holds--;
+      if (isHeld) this.#holdCount--;
       isHeld = false;
     };
   }
@@ -108,7 +108,7 @@ export class OwnWork {
       work.blockedSinceMs = undefined;
       work.lastIndex = this.#core.basicStatus().lastIndex;
     }
-    if (this.#isLeader && (this.#holds > 0 || appliedIndex < work.lastIndex)) return;
+    if (this.#isLeader && (this.#holdCount > 0 || appliedIndex < work.lastIndex)) return;
     this.#work = undefined;
     if (this.#isLeader) this.#broadcast(false);
   }
@@ -118,7 +118,7 @@ export class OwnWork {
    * it.
    */
   tick(): void {
-    if (this.#holds > 0 && this.#core.role === Role.leader) this.announce();
+    if (this.#holdCount > 0 && this.#core.role === Role.leader) this.announce();
     else if (this.#work === undefined && this.excusesSilence) this.#broadcast(false);
   }
 

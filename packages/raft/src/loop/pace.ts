@@ -10,7 +10,7 @@
 /** Number of ticks without activity after which a node is quiet. */
 export const quietAfterTicks = 20;
 /** Number of further idle wake-ups after which the node slows down to `restingFraction`. */
-const restingAfter = 20;
+const restingAfterWakeUps = 20;
 /** This and the next two constants are wake-up intervals, in election timeouts. */
 const quietFraction = 0.4;
 /**
@@ -37,7 +37,7 @@ export interface PaceView {
 
 /** The number of ticks until a quiet node wakes up again. */
 export function quietTicks({ electionTicks, quietCalls, isAlone, isMissingResponse }: PaceView): number {
-  const isResting = quietCalls >= quietAfterTicks + restingAfter && !isMissingResponse;
+  const isResting = quietCalls >= quietAfterTicks + restingAfterWakeUps && !isMissingResponse;
   return Math.max(
     1,
     Math.floor((isAlone ? aloneFraction : isResting ? restingFraction : quietFraction) * electionTicks),

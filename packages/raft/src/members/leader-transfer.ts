@@ -4,7 +4,7 @@ import { RaftError } from '../errors.js';
 /** Waits for the end of a leadership transfer. Only one can be in progress. (Thesis §3.10) */
 export class LeaderTransfer {
   readonly #clock: Clock;
-  #waiting: { readonly resolve: () => void; readonly reject: (error: RaftError) => void } | undefined;
+  #waiter: { readonly resolve: () => void; readonly reject: (error: RaftError) => void } | undefined;
   #deadlineMs = 0;
 
   constructor(clock: Clock) {
@@ -12,30 +12,30 @@ export class LeaderTransfer {
   }
 
   get isInProgress(): boolean {
-    return this.#waiting !== undefined;
+    return this.#waiter !== undefined;
   }
 
   /** Resolves when `succeed` is called. Rejects with `busy` after the timeout. */
   begin(timeoutMs: number): Promise<void> {
     this.#deadlineMs = this.#clock.monotonicMs() + timeoutMs;
     return new Promise((resolve, reject) => {
-      this.#waiting = { resolve, reject };
+      this.#waiter = { resolve, reject };
     });
   }
 
   /** Call it when this node is no longer the leader. */
   succeed(): void {
-    this.#waiting?.resolve();
-    this.#waiting = undefined;
+    this.#waiter?.resolve();
+    this.#waiter = undefined;
   }
 
   fail(error: RaftError): void {
-    this.#waiting?.reject(error);
-    this.#waiting = undefined;
+    this.#waiter?.reject(error);
+    this.#waiter = undefined;
   }
 
   tick(): void {
-    if (this.#waiting !== undefined && this.#clock.monotonicMs() >= this.#deadlineMs)
+    if (this.#waiter !== undefined && this.#clock.monotonicMs() >= this.#deadlineMs)
       this.fail(new RaftError('busy', 'no other node took over the leadership in time'));
   }
 }

@@ -14,7 +14,7 @@ interface Request {
 }
 
 /** How long a learner's request waits for a new entry before it returns `none`, in milliseconds. */
-const waitMs = 2_000;
+const longPollMs = 2_000;
 
 /** Serves this log's committed entries to learners by long polling. See `core/source.ts`. */
 export class LearnerFeed {
@@ -22,7 +22,7 @@ export class LearnerFeed {
   readonly #maxBytes: number;
   readonly #core: () => Pick<RawNode, 'entriesAfter'>;
   /** The last request of each learner. */
-  readonly #waiting = new Map<NodeId, Request>();
+  readonly #pendingRequests = new Map<NodeId, Request>();
 
   constructor(
     { clock, maxMessageBytes }: { readonly clock: Clock; readonly maxMessageBytes: number },
@@ -36,35 +36,35 @@ export class LearnerFeed {
   ask(to: NodeId, position: LogPosition): Promise<FeedMessage> {
     const message = this.#core().entriesAfter(to, position, this.#maxBytes);
     if (message !== 'none') return Promise.resolve(message);
-    this.#waiting.get(to)?.resolve('none');
+    this.#pendingRequests.get(to)?.resolve('none');
     return new Promise((resolve) => {
-      this.#waiting.set(to, { to, position, resolve, deadlineMs: this.#clock.monotonicMs() + waitMs });
+      this.#pendingRequests.set(to, { to, position, resolve, deadlineMs: this.#clock.monotonicMs() + longPollMs });
     });
   }
 
   /** Responds to the waiting requests that now have entries. Call after applying entries. */
   onApplied(): void {
-    for (const { to, position, resolve } of this.#waiting.values()) {
+    for (const { to, position, resolve } of this.#pendingRequests.values()) {
       const message = this.#core().entriesAfter(to, position, this.#maxBytes);
       if (message === 'none') continue;
-      this.#waiting.delete(to);
+      this.#pendingRequests.delete(to);
       resolve(message);
     }
   }
 
   tick(): void {
-    if (this.#waiting.size === 0) return;
+    if (this.#pendingRequests.size === 0) return;
     const nowMs = this.#clock.monotonicMs();
-    for (const { to, resolve, deadlineMs } of this.#waiting.values()) {
+    for (const { to, resolve, deadlineMs } of this.#pendingRequests.values()) {
       if (nowMs < deadlineMs) continue;
-      this.#waiting.delete(to);
+      this.#pendingRequests.delete(to);
       resolve('none');
     }
   }
 
   /** Responds to all requests when the node is stopping. */
   end(): void {
-    for (const { resolve } of this.#waiting.values()) resolve(undefined);
-    this.#waiting.clear();
+    for (const { resolve } of this.#pendingRequests.values()) resolve(undefined);
+    this.#pendingRequests.clear();
   }
 }

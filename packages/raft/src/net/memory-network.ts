@@ -110,11 +110,11 @@ export class MemoryNetwork {
   }
 
   #sendMessages(from: NodeId, to: NodeId, messages: readonly Message[]): void {
-    const sent = this.#deliver(from, to, encodeMessages(messages), (handler, bytes) => {
-      const passed = decodeMessages(bytes).filter((message) => this.filter?.(from, to, message) !== false);
-      if (passed.length > 0) handler.onMessages(from, passed);
+    const wasSent = this.#deliver(from, to, encodeMessages(messages), (handler, bytes) => {
+      const allowedMessages = decodeMessages(bytes).filter((message) => this.filter?.(from, to, message) !== false);
+      if (allowedMessages.length > 0) handler.onMessages(from, allowedMessages);
     });
-    if (!sent) this.#handlers.get(from)?.onUnreachable(to);
+    if (!wasSent) this.#handlers.get(from)?.onUnreachable(to);
   }
 
   #deliver(

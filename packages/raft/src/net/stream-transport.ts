@@ -24,7 +24,7 @@ export class StreamTransport implements Transport {
   readonly #options: StreamTransportOptions;
   readonly #peers = new Map<NodeId, PeerConnection[]>();
   #handler: TransportHandler | undefined;
-  #stopped = false;
+  #isStopped = false;
 
   constructor(options: StreamTransportOptions = {}) {
     this.#options = options;
@@ -51,7 +51,7 @@ export class StreamTransport implements Transport {
       },
       this.#options,
     );
-    if (this.#stopped) {
+    if (this.#isStopped) {
       connection.destroy();
       return connection;
     }
@@ -96,18 +96,18 @@ export class StreamTransport implements Transport {
   }
 
   async stop(): Promise<void> {
-    this.#stopped = true;
+    this.#isStopped = true;
     this.#handler = undefined;
     for (const connections of this.#peers.values()) for (const connection of connections) connection.destroy();
     this.#peers.clear();
   }
 
   #detach(id: NodeId, connection: PeerConnection, error: Error | undefined): void {
-    const rest = (this.#peers.get(id) ?? []).filter((other) => other !== connection);
-    if (rest.length === 0) this.#peers.delete(id);
-    else this.#peers.set(id, rest);
-    if (this.#stopped) return;
-    if (rest.length === 0) this.#handler?.onUnreachable(id);
-    this.#options.onDisconnect?.(id, error, rest.length === 0);
+    const otherConnections = (this.#peers.get(id) ?? []).filter((other) => other !== connection);
+    if (otherConnections.length === 0) this.#peers.delete(id);
+    else this.#peers.set(id, otherConnections);
+    if (this.#isStopped) return;
+    if (otherConnections.length === 0) this.#handler?.onUnreachable(id);
+    this.#options.onDisconnect?.(id, error, otherConnections.length === 0);
   }
 }

@@ -70,9 +70,9 @@ export class LeaseGrants {
   decide(request: Message): Message {
     const { clock, core, promise, maxMs } = this.#options;
     const { from, logTerm: term, index: requestedMs } = request;
-    const refused = { ...request, index: 0 };
-    if (core.role !== Role.leader || term !== core.term || term === this.#renouncedTerm) return refused;
-    if (requestedMs > maxMs || core.voterMatch(from) === undefined) return refused;
+    const requestWithoutLease = { ...request, index: 0 };
+    if (core.role !== Role.leader || term !== core.term || term === this.#renouncedTerm) return requestWithoutLease;
+    if (requestedMs > maxMs || core.voterMatch(from) === undefined) return requestWithoutLease;
     const nowMs = clock.monotonicMs();
     const requester = this.#requesters.get(from) ?? this.#add(from, nowMs);
     requester.untilMs = nowMs + leaseMargin * requestedMs;
@@ -84,7 +84,7 @@ export class LeaseGrants {
       promise.lend(leaseMargin * requestedMs);
     }
     this.#expire(from, requester);
-    return isGranted ? request : refused;
+    return isGranted ? request : requestWithoutLease;
   }
 
   /** Updates each requester's replication lag. Call once per turn. */
@@ -104,12 +104,12 @@ export class LeaseGrants {
   }
 
   #add(id: NodeId, nowMs: number): Requester {
-    const past = Number.NEGATIVE_INFINITY;
+    const neverMs = Number.NEGATIVE_INFINITY;
     const goal = { index: this.#options.core.quorumIndex, atMs: nowMs };
     const requester: Requester = {
       untilMs: nowMs,
-      heldUntilMs: past,
-      upToDateAtMs: past,
+      heldUntilMs: neverMs,
+      upToDateAtMs: neverMs,
       goal,
       state: 'current',
       cancel: () => {},
@@ -154,7 +154,7 @@ export class LeaseGrants {
     const isHeld = nowMs < requester.heldUntilMs;
     if (!isHeld) core.holdCommits(id, false);
     if (!isHeld && nowMs >= requester.untilMs) return void this.#requesters.delete(id);
-    const nextMs = isHeld ? requester.heldUntilMs : requester.untilMs;
-    requester.cancel = callAt(clock, Math.ceil(nextMs), () => run(() => this.#expire(id, requester)));
+    const nextCheckAtMs = isHeld ? requester.heldUntilMs : requester.untilMs;
+    requester.cancel = callAt(clock, Math.ceil(nextCheckAtMs), () => run(() => this.#expire(id, requester)));
   }
 }

@@ -16,8 +16,8 @@ export class Lease {
   readonly #clock: Clock;
   readonly #durationMs: number;
   #term = 0;
-  #monotonicMs = Number.NEGATIVE_INFINITY;
-  #wallMs = Number.NEGATIVE_INFINITY;
+  #startMonotonicMs = Number.NEGATIVE_INFINITY;
+  #startWallMs = Number.NEGATIVE_INFINITY;
   /** The last term in which this node started a leadership transfer. The new leader's election ignores this lease. */
   #renouncedTerm = 0;
 
@@ -35,12 +35,12 @@ export class Lease {
     return { monotonicMs: this.#clock.monotonicMs(), wallMs: this.#clock.wallMs() };
   }
 
-  /** Extends the lease after a quorum has responded in `term` to the messages sent at `sent`. */
-  extend(term: number, sent: LeaseMoment): void {
-    if (term === this.#term && sent.monotonicMs <= this.#monotonicMs) return;
+  /** Extends the lease after a quorum has responded in `term` to the messages sent at `sentAt`. */
+  extend(term: number, sentAt: LeaseMoment): void {
+    if (term === this.#term && sentAt.monotonicMs <= this.#startMonotonicMs) return;
     this.#term = term;
-    this.#monotonicMs = sent.monotonicMs;
-    this.#wallMs = sent.wallMs;
+    this.#startMonotonicMs = sentAt.monotonicMs;
+    this.#startWallMs = sentAt.wallMs;
   }
 
   /** Disables the lease for the rest of `term`, because a leadership transfer could trigger an election at any time. */
@@ -56,14 +56,14 @@ export class Lease {
   /** Returns the time remaining on the lease, in milliseconds, or 0 if it is not valid. */
   leftMs(term: number): number {
     if (term !== this.#term || term === this.#renouncedTerm) return 0;
-    const monotonicPassedMs = this.#clock.monotonicMs() - this.#monotonicMs;
-    const wallPassedMs = this.#clock.wallMs() - this.#wallMs;
+    const monotonicPassedMs = this.#clock.monotonicMs() - this.#startMonotonicMs;
+    const wallPassedMs = this.#clock.wallMs() - this.#startWallMs;
     return Math.max(0, this.#durationMs - Math.max(monotonicPassedMs, wallPassedMs));
   }
 
   /** Whether more than half of the lease has passed, so that it should be renewed. */
   isOld(term: number): boolean {
-    return term !== this.#term || this.#clock.monotonicMs() - this.#monotonicMs > this.#durationMs / 2;
+    return term !== this.#term || this.#clock.monotonicMs() - this.#startMonotonicMs > this.#durationMs / 2;
   }
 }
 
@@ -81,7 +81,7 @@ export class Lease {
 export class VotePromise {
   readonly #clock: Clock;
   readonly #durationMs: number;
-  #heardMs = Number.NEGATIVE_INFINITY;
+  #lastHeardAtMs = Number.NEGATIVE_INFINITY;
   #lentUntilMs = Number.NEGATIVE_INFINITY;
 
   /** `durationMs` is the shortest election timeout. */
@@ -95,7 +95,7 @@ export class VotePromise {
    * from a leader just before it stopped.
    */
   renew(): void {
-    this.#heardMs = this.#clock.monotonicMs();
+    this.#lastHeardAtMs = this.#clock.monotonicMs();
   }
 
   /** Records that others rely on this node being the only leader for `ms` from now. */
@@ -110,7 +110,7 @@ export class VotePromise {
 
   /** Time since the last message from a leader. Infinity if there was none. */
   get silentMs(): number {
-    return this.#clock.monotonicMs() - this.#heardMs;
+    return this.#clock.monotonicMs() - this.#lastHeardAtMs;
   }
 
   /** Whether this is a vote or pre-vote request that must be refused now. */

@@ -72,9 +72,9 @@ const expired: LeaseMoment = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: Nu
 export class ReadLease {
   readonly #options: ReadLeaseOptions;
   #until = expired;
-  #renewMs = Number.NEGATIVE_INFINITY;
+  #renewAtMs = Number.NEGATIVE_INFINITY;
   #isWanted = false;
-  #lastRequestMs = Number.NEGATIVE_INFINITY;
+  #lastRequestAtMs = Number.NEGATIVE_INFINITY;
   /** Oldest first. Invariant: all requests were made in `#term`, under the current membership. */
   #requests: Request[] = [];
   #term = 0;
@@ -83,7 +83,7 @@ export class ReadLease {
   /** Entries are counted until this time, by which all requested leases will have expired. */
   #countsUntilMs = Number.NEGATIVE_INFINITY;
   /** The counted entries that have not been applied yet, in log order. */
-  readonly #counted: { readonly index: number; readonly end: () => void }[] = [];
+  readonly #countedEntries: { readonly index: number; readonly end: () => void }[] = [];
   /** Entries up to this index might not have been counted, so a lease cannot open until they are applied. */
   #lastUncountedIndex = 0;
 
@@ -98,14 +98,14 @@ export class ReadLease {
 
   /** Whether the leader may be waiting to hear that this follower has counted its entries. */
   get reportsCounts(): boolean {
-    return this.#counted.length > 0;
+    return this.#countedEntries.length > 0;
   }
 
   /** Requests a lease, unless more than half of the current lease remains. */
   renew(): void {
     const { clock, core, members, startRound } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (this.#isWanted || nowMs - this.#lastRequestMs < retryMs || (nowMs < this.#renewMs && this.isOpen)) return;
+    if (this.#isWanted || nowMs - this.#lastRequestAtMs < retryMs || (nowMs < this.#renewAtMs && this.isOpen)) return;
     if (!isVoter(members(), core().id) || core().term === this.#renouncedTerm) return;
     this.#isWanted = true;
     startRound();
@@ -117,15 +117,15 @@ export class ReadLease {
     this.#isWanted = false;
     const { clock, core, leaseMs, followerLeaseMs } = this.#options;
     if (core().term === this.#renouncedTerm) return 0;
-    const timedMs = core().role === Role.leader ? leaseMs : followerLeaseMs;
-    const lengthMs = this.#isAlone() ? Number.POSITIVE_INFINITY : timedMs;
+    const configuredLeaseMs = core().role === Role.leader ? leaseMs : followerLeaseMs;
+    const lengthMs = this.#isAlone() ? Number.POSITIVE_INFINITY : configuredLeaseMs;
     const nowMs = clock.monotonicMs();
     const until = { monotonicMs: nowMs + lengthMs, wallMs: clock.wallMs() + lengthMs };
-    this.#lastRequestMs = nowMs;
-    this.#countsUntilMs = Math.max(this.#countsUntilMs, nowMs + timedMs);
+    this.#lastRequestAtMs = nowMs;
+    this.#countsUntilMs = Math.max(this.#countsUntilMs, nowMs + configuredLeaseMs);
     this.#requests = this.#requests.filter((request) => request.until.monotonicMs > nowMs);
     this.#requests.push({ context, until, renewMs: nowMs + lengthMs / 2, index: undefined });
-    return timedMs;
+    return configuredLeaseMs;
   }
 
   /** Handles a confirmed round. A follower also needs the leader's grant to get a lease. */
@@ -140,21 +140,21 @@ export class ReadLease {
    */
   onEntries(entries: readonly Entry[]): void {
     const { clock, leaseReader } = this.#options;
-    const counted = this.#counted;
-    while (counted.length > 0 && counted.at(-1)!.index >= entries[0]!.index) counted.pop()!.end();
+    const countedEntries = this.#countedEntries;
+    while (countedEntries.length > 0 && countedEntries.at(-1)!.index >= entries[0]!.index) countedEntries.pop()!.end();
     // A membership change alters the quorums that the lease relies on.
     if (entries.some(({ type }) => type !== EntryType.normal)) return this.drop();
     if (this.#isAlone()) return;
     if (clock.monotonicMs() >= this.#countsUntilMs) return this.drop();
-    for (const entry of entries) counted.push({ index: entry.index, end: leaseReader.count(entry) });
+    for (const entry of entries) countedEntries.push({ index: entry.index, end: leaseReader.count(entry) });
   }
 
   /** Stops counting entries up to `applied`, and opens a granted lease that was waiting for them. */
   onApplied(applied: number): void {
-    const counted = this.#counted;
+    const countedEntries = this.#countedEntries;
     let count = 0;
-    while (count < counted.length && counted[count]!.index <= applied) counted[count++]!.end();
-    if (count > 0) counted.splice(0, count);
+    while (count < countedEntries.length && countedEntries[count]!.index <= applied) countedEntries[count++]!.end();
+    if (count > 0) countedEntries.splice(0, count);
     if (this.#requests.length === 0) return;
     // The log may have been truncated since `#lastUncountedIndex` was set.
     if (applied < Math.min(this.#lastUncountedIndex, this.#options.core().lastIndex)) return;
@@ -162,7 +162,7 @@ export class ReadLease {
     if (at < 0) return;
     const { until, renewMs } = this.#requests.splice(0, at + 1)[at]!;
     this.#until = until;
-    this.#renewMs = renewMs;
+    this.#renewAtMs = renewMs;
     this.#options.leaseReader.open(until, renewMs);
   }
 

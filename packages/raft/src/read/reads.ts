@@ -45,14 +45,14 @@ const maxRounds = 64;
  */
 export class ReadBarriers {
   readonly #options: ReadBarriersOptions;
-  #queued: Waiter[] = [];
+  #queuedWaiters: Waiter[] = [];
   /** The reads of the current turn, if there are any. */
   #currentWaiter: Waiter | undefined;
   #wantsRound = false;
   readonly #rounds = new Map<number, Round>();
   /** Reads that are waiting for their index to be applied. */
   #applying: { readonly index: number; waiters: Waiter[] }[] = [];
-  #pending = 0;
+  #pendingReadCount = 0;
   #nextContext: number;
   #roundCount = 0;
 
@@ -64,7 +64,7 @@ export class ReadBarriers {
 
   /** Number of pending reads. */
   get pending(): number {
-    return this.#pending;
+    return this.#pendingReadCount;
   }
 
   /** Number of rounds since startup. */
@@ -78,13 +78,13 @@ export class ReadBarriers {
   request(): Promise<number> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
-    this.#pending++;
+    this.#pendingReadCount++;
     if (this.#currentWaiter !== undefined) {
       this.#currentWaiter.reads++;
       return this.#currentWaiter.promise;
     }
     this.#currentWaiter = this.#createWaiter();
-    this.#queued.push(this.#currentWaiter);
+    this.#queuedWaiters.push(this.#currentWaiter);
     this.#options.schedule();
     return this.#currentWaiter.promise;
   }
@@ -93,7 +93,7 @@ export class ReadBarriers {
   applied(index: number): Promise<number> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(refusal);
-    this.#pending++;
+    this.#pendingReadCount++;
     const waiter = this.#createWaiter();
     this.#applying.push({ index, waiters: [waiter] });
     return waiter.promise;
@@ -113,9 +113,9 @@ export class ReadBarriers {
   /** Starts a round for the reads of this turn. */
   flush(): void {
     this.#currentWaiter = undefined;
-    if ((this.#queued.length === 0 && !this.#wantsRound) || this.#rounds.size >= maxRounds) return;
-    const waiters = this.#queued;
-    this.#queued = [];
+    if ((this.#queuedWaiters.length === 0 && !this.#wantsRound) || this.#rounds.size >= maxRounds) return;
+    const waiters = this.#queuedWaiters;
+    this.#queuedWaiters = [];
     this.#wantsRound = false;
     const context = this.#nextContext;
     this.#nextContext = context >= 2 ** 52 ? 1 : context + 1;
@@ -140,18 +140,18 @@ export class ReadBarriers {
     this.#rounds.delete(context);
     this.#options.onConfirmed(round.term, round.sent);
     if (round.waiters.length > 0) this.#applying.push({ index, waiters: round.waiters });
-    if (this.#queued.length > 0) this.#options.schedule();
+    if (this.#queuedWaiters.length > 0) this.#options.schedule();
   }
 
   /** Resolves the reads that were waiting for entries up to `index` to be applied. */
   onApplied(index: number): void {
     if (this.#applying.length === 0) return;
-    const ready = this.#applying.filter((waiting) => waiting.index <= index);
+    const ready = this.#applying.filter((group) => group.index <= index);
     if (ready.length === 0) return;
-    this.#applying = this.#applying.filter((waiting) => waiting.index > index);
+    this.#applying = this.#applying.filter((group) => group.index > index);
     for (const { index: readIndex, waiters } of ready) {
       for (const waiter of waiters) {
-        this.#pending -= waiter.reads;
+        this.#pendingReadCount -= waiter.reads;
         waiter.resolve(readIndex);
       }
     }
@@ -159,34 +159,37 @@ export class ReadBarriers {
 
   /** Queues the reads of unanswered rounds for a new round, and rejects expired reads. */
   tick(): void {
-    if (this.#pending === 0 && this.#rounds.size === 0) return;
+    if (this.#pendingReadCount === 0 && this.#rounds.size === 0) return;
     const nowMs = this.#options.clock.monotonicMs();
     for (const [context, round] of this.#rounds) {
       if (nowMs - round.sent.monotonicMs < this.#options.retryMs) continue;
       this.#rounds.delete(context);
-      this.#queued = this.#queued.concat(round.waiters);
+      this.#queuedWaiters = this.#queuedWaiters.concat(round.waiters);
     }
-    this.#queued = this.#expire(this.#queued, nowMs);
-    for (const waiting of this.#applying) {
-      waiting.waiters = this.#expire(waiting.waiters, nowMs);
+    this.#queuedWaiters = this.#expire(this.#queuedWaiters, nowMs);
+    for (const group of this.#applying) {
+      group.waiters = this.#expire(group.waiters, nowMs);
     }
-    this.#applying = this.#applying.filter((waiting) => waiting.waiters.length > 0);
-    if (this.#queued.length > 0) this.#options.schedule();
+    this.#applying = this.#applying.filter((group) => group.waiters.length > 0);
+    if (this.#queuedWaiters.length > 0) this.#options.schedule();
   }
 
   /** Rejects all reads. */
   failAll(error: RaftError): void {
     for (const round of this.#rounds.values()) this.#reject(round.waiters, error);
     this.#rounds.clear();
-    this.#reject(this.#queued, error);
-    this.#queued = [];
-    for (const waiting of this.#applying) this.#reject(waiting.waiters, error);
+    this.#reject(this.#queuedWaiters, error);
+    this.#queuedWaiters = [];
+    for (const group of this.#applying) this.#reject(group.waiters, error);
     this.#applying = [];
   }
 
   #refusal(): RaftError | undefined {
-    if (this.#pending < this.#options.maxPending) return undefined;
-    return new RaftError('busy', `${this.#pending} reads are pending; the limit is ${this.#options.maxPending}`);
+    if (this.#pendingReadCount < this.#options.maxPending) return undefined;
+    return new RaftError(
+      'busy',
+      `${this.#pendingReadCount} reads are pending; the limit is ${this.#options.maxPending}`,
+    );
   }
 
   #createWaiter(): Waiter {
@@ -200,16 +203,16 @@ export class ReadBarriers {
 
   /** Rejects expired reads, and returns the others. */
   #expire(waiters: Waiter[], nowMs: number): Waiter[] {
-    const late = waiters.filter((waiter) => waiter.deadlineMs <= nowMs);
-    if (late.length === 0) return waiters;
-    const why = `the read timed out after ${this.#options.timeoutMs} ms: no quorum confirmed it, or its index was not applied`;
-    this.#reject(late, new RaftError('no-leader', why));
+    const expiredWaiters = waiters.filter((waiter) => waiter.deadlineMs <= nowMs);
+    if (expiredWaiters.length === 0) return waiters;
+    const message = `the read timed out after ${this.#options.timeoutMs} ms: no quorum confirmed it, or its index was not applied`;
+    this.#reject(expiredWaiters, new RaftError('no-leader', message));
     return waiters.filter((waiter) => waiter.deadlineMs > nowMs);
   }
 
   #reject(waiters: readonly Waiter[], error: RaftError): void {
     for (const waiter of waiters) {
-      this.#pending -= waiter.reads;
+      this.#pendingReadCount -= waiter.reads;
       // New reads must not share a promise that has been rejected.
       if (waiter === this.#currentWaiter) this.#currentWaiter = undefined;
       waiter.reject(error);

@@ -16,20 +16,22 @@ interface Follower {
   index: number;
   /** The value of `#totalBytes` at `index`, or slightly less. */
   atBytes: number;
+  /** When the follower last made progress, on the monotonic clock. */
   heardMs: number;
   /** Writes are throttled while `#totalBytes` exceeds this value. Undefined during the transfer. */
   creditBytes: number | undefined;
+  /** Whether writes may be throttled for this follower. See `maxThrottledSnapshots`. */
   readonly slowsWriters: boolean;
 }
 
 /** During a transfer, writes are throttled to the rate at which the remaining budget would last this long. */
 const horizonMs = 10_000;
 /**
- * A follower that has installed this many snapshots within `repeatMs` is too slow for the cluster, so writes are no
+ * A follower that installs this many snapshots within `installWindowMs` is too slow for the cluster, so writes are no
  * longer throttled for it.
  */
 const maxThrottledSnapshots = 3;
-const repeatMs = 600_000;
+const installWindowMs = 600_000;
 /** The granularity with which a follower's backlog is measured. */
 const markBytes = 16_384;
 
@@ -44,7 +46,7 @@ export class CatchUp {
   readonly #options: CatchUpOptions;
   readonly #followers = new Map<NodeId, Follower>();
   /** The snapshots that followers have installed recently. */
-  #installed: { readonly id: NodeId; readonly atMs: number }[] = [];
+  #recentInstalls: { readonly id: NodeId; readonly atMs: number }[] = [];
   /**
    * Running total of the bytes applied while any follower was catching up. `#marks` samples this total by log index.
    */
@@ -78,8 +80,8 @@ export class CatchUp {
 
   /** Starts retaining entries for a follower that is about to receive a snapshot at `index`, the last applied entry. */
   onTransfer(id: NodeId, index: number, nowMs: number): void {
-    this.#installed = this.#installed.filter(({ atMs }) => nowMs - atMs <= repeatMs);
-    const slowsWriters = this.#installed.filter((install) => install.id === id).length < maxThrottledSnapshots;
+    this.#recentInstalls = this.#recentInstalls.filter(({ atMs }) => nowMs - atMs <= installWindowMs);
+    const slowsWriters = this.#recentInstalls.filter((install) => install.id === id).length < maxThrottledSnapshots;
     this.#followers.set(id, { index, atBytes: this.#totalBytes, heardMs: nowMs, creditBytes: undefined, slowsWriters });
     this.#pausedUntilMs = nowMs;
   }
@@ -92,7 +94,7 @@ export class CatchUp {
 
   onTransferEnd(id: NodeId, isInstalled: boolean, nowMs: number): void {
     const follower = this.#followers.get(id);
-    if (isInstalled) this.#installed.push({ id, atMs: nowMs });
+    if (isInstalled) this.#recentInstalls.push({ id, atMs: nowMs });
     const hasBacklog = follower !== undefined && follower.atBytes < this.#totalBytes;
     if (isInstalled && hasBacklog) follower.creditBytes = this.#totalBytes + this.#options.budgetBytes() / 8;
     else this.#followers.delete(id);
@@ -105,10 +107,10 @@ export class CatchUp {
       this.#marks.push({ index, bytes: this.#totalBytes });
     const budgetBytes = this.#options.budgetBytes();
     for (const [id, { atBytes, creditBytes }] of this.#followers) {
-      const leftBytes = budgetBytes - (this.#totalBytes - atBytes);
-      if (leftBytes < -budgetBytes) this.#giveUp(id, nowMs);
-      else if (creditBytes === undefined && leftBytes < budgetBytes / 2)
-        this.#pausedUntilMs = Math.max(this.#pausedUntilMs, nowMs) + (horizonMs * bytes) / Math.max(1, leftBytes);
+      const remainingBytes = budgetBytes - (this.#totalBytes - atBytes);
+      if (remainingBytes < -budgetBytes) this.#giveUp(id, nowMs);
+      else if (creditBytes === undefined && remainingBytes < budgetBytes / 2)
+        this.#pausedUntilMs = Math.max(this.#pausedUntilMs, nowMs) + (horizonMs * bytes) / Math.max(1, remainingBytes);
     }
   }
 

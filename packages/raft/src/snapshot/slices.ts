@@ -15,14 +15,14 @@ export async function* inSlices(
   clock: Clock,
   defer: (run: () => void) => void,
 ): AsyncGenerator<Uint8Array> {
-  const turn = (): Promise<void> => new Promise(defer);
-  await turn();
-  let endMs = clock.monotonicMs() + sliceMs;
+  const yieldToEventLoop = (): Promise<void> => new Promise(defer);
+  await yieldToEventLoop();
+  let deadlineMs = clock.monotonicMs() + sliceMs;
   for await (const chunk of chunks) {
     for (let at = 0; at < chunk.length; at += sliceBytes) {
-      if (clock.monotonicMs() >= endMs) {
-        await turn();
-        endMs = clock.monotonicMs() + sliceMs;
+      if (clock.monotonicMs() >= deadlineMs) {
+        await yieldToEventLoop();
+        deadlineMs = clock.monotonicMs() + sliceMs;
       }
       yield chunk.subarray(at, at + sliceBytes);
     }

@@ -62,14 +62,14 @@ export class SnapshotExchange {
   readonly #senders = new Map<NodeId, SnapshotSender>();
   readonly #receiver: SnapshotReceiver;
   /** The nodes that refused a snapshot, and when. They are receiving another one, or cannot receive one now. */
-  readonly #refusedMs = new Map<NodeId, number>();
+  readonly #refusedAtMs = new Map<NodeId, number>();
   #nextTransfer: number;
   /** Invariant: while this is not `intact`, no entries are applied and no data is read. */
   #state: 'intact' | 'restoring' | 'lost' = 'intact';
   #lostAtMs = 0;
   #lossCause: unknown;
   #requestedAtMs = Number.NEGATIVE_INFINITY;
-  #stopped = false;
+  #isStopped = false;
 
   constructor(options: SnapshotExchangeOptions) {
     this.#options = options;
@@ -109,16 +109,16 @@ export class SnapshotExchange {
 
   /** Sends the current state. The core learns of a failure through `report`. */
   send(to: NodeId, requested = false): void {
-    const inProgress = this.#senders.get(to);
-    if (inProgress !== undefined) {
+    const activeSender = this.#senders.get(to);
+    if (activeSender !== undefined) {
       // Neither node's core is told about a transfer that the receiver requested. Report a failure, so that this node's
       // core tries again later.
-      if (!requested && inProgress.requested) this.#options.report(to, false);
+      if (!requested && activeSender.requested) this.#options.report(to, false);
       return;
     }
-    const refusedMs = this.#refusedMs.get(to) ?? Number.NEGATIVE_INFINITY;
-    const hasRefused = !requested && this.#options.clock.monotonicMs() - refusedMs < this.#options.resendMs;
-    if (!this.canSend || this.#stopped || hasRefused) {
+    const refusedAtMs = this.#refusedAtMs.get(to) ?? Number.NEGATIVE_INFINITY;
+    const hasRefused = !requested && this.#options.clock.monotonicMs() - refusedAtMs < this.#options.resendMs;
+    if (!this.canSend || this.#isStopped || hasRefused) {
       this.#options.report(to, false);
       return;
     }
@@ -162,7 +162,7 @@ export class SnapshotExchange {
       if (this.canSend) this.send(from, true);
       return;
     }
-    if (ack.status === 'refused') this.#refusedMs.set(from, this.#options.clock.monotonicMs());
+    if (ack.status === 'refused') this.#refusedAtMs.set(from, this.#options.clock.monotonicMs());
     this.#options.catchUp?.onAck(from, this.#options.clock.monotonicMs());
     this.#senders.get(from)?.onAck(ack);
   }
@@ -183,7 +183,7 @@ export class SnapshotExchange {
   }
 
   stop(): void {
-    this.#stopped = true;
+    this.#isStopped = true;
     this.abortSending();
     this.#receiver.abort();
   }
@@ -195,7 +195,7 @@ export class SnapshotExchange {
    */
   #decide(from: NodeId, begin: Begin): 'accept' | 'redundant' | 'refuse' {
     const { term, metadata, requested } = begin;
-    if (this.#stopped || term < this.#options.term()) return 'refuse';
+    if (this.#isStopped || term < this.#options.term()) return 'refuse';
     const index = this.#options.state().index;
     if (this.#state === 'lost') return metadata.index >= index ? 'accept' : 'refuse';
     if (requested) return 'refuse';
@@ -208,19 +208,19 @@ export class SnapshotExchange {
     const { metadata, term, requested } = begin;
     try {
       const file = this.#options.storage.writeSnapshot(metadata);
-      const stored = file === undefined ? undefined : await this.#saveToDisk(await file, chunks);
+      const storedSnapshot = file === undefined ? undefined : await this.#saveToDisk(await file, chunks);
       // While the file was being received, the log may have advanced the state beyond the snapshot.
       if (this.#state === 'lost' || this.#options.state().index < metadata.index) {
         // A failed installation can leave a newer snapshot on the disk. It is committed, so the sender will reach it.
-        if (stored !== undefined && stored.metadata.index !== metadata.index)
+        if (storedSnapshot !== undefined && storedSnapshot.metadata.index !== metadata.index)
           throw new RaftError(
             'refused',
-            `the disk has a snapshot at index ${stored.metadata.index}; waiting for the leader to send one that is at least as recent`,
+            `the disk has a snapshot at index ${storedSnapshot.metadata.index}; waiting for the leader to send one that is at least as recent`,
           );
-        await this.#restore(stored?.chunks() ?? chunks, metadata);
+        await this.#restore(storedSnapshot?.chunks() ?? chunks, metadata);
         this.#options.onRestored(from, metadata);
       }
-      if (!requested && !this.#stopped) this.#options.step(from, term, metadata);
+      if (!requested && !this.#isStopped) this.#options.step(from, term, metadata);
     } catch (error) {
       this.#options.logger.warn({ from, index: metadata.index, err: error }, 'failed to install a snapshot');
       throw error;
@@ -238,9 +238,9 @@ export class SnapshotExchange {
       await file.abort();
       throw error;
     }
-    const stored = await this.#options.storage.openSnapshot();
-    if (stored === undefined) throw new RaftError('corrupt', 'the snapshot that was just written is missing');
-    return stored;
+    const storedSnapshot = await this.#options.storage.openSnapshot();
+    if (storedSnapshot === undefined) throw new RaftError('corrupt', 'the snapshot that was just written is missing');
+    return storedSnapshot;
   }
 
   async #restore(source: AsyncIterable<Uint8Array>, metadata: SnapshotMetadata): Promise<void> {
@@ -262,9 +262,9 @@ export class SnapshotExchange {
   #requestSnapshot(): void {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#lostAtMs > 2 * this.#options.timeoutMs) {
-      const why = `the state was lost while installing a snapshot (${messageOf(this.#lossCause)}), and no new snapshot arrived within ${2 * this.#options.timeoutMs} ms`;
+      const message = `the state was lost while installing a snapshot (${messageOf(this.#lossCause)}), and no new snapshot arrived within ${2 * this.#options.timeoutMs} ms`;
       this.#options.onUnrecoverable(
-        new RaftError('state-machine', why, { cause: this.#lossCause, reason: 'state-lost' }),
+        new RaftError('state-machine', message, { cause: this.#lossCause, reason: 'state-lost' }),
       );
       return;
     }

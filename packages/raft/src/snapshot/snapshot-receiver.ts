@@ -18,7 +18,7 @@ export interface SnapshotReceiverOptions {
 }
 
 /** Maximum number of pieces waiting for the state machine. A sender's window never exceeds it. */
-const maxHeldPieces = 1024;
+const maxQueuedPieces = 1024;
 
 /**
  * Receives one snapshot at a time. A piece is acknowledged when `install` has processed it, so a slow state machine
@@ -29,9 +29,9 @@ export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #incoming: IncomingTransfer | undefined;
   /** Kept to reply to a sender that did not receive the last acknowledgement. */
-  #finished: { readonly from: NodeId; readonly ack: SnapshotAck } | undefined;
+  #lastResult: { readonly from: NodeId; readonly ack: SnapshotAck } | undefined;
   /** Sender and time of the last installed snapshot. */
-  #installed: { readonly from: NodeId; readonly atMs: number } | undefined;
+  #lastInstall: { readonly from: NodeId; readonly atMs: number } | undefined;
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
@@ -50,8 +50,8 @@ export class SnapshotReceiver {
       if (!incoming.enqueue(piece)) this.#ack(from, piece.transfer, incoming.nextUnprocessed, 'progress');
       return;
     }
-    if (this.#finished?.from === from && this.#finished.ack.transfer === piece.transfer)
-      this.#options.ack(from, this.#finished.ack);
+    if (this.#lastResult?.from === from && this.#lastResult.ack.transfer === piece.transfer)
+      this.#options.ack(from, this.#lastResult.ack);
     else if (piece.type !== 'begin') this.#ack(from, piece.transfer, 0, 'unknown');
     else this.#onBegin(from, piece);
   }
@@ -75,7 +75,7 @@ export class SnapshotReceiver {
 
   /** Whether `from` may have started its transfer before it knew that another node's snapshot was installed. */
   #mayBeOutdated(from: NodeId): boolean {
-    const last = this.#installed;
+    const last = this.#lastInstall;
     if (last === undefined || last.from === from) return false;
     return this.#options.clock.monotonicMs() - last.atMs < this.#options.silenceMs;
   }
@@ -113,9 +113,9 @@ export class SnapshotReceiver {
   #finish(incoming: IncomingTransfer, status: 'done' | 'refused'): void {
     if (this.#incoming === incoming) this.#incoming = undefined;
     if (status === 'done' && !incoming.begin.requested)
-      this.#installed = { from: incoming.from, atMs: this.#options.clock.monotonicMs() };
+      this.#lastInstall = { from: incoming.from, atMs: this.#options.clock.monotonicMs() };
     const ack = { transfer: incoming.begin.transfer, next: incoming.nextUnprocessed, status };
-    this.#finished = { from: incoming.from, ack };
+    this.#lastResult = { from: incoming.from, ack };
     this.#options.ack(incoming.from, ack);
   }
 
@@ -130,11 +130,12 @@ class IncomingTransfer implements AsyncIterable<Uint8Array> {
   readonly begin: Begin;
   /** The first sequence number that is not processed yet. */
   nextUnprocessed = 1;
+  /** When the last piece arrived, on the monotonic clock. */
   heardMs: number;
   readonly #clock: Clock;
   readonly #onProcessed: (nextUnprocessed: number) => void;
   readonly #queue: SnapshotPiece[] = [];
-  #next = 1;
+  #expectedSequence = 1;
   #stateBytes = 0;
   #error: RaftError | undefined;
   #wake: (() => void) | undefined;
@@ -150,8 +151,8 @@ class IncomingTransfer implements AsyncIterable<Uint8Array> {
   /** Queues the next expected piece, to be acknowledged after processing. Returns false if it was not queued. */
   enqueue(piece: SnapshotPiece): boolean {
     this.heardMs = this.#clock.monotonicMs();
-    if (piece.sequence !== this.#next || this.#queue.length >= maxHeldPieces) return false;
-    this.#next++;
+    if (piece.sequence !== this.#expectedSequence || this.#queue.length >= maxQueuedPieces) return false;
+    this.#expectedSequence++;
     this.#queue.push(piece);
     this.#wake?.();
     return true;

@@ -8,11 +8,13 @@ export interface SnapshotSenderOptions {
   /** A new number for each transfer from this node to `to`. */
   readonly transfer: number;
   readonly term: number;
+  /** Whether the receiver asked for the snapshot because it lost its state. */
   readonly requested: boolean;
   readonly metadata: SnapshotMetadata;
   /** The sender closes it when the transfer ends. */
   readonly snapshot: StateMachineSnapshot;
   readonly chunkBytes: number;
+  /** Maximum number of unacknowledged pieces. */
   readonly window: number;
   readonly timeoutMs: number;
   /** Unacknowledged pieces are sent again after this time, in milliseconds. */
@@ -38,26 +40,26 @@ export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #chunks: Iterator<Uint8Array>;
   /** The rest of the last chunk, for the next pieces. */
-  #rest: Uint8Array | undefined;
-  /** Invariant: `#unacked[i].sequence === #base + i`. At most `window` pieces. */
+  #chunkRemainder: Uint8Array | undefined;
+  /** Invariant: `#unacked[i].sequence === #baseSequence + i`. At most `window` pieces. */
   readonly #unacked: SnapshotPiece[] = [];
-  #base = 0;
+  #baseSequence = 0;
   /** Number of pieces in `#unacked` that were sent on the current connection. */
-  #sent = 0;
+  #sentCount = 0;
   #stateBytes = 0;
   #isFullyProduced = false;
   #hasEnded = false;
   #isScheduled = false;
-  #heardMs: number;
-  #sentMs: number;
+  #lastAckAtMs: number;
+  #lastSentAtMs: number;
 
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
     this.to = options.to;
     this.metadata = options.metadata;
     this.#chunks = options.snapshot.chunks()[Symbol.iterator]();
-    this.#heardMs = options.clock.monotonicMs();
-    this.#sentMs = this.#heardMs;
+    this.#lastAckAtMs = options.clock.monotonicMs();
+    this.#lastSentAtMs = this.#lastAckAtMs;
     const { transfer, term, requested, metadata } = options;
     this.#unacked.push({ type: 'begin', transfer, sequence: 0, term, requested, metadata });
     this.#schedule();
@@ -75,7 +77,7 @@ export class SnapshotSender {
   /** Handles an acknowledgement from the receiver. */
   onAck(ack: SnapshotAck): void {
     if (this.#hasEnded || ack.transfer !== this.#options.transfer) return;
-    this.#heardMs = this.#options.clock.monotonicMs();
+    this.#lastAckAtMs = this.#options.clock.monotonicMs();
     switch (ack.status) {
       case 'done':
         this.#end(true);
@@ -87,12 +89,12 @@ export class SnapshotSender {
       default: {
         // The last piece is sent again until the receiver reports the result.
         const max = this.#unacked.length - (this.#isFullyProduced ? 1 : 0);
-        const acknowledged = Math.min(ack.next - this.#base, max);
-        if (acknowledged <= 0) return;
-        this.#unacked.splice(0, acknowledged);
-        this.#base += acknowledged;
-        this.#sent = Math.max(0, this.#sent - acknowledged);
-        this.#sentMs = this.#heardMs;
+        const ackedCount = Math.min(ack.next - this.#baseSequence, max);
+        if (ackedCount <= 0) return;
+        this.#unacked.splice(0, ackedCount);
+        this.#baseSequence += ackedCount;
+        this.#sentCount = Math.max(0, this.#sentCount - ackedCount);
+        this.#lastSentAtMs = this.#lastAckAtMs;
         this.#schedule();
       }
     }
@@ -100,15 +102,15 @@ export class SnapshotSender {
 
   /** Resends unacknowledged pieces after a reconnection, because they may have been lost. */
   onConnect(): void {
-    this.#sent = 0;
+    this.#sentCount = 0;
     this.#schedule();
   }
 
   /** Sends unacknowledged pieces again, and cancels the transfer after the timeout. */
   tick(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs - this.#heardMs >= this.#options.timeoutMs) this.#end(false);
-    if (nowMs - this.#sentMs >= this.#options.resendMs) this.#sent = 0;
+    if (nowMs - this.#lastAckAtMs >= this.#options.timeoutMs) this.#end(false);
+    if (nowMs - this.#lastSentAtMs >= this.#options.resendMs) this.#sentCount = 0;
     this.#schedule();
   }
 
@@ -132,12 +134,15 @@ export class SnapshotSender {
   #pump(): void {
     const { clock, window, send } = this.#options;
     const startMs = clock.monotonicMs();
-    const endMs = startMs + sliceMs;
-    while (this.#sent < this.#unacked.length || (this.#unacked.length < window && this.#producePiece(endMs))) {
-      if (!send(this.#unacked[this.#sent]!)) return;
-      this.#sent++;
-      this.#sentMs = startMs;
-      if (clock.monotonicMs() >= endMs) {
+    const deadlineMs = startMs + sliceMs;
+    while (
+      this.#sentCount < this.#unacked.length ||
+      (this.#unacked.length < window && this.#producePiece(deadlineMs))
+    ) {
+      if (!send(this.#unacked[this.#sentCount]!)) return;
+      this.#sentCount++;
+      this.#lastSentAtMs = startMs;
+      if (clock.monotonicMs() >= deadlineMs) {
         this.#schedule();
         return;
       }
@@ -145,23 +150,23 @@ export class SnapshotSender {
   }
 
   /**
-   * Creates the next piece, filling it until it is full or the time reaches `endMs`. Returns false if the receiver has
+   * Creates the next piece, filling it until it is full or `deadlineMs` passes. Returns false if the receiver has
    * not accepted the transfer yet, or if no pieces remain.
    */
-  #producePiece(endMs: number): boolean {
-    if (this.#isFullyProduced || this.#base === 0) return false;
+  #producePiece(deadlineMs: number): boolean {
+    if (this.#isFullyProduced || this.#baseSequence === 0) return false;
     const { transfer, chunkBytes, clock } = this.#options;
-    const sequence = this.#base + this.#unacked.length;
+    const sequence = this.#baseSequence + this.#unacked.length;
     const parts: Uint8Array[] = [];
     let size = 0;
     do {
       const chunk = this.#nextChunk();
       if (chunk === undefined) break;
       const part = chunk.subarray(0, chunkBytes - size);
-      this.#rest = chunk.subarray(part.length);
+      this.#chunkRemainder = chunk.subarray(part.length);
       size += part.length;
       parts.push(part);
-    } while (size < chunkBytes && clock.monotonicMs() < endMs);
+    } while (size < chunkBytes && clock.monotonicMs() < deadlineMs);
     if (parts.length === 0) {
       this.#isFullyProduced = true;
       this.#unacked.push({ type: 'end', transfer, sequence, stateBytes: this.#stateBytes });
@@ -175,7 +180,7 @@ export class SnapshotSender {
 
   /** The rest of the last chunk, or the next one. Undefined at the end of the state. */
   #nextChunk(): Uint8Array | undefined {
-    let chunk = this.#rest;
+    let chunk = this.#chunkRemainder;
     while (chunk === undefined || chunk.length === 0) {
       const next = this.#chunks.next();
       if (next.done === true) return undefined;

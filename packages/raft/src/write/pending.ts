@@ -116,11 +116,11 @@ export class PendingProposals<Reply> {
 
   #failWhere(matches: (pending: Pending<Reply>) => boolean, createError: (index: number) => RaftError): void {
     for (const [index, orphans] of this.#orphans) {
-      const rest = orphans.filter((pending) => !matches(pending));
-      if (rest.length === orphans.length) continue;
-      this.#orphanCount -= orphans.length - rest.length;
-      if (rest.length === 0) this.#orphans.delete(index);
-      else this.#orphans.set(index, rest);
+      const remainingOrphans = orphans.filter((pending) => !matches(pending));
+      if (remainingOrphans.length === orphans.length) continue;
+      this.#orphanCount -= orphans.length - remainingOrphans.length;
+      if (remainingOrphans.length === 0) this.#orphans.delete(index);
+      else this.#orphans.set(index, remainingOrphans);
       for (const pending of orphans) if (matches(pending)) fail(pending, createError(index));
     }
     // Indexes and expiry times both increase in the queue, so matching proposals are at its start.
@@ -151,8 +151,8 @@ export class PendingProposals<Reply> {
 
 function settle<Reply>(pending: Pending<Reply>, term: number, reply: Reply): number | undefined {
   if (pending.term !== term) {
-    const why = `another entry, of term ${term}, was applied at index ${pending.index}: the proposal of term ${pending.term} was not applied`;
-    fail(pending, new RaftError('lost', why));
+    const message = `another entry, of term ${term}, was applied at index ${pending.index}: the proposal of term ${pending.term} was not applied`;
+    fail(pending, new RaftError('lost', message));
     return undefined;
   }
   if (!pending.settled) {

@@ -121,10 +121,10 @@ export class Proposals<Reply> {
     this.#pending.expire(this.#options.clock.monotonicMs(), timeoutError);
   }
 
-  /** Rejects all proposals with the reason `why`. */
-  failAll(why: string, cause: unknown): void {
+  /** Rejects all proposals with the given `reason`. */
+  failAll(reason: string, cause: unknown): void {
     this.#pending.failAll(
-      (index) => new RaftError('unknown-outcome', `index ${index} was in flight when ${why}`, { cause }),
+      (index) => new RaftError('unknown-outcome', `index ${index} was in flight when ${reason}`, { cause }),
     );
   }
 }

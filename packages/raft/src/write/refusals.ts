@@ -34,9 +34,9 @@ export function diskFullError({ id, peers }: Status): RaftError {
 export function successorRefusal(status: Status, target: NodeId, isNamed: boolean): RaftError | undefined {
   const { hasRoom, isSilent } = status.peers.find(({ id }) => id === target) ?? {};
   if (hasRoom !== false || (isSilent && !isNamed)) return undefined;
-  const all = diskFullError(status);
-  const full = isNamed ? [target] : all.full.filter((id) => id !== status.id);
-  const silent = isNamed ? [] : all.silent;
+  const clusterError = diskFullError(status);
+  const full = isNamed ? [target] : clusterError.full.filter((id) => id !== status.id);
+  const silent = isNamed ? [] : clusterError.silent;
   const message = `${noSpaceMessage(status.id, full, silent)}, so the new leader could not accept writes`;
   return new RaftError('disk-full', message, { full, silent });
 }
@@ -52,9 +52,9 @@ function noSpaceMessage(self: NodeId, full: readonly NodeId[], silent: readonly 
  * change with an empty entry, so retries would grow the log while nothing is committed.
  */
 export function changeRefusal(core: RawNode, change: ConfChange): RaftError | undefined {
-  const refused = core.confChangeRefusal(change);
-  if (refused === undefined) return undefined;
-  if (refused === 'invalid' || refused === 'malformed')
+  const refusal = core.confChangeRefusal(change);
+  if (refusal === undefined) return undefined;
+  if (refusal === 'invalid' || refusal === 'malformed')
     return new RaftError('refused', 'this change is not valid for the current membership');
   return new RaftError('busy', 'an earlier membership change may still be pending');
 }
