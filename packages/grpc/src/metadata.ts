@@ -1,8 +1,8 @@
 import type { HeaderList } from './core/header-decoder.js';
 
-/** The metadata of a request: its headers, excluding the HTTP/2 and gRPC protocol headers. */
+/** The headers or trailers of a call. */
 export class CallMetadata {
-  /** All request headers, as alternating names and values. */
+  /** All headers, as alternating names and values. */
   readonly headers: HeaderList;
 
   constructor(headers: HeaderList) {
@@ -18,7 +18,7 @@ export class CallMetadata {
     return values;
   }
 
-  /** The first value of each name. */
+  /** Returns the first value of each header, omitting pseudo-headers such as `:path`. */
   getMap(): Record<string, string | Buffer> {
     const map: Record<string, string | Buffer> = Object.create(null);
     for (let i = 0; i < this.headers.length; i += 2) {

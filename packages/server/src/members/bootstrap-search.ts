@@ -30,7 +30,7 @@ const settleMs = 400;
 
 /**
  * How long a node without `join` addresses waits for members of an existing cluster, in milliseconds. They try to reach
- * a lost member at least once a second (`lastRetryMs` in `peers.ts`, `lastWaitMs` in `joiner.ts`).
+ * a lost member at least once a second (see the retry delays in `peers/dials.ts` and `joiner.ts`).
  */
 export const contactWaitMs: number = 1_500 * timeoutScale;
 const contactPollMs = 50;

@@ -9,7 +9,7 @@ import { BytesError } from '@dcache/base';
 export interface Part {
   /** Stamp of the first change. A later deletion of the counter removes the part. */
   readonly born: number;
-  /** Stamp of the last change. */
+  /** Stamp of the last change. For a part created by `set`, this is `born` plus the writer's rank, which breaks ties. */
   readonly changed: number;
   readonly amount: number;
   /** Expiry time in cluster time; 0 for never. */
