@@ -48,7 +48,8 @@ for (const command of commands)
       child.kill(signal);
       assert.deepEqual(await ended, [null, signal], stderr);
       // Other commands report the signal. A benchmark prints its results until then to standard output instead.
-      const said = command[0] === 'bench' ? '' : `dcache-client: ended by ${signal}: the call was aborted[^\\n]*\\n`;
+      const said =
+        command[0] === 'bench' ? '' : `dcache-client: interrupted by ${signal}: the call was aborted[^\\n]*\\n`;
       assert.match(stderr, new RegExp(`^${said}$`));
     }
   });

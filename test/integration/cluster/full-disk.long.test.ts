@@ -252,7 +252,7 @@ test('the warning about the memory limit names the volume if that has lowered th
   const { node, client } = await startOnSmallDisk(t, ['--eviction', 'none']);
   const maxBytes = Number(/maxmemory:(\d+)/.exec(await client.info('memory'))![1]);
   for (let id = 0; id < 42; id++) await client.setrange(`blob:${id}`, Math.floor(maxBytes / 50), 'x');
-  await eventually('it warns', () => /the memory limit is.*expand the volume/.test(node.output));
+  await eventually('it warns', () => /the memory limit is.*expand the data volume/.test(node.output));
 });
 
 test('a cache whose limit exceeds its volume evicts, also after other files have grown', { skip }, async (t) => {
