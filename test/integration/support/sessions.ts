@@ -25,15 +25,21 @@ export class Sessions {
     try {
       for (const end = this.#round + rounds; this.#round < end; this.#round++) {
         assert.equal(await wire.send('MSET', ...keysOf(this.#round).flatMap((key) => [key, value])), '+OK\r\n');
-        const { appliedIndex } = await node.status();
-        const firstHits = await visit(this.#round - 1);
-        hits += firstHits + (await visit(this.#round - 4));
-        if (firstHits > 0)
-          await eventually('the reads are in the log', async () => (await node.status()).appliedIndex > appliedIndex);
+        hits += (await visit(this.#round - 1)) + (await visit(this.#round - 4));
+        // The next log entry can be an earlier report of reads, or part of an election, so wait for two entries.
+        for (const marker of ['a', 'b']) await awaitReport(node, wire, `${marker}:${this.#round}`);
       }
     } finally {
       wire.close();
     }
     return (100 * hits) / (rounds * loginsPerRound);
   }
+}
+
+/** Reads a new key, which makes the node report its reads, and waits for the next log entry. */
+async function awaitReport(node: Node, wire: RespWire, key: string): Promise<void> {
+  await wire.send('SET', key, '');
+  const { appliedIndex } = await node.status();
+  await wire.send('GET', key);
+  await eventually('the reads are in the log', async () => (await node.status()).appliedIndex > appliedIndex);
 }
