@@ -123,7 +123,7 @@ describe('an import', { skip: noRedis }, () => {
       [engine.url, '--replace'],
     ]) {
       const text = await ends(start(t, ...args), 7);
-      assert.match(text, new RegExp(`import(ed)? 1 key .*(leave|left) out: ${4 + foreign} keys`, 's'));
+      assert.match(text, new RegExp(`import(ed)? 1 key .*skip(ped)?: ${4 + foreign} keys`, 's'));
       assert.match(text, /db 0 "large\\n": the value has 1048577 bytes.*--max-value-bytes/);
       for (const line of [/db 0 partly: /, /db 0 : the key is empty/, /db 16 beyond: only databases/])
         assert.match(text, line);
@@ -276,7 +276,7 @@ describe('an import', { skip: noRedis }, () => {
     for (const line of [
       'changed: its value differs',
       'deleted: it is missing',
-      'new: only dcache',
+      'new: it exists only in dcache',
       'later: its expiry',
     ])
       assert.ok(text.includes(line), text);
