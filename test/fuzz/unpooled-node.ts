@@ -5,7 +5,7 @@ import { register } from 'node:module';
 const hook = `export async function load(url, context, next) {
   const loaded = await next(url, context);
   if (!url.endsWith('/buffer-pool.js')) return loaded;
-  return { ...loaded, source: String(loaded.source).replace('lent.add(bytes);', '') };
+  return { ...loaded, source: String(loaded.source).replace('lentArrays.add(bytes);', '') };
 }`;
 register(`data:text/javascript,${encodeURIComponent(hook)}`);
 delete process.env['OVERWRITE_REUSED_MEMORY'];
