@@ -32,8 +32,8 @@ test('an aged pool of the released version upgrades under traffic without losing
 
 const noOverflow = ['this.#overflow ??= new Overflow()', ''] as const;
 const noVoucher = ['change, receiver.voucher)', 'change)'] as const;
-const anySurplus = ['isClearlyMore(status.keys, reachable)', 'status.keys > store.entries.size'] as const;
-const allKeys = ['entries.countLasting(lastingMs)', 'entries.size'] as const;
+const anySurplus = ['isClearlyMore(status.keys, expectedKeyCount)', 'status.keys > store.entries.size'] as const;
+const allKeys = ['entries.countLasting(minRemainingTtlMs)', 'entries.size'] as const;
 
 for (const [bug, story, fault, ...changes] of [
   ['a joining node drops tombstones', 'join', /lacks .* when it is ready/, noOverflow],
@@ -64,7 +64,7 @@ test('a node that forgets its tombstones never takes an outdated value, on any n
 for (const [bug, ...changes] of [
   ['updates that the sender has not seen are ignored', ['this.#hashes.add(hashOf(change))', '']],
   ['updates that have left the history are ignored', ['stamp > unseen.unknownUpTo', 'true']],
-  ['the overflow raises no floors', ['this.#forget(hash, stamp);', '']],
+  ['the overflow raises no floors', ['this.#foldIntoFloor(hash, stamp);', '']],
 ] as const)
   test(`the simulation of forgetting nodes finds a planted bug: ${bug}`, async () => {
     const { Replica } = await bcacheWith(...changes);

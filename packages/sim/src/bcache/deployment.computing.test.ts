@@ -31,7 +31,12 @@ test('a pool of the released version upgrades node by node without losing a key'
 
 for (const [bug, story, right, wrong] of [
   ['a closing node leaves at once', 'restart', '!replicator.isHandedOver', 'false'],
-  ['a closing node takes a slow node as absent', 'restart', '!context.isSearching && staying', 'staying'],
+  [
+    'a closing node takes a slow node as absent',
+    'restart',
+    '!context.isSearching && remainingPeerReports',
+    'remainingPeerReports',
+  ],
   ['a closing node relies on a small peer', 'restart', 'report?.status?.isPartial === false', 'true'],
   ['a partial state counts as complete', 'grow', 'this.store.hasDropped ||', ''],
   ['a new node does not wait for slow peers', 'grow', '!context.peerReports.has(peer) ||', ''],
