@@ -199,7 +199,7 @@ export const backupBugs = [
     episode: 'isolated voter',
     story: 'an isolated voter serves beside the learner that has replaced it',
     file: 'server/dist/backup/lease/writer-lease.js',
-    edits: [[', this.#successors.contactMs', '']],
+    edits: [[', this.#successors.oldestContactAtMs', '']],
   },
   {
     name: 'lease-on-one-clock',

@@ -29,7 +29,7 @@ export const failoverBugs = [
     episode: 'separate backups',
     case: { size: '2', disk: 'true', role: 'follower', restarts: 'true' },
     file: 'server/dist/backup/failover/location-check.js',
-    edits: [['this.file.ids', '[]']],
+    edits: [['this.file.loadedIds', '[]']],
   },
   {
     name: 'takeover-keeps-its-term',
@@ -117,7 +117,7 @@ export const failoverBugs = [
     episode: 'promise',
     case: { ...oneFlaw, size: '3', flaw: 'broken link' },
     file: assessment,
-    edits: [['memberOf(a).hears(b) && memberOf(b).hears(a)', 'true']],
+    edits: [['memberOf(a).hasReportFrom(b) && memberOf(b).hasReportFrom(a)', 'true']],
   },
   {
     name: 'counts-a-follower-without-the-backup',
@@ -246,7 +246,7 @@ export const failoverBugs = [
     episode: 'isolated voter',
     case: { disk: 'true', sequel: 'restart' },
     file: 'server/dist/backup/lease/writer-lease.js',
-    edits: [['this.#successors.suspect(successors, nowMs);', '']],
+    edits: [['this.#successors.markSilent(successors, nowMs);', '']],
   },
   {
     name: 'waits-for-the-dead',

@@ -15,7 +15,7 @@ import {
   shareWithContainers,
 } from '@dcache/base/data-directory';
 import { nodeFileSystem, RaftError } from '@dcache/raft';
-import { storedName } from 'dcache/embedding/worker';
+import { readStoredName } from 'dcache/embedding/worker';
 import { limitToThisBoot } from './boot-mark.js';
 import type { ResolvedOptions } from './resolved-options.js';
 import { workerDirectory } from './worker-directory.js';
@@ -78,7 +78,7 @@ export class SharedDirectory {
 
   /** Returns the node's ID. It is tied to the directory, because containers' host names and addresses change. */
   id(prefix: string): string {
-    return storedName(this.path) ?? `${prefix}-${randomBytes(4).toString('hex')}`;
+    return readStoredName(this.path) ?? `${prefix}-${randomBytes(4).toString('hex')}`;
   }
 
   /** Writes the owner file. The caller must hold the lock; acquiring it has removed the files of previous owners. */

@@ -32,12 +32,13 @@ export type { Group } from './group/group.js';
 export type { Links } from './group/group-options.js';
 export { handlePeerFrame } from './group/peer-frames.js';
 export { LeaseView } from './lease/lease-view.js';
-export { nodeContextOf } from './lifecycle/lifecycle.js';
+export { createNodeContext } from './lifecycle/lifecycle.js';
 export { LocalLog } from './log/local-log.js';
 export { Volume } from './log/volume.js';
 export type { Gossip } from './members/gossip.js';
 export { SupersededError } from './members/seniority.js';
-export { voterCount } from './members/voters.js';
+export { epochOf } from './members/takeover.js';
+export { targetVoterCount } from './members/voters.js';
 export type { ClusterNode } from './node/cluster-node.js';
 export type { Platform } from './node/platform.js';
 export { Supervisor } from './node/supervisor.js';
@@ -47,5 +48,3 @@ export type { ServerOptions } from './settings/options.js';
 export { isBefore, type Position, parsePosition } from './watch/position.js';
 
 await new Tracing().load();
-
-export { epochOf } from './members/takeover.js';

@@ -35,13 +35,13 @@ export class Leader {
       { admit: (command) => this.near.admit(command) },
     );
     this.near = new NearCaches({
-      lend: () => (this.isLeader ? this.leaseMs : 0),
+      grantLease: () => (this.isLeader ? this.leaseMs : 0),
       isLeader: () => this.isLeader,
       settle: () => this.commit.append({ type: CommandType.touch, keys: [] }),
       readStore: async (_, read) => read((key) => inner.read(key)),
       clock: this.clock,
     });
-    inner.onChange = ({ key }) => this.near.changed(key);
+    inner.onChange = ({ key }) => this.near.onKeyChanged(key);
   }
 
   /** Applies all appended entries. */

@@ -10,7 +10,7 @@ import { LeaseView } from '#src/lease/lease-view.js';
 import { GroupCommit } from '#src/log/group-commit.js';
 import { LogTime } from '#src/log/log-time.js';
 import type { ReplicatedLog } from '#src/log/replicated-log.js';
-import type { Settled } from '#src/log/write-bundle.js';
+import type { WriteOutcome } from '#src/log/write-bundle.js';
 import { decodeForwardRequest, encodeForwardResponse } from '#src/peers/forward-codec.js';
 import { Forwarder, handleForwarded } from '#src/peers/forwarder.js';
 
@@ -91,7 +91,7 @@ export class FakeLeader {
     this.machine = machine;
   }
 
-  readonly appendAll = async (commands: readonly Command[]): Promise<readonly Settled[]> =>
+  readonly appendAll = async (commands: readonly Command[]): Promise<readonly WriteOutcome[]> =>
     this.machine
       .apply({ data: encodeLogEntry({ stampMs: 1_700_000_000_000, commands }).slice() })
       .map((reply) => ({ reply }));

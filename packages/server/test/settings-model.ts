@@ -1,14 +1,14 @@
 /** A cluster that runs `decideSettings`, and a user who checks its promises without reading the record. */
 import assert from 'node:assert/strict';
-import type { OptionRecord, Values } from '#src/capacity/option-record.js';
-import { decideSettings, establishedMs, type Occasion, type Waiting } from '#src/capacity/settings-rule.js';
+import type { OptionRecord, SettingValues } from '#src/capacity/option-record.js';
+import { type DelayedChanges, decideSettings, establishedAfterMs, type Occasion } from '#src/capacity/settings-rule.js';
 
 const notify = 'notify-keyspace-events';
 const names = ['maxmemory', 'eviction', notify] as const;
 const webBytes = 1_000;
 const usedBytes = 20;
-const defaults: Values = { maxmemory: String(webBytes), eviction: 'none', [notify]: '' };
-const byHand: Values = { maxmemory: '500', eviction: 'fifo', [notify]: 'Kl' };
+const defaults: SettingValues = { maxmemory: String(webBytes), eviction: 'none', [notify]: '' };
+const byHand: SettingValues = { maxmemory: '500', eviction: 'fifo', [notify]: 'Kl' };
 
 export interface Setup {
   /** Instances join each other, take over through the backup, or use one data directory in turn. */
@@ -20,24 +20,24 @@ export interface Setup {
 
 export interface Member {
   readonly isWeb: boolean;
-  readonly options: Values;
+  readonly options: SettingValues;
   readonly defaultBytes: number;
   isEstablished: boolean;
   isSurvivor: boolean;
   hasFailed: boolean;
-  waiting: Waiting;
+  waiting: DelayedChanges;
 }
 
 export class SettingsModel {
   readonly setup: Setup;
   /** The options of web. */
-  release: Values;
+  release: SettingValues;
   /** The first one leads. */
   members: Member[] = [];
   #standby: Member | undefined;
-  #stored: Values;
+  #stored: SettingValues;
   #record: OptionRecord | undefined;
-  readonly #first: readonly [Values, OptionRecord | undefined];
+  readonly #first: readonly [SettingValues, OptionRecord | undefined];
   #nowMs = 0;
   #isRewound = false;
   /** The settings for which a change of the options may be outstanding. No other one may change. */
@@ -45,7 +45,7 @@ export class SettingsModel {
   /** Set while a deployment that will fail has taken over. */
   #isOnTrial = false;
 
-  constructor(setup: Setup, release: Values) {
+  constructor(setup: Setup, release: SettingValues) {
     this.setup = setup;
     this.release = release;
     this.#stored = { ...defaults, ...release };
@@ -57,7 +57,7 @@ export class SettingsModel {
     return this.members.filter(({ hasFailed }) => !hasFailed);
   }
 
-  start(isWeb: boolean, options: Values = isWeb ? this.release : {}): Member {
+  start(isWeb: boolean, options: SettingValues = isWeb ? this.release : {}): Member {
     const { kind, workerBytes } = this.setup;
     const defaultBytes = isWeb ? webBytes : workerBytes;
     const member = {
@@ -91,7 +91,7 @@ export class SettingsModel {
   }
 
   /** In a cluster, nothing may change before the last old instance has left. */
-  deploy(release: Values): void {
+  deploy(release: SettingValues): void {
     const olds = this.live.filter(({ isWeb }) => isWeb);
     const { kind } = this.setup;
     if (kind === 'disk') this.end(olds.pop()!);
@@ -102,7 +102,7 @@ export class SettingsModel {
     for (const old of olds) this.end(old);
   }
 
-  failDeployment(release: Values): void {
+  failDeployment(release: SettingValues): void {
     const before = this.#settings;
     this.#isOnTrial = this.setup.kind === 'backup';
     this.end(this.start(true, release), true);
@@ -119,7 +119,7 @@ export class SettingsModel {
   wait(): void {
     if (!this.live.some(({ isWeb }) => isWeb))
       for (const name of names) if (this.#stored[name] !== byHand[name]) this.#owed.add(name);
-    this.#nowMs += establishedMs;
+    this.#nowMs += establishedAfterMs;
     for (const member of this.members) member.isEstablished = true;
     this.#decide('running');
     this.checkState(this.live.length === this.members.length);
@@ -193,7 +193,7 @@ export class SettingsModel {
     this.#checkHosts(before);
   }
 
-  #checkChange(before: Values): void {
+  #checkChange(before: SettingValues): void {
     for (const name of names) {
       const value = this.#settings[name];
       const isOwed = this.#owed.has(name) && [this.release[name], defaults[name]].includes(value);
@@ -201,7 +201,7 @@ export class SettingsModel {
     }
   }
 
-  #checkHosts(before: Values): void {
+  #checkHosts(before: SettingValues): void {
     const { workerBytes } = this.setup;
     if (workerBytes === webBytes || this.#stored.maxmemory !== String(workerBytes)) return;
     assert.ok(
@@ -217,7 +217,7 @@ export class SettingsModel {
   }
 
   /** The stored settings, in which each default limit counts as the same value. */
-  get #settings(): Values {
+  get #settings(): SettingValues {
     const isDefault = Number(this.#stored.maxmemory) === this.#record?.defaultBytes;
     return isDefault ? { ...this.#stored, maxmemory: defaults.maxmemory } : this.#stored;
   }

@@ -23,7 +23,7 @@ export class Watched {
     this.service = new WatchService({
       watches: this.feed.watches,
       cluster: () => this.cluster,
-      caughtUp: async (level) => {
+      waitUntilCaughtUp: async (level) => {
         if (level === 'linearizable') this.catchUp();
       },
       appliedIndex: () => inner.appliedIndex,

@@ -12,7 +12,7 @@ import {
   LeaseView,
   logTimeMarginMs,
   MemoryReturn,
-  Shared,
+  SharedIndex,
   SharedNumbers,
 } from 'dcache/embedding/application';
 
@@ -49,7 +49,10 @@ export class ApplicationCache {
     const { storePort } = start;
     const numbers = new SharedNumbers(start.numbers);
     this.#numbers = numbers;
-    this.#clock = { monotonicMs: () => clock.monotonicMs() + numbers.load(Shared.clockAhead), wallMs: clock.wallMs };
+    this.#clock = {
+      monotonicMs: () => clock.monotonicMs() + numbers.load(SharedIndex.clockAhead),
+      wallMs: clock.wallMs,
+    };
     this.#notify = notify;
     const lease = new LeaseView(start.lease, this.#clock, () => notify('renew'));
     this.#findLeased = lease.guard((key) => this.#reader.entry(key), this.#maxLogTimeMs);
@@ -64,7 +67,7 @@ export class ApplicationCache {
     this.#onMessage = (message) => {
       this.#pendingUpdate = message;
       this.#reader.update();
-      memory.dropped(this.#reader.droppedBytes / gcThresholdFactor);
+      memory.pollDroppedBytes(this.#reader.droppedBytes / gcThresholdFactor);
     };
     this.#storePort = storePort.on('message', this.#onMessage);
     storePort.unref();
@@ -86,7 +89,7 @@ export class ApplicationCache {
     from: number,
     database: number,
   ): RespReply | typeof needsNode {
-    if (this.#numbers.load(Shared.needsAll) === 1) return needsNode;
+    if (this.#numbers.load(SharedIndex.needsAll) === 1) return needsNode;
     const access = { keys: [], hits: 0, bytes: 0, isComplete: true };
     this.#access = access;
     try {
@@ -147,8 +150,8 @@ export class ApplicationCache {
    */
   readonly #maxLogTimeMs = (): number => {
     const numbers = this.#numbers;
-    const byMonotonic = this.#clock.monotonicMs() + numbers.load(Shared.logAhead);
-    const logMs = Math.max(byMonotonic, this.#clock.wallMs() + numbers.load(Shared.logAheadOfWall));
+    const byMonotonic = this.#clock.monotonicMs() + numbers.load(SharedIndex.logAhead);
+    const logMs = Math.max(byMonotonic, this.#clock.wallMs() + numbers.load(SharedIndex.logAheadOfWall));
     return logMs + logTimeMarginMs;
   };
 }

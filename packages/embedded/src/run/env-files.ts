@@ -3,12 +3,12 @@ import { statSync } from 'node:fs';
 import { tokenMistake } from '@dcache/base';
 import { readTextFile } from '@dcache/base/text-file';
 import {
-  type Effective,
+  type EffectiveSetting,
+  expandPlaceholders,
   invisibleCharacterIn,
   parseDotenv,
   type Setting,
   variableName,
-  withoutPlaceholders,
 } from 'dcache/embedding/command-line';
 import { flags } from './flags.js';
 
@@ -59,7 +59,7 @@ export function expandSettings(
   const overriddenNames = new Set([...flagArguments.keys()].map(variableName));
   const nodeAssignments = [...assignments].filter(([name]) => isDcacheVariable(name) && !overriddenNames.has(name));
   const fileSettings = nodeAssignments.flatMap(([name, assignment]) => valuesOf(name, assignment));
-  const { effective, warnings } = withoutPlaceholders([...fileSettings, ...directValues(flagArguments, environment)], {
+  const { effective, warnings } = expandPlaceholders([...fileSettings, ...directValues(flagArguments, environment)], {
     environment: Object.fromEntries(Object.entries(environment).filter(([name]) => !Object.hasOwn(file, name))),
     file,
     quoted: new Set(allAssignments.flatMap(([name, { isQuoted }]) => (isQuoted ? name : []))),
@@ -123,7 +123,7 @@ function settingOf(name: string): Setting {
 }
 
 /** Converts an assignment to setting values. Multiple secrets become separate values. */
-function valuesOf(name: string, { text, place, flag }: Assignment): Effective[] {
+function valuesOf(name: string, { text, place, flag }: Assignment): EffectiveSetting[] {
   const setting = settingOf(name);
   if (name !== 'DCACHE_SECRET') return [{ setting, written: text, source: 'file', place }];
   return (text.match(/(?:\$\{\w+:?\?[^${}]*\}|\S)+/g) ?? []).map((written) => {
@@ -140,8 +140,8 @@ function valuesOf(name: string, { text, place, flag }: Assignment): Effective[] 
   });
 }
 
-function directValues(flagArguments: Expanded['direct'], environment: NodeJS.ProcessEnv): Effective[] {
-  const values = flags.flatMap((setting): Effective | [] => {
+function directValues(flagArguments: Expanded['direct'], environment: NodeJS.ProcessEnv): EffectiveSetting[] {
+  const values = flags.flatMap((setting): EffectiveSetting | [] => {
     const { name } = setting;
     const variable = variableName(name);
     if (name === 'env') return [];

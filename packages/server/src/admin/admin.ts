@@ -60,29 +60,34 @@ export class Admin implements AdminHandler {
     return this.#group;
   }
 
+  /** Transfers leadership to the voter named `to`, or to any voter. Returns the new leader's name, if it is known. */
   async transferLeadership(to: string | undefined): Promise<string> {
     const { log, router } = await this.#admitRequest();
     this.#checkIsLeader(log, router.servers());
     if (to === this.#context.settings.id) return to;
     if (to !== undefined) await this.#catchUpWithMembers(router);
     try {
-      await log.transferLeadership(to === undefined ? undefined : this.#voterNamed(to, log));
+      await log.transferLeadership(to === undefined ? undefined : this.#requireVoterId(to, log));
     } catch (error) {
       if (error instanceof DcacheError) throw error;
       throw new DcacheError('precondition-failed', `failed to transfer leadership: ${(error as Error).message}`, {
         cause: error,
       });
     }
-    return (await this.#leaderName(log, router)) ?? to ?? '';
+    return (await this.#waitForLeaderName(log, router)) ?? to ?? '';
   }
 
   /** Waits for the new leader, which becomes known shortly after the transfer, and returns its name. */
-  async #leaderName(log: ReplicatedLog, router: Router): Promise<string | undefined> {
+  async #waitForLeaderName(log: ReplicatedLog, router: Router): Promise<string | undefined> {
     if (log.leader() === 0)
-      await new LeaderWait(log, this.#context.clock).next(this.#context.clock.monotonicMs() + leaderWaitMs);
+      await new LeaderWait(log, this.#context.clock).waitForChange(this.#context.clock.monotonicMs() + leaderWaitMs);
     return router.servers().find((server) => server.isLeader)?.id;
   }
 
+  /**
+   * Removes the dead member named `id`, or else this node, from the cluster. If this node has left, returns a function
+   * that shuts it down, so that the caller can send its reply first.
+   */
   async leave(id: string | undefined): Promise<(() => void) | undefined> {
     const { log, router, departure } = await this.#admitRequest();
     if (id !== undefined && id !== this.#context.settings.id) {
@@ -145,6 +150,7 @@ export class Admin implements AdminHandler {
     }
   }
 
+  /** Starts receiving a snapshot file. The cluster is not changed until `finish` has validated the whole file. */
   restoreSnapshot(): PendingRestore {
     const { router, requests } = this.#group;
     requests.check();
@@ -179,7 +185,7 @@ export class Admin implements AdminHandler {
           clock: this.#context.clock,
           nowMs: () => time.nowMs(),
           maxValueBytes,
-          settled: async () => {
+          waitForStore: async () => {
             await router.readMany([], { level: ReadLevel.linearizable });
             return stateMachine.store;
           },
@@ -222,7 +228,7 @@ export class Admin implements AdminHandler {
    */
   async #removeDead(name: string): Promise<void> {
     const { log, membership, lostNodes } = await this.#admitRequest();
-    const id = this.#memberNamed(name, log);
+    const id = this.#findMemberId(name, log);
     const { cluster } = this.diagnostics.identity();
     const gossipMember = membership
       .gossip()
@@ -249,14 +255,14 @@ export class Admin implements AdminHandler {
     );
   }
 
-  #voterNamed(name: string, log: ReplicatedLog): number {
-    const id = this.#memberNamed(name, log);
+  #requireVoterId(name: string, log: ReplicatedLog): number {
+    const id = this.#findMemberId(name, log);
     if (id === undefined || !log.status().confState.voters.includes(id))
       throw new DcacheError('not-found', `no voter is named ${name}`);
     return id;
   }
 
-  #memberNamed(name: string, log: ReplicatedLog): number | undefined {
+  #findMemberId(name: string, log: ReplicatedLog): number | undefined {
     const { voters, learners } = log.status().confState;
     const { directory } = this.#group.stateMachine;
     return [...voters, ...learners].find((id) => directory.get(id)?.name === name);

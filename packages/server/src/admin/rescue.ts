@@ -8,19 +8,23 @@ import type { Store } from '@dcache/store';
  * Saves an in-memory node's data to a new directory in `dataDir` if a log entry failed to apply. The other nodes will
  * probably stop at the same entry, which would lose all data. Returns the error with the file's path added.
  */
-export function withRescue(error: Error, store: Store, dataDir: string): Error {
+export function rescueAfterApplyError(error: Error, store: Store, dataDir: string): Error {
   if (!(error instanceof RaftError && error.code === 'state-machine')) return error;
   return new RaftError(error.code, `${error.message}. This node has no log on disk; ${rescue(store, dataDir)}`, {
     cause: error.cause,
   });
 }
 
-/** Saves the data of an in-memory node that yields to another cluster, which may be missing its clients' writes. */
-export function withSavedData(error: Error, store: Store, dataDir: string): Error {
+/**
+ * Saves the data of an in-memory node that yields to another cluster, which may be missing its clients' writes. Adds
+ * the file's path to the message of `error`, and returns that error.
+ */
+export function rescueBeforeYielding(error: Error, store: Store, dataDir: string): Error {
   error.message += `. This node has no log on disk; ${rescue(store, dataDir)}`;
   return error;
 }
 
+/** Tries to save the store, and returns a description of the outcome for an error message. */
 function rescue(store: Store, dataDir: string): string {
   try {
     return `its data was saved to ${save(store, resolve(dataDir))}; restore it with dcache-client snapshot-restore`;

@@ -106,6 +106,7 @@ function restoreWrite(key: Uint8Array, collection: CollectionType, items: readon
   };
 }
 
+/** Splits a collection into batches that each fit in one command. Items with a TTL include their expiry time. */
 function* batchesOf(collection: Collection): Generator<readonly Item[]> {
   let batch: Item[] = [];
   let bytes = 0;

@@ -12,6 +12,7 @@ export class SnapshotFileReader {
   readonly #restorer = this.#store.restore((damage) => this.#onDamage(damage));
   readonly #onDamage: DamageListener;
   readonly #maxBytes: number;
+  /** The bytes received so far, or undefined once the header is complete. */
   #header: Uint8Array | undefined = new Uint8Array();
   #bytes = 0;
 

@@ -52,7 +52,7 @@ function target(
     clock,
     nowMs: () => nowMs,
     maxValueBytes: mebibyte,
-    settled: async () => machine.store,
+    waitForStore: async () => machine.store,
   });
   return { machine, sent, restore };
 }

@@ -41,7 +41,7 @@ export interface RestoreTarget {
   /** Longer values are skipped, because no server accepts them. */
   readonly maxValueBytes: number;
   /** Returns this node's store, after it has applied every acknowledged write. */
-  readonly settled: () => Promise<Pick<Store, 'get' | 'has' | 'stats'>>;
+  readonly waitForStore: () => Promise<Pick<Store, 'get' | 'has' | 'stats'>>;
 }
 
 type SavedValue = Pick<EntryWrite, 'key' | 'value' | 'flags'> & Pick<ScanEntry, 'expiresAtMs'>;
@@ -77,8 +77,8 @@ export class SnapshotRestore {
    * entries already written remain.
    */
   async run(source: Store, replace: boolean): Promise<RestoreResult> {
-    const { nowMs, settled } = this.#target;
-    const { evictions } = (await settled()).stats();
+    const { nowMs, waitForStore } = this.#target;
+    const { evictions } = (await waitForStore()).stats();
     const session = checkReply(await this.#send({ type: CommandType.openSession, ttlMs: sessionTtlMs }));
     this.#writeSequence = new WriteSequence(session);
     let skipped = await this.#restoreLibraries(source, replace);
@@ -145,11 +145,11 @@ export class SnapshotRestore {
 
   /** Restores a collection with retries. Returns false if it is skipped because it exists or does not fit. */
   async #restoreCollection(source: SavedCollection): Promise<boolean> {
-    const { maxValueBytes, settled } = this.#target;
+    const { maxValueBytes, waitForStore } = this.#target;
     for (let attempt = 1, evictions = 0; attempt <= maxAttempts; attempt++) {
       const outcome = await restoreCollection(source, maxValueBytes, (command) => this.#write(command));
       if (outcome !== 'disturbed') return outcome === 'restored';
-      const store = await settled();
+      const store = await waitForStore();
       if (store.has(source.key)) return false;
       // If entries were evicted, the last attempt may have failed for lack of memory.
       if (attempt === maxAttempts && store.stats().evictions > evictions) return false;
@@ -169,7 +169,7 @@ export class SnapshotRestore {
     if (value.length > this.#target.maxValueBytes) return 1;
     const { FunctionLibraries } = await import('@dcache/redis');
     const savedLibraries = FunctionLibraries.decode(value);
-    const currentLibraries = FunctionLibraries.decode((await this.#target.settled()).get(librariesKey)?.value);
+    const currentLibraries = FunctionLibraries.decode((await this.#target.waitForStore()).get(librariesKey)?.value);
     let libraries = replace && savedLibraries.all.length > 0 ? new FunctionLibraries([]) : currentLibraries;
     let skipped = 0;
     for (const library of savedLibraries.all) {
@@ -202,8 +202,8 @@ export class SnapshotRestore {
    * Counts the saved entries that are missing from the store, if its eviction counter has advanced past `evictions`.
    */
   async #countMissing(source: Store, evictions: number): Promise<number> {
-    const { nowMs, settled } = this.#target;
-    const store = await settled();
+    const { nowMs, waitForStore } = this.#target;
+    const store = await waitForStore();
     if (store.stats().evictions === evictions) return 0;
     let missing = 0;
     for (const page of pages(source)) {

@@ -3,7 +3,7 @@ import type { RespApi } from '@dcache/redis';
 import type { StoreSharing } from '@dcache/store';
 import type { NodeContext } from '../context/node-context.js';
 import type { Group } from '../group/group.js';
-import { type ApplicationReport, Shared, type ToApplication, type ToNode } from '../lease/application-messages.js';
+import { type ApplicationReport, SharedIndex, type ToApplication, type ToNode } from '../lease/application-messages.js';
 import { SharedNumbers } from '../lease/shared-numbers.js';
 
 /** Delay between an application's read and the node's request for its statistics, in milliseconds. */
@@ -27,14 +27,14 @@ export interface ApplicationLinkContext extends Pick<NodeContext, 'metrics' | 'c
  */
 export class ApplicationLink {
   readonly #context: ApplicationLinkContext;
-  readonly #memory = new SharedArrayBuffer(8 * Object.keys(Shared).length);
+  readonly #memory = new SharedArrayBuffer(8 * Object.keys(SharedIndex).length);
   readonly #numbers = new SharedNumbers(this.#memory);
 
   constructor(context: ApplicationLinkContext) {
     this.#context = context;
-    this.#numbers.store(Shared.clockAhead, Number.POSITIVE_INFINITY);
+    this.#numbers.store(SharedIndex.clockAhead, Number.POSITIVE_INFINITY);
     context.resp.onAttention = (isOn) => {
-      this.#numbers.store(Shared.needsAll, Number(isOn));
+      this.#numbers.store(SharedIndex.needsAll, Number(isOn));
     };
     // A promoted standby is a new node with a new store, so it takes over the port. The old lease has ended
     // permanently.
@@ -54,9 +54,12 @@ export class ApplicationLink {
     const { clock, group } = this.#context;
     const numbers = this.#numbers;
     // Each sample includes the message's transit time, so it is an upper bound on the clock offset.
-    numbers.store(Shared.clockAhead, Math.min(numbers.load(Shared.clockAhead), clock.monotonicMs() - message.atMs));
-    numbers.store(Shared.logAhead, group.time.nowMs() - clock.monotonicMs());
-    numbers.store(Shared.logAheadOfWall, group.time.nowMs() - clock.wallMs());
+    numbers.store(
+      SharedIndex.clockAhead,
+      Math.min(numbers.load(SharedIndex.clockAhead), clock.monotonicMs() - message.atMs),
+    );
+    numbers.store(SharedIndex.logAhead, group.time.nowMs() - clock.monotonicMs());
+    numbers.store(SharedIndex.logAheadOfWall, group.time.nowMs() - clock.wallMs());
     if (message.kind === 'report') this.#recordReport(message.report);
     else if (message.kind === 'active') clock.after(reportDelayMs, () => this.#send({ kind: 'report' }));
     else if (message.kind === 'renew') group.log.renewLease();

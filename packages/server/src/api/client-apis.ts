@@ -145,7 +145,7 @@ async function openHttp(
   resp: RespApi | undefined,
 ): Promise<HttpApi> {
   const { HttpApi } = await import('./http/http.js');
-  const accept = (socket: Socket): void => resp!.acceptHttpRequest(shared.guard.socket(socket));
+  const accept = (socket: Socket): void => resp!.acceptHttpRequest(shared.guard.guardSocket(socket));
   const rest = resp && new (await import('./rest/rest-api.js')).RestApi({ ...shared, accept });
   return new HttpApi({ ...shared, ...options, rest });
 }

@@ -88,6 +88,6 @@ export class ClientTls {
   }
 
   #warn({ remoteAddress }: Socket, message: string): void {
-    if (this.#warnings.isNew(message)) this.#logger.warn({ from: remoteAddress }, message);
+    if (this.#warnings.tryRecord(message)) this.#logger.warn({ from: remoteAddress }, message);
   }
 }

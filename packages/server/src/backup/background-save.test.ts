@@ -26,7 +26,7 @@ test('a BGSAVE that has saved nothing logs the remedy', async () => {
 test('a failed snapshot stays an error of the backup only on the leader, which tries again', () => {
   for (const term of [1, undefined]) {
     const { save, tasks } = nodeIn(term);
-    save.snapshotEnded(new Error('access denied'));
+    save.recordSnapshotResult(new Error('access denied'));
     assert.deepEqual([save.hasFailed, tasks.failures, tasks.errors.has('snapshot')], [true, 1, term !== undefined]);
   }
 });

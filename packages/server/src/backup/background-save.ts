@@ -16,6 +16,7 @@ export class BackgroundSave {
   readonly #catchUp: () => Promise<void>;
   #pendingSave: Promise<void> | undefined;
 
+  /** `catchUp` resolves once this node has applied all committed entries. */
   constructor(context: Context, schedule: UploadSchedule, catchUp: () => Promise<void>) {
     this.#context = context;
     this.#schedule = schedule;
@@ -26,11 +27,12 @@ export class BackgroundSave {
     return this.#pendingSave !== undefined || this.#context.uploader.checkpoint !== undefined;
   }
 
+  /** Starts a save, unless the previous `BGSAVE` is still pending. */
   start(): void {
     this.#pendingSave ??= this.#save()
       .catch((error: Error) => {
         this.hasFailed = true;
-        this.#context.tasks.abandon('snapshot', error);
+        this.#context.tasks.reportFinalFailure('snapshot', error);
       })
       .finally(() => {
         this.#pendingSave = undefined;
@@ -38,11 +40,11 @@ export class BackgroundSave {
   }
 
   /** Records the result of any snapshot upload. Only a leader retries after a failure. */
-  snapshotEnded(error: Error | undefined): void {
+  recordSnapshotResult(error: Error | undefined): void {
     const { node, tasks } = this.#context;
     this.hasFailed = error !== undefined;
-    if (error && node.leaderTerm() === undefined) tasks.abandon('snapshot', error);
-    else tasks.ended('snapshot', error);
+    if (error && node.leaderTerm() === undefined) tasks.reportFinalFailure('snapshot', error);
+    else tasks.recordResult('snapshot', error);
   }
 
   async #save(): Promise<void> {
@@ -52,6 +54,6 @@ export class BackgroundSave {
         'not-leader',
         'BGSAVE failed because this follower no longer has the required log entries; run it on the leader',
       );
-    this.#schedule.report();
+    this.#schedule.reportStatus();
   }
 }

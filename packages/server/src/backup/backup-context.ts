@@ -20,11 +20,14 @@ export interface BackupContext extends BaseContext {
   readonly localNode: LocalNode;
   readonly machine: BufferingMachine;
   readonly node: UploadingNode;
+  /** This node's view of the records in the backup. */
   readonly chain: Chain;
   readonly uploader: Uploader;
   readonly lease: WriterLease;
+  /** What is known about the members' network and disks. */
   readonly hosts: HostFacts;
   readonly keyChange: KeyChange;
   readonly tasks: Tasks;
+  /** Lets a component wait until another component changes its state. */
   readonly changes: Changes;
 }

@@ -9,7 +9,7 @@ import { ForeignBackupError } from './upload/uploader.js';
 
 /**
  * Timeout for the final upload, which must fit in the 15-second shutdown. It is shorter than the S3 request timeout, so
- * a stalled request is retried only by `hedged`.
+ * a stalled request is retried only by request hedging (see `hedged`).
  */
 const timeoutMs = 10_000;
 
@@ -29,7 +29,7 @@ export async function runFinalUpload(context: BackupContext, components: Compone
   } catch (error) {
     const { message } = error as Error;
     if (error instanceof ForeignBackupError && components.failover.enterStandbyIfReplaced()) return;
-    if (uploader.head?.position.revision === machine.revision && !chain.missing)
+    if (uploader.head?.position.revision === machine.revision && !chain.missingObject)
       logger.warn({}, `the final upload failed, but all writes were already backed up: ${message}`);
     else {
       logger.error({}, `the backup is missing the last writes: ${message}`);
@@ -38,6 +38,10 @@ export async function runFinalUpload(context: BackupContext, components: Compone
   }
 }
 
+/**
+ * Uploads the remaining writes. If the cluster is ending, also releases the backup, which lets a successor take it over
+ * immediately. A sealed cluster has already stopped accepting writes for a handover.
+ */
 async function uploadRest(context: BackupContext, { handover, maintenance }: Components): Promise<void> {
   const { group, uploader, clock, logger } = context;
   const { log } = group;

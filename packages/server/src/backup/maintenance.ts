@@ -19,10 +19,11 @@ export class Maintenance {
   readonly #context: Context;
   readonly #startedAtMs: number;
   #lastPruneAtMs = Number.NEGATIVE_INFINITY;
+  /** The number of list requests needed to list the records, as of the last audit. */
   #listPages = 1;
   #lastSweepAtMs = Number.NEGATIVE_INFINITY;
   #testObjects: ReadonlySet<string> = new Set();
-  readonly #damaged = new Set<string>();
+  readonly #damagedObjects = new Set<string>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -41,7 +42,7 @@ export class Maintenance {
   async audit(): Promise<void> {
     const { chain, uploader, node } = this.#context;
     const { head } = uploader;
-    if (!head || node.leaderTerm() === undefined || chain.missing) return;
+    if (!head || node.leaderTerm() === undefined || chain.missingObject) return;
     const { missing, records } = await audit(chain.archive, head);
     this.#listPages = 1 + Math.floor(records / namesPerPage);
     if (missing) this.#repair(missing);
@@ -60,7 +61,7 @@ export class Maintenance {
       nowMs: node.nowMs(),
       ranMs: this.#lastPruneAtMs - this.#startedAtMs,
       isFull: [...tasks.errors.values()].some(isFull),
-      damaged: this.#damaged,
+      damaged: this.#damagedObjects,
       onDamage: ({ message }, isLatest) => {
         logger.warn({}, `${message}; keeping an earlier snapshot`);
         if (isLatest) this.#repair('its last snapshot');
@@ -69,6 +70,7 @@ export class Maintenance {
     if (deleted > 0) logger.debug({ deleted }, 'deleted old backup objects');
   }
 
+  /** Deletes test objects that access checks have left behind in the object store. */
   async #sweepTestObjects(): Promise<void> {
     const { chain, uploader, node, clock } = this.#context;
     const intervalMs = this.#testObjects.size > 0 ? maxAuditIntervalMs : maxPruneIntervalMs;
@@ -78,8 +80,9 @@ export class Maintenance {
     this.#testObjects = await sweepTestObjects(chain.archive.storage, this.#testObjects);
   }
 
+  /** Triggers a snapshot upload. `missing` describes the lost object for log messages. */
   #repair(missing: string): void {
-    this.#context.chain.missing = missing;
+    this.#context.chain.missingObject = missing;
     this.#context.tasks.wake('upload');
   }
 }

@@ -28,7 +28,9 @@ export interface Timing {
   readonly takeoverMs: number;
 }
 
+/** Derives all intervals and timeouts from the backup options. */
 export function timingOf({ backupIntervalMs, backupMaxAgeMs, backupTakeoverMs: takeoverMs }: ResolvedOptions): Timing {
+  // A maximum age of 0 means that there is no limit.
   const uploadMs = Math.min(backupIntervalMs, backupMaxAgeMs / 2 || backupIntervalMs);
   const signalMs = takeoverMs / 4;
   const pollMs = Math.min(backupIntervalMs, signalMs, 1_000);

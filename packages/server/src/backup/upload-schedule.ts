@@ -19,8 +19,8 @@ const shutdownIntervalMs = 50;
 
 /** Schedules the leader's uploads and measures the backup lag. */
 export class UploadSchedule {
-  readonly #onForeign: () => boolean;
-  #hurriedUntilMs = Number.NEGATIVE_INFINITY;
+  readonly #onForeignRecord: () => boolean;
+  #urgentUntilMs = Number.NEGATIVE_INFINITY;
   readonly #context: Context;
   readonly #handover: Handover;
   /** The monotonic time when the oldest entry awaiting upload was applied, or when this node became leader. */
@@ -32,7 +32,7 @@ export class UploadSchedule {
 
   /** `onForeign` is called when another writer's record is found. It returns whether this cluster was replaced. */
   constructor(context: Context, handover: Handover, onForeign: () => boolean) {
-    this.#onForeign = onForeign;
+    this.#onForeignRecord = onForeign;
     this.#context = context;
     this.#handover = handover;
   }
@@ -53,7 +53,8 @@ export class UploadSchedule {
   get error(): string | undefined {
     const { tasks, chain } = this.#context;
     return (
-      [...tasks.errors.values()][0]?.message ?? (chain.missing && `${chain.archive.url} has lost ${chain.missing}`)
+      [...tasks.errors.values()][0]?.message ??
+      (chain.missingObject && `${chain.archive.url} has lost ${chain.missingObject}`)
     );
   }
 
@@ -74,24 +75,26 @@ export class UploadSchedule {
       // Do not send extra requests to a failing object store.
       if (isEarly && group.log.isLeader && !tasks.errors.has('upload')) tasks.wake('upload');
     };
-    const intervalMs = (): number => (this.isHurried ? shutdownIntervalMs : timing.uploadMs);
+    const intervalMs = (): number => (this.isUrgent ? shutdownIntervalMs : timing.uploadMs);
     void tasks.repeat('upload', intervalMs, () => this.#upload());
     const stop = clock.every(timing.uploadMs, () => {
-      if (tasks.errors.size > 0 || this.measureLag() > 2 * timing.uploadMs) this.report();
+      if (tasks.errors.size > 0 || this.measureLag() > 2 * timing.uploadMs) this.reportStatus();
     });
     tasks.signal.addEventListener('abort', stop);
   }
 
   /** Whether the process may be killed at any moment. */
-  get isHurried(): boolean {
-    return this.#context.clock.monotonicMs() < this.#hurriedUntilMs;
+  get isUrgent(): boolean {
+    return this.#context.clock.monotonicMs() < this.#urgentUntilMs;
   }
 
-  hurry(untilMs: number): void {
-    this.#hurriedUntilMs = Math.max(this.#hurriedUntilMs, untilMs);
+  /** Uses the short shutdown interval until the monotonic time `untilMs`. */
+  setUrgentUntil(untilMs: number): void {
+    this.#urgentUntilMs = Math.max(this.#urgentUntilMs, untilMs);
   }
 
-  report(): void {
+  /** On the leader, passes the current status to the application's `onStatus` hook. */
+  reportStatus(): void {
     if (this.#context.node.leaderTerm() !== undefined) this.#context.hooks.onStatus?.(this.status());
   }
 
@@ -102,20 +105,20 @@ export class UploadSchedule {
       if (group.hasLeader) machine.buffer.dropBefore(node.nowMs() - 3 * timing.uploadMs - followerBufferMarginMs);
       return;
     }
-    // A regular upload would revoke the release.
+    // A handover marks the backup as released to a successor, and a regular upload would remove that mark.
     if (this.#handover.isSealed) return;
-    if (chain.missing) this.report();
+    if (chain.missingObject) this.reportStatus();
     const startMs = clock.monotonicMs();
     this.#isQuiet = machine.revision === this.#lastUploadRevision;
     this.#lastUploadRevision = machine.revision;
-    const isForced = !uploader.checkpoint && this.#snapshotRetry.isDue(tasks.errors.has('snapshot'));
+    const isForced = !uploader.checkpoint && this.#snapshotRetry.advance(tasks.errors.has('snapshot'));
     try {
       const isAdded = await uploader.upload({ isForced });
       this.#waitingSinceMs = uploader.isComplete ? undefined : startMs;
-      tasks.ended('upload', undefined);
-      if (isAdded) this.report();
+      tasks.recordResult('upload', undefined);
+      if (isAdded) this.reportStatus();
     } catch (error) {
-      if (!(error instanceof ForeignBackupError && this.#onForeign())) throw error;
+      if (!(error instanceof ForeignBackupError && this.#onForeignRecord())) throw error;
     }
   }
 }

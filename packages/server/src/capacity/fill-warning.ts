@@ -1,5 +1,6 @@
 import type { Clock, Logger } from '@dcache/base';
 
+/** A shortage begins when usage reaches this fraction of the limit. */
 const warningShare = 0.8;
 /** A shortage ends when usage falls below this fraction of the limit. */
 const recoveryShare = 0.7;
@@ -11,6 +12,7 @@ export interface FillWarningOptions {
   /** The name of the limit, and how to raise it. */
   readonly limit: string;
   readonly remedy: string;
+  /** Describes the key prefixes that use the most memory. */
   readonly largestPrefixes: () => string;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logger: Pick<Logger, 'warn'>;
@@ -30,6 +32,7 @@ export class FillWarning {
     this.#lastRefusalCount = refusals;
   }
 
+  /** Logs a warning if one is due. `refusals` is the total number of rejected writes. */
   check(usedBytes: number, maxBytes: number, refusals: number): void {
     const { limit, remedy, largestPrefixes, clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();

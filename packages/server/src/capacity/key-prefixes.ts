@@ -8,9 +8,12 @@ const maxReportedPrefixes = 3;
  * A prefix's second segment is shown only if this many sampled keys share it. Otherwise, it may be an ID or user name.
  */
 const minKeysPerPrefix = 20;
-/** A short word, which may be a hash tag or end with one digit. Numbers, tokens and addresses do not match. */
-const word = '\\{?[A-Za-z_](?:[a-z_-]|[A-Z](?=[a-z]{2})){0,23}\\d?\\}?[:/]';
-const prefixPattern = new RegExp(`^(${word})(${word})?`);
+/**
+ * Matches one key segment and its `:` or `/` separator. A segment is a short word, which may be in camel case, end with
+ * one digit, or be enclosed in braces. Numbers, tokens and addresses do not match.
+ */
+const segmentPattern = '\\{?[A-Za-z_](?:[a-z_-]|[A-Z](?=[a-z]{2})){0,23}\\d?\\}?[:/]';
+const prefixPattern = new RegExp(`^(${segmentPattern})(${segmentPattern})?`);
 
 /**
  * Describes the key prefixes that use the most memory, such as `bull:mail:* (93%)`. IDs are omitted, because the result
@@ -20,22 +23,24 @@ export function largestPrefixes(store: Pick<Store, 'scanFrom' | 'sizeOf' | 'stat
   const keys = store.scanFrom(0, sampleSize).entries.filter(({ key }) => !isLibrariesKey(key));
   const keyCountByPrefix = new Map<string, number>();
   const sample = keys.map(({ key }) => {
-    const [long = '', short = ''] = prefixPattern.exec(fromLatin1(keyWithoutDatabase(key).subarray(0, 64))) ?? [];
-    keyCountByPrefix.set(long, (keyCountByPrefix.get(long) ?? 0) + 1);
-    return { long, short, bytes: store.sizeOf(key) };
+    const [fullPrefix = '', firstSegment = ''] =
+      prefixPattern.exec(fromLatin1(keyWithoutDatabase(key).subarray(0, 64))) ?? [];
+    keyCountByPrefix.set(fullPrefix, (keyCountByPrefix.get(fullPrefix) ?? 0) + 1);
+    return { long: fullPrefix, short: firstSegment, bytes: store.sizeOf(key) };
   });
   const bytesByLabel = new Map<string, number>();
   let sampledBytes = 0;
-  for (const { long, short, bytes } of sample) {
+  for (const { long: fullPrefix, short: firstSegment, bytes } of sample) {
     const label =
-      long === ''
+      fullPrefix === ''
         ? 'keys without a common prefix'
-        : `${keyCountByPrefix.get(long)! >= minKeysPerPrefix ? long : short}*`;
+        : `${keyCountByPrefix.get(fullPrefix)! >= minKeysPerPrefix ? fullPrefix : firstSegment}*`;
     bytesByLabel.set(label, (bytesByLabel.get(label) ?? 0) + bytes);
     sampledBytes += bytes;
   }
   const { liveBytes, entries } = store.stats();
   const expectedBytes = (liveBytes * sample.length) / entries;
+  // If the sampled keys are far smaller than average, most of the memory belongs to a few keys outside the sample.
   const hasMissedMost = expectedBytes > 2 * sampledBytes;
   if (hasMissedMost)
     bytesByLabel.set('a few large keys (find them with redis-cli --memkeys)', expectedBytes - sampledBytes);

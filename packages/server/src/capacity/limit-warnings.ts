@@ -64,6 +64,7 @@ export class LimitWarnings {
   }
 }
 
+/** Normalizes a setting for comparison. The eviction policy `sieve` is an alias of `s3fifo`. */
 function withoutAlias(value: string | number): string | number {
   return value === 'sieve' ? 's3fifo' : value;
 }

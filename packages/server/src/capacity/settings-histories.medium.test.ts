@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isFullRun } from '@dcache/testing';
 import { SettingsModel, type Setup } from '#test/settings-model.js';
-import type { Values } from './option-record.js';
+import type { SettingValues } from './option-record.js';
 
 const depth = isFullRun ? 4 : 3;
-const releases = Object.entries<Values>({
+const releases = Object.entries<SettingValues>({
   'no options': {},
   cache: { maxmemory: '32', eviction: 'sieve', 'notify-keyspace-events': 'Ex' },
   queue: { maxmemory: '64', eviction: 'none', 'notify-keyspace-events': 'Kg' },
@@ -37,7 +37,7 @@ function* eventsOf({ setup: { kind }, live, members, release }: SettingsModel): 
 }
 
 /** Yields the violations in all histories that begin with these events. */
-function* search(setup: Setup, first: Values, history: readonly Event[]): Generator<string> {
+function* search(setup: Setup, first: SettingValues, history: readonly Event[]): Generator<string> {
   const model = new SettingsModel(setup, first);
   try {
     for (const [, run] of history) {

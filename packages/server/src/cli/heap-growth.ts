@@ -7,6 +7,7 @@ const maxGrowthPercent = 300;
 const extraBytes = 40 * mib;
 /** Below this memory limit, the sizing rule in docs/sizing.md leaves no room for `extraBytes`. */
 const minLimitBytes = 64 * mib;
+/** The memory budgeted for the process itself, in addition to twice the memory limit. */
 const plannedOverheadBytes = 160 * mib;
 /** Buffers are freed late, so a durable node's peak memory can rise by almost twice `extraBytes`. */
 const requiredSpareBytes = 3 * extraBytes;

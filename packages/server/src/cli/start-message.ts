@@ -43,14 +43,17 @@ export function startMessage(
     join = [],
   } = options;
   const scheme = serverTlsCertFile ? 'https' : 'http';
-  const token = authTokenFile ? " -H 'Authorization: Bearer TOKEN'" : '';
+  const authFlag = authTokenFile ? " -H 'Authorization: Bearer TOKEN'" : '';
   const url = `${scheme}://${rpcAddr}`;
-  const serf = parseAddress(addr);
-  const joinAddress = serf && !isUnspecified(serf.host) ? formatAddress(serf.host, serf.port) : `HOST:${serf?.port}`;
+  const gossipAddress = parseAddress(addr);
+  const joinAddress =
+    gossipAddress && !isUnspecified(gossipAddress.host)
+      ? formatAddress(gossipAddress.host, gossipAddress.port)
+      : `HOST:${gossipAddress?.port}`;
   const lines: [what: string, where: string][] = [];
   if (http) {
-    lines.push(['write', `curl -X PUT -d 'a value'${token} ${url}/greeting`]);
-    lines.push(['read', `curl${token} ${url}/greeting`]);
+    lines.push(['write', `curl -X PUT -d 'a value'${authFlag} ${url}/greeting`]);
+    lines.push(['read', `curl${authFlag} ${url}/greeting`]);
     lines.push(['web UI', `${url}/-/`]);
   }
   if (grpc) lines.push(['client', `dcache-client --addr ${rpcAddr}${serverTlsCertFile ? ' --tls' : ''} servers`]);
@@ -66,11 +69,8 @@ export function startMessage(
   }
   const text = lines.map(([label, detail]) => `  ${label.padEnd(7)} ${detail}\n`).join('');
   const isServing = engine || bootstrap || cluster !== undefined;
-  const activity = isServing
-    ? 'serving at'
-    : join.length > 0
-      ? 'joining its cluster and listening at'
-      : 'waiting for a cluster at';
+  const pendingActivity = join.length > 0 ? 'joining its cluster and listening at' : 'waiting for a cluster at';
+  const activity = isServing ? 'serving at' : pendingActivity;
   // If no client protocol is enabled on the RPC port, only peers use it, so show a Redis port instead.
   const redisPort = http || grpc || options.resp ? undefined : redisPorts.map(({ role }) => ports[role]).find(Boolean);
   const address = redisPort ? rpcAddr.replace(/\d+$/, String(redisPort)) : rpcAddr;

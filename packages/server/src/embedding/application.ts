@@ -5,7 +5,7 @@ export { freeUnused, MemoryReturn } from '../group/memory-return.js';
 export {
   type ApplicationReport,
   type ApplicationStart,
-  Shared,
+  SharedIndex,
   type ToApplication,
   type ToNode,
 } from '../lease/application-messages.js';

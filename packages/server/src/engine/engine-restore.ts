@@ -72,7 +72,7 @@ export class EngineRestore {
       nowMs: () => clock.wallMs(),
       hasOwnClock: true,
       // The engine does not report which keys it has evicted.
-      settled: async () => ({ has: () => true, get: () => undefined, stats: () => new Store().stats() }),
+      waitForStore: async () => ({ has: () => true, get: () => undefined, stats: () => new Store().stats() }),
     }).run(this.#snapshot, false);
     const { restored, expired, skipped } = this.#counts;
     return {

@@ -53,7 +53,7 @@ test('a founder writes its first entries before it adds a node that waits, which
       await group.router.write({ type: CommandType.clear });
       await group.router.write({ type: CommandType.raise, level: featureLevel });
     });
-    assert.deepEqual([group.stateMachine.level, group.log.others()], [featureLevel, []]);
+    assert.deepEqual([group.stateMachine.level, group.log.otherMemberIds()], [featureLevel, []]);
   } finally {
     group.stopTasks();
     await group.stop();

@@ -42,7 +42,7 @@ test('the collection is repeated a few times, for memory that a snapshot has hel
 test('a thread collects garbage after it has dropped many segments', () => {
   let collections = 0;
   const memory = new MemoryReturn(() => collections++);
-  for (let i = 0; i < 100; i++) memory.dropped(i * mebibyte);
+  for (let i = 0; i < 100; i++) memory.pollDroppedBytes(i * mebibyte);
   assert.equal(collections, 3);
 });
 

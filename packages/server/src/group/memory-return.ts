@@ -2,7 +2,10 @@ import { collectGarbage, emptyBufferPool, hostLimits } from '@dcache/base';
 
 /** The store must shrink by this many bytes to justify a garbage collection, which takes several milliseconds. */
 const minShrinkBytes = hostLimits().buffers.garbageBytes;
-/** The polls that trigger a collection. One is not enough: a snapshot in progress still references the old entries. */
+/**
+ * The polls that trigger a collection, counted from the poll that detected the shrinkage. One collection is not enough,
+ * because a snapshot in progress still references the old entries.
+ */
 const collectingPolls: readonly number[] = [0, 10, 20, 40, 80, 160, 320];
 /** The poll that also compacts the heap, which the deleting request may have left large and nearly empty. */
 const compactingPoll = 10;
@@ -54,7 +57,7 @@ export class MemoryReturn {
   /**
    * The equivalent of `poll` for reader threads. Call this periodically with the total size of all dropped segments.
    */
-  dropped(bytes: number): void {
+  pollDroppedBytes(bytes: number): void {
     if (bytes - this.#droppedBytes < minShrinkBytes) return;
     this.#droppedBytes = bytes;
     this.#collect();

@@ -33,7 +33,7 @@ export function createPeers(
       nameOf: (id) => group.nameOf(id),
     },
     members: tokens && {
-      otherMembers: () => (group.isMember ? group.log.others() : undefined),
+      otherMembers: () => (group.isMember ? group.log.otherMemberIds() : undefined),
       isRequiredElsewhere: () => localNode.hasBootstrapped || localNode.seesProofsRequired,
       onRequired: () => localNode.announce({ requiresProofs: true }),
     },

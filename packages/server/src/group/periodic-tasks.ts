@@ -20,6 +20,7 @@ export class PeriodicTasks implements Pick<Clock, 'every'> {
       quietAfter,
       run: () => {
         for (const task of [...this.#tasks]) task();
+        // Report no activity, so that only `wake` keeps the interval short.
         return false;
       },
     });

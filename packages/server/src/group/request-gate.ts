@@ -13,7 +13,7 @@ import {
   type ServerInfo,
   type WriteReceiver,
 } from '@dcache/protocol/commands';
-import { replyOf, report } from '../log/write-receiver.js';
+import { forwardResult, promisifyWrite } from '../log/write-receiver.js';
 import { withDefaultTtl } from './default-ttl.js';
 import type { ValueReader } from './value-reader.js';
 
@@ -136,7 +136,7 @@ export class RequestGate implements CommandHandler {
   // The hot methods are not async, because an extra promise costs more than reading the store.
 
   write(command: Command, options?: RequestOptions): Promise<Reply> {
-    return replyOf((receiver) => this.submit(command, receiver, options));
+    return promisifyWrite((receiver) => this.submit(command, receiver, options));
   }
 
   /** Like `write`, without a promise. */
@@ -148,7 +148,7 @@ export class RequestGate implements CommandHandler {
     } catch (error) {
       if (this.#holdPromise) return void this.#holdPromise.then(() => this.submit(command, receiver, options));
       // Report asynchronously, because the caller may not expect a result before `submit` returns.
-      report(Promise.reject(error), receiver);
+      forwardResult(Promise.reject(error), receiver);
       return;
     }
     this.#target.submit(commandWithTtl, receiver, options);

@@ -39,6 +39,7 @@ export interface RequestParts {
 
 interface RequestHooks {
   readonly nameOf: (id: number) => string | undefined;
+  /** Returns why this node cannot serve reads although it has a leader, or undefined if it can. */
   readonly whyStuck: () => string | undefined;
   readonly leaseTable: LeaseTable;
   /** Returns whether requests should keep waiting for a leader, or undefined to use their timeout. */
@@ -61,7 +62,7 @@ export function createRequestParts(
   const relay = new Relay(
     {
       sendInOrder: (to, kind, payload) => links.sendInOrder(to, kind, payload),
-      others: () => log.others(),
+      others: () => log.otherMemberIds(),
       clock,
       guard: options.guard,
     },
@@ -78,13 +79,13 @@ export function createRequestParts(
   // Appends a no-op, which resolves once all earlier entries are applied.
   const settle = (): Promise<Reply> => groupCommit.append({ type: CommandType.touch, keys: [] });
   const near: NearCaches = new NearCaches({
-    lend: () => (requests.tryAdmit() ? log.lendLease() : 0),
+    grantLease: () => (requests.tryAdmit() ? log.lendLease() : 0),
     isLeader: () => log.isLeader,
     settle,
     readStore: (readOptions, read) => requests.readStore(readOptions, read),
     clock,
   });
-  changes.listen(({ key }) => near.changed(key));
+  changes.listen(({ key }) => near.onKeyChanged(key));
   const tasks = new TaskLink({
     sender: links,
     log,
@@ -93,8 +94,8 @@ export function createRequestParts(
     clock,
   });
   stateMachine.onReceipt = (content) => {
-    tasks.receipt(content);
-    if (content) messages.applied(content, stateMachine.appliedIndex);
+    tasks.handleReceipt(content);
+    if (content) messages.onReceiptApplied(content, stateMachine.appliedIndex);
   };
   const { volume, groupCommit } = createWritePath(options, state, gate, near);
   const router: Router = new Router({

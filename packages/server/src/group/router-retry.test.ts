@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { type Command, CommandType, DcacheError, encodeLogEntry, ReplyType } from '@dcache/protocol';
 import { latestLevel, NotAppendedError, type WriteOrder } from '@dcache/protocol/commands';
 import { FakeLeader, make, self, set, text, turns, watch } from '#test/router.js';
-import { replyOf } from '../log/write-receiver.js';
+import { promisifyWrite } from '../log/write-receiver.js';
 import type { Router } from './router.js';
 
 /** A router that follows node 2, and has a session there. */
@@ -171,7 +171,7 @@ test('a session of a client is passed through, and its write is sent once', asyn
 /** Submits a write that others can follow. */
 function ordered(router: Router, command: Command, before?: { order: WriteOrder }) {
   const order: WriteOrder = { after: before?.order.stamp, stamp: undefined };
-  return Object.assign(watch(replyOf((receiver) => router.submit(command, { ...receiver, order }))), { order });
+  return Object.assign(watch(promisifyWrite((receiver) => router.submit(command, { ...receiver, order }))), { order });
 }
 
 for (const fate of ['refuse', 'drop'] as const)

@@ -21,6 +21,7 @@ export interface StateParts {
 interface StateHooks {
   readonly nameOf: (id: number) => string | undefined;
   readonly isStarted: () => boolean;
+  /** Called with the timestamp of each applied log entry. */
   readonly onStamp: (stampMs: number) => void;
 }
 

@@ -24,15 +24,20 @@ export class TaskRunner {
     this.link = context.link;
   }
 
+  /** Tells the followers that this leader may be unresponsive for a while, so that they start no election. */
   announceBusy(): void {
     this.#context.log.announceBusy();
   }
 
-  /** See `RespCache.transact`. */
+  /**
+   * Calls `compute` on the leader's current state, and appends the write that it returns before any other write. If
+   * `compute` returns `read` instead, confirms that the state was current. Resolves to the write's reply, or to
+   * undefined if there was no write. `clients` returns the number of requests waiting for the result.
+   */
   async transact(compute: Transact, clients: () => number): Promise<Reply | undefined> {
     const { groupCommit, log, stateMachine } = this.#context;
     let term = 0;
-    let hasRead = false;
+    let isReadOnly = false;
     const reply = await groupCommit.appendComputed((stampMs) => {
       term = log.leaderTerm;
       const nowMs = (): number => stampMs;
@@ -44,13 +49,13 @@ export class TaskRunner {
         return found;
       };
       const write = compute(find, stampMs);
-      hasRead = write === 'read';
+      isReadOnly = write === 'read';
       if (typeof write !== 'string') return write;
       // Only the log may expire an entry. Otherwise another node could still return it.
-      return hasRead && hasExpiredEntry ? { type: CommandType.touch, keys: [] } : undefined;
+      return isReadOnly && hasExpiredEntry ? { type: CommandType.touch, keys: [] } : undefined;
     }, clients);
-    if (!hasRead) return reply;
-    // The task read current state only if this node is still the leader afterwards. (Thesis §6.4)
+    if (!isReadOnly) return reply;
+    // The task read current state only if this node is still the leader afterwards. (Raft thesis, section 6.4)
     if (!reply) await log.readBarrier();
     if (!reply && log.leaderTerm !== term) throw new NotAppendedError(`term ${term} has ended`);
     return undefined;

@@ -1,6 +1,6 @@
 import { hostLimits } from '@dcache/base';
 
-const mebibyte = 1_048_576;
+const maxTrailingBytes = 64 * 1_048_576;
 
 /**
  * Returns how many bytes of applied entries the log retains for lagging followers. An in-memory log must fit the node's
@@ -8,6 +8,6 @@ const mebibyte = 1_048_576;
  * receiving a snapshot.
  */
 export function trailingBytesOf(maxBytes: number, inMemory: boolean): number {
-  if (!inMemory) return 64 * mebibyte;
-  return Math.min(64 * mebibyte, Math.max(hostLimits().tables.trailingLogBytes, Math.floor(maxBytes / 8)));
+  if (!inMemory) return maxTrailingBytes;
+  return Math.min(maxTrailingBytes, Math.max(hostLimits().tables.trailingLogBytes, Math.floor(maxBytes / 8)));
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { assess, type ClusterFacts, type MemberFacts } from './assessment.js';
+import { assessCluster, type ClusterFacts, type MemberFacts } from './assessment.js';
 import { decodeReport, encodeReport } from './health-report.js';
 import { StallWatch } from './stall-watch.js';
 
@@ -18,9 +18,15 @@ const healthy = {
 /** Three voters, of which the last has these facts. */
 function assessed(last: Partial<MemberFacts>, cluster: Partial<ClusterFacts> = {}) {
   const voters = [1, 2, 3];
-  const members = voters.map((id) => ({ ...healthy, id, name: `n${id}`, hears: () => true, ...(id === 3 && last) }));
+  const members = voters.map((id) => ({
+    ...healthy,
+    id,
+    name: `n${id}`,
+    hasReportFrom: () => true,
+    ...(id === 3 && last),
+  }));
   const confState = { voters, votersOutgoing: [] };
-  return assess({
+  return assessCluster({
     leader: 1,
     confState,
     members,
@@ -43,7 +49,7 @@ test('a voter counts only if it runs, stores entries and hears the other voters'
     [{ isLogStalled: true, isInMemory: true }, 0, /check its disk$/],
     [{ isConnected: false }, 0, /^n3 is not responding to the leader/],
     [{ isLogStalled: true }, 0, /^n3 is not storing new entries/],
-    [{ hears: (id: number) => id === 1 }, 0, /^n2 and n3 cannot reach each other/],
+    [{ hasReportFrom: (id: number) => id === 1 }, 0, /^n2 and n3 cannot reach each other/],
     [{ backup: { ...backup, problem: '403' } }, 1, /^n3 cannot rely on the backup: 403$/],
   ] as const) {
     assert.equal(assessed(facts).toleratedFailures, tolerated, JSON.stringify(facts));
@@ -96,7 +102,7 @@ test('an index is stalled only while it stands still behind its target', () => {
   const watch = new StallWatch(2);
   const stalls = [1, 2, 3, 3, 3, 4, 9, 9, 9].map((index) => {
     watch.observe([[1, index]], 9);
-    return Number(watch.hasStopped(1));
+    return Number(watch.isStalled(1));
   });
   assert.deepEqual(stalls, [0, 0, 0, 0, 1, 0, 0, 0, 0]);
 });
@@ -104,5 +110,5 @@ test('an index is stalled only while it stands still behind its target', () => {
 test('a restarted member is no longer stalled as soon as it stores an entry', () => {
   const watch = new StallWatch(1);
   for (const target of [8, 9]) watch.observe([[2, 5]], target);
-  assert.deepEqual([watch.hasStopped(2, 5), watch.hasStopped(2, 6)], [true, false]);
+  assert.deepEqual([watch.isStalled(2, 5), watch.isStalled(2, 6)], [true, false]);
 });

@@ -8,13 +8,14 @@ export interface MemberFacts {
   /** Whether gossip reports the member as alive. */
   readonly isAlive: boolean;
   readonly isConnected: boolean;
+  /** Whether the member has free disk space. */
   readonly hasRoom: boolean;
   /** Whether its log has stopped growing although the leader has more entries. */
   readonly isLogStalled: boolean;
   /** Whether the member has a leader but cannot serve reads. See `NodeHealth`. */
   readonly isStuck: boolean;
   /** Whether the member has recently received a report from the given voter. */
-  readonly hears: (id: number) => boolean;
+  readonly hasReportFrom: (id: number) => boolean;
   /** Whether its log is in memory. Reliable only for a member with a backup. */
   readonly isInMemory: boolean;
   readonly backup: BackupHealth;
@@ -38,11 +39,11 @@ const maxWarnings = 10;
 /**
  * Decides whether the cluster needs an operator. `dcache-client status`, the web UI and the metrics show the result.
  */
-export function assess(facts: ClusterFacts): Assessment {
+export function assessCluster(facts: ClusterFacts): Assessment {
   const { leader, confState, members, isCommitStalled, isOutOfSpace } = facts;
   const byId = new Map(members.map((member) => [member.id, member]));
   const memberOf = (id: number): MemberFacts => byId.get(id)!;
-  const areLinked = (a: number, b: number): boolean => memberOf(a).hears(b) && memberOf(b).hears(a);
+  const areLinked = (a: number, b: number): boolean => memberOf(a).hasReportFrom(b) && memberOf(b).hasReportFrom(a);
   const tolerated = toleratedFailures({
     leader,
     confState,
@@ -77,6 +78,7 @@ export function assess(facts: ClusterFacts): Assessment {
   };
 }
 
+/** Returns why the cluster cannot accept writes, or undefined if it can. */
 function outageOf(facts: ClusterFacts): string | undefined {
   const voters = facts.members.filter(({ id }) => facts.confState.voters.includes(id));
   if (facts.isOutOfSpace) {
@@ -88,6 +90,7 @@ function outageOf(facts: ClusterFacts): string | undefined {
   return facts.isCommitStalled ? stallMessage(!facts.hasDisks) : facts.rejection;
 }
 
+/** Returns a member's most serious problem and the warning for it, or undefined if the member is healthy. */
 function problemOf(
   member: MemberFacts,
   hasDisks: boolean,

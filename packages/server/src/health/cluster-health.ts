@@ -5,7 +5,7 @@ import type { VolumeGate } from '../log/volume-gate.js';
 import { announcementOf, type PoolMember } from '../members/announcement.js';
 import { ForwardFrame, healthLevel } from '../peers/forwarder.js';
 import type { Peers } from '../peers/peers.js';
-import { assess, type MemberFacts } from './assessment.js';
+import { assessCluster, type MemberFacts } from './assessment.js';
 import { type Assessment, type BackupHealth, decodeReport, encodeReport, type HealthReport } from './health-report.js';
 import { LagWatch } from './lag-watch.js';
 import { NodeHealth } from './node-health.js';
@@ -39,7 +39,7 @@ export interface ClusterHealthOptions {
   readonly clock: Clock;
 }
 
-interface Received {
+interface ReceivedReport {
   readonly report: HealthReport;
   readonly bytes: Uint8Array;
   /** The report's age, in intervals. */
@@ -54,7 +54,7 @@ interface Received {
 export class ClusterHealth {
   readonly node: NodeHealth;
   readonly #options: ClusterHealthOptions;
-  readonly #receivedReports = new Map<number, Received>();
+  readonly #receivedReports = new Map<number, ReceivedReport>();
   /** The last report sent to each member during this interval. */
   readonly #sentReports = new Map<number, Uint8Array>();
   readonly #stalls = new StallWatch(maxMissedIntervals);
@@ -81,7 +81,7 @@ export class ClusterHealth {
 
   get assessment(): Assessment {
     const { log } = this.#options;
-    if (log.isLeader || this.#isEarlierVersion(log.leader())) return this.#assess(log.status());
+    if (log.isLeader || this.#predatesReports(log.leader())) return this.#assess(log.status());
     return this.#reportOf(log.leader())?.assessment ?? unknownAssessment;
   }
 
@@ -150,8 +150,9 @@ export class ClusterHealth {
     const { log, links, backup } = this.#options;
     const status = log.status();
     const voters = votersOf(status);
-    const partners = log.isLeader ? membersOf(status) : voters.includes(log.id) ? voters : [log.leader()];
-    const receivers = partners.filter((id) => id !== log.id && shouldSendTo(id) && !this.#isEarlierVersion(id));
+    const followerPartners = voters.includes(log.id) ? voters : [log.leader()];
+    const partners = log.isLeader ? membersOf(status) : followerPartners;
+    const receivers = partners.filter((id) => id !== log.id && shouldSendTo(id) && !this.#predatesReports(id));
     if (receivers.length === 0) return;
     const bytes = encodeReport({
       heard: partners.filter((id) => this.#receivedReports.has(id)),
@@ -188,11 +189,12 @@ export class ClusterHealth {
       const member = liveMembers.get(id);
       const report = this.#reportOf(id);
       const progress = status.progress.find((member) => member.id === id);
-      const isAssumed = !isSelf && !report && (this.#isEarlierVersion(id) || !log.isLeader);
+      const isAssumed = !isSelf && !report && (this.#predatesReports(id) || !log.isLeader);
       const hasConnection = (): boolean =>
         !log.isLeader || (member !== undefined && links.ensureConnected(id, member.name));
       const heard = isSelf ? [...this.#receivedReports.keys()] : report?.heard;
       const { disk, diskMib = Number.POSITIVE_INFINITY } = member ? announcementOf(member) : {};
+      const peerBackup = isAssumed ? { ...health, problem: undefined } : (report?.backup ?? noBackup);
       const limitsVolume = isVolumeFull && (voters.length === 1 ? isSelf : diskMib * mib <= volume.maxBytes);
       return {
         id,
@@ -201,15 +203,16 @@ export class ClusterHealth {
         isConnected: isSelf || (isAssumed ? hasConnection() : report !== undefined),
         hasRoom: !limitsVolume && (isSelf ? !status.isDiskFull : progress?.hasRoom !== false),
         isStuck: report?.isStuck ?? false,
-        isLogStalled: this.#stalls.hasStopped(id, progress?.matchIndex),
-        hears: (other) => !log.isLeader || this.#isEarlierVersion(other) || (heard?.includes(other) ?? isAssumed),
+        isLogStalled: this.#stalls.isStalled(id, progress?.matchIndex),
+        hasReportFrom: (other) =>
+          !log.isLeader || this.#predatesReports(other) || (heard?.includes(other) ?? isAssumed),
         isInMemory: member !== undefined && disk === undefined,
-        backup: isSelf ? health : isAssumed ? { ...health, problem: undefined } : (report?.backup ?? noBackup),
+        backup: isSelf ? health : peerBackup,
       };
     };
-    this.#commits.advance(status.commitIndex);
+    this.#commits.clearIfCaughtUp(status.commitIndex);
     const isLogFull = log.node.rejectsForSpace;
-    return assess({
+    return assessCluster({
       leader: log.leader(),
       confState: status.confState,
       members: membersOf(status).map(factsOf),
@@ -234,7 +237,7 @@ export class ClusterHealth {
     return this.#receivedReports.get(id)?.report;
   }
 
-  #isEarlierVersion(id: number): boolean {
+  #predatesReports(id: number): boolean {
     return (this.#options.links.featureOf(id) ?? healthLevel) < healthLevel;
   }
 

@@ -7,11 +7,12 @@ import { ByteReader, ByteWriter } from '@dcache/base';
  *   assessment  toleratedFailures:varint | isCommitStalled:u8 | outage:text | count:varint | { warning:text }*
  *   extension   appliedIndex:varint | diskOutage:text | count:varint | { member:u64 | problem:text }*
  *
- * The flags are 1 for `canVote`, 2 for `reachesStore`, 4 if an assessment follows, 8 if an extension follows, and 16
- * for `isStuck`. An empty text stands for undefined. Later versions may append fields.
+ * `Flag` defines the bits of `flags`. An empty text stands for undefined. Later versions may append fields.
  *
  * Version 0.10.0 has no extension. Its nodes become unready at any `outage`, so full disks have their own field.
  */
+
+const Flag = { canVote: 1, reachesStore: 2, hasAssessment: 4, hasExtension: 8, isStuck: 16 } as const;
 
 /** What a node knows about its own access to the backup. */
 export interface BackupHealth {
@@ -59,7 +60,10 @@ export interface HealthReport {
 
 export function encodeReport({ heard, backup, isStuck, assessment, appliedIndex = 0 }: HealthReport): Uint8Array {
   const flags =
-    (backup.canVote ? 1 : 0) | (backup.reachesStore ? 2 : 0) | (assessment ? 4 | 8 : 0) | (isStuck ? 16 : 0);
+    (backup.canVote ? Flag.canVote : 0) |
+    (backup.reachesStore ? Flag.reachesStore : 0) |
+    (assessment ? Flag.hasAssessment | Flag.hasExtension : 0) |
+    (isStuck ? Flag.isStuck : 0);
   const writer = new ByteWriter(64).u8(flags).varint(heard.length);
   for (const id of heard) writer.u64(id);
   writer.text(backup.problem ?? '');
@@ -81,12 +85,16 @@ export function decodeReport(bytes: Uint8Array): HealthReport {
   const flags = reader.u8();
   const report: HealthReport = {
     heard: reader.many(() => reader.u64()),
-    backup: { canVote: (flags & 1) !== 0, reachesStore: (flags & 2) !== 0, problem: reader.text() || undefined },
-    isStuck: (flags & 16) !== 0,
-    assessment: (flags & 4) === 0 ? undefined : readAssessment(reader),
+    backup: {
+      canVote: (flags & Flag.canVote) !== 0,
+      reachesStore: (flags & Flag.reachesStore) !== 0,
+      problem: reader.text() || undefined,
+    },
+    isStuck: (flags & Flag.isStuck) !== 0,
+    assessment: (flags & Flag.hasAssessment) === 0 ? undefined : readAssessment(reader),
     appliedIndex: undefined,
   };
-  if (!report.assessment || (flags & 8) === 0) return report;
+  if (!report.assessment || (flags & Flag.hasExtension) === 0) return report;
   return { ...report, appliedIndex: reader.varint(), assessment: readExtension(reader, report.assessment) };
 }
 

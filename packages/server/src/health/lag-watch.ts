@@ -26,7 +26,7 @@ export class LagWatch {
   }
 
   /** Ends a lag before the next observation if the index has caught up. */
-  advance(index: number): void {
+  clearIfCaughtUp(index: number): void {
     if (index >= (this.#targets.at(-1) ?? 0)) this.#isLagging = false;
   }
 

@@ -34,8 +34,8 @@ export class NodeHealth {
     const { leader, appliedIndex, appliedTerm, isDiskFull } = this.#status();
     if (leader === undefined) return undefined;
     if (isUnheard) return 'the leader is not receiving its messages';
-    this.#appliedLag.advance(appliedIndex);
-    this.#termLag.advance(appliedTerm);
+    this.#appliedLag.clearIfCaughtUp(appliedIndex);
+    this.#termLag.clearIfCaughtUp(appliedTerm);
     if (this.#appliedLag.isLagging) return isDiskFull ? 'its disk is full' : 'it is too far behind the leader';
     // Reads are blocked until the new leader's first entry has been applied. (Raft §8)
     return this.#termLag.isLagging ? 'it has not applied an entry from the new leader yet' : undefined;

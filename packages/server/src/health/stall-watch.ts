@@ -21,7 +21,7 @@ export class StallWatch {
   }
 
   /** Whether the index for `key` is stalled. Pass the current `index` to detect progress since the last observation. */
-  hasStopped(key: number, index = 0): boolean {
+  isStalled(key: number, index = 0): boolean {
     const last = this.#lagByKey.get(key);
     return last !== undefined && last.count >= this.#limit && index <= last.index;
   }

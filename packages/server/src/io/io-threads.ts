@@ -192,7 +192,7 @@ export class IoThreads implements ClientPort {
 
   #accept({ protocol }: RelayedClient, relayedSocket: RelayedSocket, onProven: () => void): void {
     const { port } = this.#options;
-    const socket = port.guard.socket(relayedSocket as unknown as Socket);
+    const socket = port.guard.guardSocket(relayedSocket as unknown as Socket);
     if (protocol === 'peer') return port.peers(socket, onProven, true);
     const accept = { grpc: port.grpc, http: port.http, resp: port.resp, long: port.longTarget }[protocol];
     if (accept) accept(socket);

@@ -46,7 +46,7 @@ export class ThreadCache implements CommandHandler {
   /** Like `ReplicaReader.views`. Returns undefined if the main thread must do the read. */
   views(level: ReadLevel = this.#options.readConsistency): FindView | Promise<FindView> | undefined {
     if (level === ReadLevel.local) return this.#options.state.hasData ? this.#view : undefined;
-    if (level === ReadLevel.lease && this.#options.lease.isOpen()) return this.#viewLeased;
+    if (level === ReadLevel.lease && this.#options.lease.checkOpen()) return this.#viewLeased;
     const barrier = this.#options.link.barrier();
     if (barrier !== this.#barrier) {
       this.#barrier = barrier;

@@ -61,7 +61,7 @@ export class ThreadServer {
     const logger = createRelayLogger(link);
     const guard = new InputGuard(logger, systemClock);
     this.#guard = guard;
-    const clock = guard.clock(systemClock);
+    const clock = guard.guardClock(systemClock);
     const state = new SharedState(start.state);
     this.#state = state;
     this.#reader = new SharedReader(start.store, () => receiveMessageOnPort(start.storePort)?.message);
@@ -165,7 +165,7 @@ export class ThreadServer {
 
   #report(wasRequested: boolean): void {
     this.#reader.update();
-    this.#memory.dropped(this.#reader.droppedBytes);
+    this.#memory.pollDroppedBytes(this.#reader.droppedBytes);
     this.#slowLog.floorMs = this.#state.slowFloorMs;
 
     const report: ThreadReport = {

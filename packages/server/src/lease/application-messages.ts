@@ -4,7 +4,7 @@ import type { SharedMisses, SharingStart } from '@dcache/store';
 /* The messages between an application's thread and its embedded node, which let it read the store directly. */
 
 /** Indexes of the shared numbers that the node writes. Times are in milliseconds. */
-export const Shared = {
+export const SharedIndex = {
   /** The node's monotonic clock is at most this far ahead of the application's. */
   clockAhead: 0,
   /** How far log time is ahead of the node's monotonic clock, and of the wall clock. */
@@ -40,7 +40,7 @@ export interface ApplicationStart {
   readonly kind: 'start';
   readonly store: SharingStart;
   readonly storePort: MessagePort;
-  /** The memory of the `LeaseTable`, of the `Shared` numbers, and of `KeyFrequencies`. */
+  /** The memory of the `LeaseTable`, of the `SharedIndex` numbers, and of `KeyFrequencies`. */
   readonly lease: SharedArrayBuffer;
   readonly numbers: SharedArrayBuffer;
   readonly frequencies: SharedArrayBuffer;

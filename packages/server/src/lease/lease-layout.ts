@@ -3,7 +3,7 @@
 import { SharedNumbers } from './shared-numbers.js';
 
 /** Indexes of the shared times. */
-export const Time = {
+export const TimeIndex = {
   /** When the lease expires, on the monotonic clock and on the wall clock. */
   until: 0,
   untilWall: 1,
@@ -17,12 +17,14 @@ export const Time = {
 const groupCount = 16_384;
 
 /** Indexes of the counters of unapplied entries. They follow the counters for the key groups. */
-export const Count: { readonly blocking: number; readonly all: number } = {
+export const CounterIndex: { readonly blocking: number; readonly all: number } = {
   /** Counts entries that can change any key, plus one while there is no lease. */
   blocking: groupCount,
+  /** Counts all unapplied entries. */
   all: groupCount + 1,
 };
 
+/** The memory begins with the four 64-bit times. The 32-bit counters follow. */
 const timesBytes = 32;
 
 export function newLeaseMemory(): SharedArrayBuffer {

@@ -1,7 +1,7 @@
 import { CommandType, decodeLogEntry } from '@dcache/protocol/commands';
 import type { Entry, LeaseMoment, LeaseReader } from '@dcache/raft';
 import { changedKeysOf } from '@dcache/state';
-import { Count, countsIn, groupOf, newLeaseMemory, Time, timesIn } from './lease-layout.js';
+import { CounterIndex, countsIn, groupOf, newLeaseMemory, TimeIndex, timesIn } from './lease-layout.js';
 
 /** A larger entry is treated as changing all keys, because decoding it a second time would take too long. */
 const maxDecodedBytes = 262_144;
@@ -23,14 +23,14 @@ export class LeaseTable implements LeaseReader {
   #limit: LeaseMoment = { monotonicMs: Number.POSITIVE_INFINITY, wallMs: Number.POSITIVE_INFINITY };
 
   constructor() {
-    Atomics.add(this.#counts, Count.blocking, 1);
+    Atomics.add(this.#counts, CounterIndex.blocking, 1);
   }
 
   /** Marks the keys of an unapplied entry as changing. Returns a function that removes the marks. */
   count({ data }: Pick<Entry, 'data'>): () => void {
     const counts = this.#counts;
-    const indexes = this.#counterIndexesOf(data);
-    indexes.push(Count.all);
+    const indexes = this.#inspectEntry(data);
+    indexes.push(CounterIndex.all);
     for (const index of indexes) Atomics.add(counts, index, 1);
     return () => {
       for (const index of indexes) Atomics.sub(counts, index, 1);
@@ -42,28 +42,28 @@ export class LeaseTable implements LeaseReader {
     if (this.#state === 'ended') return;
     this.#until = until;
     this.#publishExpiry();
-    this.#times.store(Time.renew, renewAtMs);
-    if (this.#state === 'closed') Atomics.sub(this.#counts, Count.blocking, 1);
+    this.#times.store(TimeIndex.renew, renewAtMs);
+    if (this.#state === 'closed') Atomics.sub(this.#counts, CounterIndex.blocking, 1);
     this.#state = 'open';
   }
 
   close(): void {
     if (this.#state !== 'open') return;
     this.#state = 'closed';
-    Atomics.add(this.#counts, Count.blocking, 1);
-    this.#times.store(Time.until, 0);
-    this.#times.store(Time.renew, 0);
+    Atomics.add(this.#counts, CounterIndex.blocking, 1);
+    this.#times.store(TimeIndex.until, 0);
+    this.#times.store(TimeIndex.renew, 0);
   }
 
   /** Caps all read leases at `until`, which is when the backup's writer lease expires. */
-  limit(until: LeaseMoment): void {
+  capExpiry(until: LeaseMoment): void {
     this.#limit = until;
     if (this.#state === 'open') this.#publishExpiry();
   }
 
   /** Blocks or unblocks all leased reads, regardless of any lease that Raft grants. */
   suspend(isSuspended: boolean): void {
-    Atomics.add(this.#counts, Count.blocking, Number(isSuspended) - Number(this.#isSuspended));
+    Atomics.add(this.#counts, CounterIndex.blocking, Number(isSuspended) - Number(this.#isSuspended));
     this.#isSuspended = isSuspended;
   }
 
@@ -74,26 +74,26 @@ export class LeaseTable implements LeaseReader {
   }
 
   #publishExpiry(): void {
-    this.#times.store(Time.until, Math.min(this.#until.monotonicMs, this.#limit.monotonicMs));
-    this.#times.store(Time.untilWall, Math.min(this.#until.wallMs, this.#limit.wallMs));
+    this.#times.store(TimeIndex.until, Math.min(this.#until.monotonicMs, this.#limit.monotonicMs));
+    this.#times.store(TimeIndex.untilWall, Math.min(this.#until.wallMs, this.#limit.wallMs));
   }
 
-  /** Returns the counters to increment for an entry, and records its timestamp in `Time.stamp`. */
-  #counterIndexesOf(data: Uint8Array): number[] {
+  /** Returns the counters to increment for an entry, and records its timestamp in `TimeIndex.stamp`. */
+  #inspectEntry(data: Uint8Array): number[] {
     if (data.length === 0) return [];
-    if (data.length > maxDecodedBytes) return [Count.blocking];
+    if (data.length > maxDecodedBytes) return [CounterIndex.blocking];
     const indexes: number[] = [];
     try {
       const { stampMs, commands } = decodeLogEntry(data, () => {});
-      this.#times.store(Time.stamp, Math.max(this.#times.load(Time.stamp), stampMs));
+      this.#times.store(TimeIndex.stamp, Math.max(this.#times.load(TimeIndex.stamp), stampMs));
       for (const command of commands) {
         const keys = command.type === CommandType.configure ? 'all' : changedKeysOf(command);
-        if (keys === 'all') return [Count.blocking];
+        if (keys === 'all') return [CounterIndex.blocking];
         for (const key of keys) indexes.push(groupOf(key));
       }
     } catch {
       // If the malformed entry is committed, the state machine will report the error.
-      return [Count.blocking];
+      return [CounterIndex.blocking];
     }
     return indexes;
   }

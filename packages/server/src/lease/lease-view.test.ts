@@ -8,8 +8,8 @@ test('a thread whose clock was far ahead goes on asking for leases', () => {
   let nowMs = 3_600_000;
   let renewals = 0;
   const view = new LeaseView(new LeaseTable().memory, { monotonicMs: () => nowMs, wallMs: () => 0 }, () => renewals++);
-  view.isOpen();
-  for (nowMs = 0; nowMs < 30; nowMs++) view.isOpen();
+  view.checkOpen();
+  for (nowMs = 0; nowMs < 30; nowMs++) view.checkOpen();
   assert.equal(renewals, 4);
 });
 

@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
 import type { Found } from '@dcache/protocol/commands';
 import { unlessExpired } from '@dcache/state';
-import { Count, countsIn, groupOf, Time, timesIn } from './lease-layout.js';
+import { CounterIndex, countsIn, groupOf, TimeIndex, timesIn } from './lease-layout.js';
 import type { SharedNumbers } from './shared-numbers.js';
 
 /** Minimum time between two calls of `renew`, in milliseconds. */
@@ -46,12 +46,12 @@ export class LeaseView {
     logMs: () => number,
   ): (key: Uint8Array) => Entry | 'ask' | undefined {
     // An unapplied entry expires keys up to its timestamp, and other nodes may already have applied it.
-    const expiryCutoffMs = (): number => Math.max(logMs(), this.#times.load(Time.stamp));
+    const expiryCutoffMs = (): number => Math.max(logMs(), this.#times.load(TimeIndex.stamp));
     return (key) => {
       // The order matters. Check the lease first, because only a valid lease proves that every acknowledged write is
       // counted or applied. Check the counter before reading, or the node could apply a write and decrement the counter
       // after the old value was read.
-      if (!this.isOpen() || !this.#isUnchanged(key)) return 'ask';
+      if (!this.checkOpen() || !this.#isUnchanged(key)) return 'ask';
       const found = read(key);
       return found === 'ask' || unlessExpired(found, expiryCutoffMs) === found ? found : 'ask';
     };
@@ -59,20 +59,22 @@ export class LeaseView {
 
   /** Whether a leased read of these keys is worth trying. If the keys are unknown, all entries must be applied. */
   covers(keys: (() => readonly Uint8Array[] | undefined) | undefined): boolean {
-    if (!this.isOpen()) return false;
-    return Atomics.load(this.#counts, Count.all) === 0 || (keys?.()?.every((key) => this.#isUnchanged(key)) ?? false);
+    if (!this.checkOpen()) return false;
+    return (
+      Atomics.load(this.#counts, CounterIndex.all) === 0 || (keys?.()?.every((key) => this.#isUnchanged(key)) ?? false)
+    );
   }
 
-  /** Whether leased reads are allowed now. Also requests a renewal if the lease is missing or half expired. */
-  isOpen(): boolean {
+  /** Returns whether leased reads are allowed now, and requests a renewal if the lease is missing or half expired. */
+  checkOpen(): boolean {
     const times = this.#times;
     const nowMs = this.#clock.monotonicMs();
     // On some systems, the monotonic clock stops while the machine is suspended.
-    const isValid = nowMs < times.load(Time.until) && this.#clock.wallMs() < times.load(Time.untilWall);
+    const isValid = nowMs < times.load(TimeIndex.until) && this.#clock.wallMs() < times.load(TimeIndex.untilWall);
     // Use the absolute difference, because a thread's clock moves back when it refines its estimate of the node's
     // clock.
     if (
-      (!isValid || nowMs >= times.load(Time.renew)) &&
+      (!isValid || nowMs >= times.load(TimeIndex.renew)) &&
       Math.abs(nowMs - this.#renewRequestedAtMs) >= renewIntervalMs
     ) {
       this.#renewRequestedAtMs = nowMs;
@@ -80,7 +82,7 @@ export class LeaseView {
     }
     // Read the counters after the times, because the node counts any entries it missed before it renews an expired
     // lease.
-    return isValid && Atomics.load(this.#counts, Count.blocking) === 0;
+    return isValid && Atomics.load(this.#counts, CounterIndex.blocking) === 0;
   }
 
   #isUnchanged(key: Uint8Array): boolean {

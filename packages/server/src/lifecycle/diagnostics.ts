@@ -6,7 +6,7 @@ import type { ServerContext } from '../context/server-context.js';
 import { type GroupedStore, groupKeys, type KeyGroups } from '../observe/key-groups.js';
 import { type NodeStats, nodeMetrics } from '../observe/metrics-node.js';
 import type { NodeReport } from '../observe/node-report.js';
-import { type Overview, overview } from '../observe/overview.js';
+import { buildOverview, type Overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
 import { version } from '../version.js';
 
@@ -80,7 +80,7 @@ export class NodeDiagnostics implements Diagnostics {
     const report = this.#node.report();
     const monotonicMs = this.#nodeContext.clock.monotonicMs();
     const gossip = report.gossip();
-    return overview({
+    return buildOverview({
       status: this.#statusOf(report),
       stats: this.#statsOf(report),
       requests: this.#nodeContext.metrics,

@@ -53,15 +53,15 @@ export function createEvictionUpgrade({
     isUpgrading = false;
   };
   // Raise one level at a time, so that a member running an older version blocks only the steps that it cannot read.
-  const raise = async (steps: readonly number[]): Promise<void> => {
-    for (const level of steps) await append({ type: CommandType.raise, level });
+  const raiseLevels = async (levels: readonly number[]): Promise<void> => {
+    for (const level of levels) await append({ type: CommandType.raise, level });
   };
   return () => {
     const { level, eviction, store } = stateMachine;
-    const steps = levelsByPolicy[eviction].filter((step) => step > level);
-    if (steps.length === 0) return;
+    const levels = levelsByPolicy[eviction].filter((step) => step > level);
+    if (levels.length === 0) return;
     if (isUpgrading || !isLeader() || clock.monotonicMs() < earliestMs || store.stats().evictions === 0) return;
     isUpgrading = true;
-    raise(steps).then(done, done);
+    raiseLevels(levels).then(done, done);
   };
 }

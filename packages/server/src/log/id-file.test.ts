@@ -26,17 +26,17 @@ class Disk implements TextFile {
 
 async function save(file: IdFile, ...ids: number[]): Promise<void> {
   file.update(ids);
-  await file.saved;
+  await file.pendingWrite;
 }
 
 test('the next process of the same cluster knows the ids, until they are removed', async () => {
   const disk = new Disk();
   await save(await disk.open(), 0, 7);
-  assert.deepEqual((await disk.open('two')).ids, []);
+  assert.deepEqual((await disk.open('two')).loadedIds, []);
   const next = await disk.open();
-  assert.deepEqual(next.ids, [0, 7]);
+  assert.deepEqual(next.loadedIds, [0, 7]);
   await save(next);
-  assert.deepEqual((await disk.open()).ids, []);
+  assert.deepEqual((await disk.open()).loadedIds, []);
 });
 
 test('only changes are written, and a failed write is repeated', async () => {

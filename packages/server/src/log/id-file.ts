@@ -18,13 +18,13 @@ export interface TextFile {
  */
 export class IdFile {
   /** The IDs that the previous process saved. */
-  ids: readonly number[] = [];
+  loadedIds: readonly number[] = [];
   /** Resolves when no write is in progress. Never rejects. */
-  saved: Promise<void> = Promise.resolve();
+  pendingWrite: Promise<void> = Promise.resolve();
   readonly #name: string;
   readonly #log: () => Owner;
   #file: TextFile | undefined;
-  /** The most recently written IDs. Undefined if the write failed. */
+  /** The most recently written IDs. Undefined forces the next `update` to write, for example after a failure. */
   #lastWrittenLine: string | undefined = '';
 
   /** Simulations pass `file` to replace the file on disk. */
@@ -44,11 +44,11 @@ export class IdFile {
       };
     const text = (await this.#file?.read().catch(() => '')) ?? '';
     const [owner, ...ids] = text.trim().split(' ');
-    if (owner === cluster) this.ids = ids.map(Number).filter(Number.isSafeInteger);
+    if (owner === cluster) this.loadedIds = ids.map(Number).filter(Number.isSafeInteger);
     this.#lastWrittenLine = ids.length > 0 ? undefined : '';
   }
 
-  /** Saves the IDs in the background if they have changed. Await `saved` for the write to finish. */
+  /** Saves the IDs in the background if they have changed. Await `pendingWrite` for the write to finish. */
   update(ids: readonly number[]): void {
     const { cluster } = this.#log();
     const file = this.#file;
@@ -59,6 +59,6 @@ export class IdFile {
     const onFailure = (): void => {
       this.#lastWrittenLine = undefined;
     };
-    this.saved = this.saved.then(() => file.replace(`${cluster} ${line}\n`)).catch(onFailure);
+    this.pendingWrite = this.pendingWrite.then(() => file.replace(`${cluster} ${line}\n`)).catch(onFailure);
   }
 }

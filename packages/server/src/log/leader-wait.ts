@@ -17,7 +17,7 @@ export class LeaderWait {
   }
 
   /** Resolves to true when the leader changes, or to false if the monotonic time `untilMs` is reached first. */
-  next(untilMs: number): Promise<boolean> {
+  waitForChange(untilMs: number): Promise<boolean> {
     return new Promise((resolve) => {
       const done = (hasChanged: boolean): void => {
         cancel();

@@ -23,7 +23,7 @@ test('only the user of the node can access a new data directory, and an existing
       clock: systemClock,
       logger: silentLogger,
     });
-    await home.adopt('c1');
+    await home.adoptCluster('c1');
     const entries = await readdir(dataDir, { recursive: true, withFileTypes: true });
     assert.ok(
       entries.some(({ name }) => name === 'dcache.json') && entries.some(({ name }) => name === 'identity.json'),

@@ -25,7 +25,7 @@ import type { RespDisk } from '@dcache/redis';
 import { nameFile, parseNameFile } from '../settings/stored-name.js';
 import { newRaftId } from './cluster-id.js';
 import { withoutSyncs } from './unsynced-files.js';
-import { availableBytesOf, segmentBytesFor, Volume } from './volume.js';
+import { createFreeSpaceReader, segmentBytesFor, Volume } from './volume.js';
 
 export interface LocalLogOptions {
   readonly inMemory: boolean;
@@ -41,6 +41,7 @@ export interface LocalLogOptions {
   readonly fileSystem?: FileSystem;
 }
 
+/** The format version of the file that stores the node's name. */
 const nameFormat = 1;
 
 /**
@@ -58,7 +59,10 @@ export class LocalLog implements RespDisk {
   readonly #hasSyncs: boolean;
   #cluster: string | undefined;
 
-  /** Without `dataDir`, the node stores no files other than its log. */
+  /**
+   * `disk` is `storage` if the log is on disk, and `hasSyncs` is whether its writes are synced. Without `dataDir`, the
+   * node stores no files other than its log.
+   */
   constructor(storage: LogStorage, raftId: number, disk?: DiskStorage, dataDir = '', hasSyncs = false) {
     this.#hasSyncs = hasSyncs;
     this.dataDir = dataDir;
@@ -79,7 +83,7 @@ export class LocalLog implements RespDisk {
       if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
       throw fileError(`${settingName('data-dir')} ${dataDir} cannot be used`, error as Error);
     }
-    const readAvailable = options.fileSystem ? async () => undefined : availableBytesOf(dataDir);
+    const readAvailable = options.fileSystem ? async () => undefined : createFreeSpaceReader(dataDir);
     const segmentBytes = segmentBytesFor(await readAvailable());
     const cacheBytes = hostLimits().tables.logCacheBytes;
     try {
@@ -144,7 +148,7 @@ export class LocalLog implements RespDisk {
   }
 
   /** Stores the cluster ID, durably if the log is on disk. */
-  async adopt(cluster: string): Promise<void> {
+  async adoptCluster(cluster: string): Promise<void> {
     await this.#disk?.adoptCluster(cluster);
     this.#cluster = cluster;
   }
@@ -153,7 +157,7 @@ export class LocalLog implements RespDisk {
 /** Explains how much space the log needs. It allocates one file at startup, and a second before the first is full. */
 async function describeFullDisk(directory: string, neededBytes: number): Promise<string> {
   const inMiB = (bytes: number): string => `${Math.round(bytes / 1_048_576)} MiB`;
-  const availableBytes = await availableBytesOf(directory)();
+  const availableBytes = await createFreeSpaceReader(directory)();
   const free = availableBytes === undefined ? 'less than that is free' : `only ${inMiB(availableBytes)} are free`;
   return `${directory}: the disk is full. The log needs ${inMiB(neededBytes)} to start, but ${free}; delete other files there, or choose another directory`;
 }

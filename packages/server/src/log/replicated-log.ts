@@ -96,23 +96,23 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.#leader !== 0 && this.#leader === this.id;
   }
 
-  /** See `RaftNode.holdBusy`. */
+  /** Like `announceBusy`, but lasts until the returned function is called. */
   holdBusy(): () => void {
     return this.#node?.holdBusy() ?? (() => {});
   }
 
-  /** See `RaftNode.announceBusy`. */
+  /** Tells the followers that this leader may be unresponsive for a while, so that they start no election. */
   announceBusy(): void {
     this.#node?.announceBusy();
   }
 
-  /** See `RaftNode.hurry`. */
+  /** Sends entries and the commit index to a member immediately, instead of batching them. */
   hurry(to: number): void {
     this.#node?.hurry(to);
   }
 
   /** The other members, according to the applied entries. */
-  others(): readonly number[] {
+  otherMemberIds(): readonly number[] {
     if (!this.#node) return [];
     const { voters, learners } = this.#node.status().confState;
     return [...voters, ...learners].filter((id) => id !== this.id);
@@ -139,7 +139,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     });
   }
 
-  /** See `RaftNode.beforeTurn`. */
+  /** Calls `run` once before Raft processes this event loop turn, so that its proposals are sent in the same turn. */
   beforeTurn(run: () => void): void {
     if (this.#node) this.#node.beforeTurn(run);
     else setImmediate(run);
@@ -180,7 +180,7 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.#sharedBarrier;
   }
 
-  /** See `RaftNode.renewLease`. */
+  /** Requests a new read lease for this node. */
   renewLease(): void {
     this.#node?.renewLease();
   }
@@ -197,17 +197,17 @@ export class RaftReplicatedLog implements ReplicatedLog {
     return this.node.status();
   }
 
-  /** See `RaftNode.forsakeVoters`. */
+  /** Excludes permanently lost voters from majorities. See `RaftNode.forsakeVoters` for the parameters. */
   forsakeVoters(ids: readonly number[], opening?: Uint8Array, minTerm = 0): void {
     this.node.forsakeVoters(ids, opening, minTerm);
   }
 
-  /** See `RaftNode.pendingMembers`. */
+  /** Returns the configuration after each membership change that is in the log but has not been applied. */
   pendingMembers(): readonly ConfState[] {
     return this.node.pendingMembers();
   }
 
-  /** See `RaftNode.retire`. */
+  /** Permanently stops this node from voting and from acknowledging entries. */
   retire(): void {
     this.node.retire();
   }

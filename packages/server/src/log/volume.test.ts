@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DiskStorage, SimulatedDisk } from '@dcache/raft';
 import { turn } from '@dcache/testing';
-import { blockBytesOf, Volume } from './volume.js';
+import { readBlockBytes, Volume } from './volume.js';
 
 test('the space of a volume stays the same while a snapshot replaces another one', async (t) => {
   const disk = new SimulatedDisk();
@@ -34,6 +34,6 @@ test('the space of a volume stays the same while a snapshot replaces another one
 });
 
 test('the unit of blocks is not the preferred size of a transfer', async () => {
-  assert.equal(await blockBytesOf('.', { bsize: 2 ** 30, frsize: 4_096 }), 4_096);
-  if (process.platform === 'linux') assert.ok((await blockBytesOf('.', { bsize: 2 ** 30 })) < 2 ** 30);
+  assert.equal(await readBlockBytes('.', { bsize: 2 ** 30, frsize: 4_096 }), 4_096);
+  if (process.platform === 'linux') assert.ok((await readBlockBytes('.', { bsize: 2 ** 30 })) < 2 ** 30);
 });

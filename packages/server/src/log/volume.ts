@@ -57,12 +57,12 @@ export function segmentBytesFor(availableBytes: number = Number.POSITIVE_INFINIT
 }
 
 /** Returns a function that reads the free space of the directory's file system. */
-export function availableBytesOf(directory: string): ReadAvailable {
+export function createFreeSpaceReader(directory: string): ReadAvailable {
   let blockBytes: number | undefined;
   return async () => {
     const stats = await statfs(directory).catch(() => undefined);
     if (!stats?.blocks) return undefined;
-    blockBytes ??= await blockBytesOf(directory, stats);
+    blockBytes ??= await readBlockBytes(directory, stats);
     return stats.bavail * blockBytes;
   };
 }
@@ -71,7 +71,7 @@ export function availableBytesOf(directory: string): ReadAvailable {
  * Returns the size of a block. Linux counts blocks in units of `frsize`, which most versions of Node.js do not report.
  * `bsize` is the same on local file systems, but 256 times larger on virtiofs.
  */
-export async function blockBytesOf(
+export async function readBlockBytes(
   directory: string,
   { bsize, frsize }: { readonly bsize: number; readonly frsize?: number },
 ): Promise<number> {

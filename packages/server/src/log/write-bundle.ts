@@ -2,24 +2,24 @@ import { type Command, commandBytes, type Reply } from '@dcache/protocol/command
 import type { WaitingWrite } from './write-receiver.js';
 
 /** The result of one of several commands: its reply, or an error. */
-export type Settled =
+export type WriteOutcome =
   | { readonly reply: Reply; readonly error?: undefined }
   | { readonly reply?: undefined; readonly error: unknown };
 
 /** Collects the results of several commands. */
 export class WriteBundle {
-  readonly #results: Settled[];
-  readonly #resolve: (settled: readonly Settled[]) => void;
+  readonly #results: WriteOutcome[];
+  readonly #resolve: (settled: readonly WriteOutcome[]) => void;
   #remaining: number;
 
-  constructor(count: number, resolve: (settled: readonly Settled[]) => void) {
-    this.#results = new Array<Settled>(count);
+  constructor(count: number, resolve: (settled: readonly WriteOutcome[]) => void) {
+    this.#results = new Array<WriteOutcome>(count);
     this.#resolve = resolve;
     this.#remaining = count;
     if (count === 0) resolve(this.#results);
   }
 
-  settle(index: number, result: Settled): void {
+  settle(index: number, result: WriteOutcome): void {
     this.#results[index] = result;
     if (--this.#remaining === 0) this.#resolve(this.#results);
   }

@@ -15,7 +15,7 @@ export function withCommand(write: WaitingWrite, command: Command): WaitingWrite
 }
 
 /** Reports the result of a write to its receiver. */
-export function report(result: Promise<Reply>, receiver: WriteReceiver): void {
+export function forwardResult(result: Promise<Reply>, receiver: WriteReceiver): void {
   result.then(
     (reply) => receiver.resolve(reply),
     (error: unknown) => receiver.reject(error),
@@ -25,6 +25,6 @@ export function report(result: Promise<Reply>, receiver: WriteReceiver): void {
 /**
  * Starts a write, and returns a promise for its result. Frequent writes use a receiver, because a promise costs more.
  */
-export function replyOf(start: (receiver: WriteReceiver) => void): Promise<Reply> {
+export function promisifyWrite(start: (receiver: WriteReceiver) => void): Promise<Reply> {
   return new Promise((resolve, reject) => start({ resolve, reject }));
 }

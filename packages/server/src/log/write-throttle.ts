@@ -1,5 +1,11 @@
 import { type Clock, pause } from '@dcache/base';
 
+/** With a short request timeout, the step is reduced so that this many steps fit in the timeout. */
+const minStepsPerTimeout = 5;
+
+/** The total delay is at most this fraction of the request timeout. */
+const maxTimeoutShare = 0.6;
+
 const pollIntervalMs = 5;
 /** Maximum delay per batch, plus the same again per MiB. A fixed delay would barely slow down large values. */
 const delayStepMs = 1_000;
@@ -14,7 +20,8 @@ export async function awaitThrottle(
   requestTimeoutMs: number,
 ): Promise<void> {
   const startMs = clock.monotonicMs();
-  const stepMs = Math.min(delayStepMs, requestTimeoutMs / 5);
-  const maxDelayMs = (): number => Math.min(stepMs * (1 + batchBytes() / 1_048_576), 0.6 * requestTimeoutMs);
+  const stepMs = Math.min(delayStepMs, requestTimeoutMs / minStepsPerTimeout);
+  const maxDelayMs = (): number =>
+    Math.min(stepMs * (1 + batchBytes() / 1_048_576), maxTimeoutShare * requestTimeoutMs);
   while (isThrottled() && clock.monotonicMs() - startMs < maxDelayMs()) await pause(clock, pollIntervalMs);
 }

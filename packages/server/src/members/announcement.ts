@@ -85,6 +85,7 @@ interface Codec<Value> {
   decode(tags: Tags): Value;
 }
 
+/** Creates the codec for a field that is stored in the single tag `name`. */
 function tag<Value>(
   name: string,
   parse: (text: string) => Value | undefined,
@@ -105,6 +106,7 @@ function choice<const Value extends string>(name: string, ...choices: Value[]): 
   return tag(name, (value) => choices.find((choice) => choice === value));
 }
 
+/** Creates the codec for a boolean that is true if the tag `name` has this value. False omits the tag. */
 function flag(name: string, value: string): Codec<boolean> {
   return { encode: (isSet) => (isSet ? { [name]: value } : {}), decode: (tags) => tags.get(name) === value };
 }

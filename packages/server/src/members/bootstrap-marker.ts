@@ -11,16 +11,18 @@ import type { LocalLog } from '../log/local-log.js';
  */
 const markerName = 'bootstrapping';
 
-export async function beginBootstrap({ dataDir }: LocalLog, cluster: string): Promise<void> {
+/** Writes the marker. Does nothing on an in-memory node, whose `dataDir` is empty. */
+export async function writeBootstrapMarker({ dataDir }: LocalLog, cluster: string): Promise<void> {
   if (dataDir !== '') await replaceFile(nodeFileSystem, dataDir, markerName, utf8(cluster));
 }
 
+/** Whether this node began to bootstrap its cluster, but stopped before it wrote the first log entry. */
 export async function isBootstrapUnfinished({ dataDir, cluster, hasHistory }: LocalLog): Promise<boolean> {
   if (dataDir === '' || hasHistory) return false;
   const bytes = await readSmallFile(nodeFileSystem, dataDir, markerName);
   return bytes !== undefined && fromUtf8(bytes) === cluster;
 }
 
-export async function endBootstrap({ dataDir }: LocalLog): Promise<void> {
+export async function removeBootstrapMarker({ dataDir }: LocalLog): Promise<void> {
   if (dataDir !== '') await rm(join(dataDir, markerName), { force: true });
 }

@@ -4,7 +4,7 @@ import { silentLogger } from '@dcache/base';
 import type { Member } from '@dcache/serf';
 import { HandClock, turn } from '@dcache/testing';
 import { encodeTags } from './announcement.js';
-import { type BootstrapCandidate, searchTimeoutMs, shouldBootstrap } from './bootstrap-search.js';
+import { type BootstrapCandidate, negotiateBootstrap, searchTimeoutMs } from './bootstrap-search.js';
 
 /** Nodes that see each other's tags at once, if they answer. */
 class Pool {
@@ -16,24 +16,24 @@ class Pool {
   areSeedsDown = false;
 
   /** Starts to look for a cluster. `answers` tells whether its addresses lead to another node. */
-  start(name: string, answers: () => boolean, ask?: BootstrapCandidate['ask']): Promise<boolean> {
+  start(name: string, answers: () => boolean, ask?: BootstrapCandidate['tryJoin']): Promise<boolean> {
     const member = ([other, founder]: [string, string | undefined]) =>
       ({ name: other, status: 'alive', tags: new Map(founder === undefined ? [] : [['founder', founder]]) }) as const;
     const parts: BootstrapCandidate = {
       name,
       serf: { members: () => (answers() ? [...this.tags].map(member) : []) as unknown as Member[] },
-      ask:
+      tryJoin:
         ask ??
         ((withinMs) =>
           new Promise((resolve) => void this.clock.after(withinMs, () => resolve(answers() && this.tags.size > 1)))),
       areSeedsDown: () => this.areSeedsDown,
-      hasCluster: async () => this.isCluster,
+      pollForCluster: async () => this.isCluster,
       announce: (bootstrapPhase) => void this.tags.set(name, encodeTags({ bootstrapPhase })['founder']),
       isStopping: () => this.isStopping,
       clock: this.clock,
       logger: silentLogger,
     };
-    return shouldBootstrap(parts).then((bootstraps) => {
+    return negotiateBootstrap(parts).then((bootstraps) => {
       if (bootstraps) {
         this.founded.push(name);
         this.isCluster = true;

@@ -7,14 +7,14 @@ export interface BootstrapCandidate {
   readonly serf: Pick<Serf, 'members'>;
   /** This node's name. */
   readonly name: string;
-  /** Whether a node responds at the `join` addresses within this time. */
-  readonly ask: (withinMs: number) => Promise<boolean>;
+  /** Contacts the `join` addresses, and resolves to whether a node responded within this time. */
+  readonly tryJoin: (withinMs: number) => Promise<boolean>;
   /**
    * Whether all `join` addresses have failed and no node can be running there. A later node will discover this node.
    */
   readonly areSeedsDown: () => boolean;
   /** Checks the pool for a cluster and adopts it. Returns whether this node belongs to one now. */
-  readonly hasCluster: () => Promise<boolean>;
+  readonly pollForCluster: () => Promise<boolean>;
   /** Announces this node's bootstrap progress through gossip. */
   readonly announce: (phase: 'searching' | 'bootstrapping') => void;
   readonly isStopping: () => boolean;
@@ -41,24 +41,24 @@ const contactPollMs = 50;
  * writes in a new cluster until it discovered the others.
  */
 export async function waitForExistingCluster({
-  hasCluster,
+  pollForCluster,
   isStopping,
   clock,
-}: Pick<BootstrapCandidate, 'hasCluster' | 'isStopping' | 'clock'>): Promise<boolean> {
+}: Pick<BootstrapCandidate, 'pollForCluster' | 'isStopping' | 'clock'>): Promise<boolean> {
   const deadlineMs = clock.monotonicMs() + contactWaitMs;
   while (!isStopping() && clock.monotonicMs() < deadlineMs) {
-    if (await hasCluster()) return true;
+    if (await pollForCluster()) return true;
     await pause(clock, contactPollMs);
   }
   return false;
 }
 
 /**
- * Whether a node with `--bootstrap` and `--join` must bootstrap the cluster. It does not if a cluster exists. If
- * several nodes start at the same time, only the first by name does: each announces that it is searching, so that of
- * any two connected nodes the later one sees the earlier one.
+ * Searches for peers, and returns whether a node with `--bootstrap` and `--join` must bootstrap the cluster. It does
+ * not if a cluster exists. If several nodes start at the same time, only the first by name does: each announces that it
+ * is searching, so that of any two connected nodes the later one sees the earlier one.
  */
-export async function shouldBootstrap(node: BootstrapCandidate): Promise<boolean> {
+export async function negotiateBootstrap(node: BootstrapCandidate): Promise<boolean> {
   const { clock, logger, name } = node;
   node.announce('searching');
   if (!(await searchForPeers(node))) {
@@ -68,7 +68,7 @@ export async function shouldBootstrap(node: BootstrapCandidate): Promise<boolean
   await pause(clock, settleMs);
   let awaitedNode = '';
   for (;;) {
-    if (node.isStopping() || (await node.hasCluster())) return false;
+    if (node.isStopping() || (await node.pollForCluster())) return false;
     const other = preferredBootstrapper(node);
     if (other === undefined) {
       // Announce in the same event loop turn as the check, so that every node that joins later sees the announcement.
@@ -89,7 +89,7 @@ async function searchForPeers(node: BootstrapCandidate): Promise<boolean> {
     const remainingMs = deadlineMs - node.clock.monotonicMs();
     if (node.isStopping() || node.areSeedsDown() || remainingMs <= 0) return false;
     // Wait in short steps, because another node may join this one meanwhile.
-    if ((await node.ask(Math.min(contactPollMs, remainingMs))) || otherLiveMembers(node).length > 0) return true;
+    if ((await node.tryJoin(Math.min(contactPollMs, remainingMs))) || otherLiveMembers(node).length > 0) return true;
   }
 }
 

@@ -21,6 +21,7 @@ export class BootstrapVote {
   #votedClaim: Claim | undefined;
   #obstacle = 'no other node was discovered';
 
+  /** `expect` is the value of `--bootstrap-expect`. `newId` generates the ID of a claim. */
   constructor(name: string, expect: number, newId: () => string) {
     this.#name = name;
     this.#expect = expect;
@@ -75,6 +76,7 @@ export class BootstrapVote {
     return pendingVoters.length === 0;
   }
 
+  /** Explains why too few nodes have been discovered, or returns undefined if there are enough. */
   #describeShortfall(
     participants: readonly PoolMember[],
     discoveredCount: number,

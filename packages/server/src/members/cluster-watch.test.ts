@@ -4,7 +4,7 @@ import { silentLogger } from '@dcache/base';
 import type { Member } from '@dcache/serf';
 import { HandClock } from '@dcache/testing';
 import type { BackupView } from './cluster-action.js';
-import { ClusterWatch, logAgainMs } from './cluster-watch.js';
+import { ClusterWatch, logRepeatIntervalMs } from './cluster-watch.js';
 import { datedClusterId } from './seniority.js';
 
 const own = 'bbbb';
@@ -30,7 +30,7 @@ function make(
     serf: { members: () => members },
     log: { cluster: isNew ? undefined : own, isDurable: false, dataDir: '' },
     name: 'me',
-    joins: true,
+    hasJoinAddresses: true,
     isStandalone,
     hasClientWrites,
     yields: parts.yields ?? false,
@@ -49,7 +49,7 @@ function make(
   const seeStandalone = (name: string, cluster: string): Promise<boolean> => {
     const tags = new Map(Object.entries({ cluster, founder: 'founded', standalone: 'yes' }));
     members.push({ name, status: 'alive', tags } as unknown as Member);
-    return watch.seesCluster();
+    return watch.pollForCluster();
   };
   return { clock, members, ended, said, adopted, watch, see, seeStandalone };
 }
@@ -88,19 +88,19 @@ test('a founder with client writes keeps its data in any case, and logs this at 
     said[0]!,
     /contains several clusters .* only member of cluster bbbb and stays in it, because clients have written/,
   );
-  clock.pass(logAgainMs - 1);
+  clock.pass(logRepeatIntervalMs - 1);
   assert.equal(said.length, 1);
   clock.pass(1);
-  clock.pass(logAgainMs);
+  clock.pass(logRepeatIntervalMs);
   assert.equal(said.length, 3);
   members.length = 0;
-  clock.pass(2 * logAgainMs);
+  clock.pass(2 * logRepeatIntervalMs);
   assert.equal(said.length, 3, 'nothing is said once they are gone');
   see('e1', 'ffff');
   assert.equal(said.length, 4, 'and it is said at once when they are back');
   watch.stop();
   assert.equal(clock.pendingTimers, 0);
-  clock.pass(2 * logAgainMs);
+  clock.pass(2 * logRepeatIntervalMs);
   assert.equal(said.length, 4);
 });
 
@@ -108,7 +108,7 @@ test('a node with client writes keeps its name against a node of another cluster
   let isWritten = false;
   const { clock, ended, said, watch } = make({ founds: false, hasClientWrites: () => isWritten });
   const keeps = (cluster?: string): boolean =>
-    watch.keepsName({
+    watch.resolveNameConflict({
       name: 'me',
       other: '10.0.0.1:9000',
       tags: new Map(cluster === undefined ? [] : [['cluster', cluster]]),
@@ -154,14 +154,14 @@ test('a standalone node keeps its cluster and its name among the nodes of anothe
   see('h', 'aaaa');
   assert.deepEqual(ended, []);
   assert.match(said.join(), /contains several clusters .* stays in it, because it runs with --standalone/);
-  assert.equal(watch.keepsName({ name: 'me', other: '10.0.0.1:9000', tags: new Map() }), true);
+  assert.equal(watch.resolveNameConflict({ name: 'me', other: '10.0.0.1:9000', tags: new Map() }), true);
 });
 
 test('a new node neither adopts the cluster of a standalone node nor founds one, and logs what to do', async () => {
   const { clock, said, adopted, see, seeStandalone } = make({ isNew: true });
   assert.equal(await seeStandalone('s', 'aaaa'), true);
   assert.deepEqual(adopted, []);
-  clock.pass(logAgainMs);
+  clock.pass(logRepeatIntervalMs);
   assert.equal(said.length, 2);
   assert.match(said[1]!, /^s runs with --standalone and will not add this node; start s with --bootstrap/);
   see('g', 'cccc');
@@ -227,7 +227,7 @@ test('a new node reports two clusters at once, and founds none while it waits to
   see('h', 'cccc');
   assert.match(said.join(), /contains several clusters/);
   members.pop();
-  assert.equal(await watch.seesCluster(), true);
+  assert.equal(await watch.pollForCluster(), true);
   assert.deepEqual(adopted, []);
 });
 

@@ -12,7 +12,7 @@ export interface ClusterWatchOptions {
   /** This node's name. */
   readonly name: string;
   /** Whether this node has addresses to join. */
-  readonly joins: boolean;
+  readonly hasJoinAddresses: boolean;
   /** Whether this node runs with `--standalone`. */
   readonly isStandalone: boolean;
   /** Whether this node has acknowledged a client write, and so has data to lose. */
@@ -34,7 +34,7 @@ const refutationMs = 3_000;
 /** How long a leader that was paused may need to learn from the backup that it has been replaced. */
 const rivalGraceMs = 10_000;
 /** Interval at which a persistent problem in the gossip pool is logged again. */
-export const logAgainMs = 300_000;
+export const logRepeatIntervalMs = 300_000;
 
 /**
  * Watches the gossip pool for clusters. It builds the view for `decideAction`, performs the actions that need no
@@ -89,18 +89,18 @@ export class ClusterWatch {
   }
 
   /**
-   * Whether this node wins a name conflict without a vote of the gossip pool. It does if the other node belongs to a
-   * different cluster or to none, and this node is standalone or has data to lose. The conflict is logged immediately,
-   * and then every five minutes.
+   * Returns whether this node wins a name conflict without a vote of the gossip pool. It does if the other node belongs
+   * to a different cluster or to none, and this node is standalone or has data to lose. The conflict is logged
+   * immediately, and then every five minutes.
    */
-  keepsName(conflict: Pick<ConflictReport, 'name' | 'other' | 'tags'>): boolean {
+  resolveNameConflict(conflict: Pick<ConflictReport, 'name' | 'other' | 'tags'>): boolean {
     const { log, isStandalone, hasClientWrites, clock, logger } = this.#options;
     const { name, other } = conflict;
     const otherCluster = announcementOf(conflict).cluster;
     if (log.cluster === undefined || otherCluster === log.cluster || !(isStandalone || hasClientWrites())) return false;
     const nowMs = clock.monotonicMs();
     // Do not log a node without a cluster: it has just started, and will stop when it loses the pool's vote.
-    if (otherCluster === undefined || nowMs - this.#nameConflictLoggedAtMs < logAgainMs) return true;
+    if (otherCluster === undefined || nowMs - this.#nameConflictLoggedAtMs < logRepeatIntervalMs) return true;
     this.#nameConflictLoggedAtMs = nowMs;
     logger.error(
       { cluster: log.cluster, seen: otherCluster, other },
@@ -148,7 +148,7 @@ export class ClusterWatch {
   }
 
   /** Checks the pool. Returns whether another node belongs to a cluster. */
-  async seesCluster(): Promise<boolean> {
+  async pollForCluster(): Promise<boolean> {
     await this.poll();
     // If there is a backup, a node whose adopted cluster has vanished must fail over. Bootstrapping would fork that
     // cluster's history.
@@ -198,7 +198,7 @@ export class ClusterWatch {
     if (ownCluster !== undefined && pool.has(ownCluster)) this.#hasSeenOwnCluster = true;
     const largestForeign = [...pool].filter(([cluster]) => cluster !== ownCluster).sort(([, a], [, b]) => b - a)[0];
     if (!largestForeign || (ownCluster === undefined && pool.size < 2)) return;
-    const { log, clock, joins, isStandalone, hasClientWrites, yields } = this.#options;
+    const { log, clock, hasJoinAddresses, isStandalone, hasClientWrites, yields } = this.#options;
     const backup = this.#options.backup?.();
     // If there is a backup, the other cluster may be about to enter standby. Stopping this node too would leave neither
     // cluster serving.
@@ -230,7 +230,7 @@ export class ClusterWatch {
             bootstrapName(),
         ),
       );
-    } else if (log.isDurable && joins) {
+    } else if (log.isDurable && hasJoinAddresses) {
       this.#aloneSinceMs ??= clock.monotonicMs();
       if (clock.monotonicMs() - this.#aloneSinceMs < foreignPoolTimeoutMs) this.#pollAfter(foreignPoolTimeoutMs);
       else
@@ -254,7 +254,7 @@ export class ClusterWatch {
     if (this.#rival?.cluster !== seen) this.#rival = { cluster: seen, sinceMs: clock.monotonicMs() };
     const remainingMs = this.#rival.sinceMs + rivalGraceMs - clock.monotonicMs();
     if (remainingMs > 0) this.#pollAfter(remainingMs);
-    else if (this.#shouldLog(`rival ${seen}`))
+    else if (this.#markLogged(`rival ${seen}`))
       logger.error(
         { cluster: log.cluster, seen },
         `the gossip pool contains several clusters that share no data: cluster ${seen} has another backup location, ` +
@@ -282,7 +282,7 @@ export class ClusterWatch {
   }
 
   #logYounger(seen: string): void {
-    if (!this.#shouldLog(`younger ${seen}`)) return;
+    if (!this.#markLogged(`younger ${seen}`)) return;
     const { log, logger } = this.#options;
     logger.error(
       { cluster: log.cluster, seen },
@@ -292,7 +292,7 @@ export class ClusterWatch {
 
   #logForeign(clusters: readonly string[], staysInCluster: boolean): void {
     const seen = clusters.join(', ');
-    if (!this.#shouldLog(`clusters ${seen} ${staysInCluster}`)) return;
+    if (!this.#markLogged(`clusters ${seen} ${staysInCluster}`)) return;
     const { log, logger, yields } = this.#options;
     const advice =
       yields && clusters.some((cluster) => clusters.some((other) => isOlder(cluster, other)))
@@ -315,9 +315,9 @@ export class ClusterWatch {
       const { name } = member;
       const other = announcementOf(member);
       if (isStandalone && other.raftId && !other.cluster) {
-        if (this.#shouldLog(`refused ${name}`))
+        if (this.#markLogged(`refused ${name}`))
           logger.warn({ name }, `cannot add ${name}: this node runs with --standalone`);
-      } else if (ownCluster === undefined && other.isStandalone && this.#shouldLog(`standalone ${name}`))
+      } else if (ownCluster === undefined && other.isStandalone && this.#markLogged(`standalone ${name}`))
         logger.error(
           { name },
           `${name} runs with --standalone and will not add this node; start ${name} with ${bootstrapName()} ` +
@@ -326,11 +326,11 @@ export class ClusterWatch {
     }
   }
 
-  /** Whether a problem must be logged: when it is new, and at intervals while it lasts. */
-  #shouldLog(key: string): boolean {
+  /** Records a problem, and returns whether to log it: when it is new, and at intervals while it lasts. */
+  #markLogged(key: string): boolean {
     if (this.#loggedProblems.has(key)) return false;
     if (this.#loggedProblems.size === 0)
-      this.#cancelReminder = this.#options.clock.after(logAgainMs, () => {
+      this.#cancelReminder = this.#options.clock.after(logRepeatIntervalMs, () => {
         this.#loggedProblems.clear();
         void this.poll();
       });

@@ -3,6 +3,9 @@ import type { ReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame, type FrameSender } from '../peers/forwarder.js';
 import type { Membership } from './membership.js';
 
+/** How often a leadership transfer tries to promote a learner. */
+const maxPromotionAttempts = 3;
+
 /**
  * How long a departing node waits for its removal. Each membership or leader change restarts this timeout.
  */
@@ -91,7 +94,7 @@ export class Departure {
         else if (successor !== undefined) await this.#promote(successor);
         else await this.#transfer(deadlineMs - this.#clock.monotonicMs());
         hasWaited = true;
-      } else if (await this.#askToBeRemoved()) return 'left';
+      } else if (await this.#requestRemoval()) return 'left';
     }
     return 'unheard';
   }
@@ -108,7 +111,7 @@ export class Departure {
   async transferTo(id: number): Promise<boolean> {
     // Promotion may need retries, because no learner counts as active right after a quorum check.
     const isLearner = (): boolean => this.#log.status().confState.learners.includes(id);
-    for (let attempt = 0; attempt < 3 && isLearner(); attempt++) await this.#promote(id);
+    for (let attempt = 0; attempt < maxPromotionAttempts && isLearner(); attempt++) await this.#promote(id);
     return this.#log.transferLeadership(id).then(
       () => true,
       () => false,
@@ -145,7 +148,7 @@ export class Departure {
     await this.#log.changeMember({ type: 'promote', id }).catch(() => pause(this.#clock, retryMs));
   }
 
-  #askToBeRemoved(): Promise<boolean> {
+  #requestRemoval(): Promise<boolean> {
     return new Promise((resolve) => {
       const settle = (isRemoved: boolean): void => {
         cancel();

@@ -5,6 +5,7 @@ import type { Gossip } from './gossip.js';
 
 /** One live address leads to the whole gossip pool, so a record needs only a few. */
 const maxAddresses = 8;
+/** The timeout for one attempt, and the initial and maximum retry delays. */
 const retries = { tryMs: 2_000, firstWaitMs: 250, lastWaitMs: 1_000 };
 
 /**

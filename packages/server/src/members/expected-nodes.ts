@@ -10,7 +10,7 @@ export interface ExpectingNode {
   readonly join: readonly Address[];
   readonly vote: BootstrapVote;
   /** Whether a member is relevant to the vote, and so can prevent the bootstrap. */
-  readonly counts: (member: PoolMember) => boolean;
+  readonly isRelevant: (member: PoolMember) => boolean;
   /** Whether this node has adopted a cluster or is stopping. */
   readonly isSettled: () => boolean;
   /** Publishes this node's current vote through gossip. */
@@ -30,8 +30,8 @@ const maxSilentMs = 30_000;
 const firstLogDelayMs = 5_000;
 const logAgainMs = 60_000;
 
-/** Waits for the vote. Resolves to true if this node is elected to bootstrap, or to false if a cluster exists. */
-export async function isElectedToBootstrap(node: ExpectingNode): Promise<boolean> {
+/** Runs the vote. Resolves to true if this node is elected to bootstrap, or to false if a cluster exists. */
+export async function runBootstrapElection(node: ExpectingNode): Promise<boolean> {
   const { serf, name, vote, clock, logger } = node;
   const stopController = new AbortController();
   // Unknown until the addresses are resolved.
@@ -54,19 +54,22 @@ export async function isElectedToBootstrap(node: ExpectingNode): Promise<boolean
     for (; !node.isSettled(); await pause(clock, stepMs)) {
       if (listedCount === undefined) continue;
       const before = JSON.stringify(vote.announcement);
-      const others = serf.members().filter((member) => member.name !== name && node.counts(member));
+      const others = serf.members().filter((member) => member.name !== name && node.isRelevant(member));
       const isElected = vote.step(others, listedCount);
-      const silent = isElected
+      const silentEndpoints = isElected
         ? undiscoveredEndpoints(node, endpoints).filter((endpoint) => !responsive.has(endpoint))
         : [];
       electedAtMs = isElected ? (electedAtMs ?? clock.monotonicMs()) : undefined;
-      if (electedAtMs !== undefined && (silent.length === 0 || clock.monotonicMs() > electedAtMs + maxSilentMs))
+      if (
+        electedAtMs !== undefined &&
+        (silentEndpoints.length === 0 || clock.monotonicMs() > electedAtMs + maxSilentMs)
+      )
         return true;
       if (JSON.stringify(vote.announcement) !== before) node.announce();
       if (clock.monotonicMs() < logAtMs) continue;
       logAtMs = clock.monotonicMs() + logAgainMs;
       const obstacle = isElected
-        ? `no response from ${silent.join(', ')}, which may already have a cluster`
+        ? `no response from ${silentEndpoints.join(', ')}, which may already have a cluster`
         : vote.obstacle;
       logger.warn({ id: name, waitsForPeers: true }, `waiting for a cluster: ${obstacle}`);
     }

@@ -26,11 +26,8 @@ export async function forceQuorum({ log, recovery, members, clock }: ForcedQuoru
   const preconditionError = (reason: string): Error =>
     new DcacheError('precondition-failed', `${reason}; nothing was done`);
   const survivorIds = new Set([log.id]);
-  for (
-    const endMs = clock.monotonicMs() + surveyDurationMs;
-    clock.monotonicMs() < endMs;
-    await pause(clock, pollIntervalMs)
-  ) {
+  const surveyEndMs = clock.monotonicMs() + surveyDurationMs;
+  while (clock.monotonicMs() < surveyEndMs) {
     if (log.leader() !== 0) throw preconditionError('the cluster has a leader, so it has not lost its majority');
     const gossip = members();
     const reports = recovery.survey(gossip);
@@ -38,20 +35,19 @@ export async function forceQuorum({ log, recovery, members, clock }: ForcedQuoru
     if (memberWithLeader)
       throw preconditionError(`${memberWithLeader.name} has a leader, so the cluster has not lost its majority`);
     for (const id of reports.keys()) survivorIds.add(id);
+    await pause(clock, pollIntervalMs);
   }
   const { voters } = log.status().confState;
   const lostVoterIds = voters.filter((id) => !survivorIds.has(id));
   const isMajorityLost = 2 * lostVoterIds.length >= voters.length;
   let obstacle: string | undefined;
-  for (
-    const endMs = clock.monotonicMs() + electionTimeoutMs;
-    clock.monotonicMs() < endMs;
-    await pause(clock, pollIntervalMs)
-  ) {
-    const isPending = isMajorityLost && log.status().confState.voters.some((id) => lostVoterIds.includes(id));
-    if (log.leader() !== 0 && !isPending) return;
+  const electionEndMs = clock.monotonicMs() + electionTimeoutMs;
+  while (clock.monotonicMs() < electionEndMs) {
+    const hasLostVoters = isMajorityLost && log.status().confState.voters.some((id) => lostVoterIds.includes(id));
+    if (log.leader() !== 0 && !hasLostVoters) return;
     recovery.survey(members(), survivorIds);
     obstacle = recovery.force(survivorIds);
+    await pause(clock, pollIntervalMs);
   }
   const reason =
     voters.length === 0 ? 'this node has no data; run the command on a node that has data' : obstacle || 'try again';

@@ -50,7 +50,7 @@ const two = [
 test('without addresses there is no search, and answers returns false', async () => {
   const { clock, searches, joiner } = make([]);
   joiner.start();
-  const decision = joiner.answers(300);
+  const decision = joiner.tryJoin(300);
   clock.pass(300);
   assert.equal(await decision, false);
   assert.deepEqual([searches, clock.pendingTimers], [[], 0]);
@@ -60,7 +60,7 @@ test('one search for all addresses starts, with pauses from half a second to one
   const { searches, joiner } = make([...two, two[0]!]);
   joiner.start();
   joiner.start();
-  void joiner.answers(1);
+  void joiner.tryJoin(1);
   assert.equal(searches.length, 1);
   const [{ addresses, options, isStarted }] = searches as [(typeof searches)[0]];
   assert.deepEqual([addresses, isStarted], [[a, b], true]);
@@ -78,14 +78,14 @@ test('after a stop, no new search starts', async () => {
   const { searches, joiner } = make(two);
   joiner.stop();
   joiner.start();
-  assert.equal(await joiner.answers(1_000), false);
+  assert.equal(await joiner.tryJoin(1_000), false);
   assert.deepEqual(searches, []);
 });
 
 test('an address that never answers does not delay a decision, and a response ends the wait', async () => {
   const { clock, joiner, find } = make(two);
   const decided: (boolean | string)[] = [];
-  const ask = (withinMs: number): void => void joiner.answers(withinMs).then((isAnswered) => decided.push(isAnswered));
+  const ask = (withinMs: number): void => void joiner.tryJoin(withinMs).then((isAnswered) => decided.push(isAnswered));
   ask(3_000);
   clock.pass(2_999);
   await turn();
@@ -107,7 +107,7 @@ test('an address that never answers does not delay a decision, and a response en
 
 test('a stop ends the wait for a response', async () => {
   const { clock, joiner } = make(two);
-  const decision = joiner.answers(3_000);
+  const decision = joiner.tryJoin(3_000);
   joiner.stop();
   assert.equal(await decision, false);
   assert.equal(clock.pendingTimers, 0);

@@ -75,7 +75,7 @@ export class Joiner {
   }
 
   /** Starts the search, and waits for the first response or the time limit. Returns whether there was a response. */
-  answers(withinMs: number): Promise<boolean> {
+  tryJoin(withinMs: number): Promise<boolean> {
     this.start();
     if (this.#hasResponse || this.#isStopped) return Promise.resolve(this.#hasResponse);
     return new Promise((resolve) => {

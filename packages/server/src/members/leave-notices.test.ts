@@ -26,32 +26,32 @@ function make() {
       clock,
     });
   }
-  const knownAt = (id: number): number[] => [...nodes[id]!.known.keys()];
+  const knownAt = (id: number): number[] => [...nodes[id]!.byRaftId.keys()];
   return { clock, state, nodes, knownAt };
 }
 
 test('a node retires and tells where its log ends', () => {
   const { state, nodes, knownAt } = make();
-  nodes[1]!.announce(true);
+  nodes[1]!.retireAndAnnounce(true);
   assert.deepEqual(state.retired, [1]);
-  assert.deepEqual(nodes[2]!.known.get(1), { lastTerm: 2, lastIndex: 10, hasRecovered: true });
+  assert.deepEqual(nodes[2]!.byRaftId.get(1), { lastTerm: 2, lastIndex: 10, hasRecovered: true });
   assert.deepEqual(knownAt(3), [1]);
 });
 
 test('a member passes a farewell on, and a node that is no member speaks only for itself', () => {
   const { state, nodes, knownAt } = make();
   state.cut.add('1>3');
-  nodes[1]!.announce(false);
-  nodes[4]!.announce(false);
+  nodes[1]!.retireAndAnnounce(false);
+  nodes[4]!.retireAndAnnounce(false);
   assert.deepEqual(knownAt(3), [4]);
-  nodes[2]!.spread();
+  nodes[2]!.forwardVoterNotices();
   assert.deepEqual(knownAt(3), [4, 1]);
 });
 
 test('a node repeats its farewell if no member has received it', async () => {
   const { clock, state, nodes, knownAt } = make();
   state.cut = new Set(['1>2', '1>3', '1>4']);
-  nodes[1]!.announce(false);
+  nodes[1]!.retireAndAnnounce(false);
   const delivered = nodes[1]!.deliver();
   clock.pass(100);
   await turn();

@@ -38,12 +38,12 @@ export class LeaveNotices {
   }
 
   /** The known leave notices, keyed by Raft ID. */
-  get known(): ReadonlyMap<number, LeaveNotice> {
+  get byRaftId(): ReadonlyMap<number, LeaveNotice> {
     return this.#notices;
   }
 
   /** Permanently retires this node from Raft, and sends its leave notice. */
-  announce(hasRecovered: boolean): void {
+  retireAndAnnounce(hasRecovered: boolean): void {
     const { log } = this.#options;
     log.retire();
     const { lastTerm, lastIndex } = log.status();
@@ -54,7 +54,7 @@ export class LeaveNotices {
 
   /**
    * Resolves once the notice is sent to a member, no member is left, or the timeout expires. Call this after
-   * `announce`.
+   * `retireAndAnnounce`.
    */
   async deliver(): Promise<void> {
     const { clock } = this.#options;
@@ -68,7 +68,7 @@ export class LeaveNotices {
   /**
    * Forwards the voters' notices, which may not have reached everyone. Call this repeatedly while there is no leader.
    */
-  spread(): void {
+  forwardVoterNotices(): void {
     if (this.#options.log.status().confState.voters.some((id) => this.#notices.has(id))) this.#broadcast();
   }
 

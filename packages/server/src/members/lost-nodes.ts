@@ -22,7 +22,8 @@ export function nodesOf(cluster: string | undefined, pool: readonly PoolMember[]
       usesDiscovery,
       cluster: memberCluster = '',
     } = announcementOf(member);
-    // On SIGTERM, version 0.9.0 announces only `declinesVote`. A node that uses discovery has no other reason to.
+    // On SIGTERM, version 0.9.0 announces only `declinesVote`. A node that uses discovery declines its vote for no
+    // other reason.
     const status = isTerminating || (declinesVote && usesDiscovery) ? 'left' : member.status;
     return raftId && memberCluster === cluster ? { name: member.name, status, raftId, lostNodes } : [];
   });
@@ -115,10 +116,8 @@ export class LostNodes {
       nowMs - (this.#disconnectedAtMs.get(raftId) ?? Number.NEGATIVE_INFINITY) < detectionMs;
     const deadNodes = [...gossip.filter(({ status }) => status === 'failed'), ...gossip.filter(mayHaveCrashed)];
     const newcomers = this.#knownNames.size === 0 ? [] : members.filter((name) => !this.#knownNames.has(name));
-    for (const { raftId } of deadNodes
-      .filter(({ raftId }) => !this.#replacedIds.has(raftId))
-      .slice(0, newcomers.length))
-      this.#replacedIds.add(raftId);
+    const unreplacedNodes = deadNodes.filter(({ raftId }) => !this.#replacedIds.has(raftId));
+    for (const { raftId } of unreplacedNodes.slice(0, newcomers.length)) this.#replacedIds.add(raftId);
     const earlierNames = gossip.map(({ name }) => name).filter((name) => this.#knownNames.has(name));
     this.#knownNames = new Set([...earlierNames, ...members]);
     this.announce();

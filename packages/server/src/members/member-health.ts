@@ -43,6 +43,7 @@ export class MemberHealth {
     return (this.#silentCounts.get(id) ?? 0) >= silentIntervals;
   }
 
+  /** Whether the member has been unresponsive or out of disk space for long enough to lose its vote. */
   isUnfit(id: number): boolean {
     return (this.#unfitCounts.get(id) ?? 0) >= unfitIntervals;
   }

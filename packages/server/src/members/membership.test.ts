@@ -484,7 +484,7 @@ test('nodes that come and go without end do not fill the memory of a node that n
     state.members = [member('n1', 1), member(`n${id}`, id)];
     membership.gossip();
   }
-  assert.ok(membership.remembered <= 24, `${membership.remembered} ids are remembered`);
+  assert.ok(membership.trackedIdCount <= 24, `${membership.trackedIdCount} ids are remembered`);
 });
 
 test('several nodes that leave at the same time are removed one after the other, and others replace them in between', async () => {
@@ -520,7 +520,7 @@ test('a node that no longer leads refuses the removals that wait', async () => {
 
 test('a node that left under the previous leader is not added again, and a failed one is when it returns', async () => {
   const { log, clock, state, membership } = make([member('n1', 1), member('n2', 2), member('n3', 3, 'failed')]);
-  for (const nodeId of [2, 3]) membership.changed({ changes: [{ type: ConfChangeType.removeNode, nodeId }] });
+  for (const nodeId of [2, 3]) membership.onChangeApplied({ changes: [{ type: ConfChangeType.removeNode, nodeId }] });
   clock.pass(5_000);
   assert.deepEqual(said(log), []);
   state.members = [member('n1', 1), member('n2', 2), member('n3', 3)];

@@ -102,7 +102,7 @@ test('the answer has the entries, or says that there are none or that this node 
     const source = new NearbyLog({ log, clock: new HandClock() } as unknown as ConstructorParameters<
       typeof NearbyLog
     >[0]);
-    source.answer(9, new Uint8Array(24), (kind, payload) => {
+    source.handleRequest(9, new Uint8Array(24), (kind, payload) => {
       assert.equal(kind, ForwardFrame.logResponse);
       answers.push(payload[0]!);
       return true;

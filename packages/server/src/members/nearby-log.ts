@@ -45,9 +45,11 @@ const ResponseStatus = {
  */
 export class NearbyLog {
   readonly #options: NearbyLogOptions;
+  /** The Raft ID of the voter from which this node fetches the log. */
   #source: number | undefined;
   /** When the pending request was sent. */
   #requestedAtMs: number | undefined;
+  /** Raft's count of read barrier rounds at the last response. An increase shows that clients are reading. */
   #readRounds = 0;
   readonly #avoidUntilMs = new Map<number, number>();
   readonly #pulse: Pulse;
@@ -80,7 +82,7 @@ export class NearbyLog {
   }
 
   /** Responds to a learner's request, possibly after a delay. Throws a `BytesError` if the request is malformed. */
-  answer(from: number, payload: Uint8Array, reply: Reply): void {
+  handleRequest(from: number, payload: Uint8Array, reply: Reply): void {
     const reader = new ByteReader(payload);
     const position = { term: reader.u64(), index: reader.u64(), logTerm: reader.u64() };
     const respond = (responseStatus: number, bytes: Uint8Array = new Uint8Array()): void =>

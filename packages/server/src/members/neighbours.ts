@@ -19,7 +19,7 @@ const firstUserPort = 1_024;
 export async function mayHaveNeighbours(host: string, ownPort: number): Promise<boolean> {
   if (!isLoopback(host)) return true;
   try {
-    const [tcp, udp] = await Promise.all(['tcp', 'udp'].map(socketsOf));
+    const [tcp, udp] = await Promise.all(['tcp', 'udp'].map(readSockets));
     const ports = new Set(udp!.map(({ port }) => port));
     return tcp!.some(({ port, isLocal }) => isLocal && port >= firstUserPort && port !== ownPort && ports.has(port));
   } catch {
@@ -28,7 +28,8 @@ export async function mayHaveNeighbours(host: string, ownPort: number): Promise<
   }
 }
 
-async function socketsOf(protocol: string): Promise<readonly Socket[]> {
+/** Reads the IPv4 and IPv6 socket tables of `tcp` or `udp`. The IPv6 table may be missing. */
+async function readSockets(protocol: string): Promise<readonly Socket[]> {
   const tables = await Promise.all(
     ['', '6'].map((version) =>
       readFile(`/proc/net/${protocol}${version}`, 'utf8').catch((error: Error) =>
@@ -48,7 +49,7 @@ export function parseSockets(table: string, isTcp: boolean): readonly Socket[] {
     .filter((columns) => columns.length > 3 && (!isTcp || columns[3] === listenState))
     .map((columns) => {
       const [address = '', port = ''] = columns[1]!.split(':');
-      // Addresses are in host byte order, so 127.0.0.1 ends with 7F.
+      // Match the wildcard address, 127.x.x.x and ::1. The table prints addresses as little-endian 32-bit words.
       const isLocal = /^0+$/.test(address) || address.endsWith('7F') || address.endsWith('01000000');
       return { port: Number.parseInt(port, 16), isLocal };
     });

@@ -128,6 +128,7 @@ export function rankLog(view: Pick<RecoveryView, 'selfId' | 'own' | 'confState' 
   const isVoter = (id: NodeId): boolean => voterSets.some((voters) => voters.includes(id));
   if ([...reports].some(([id, report]) => isVoter(id) && compareLogs(report, own) > 0)) return 'behind';
   if (!isVoter(selfId) || [...reports.values()].some(({ hasLeader }) => hasLeader)) return 'unknown';
+  // The surplus is 0 if exactly half of a set has responded: enough to have every write, but too few to elect a leader.
   const surplus = voterSets.map(
     (voters) => 2 * voters.filter((id) => id === selfId || reports.has(id)).length - voters.length,
   );

@@ -15,7 +15,7 @@ function standingOf(voters: string, isLearner = false): VoterView {
     leader: 1,
     confState: { voters: ids, learners: [9] },
     gossip: [...ids, 9].map(member),
-    isConnected: ({ raftId }) => voters[raftId - 1] !== 'd',
+    ensureConnected: ({ raftId }) => voters[raftId - 1] !== 'd',
   };
 }
 

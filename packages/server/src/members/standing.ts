@@ -9,16 +9,16 @@ export interface VoterView {
   readonly confState: Pick<ConfState, 'voters' | 'learners'>;
   readonly gossip: readonly GossipMember[];
   /** Whether this node has a connection to the member. Dials it if there is none. */
-  readonly isConnected: (member: GossipMember) => boolean;
+  readonly ensureConnected: (member: GossipMember) => boolean;
 }
 
 /** Whether the leader still needs to demote a dead voter to reach the fault tolerance that the running nodes allow. */
 export function hasDeadVoter(view: VoterView): boolean {
   const { selfId, leader, confState, gossip } = view;
   const memberOf = (id: number): GossipMember | undefined => gossip.find(({ raftId }) => raftId === id);
-  const spare = confState.learners.includes(selfId) && memberOf(selfId)?.mayVote ? 1 : 0;
+  const spareCount = confState.learners.includes(selfId) && memberOf(selfId)?.mayVote ? 1 : 0;
   const running = runningVoters(view).length;
-  return canSurviveMore(confState.voters.length, running, spare, memberOf(leader)?.voterLimit ?? 1);
+  return canSurviveMore(confState.voters.length, running, spareCount, memberOf(leader)?.voterLimit ?? 1);
 }
 
 /**
@@ -36,8 +36,10 @@ export function isVoteNeeded(view: VoterView): boolean {
   return remainingCount + 1 < voters.length && 2 * remainingCount <= voters.length;
 }
 
-function runningVoters({ selfId, confState, gossip, isConnected }: VoterView): readonly number[] {
+/** Returns the voters that are alive and connected, including this node. Dials any live voter that is not connected. */
+function runningVoters({ selfId, confState, gossip, ensureConnected }: VoterView): readonly number[] {
   const isRunning = (id: number): boolean =>
-    id === selfId || gossip.some((member) => member.raftId === id && member.status === 'alive' && isConnected(member));
+    id === selfId ||
+    gossip.some((member) => member.raftId === id && member.status === 'alive' && ensureConnected(member));
   return confState.voters.filter(isRunning);
 }

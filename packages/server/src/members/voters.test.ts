@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { GossipMember, MembershipChange, MembershipView } from './membership-view.js';
 import { nextChange } from './reconcile.js';
-import { voterCount } from './voters.js';
+import { targetVoterCount } from './voters.js';
 
 interface Options {
   /** A letter is the zone, `-` a node with `--voter=false`, and `!` a failed node. */
@@ -81,7 +81,7 @@ function next(options: Options): string | undefined {
 test('the cluster has at most as many voters as allowed, and an odd number of them', () => {
   assert.equal(next({ voters: 'a a a a', learners: 'a a' }), 'promote 5');
   assert.equal(next({ voters: 'a a a a a', learners: 'a' }), undefined);
-  assert.deepEqual([1, 2, 3, 4, 5, 6, 7].map(voterCount), [1, 2, 3, 3, 5, 5, 7]);
+  assert.deepEqual([1, 2, 3, 4, 5, 6, 7].map(targetVoterCount), [1, 2, 3, 3, 5, 5, 7]);
   assert.equal(next({ voters: 'a a a', learners: 'a', limit: 4 }), undefined);
 });
 
@@ -156,7 +156,7 @@ test('the voters settle: the same members never cause changes without end', () =
       else if (change.type === 'demote') voters.delete(change.id);
       else assert.fail(JSON.stringify(change));
     }
-    assert.ok(voters.size <= voterCount(view.voterLimit), `seed ${seed}: ${[...voters]}`);
+    assert.ok(voters.size <= targetVoterCount(view.voterLimit), `seed ${seed}: ${[...voters]}`);
   }
 });
 

@@ -28,7 +28,7 @@ export interface Slice {
 export const noPosition: Position = { term: 0, number: 0, coveredIndex: 0 };
 
 /** Whether two positions are equal. */
-export const isSame = (a: Position, b: Position): boolean => a.term === b.term && a.number === b.number;
+export const isSamePosition = (a: Position, b: Position): boolean => a.term === b.term && a.number === b.number;
 
 export const isLater = (a: Position, b: Position): boolean =>
   a.term === b.term ? a.number > b.number : a.term > b.term;
@@ -65,13 +65,13 @@ export class Backlog {
   }
 
   /** Whether this position is part of the stream, and all later batches are still in the backlog. */
-  continues(position: Position): boolean {
-    return isSame(position, this.#batches.get(position.number)?.position ?? this.#start);
+  canResumeFrom(position: Position): boolean {
+    return isSamePosition(position, this.#batches.get(position.number)?.position ?? this.#start);
   }
 
   /** Returns the batches that a node at `after` needs next. The last batch may exceed `maxBytes`. */
   slice(after: Position, maxBytes: number = Number.POSITIVE_INFINITY): Slice {
-    const start = this.continues(after) ? after : this.#start;
+    const start = this.canResumeFrom(after) ? after : this.#start;
     const batches: Batch[] = [];
     for (let number = start.number + 1, bytes = 0; number <= this.last.number && bytes < maxBytes; number++) {
       const batch = this.#batches.get(number)!;

@@ -2,7 +2,7 @@ import { endOf, isLater, type Slice } from './backlog.js';
 import { BacklogState, type Report } from './stream-codec.js';
 
 /** The information that a new leader has gathered about the members' backlogs of pub/sub messages. */
-export interface Collected {
+export interface CollectedReports {
   readonly term: number;
   /** The number of voters and learners, including the leader. */
   readonly members: number;
@@ -24,7 +24,13 @@ export interface Collected {
  * previous leader's report. A script's messages are numbered only after its entry commits, so they are lost if the
  * leader fails in between. `publishingIndex` detects that case.
  */
-export function continuationOf({ term, members, isOnlyVoter, publishingIndex, reports }: Collected): Slice | undefined {
+export function continuationOf({
+  term,
+  members,
+  isOnlyVoter,
+  publishingIndex,
+  reports,
+}: CollectedReports): Slice | undefined {
   const completeReports = reports.filter(({ backlogState }) => backlogState !== BacklogState.incomplete);
   const hasPreviousLeader = reports.some(
     ({ backlogState, slice }) => backlogState === BacklogState.sequencer && endOf(slice).term === term - 1,

@@ -1,4 +1,4 @@
-import { type Backlog, endOf, isSame, type Position, sizeOf } from './backlog.js';
+import { type Backlog, endOf, isSamePosition, type Position, sizeOf } from './backlog.js';
 import { type Ack, type Append, FrameType } from './stream-codec.js';
 
 /** No more batches are added to a frame once it reaches this size. */
@@ -100,7 +100,7 @@ export class FanOut {
   }
 
   /** Resets a follower's progress, because it may have restarted and lost its backlog. */
-  reconnected(id: number): void {
+  onReconnect(id: number): void {
     const progress = this.#followers.get(id);
     if (progress) progress.matchNumber = 0;
   }
@@ -110,7 +110,7 @@ export class FanOut {
     while (
       !progress.isBlocked &&
       progress.sentToken - progress.ackedToken < windowBytes &&
-      !isSame(progress.sent, backlog.last)
+      !isSamePosition(progress.sent, backlog.last)
     )
       this.#send(id, progress, frameBytes);
   }

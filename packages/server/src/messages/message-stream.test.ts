@@ -27,7 +27,7 @@ test('a new leader whose log has refused its first barrier still delivers the me
   stream.onLeaderChange();
   await turn();
   log.isSettled = true;
-  stream.applied(stream.receipt, 10);
+  stream.onReceiptApplied(stream.receipt, 10);
   stream.sendCommitted([Uint8Array.of(7)]);
   // The learner reports no backlog, so the leader begins a new stream after its wait.
   for (let tick = 0; tick < 25; tick++) {

@@ -4,7 +4,7 @@ import type { RespStream, StreamListener } from '@dcache/redis';
 import type { RaftReplicatedLog } from '../log/replicated-log.js';
 import { ForwardFrame } from '../peers/forwarder.js';
 import type { Peers } from '../peers/peers.js';
-import { Backlog, type Batch, isLater, isSame, type Position, type Slice } from './backlog.js';
+import { Backlog, type Batch, isLater, isSamePosition, type Position, type Slice } from './backlog.js';
 import { Sequencer, type StreamMembers } from './sequencer.js';
 import {
   type Append,
@@ -15,6 +15,9 @@ import {
   type Report,
   type StreamFrame,
 } from './stream-codec.js';
+
+/** The polling interval while waiting for a delivery or a handover. */
+const waitPollMs = 5;
 
 /** The retransmission interval, in milliseconds. The timer does not run while the stream is idle. */
 const tickMs = 100;
@@ -120,6 +123,7 @@ export class MessageStream implements RespStream {
     return this.#syncedLeader !== 0 && this.#term === this.#options.log.leaderTerm;
   }
 
+  /** The Raft ID of the leader whose stream this node follows. Undefined on the leader, and while catching up. */
   get remoteLeader(): number | undefined {
     return this.#syncedLeader === 0 || this.#sequencer ? undefined : this.#syncedLeader;
   }
@@ -149,7 +153,7 @@ export class MessageStream implements RespStream {
   }
 
   /** Records that the entry at `index` published messages. Call this for each receipt as its entry is applied. */
-  applied(receipt: Uint8Array, index: number): void {
+  onReceiptApplied(receipt: Uint8Array, index: number): void {
     if (!equalBytes(receipt, this.receipt)) return;
     const { isSettled, leaderTerm } = this.#options.log;
     // Start leading here if needed: a busy log can reject the barrier in `onLeaderChange` and run a script before the
@@ -218,7 +222,7 @@ export class MessageStream implements RespStream {
   }
 
   /** Waits until the new leader has taken over the stream. Call this after transferring leadership. */
-  async handedOver(): Promise<void> {
+  async waitForHandover(): Promise<void> {
     const { log } = this.#options;
     await this.#waitWhile(
       () => this.#sequencer !== undefined && !log.isLeader && log.leader() !== 0,
@@ -236,7 +240,7 @@ export class MessageStream implements RespStream {
   async #waitWhile(isNeeded: () => boolean, maxMs: number): Promise<void> {
     const { clock } = this.#options;
     const untilMs = clock.monotonicMs() + maxMs;
-    while (!this.#isStopped && isNeeded() && clock.monotonicMs() < untilMs) await pause(clock, 5);
+    while (!this.#isStopped && isNeeded() && clock.monotonicMs() < untilMs) await pause(clock, waitPollMs);
   }
 
   #enterTerm(term: number): void {
@@ -277,7 +281,7 @@ export class MessageStream implements RespStream {
 
   #handleAppend(leader: number, { term, token, lastNumber, floor, slice }: Append): void {
     const backlog = this.#backlog;
-    const isRejected = !isSame(slice.after, backlog.delivered);
+    const isRejected = !isSamePosition(slice.after, backlog.delivered);
     if (!isRejected) {
       this.#sequencer = undefined;
       this.#adopt(slice);
@@ -293,7 +297,7 @@ export class MessageStream implements RespStream {
   /** Replaces the undelivered batches with a slice. Reports a gap if the slice does not continue the backlog. */
   #adopt({ after, start, batches }: Slice): void {
     const backlog = this.#backlog;
-    if (isSame(after, start)) backlog.dropUndelivered();
+    if (isSamePosition(after, start)) backlog.dropUndelivered();
     else {
       backlog.reset(start);
       this.#isBacklogComplete = false;
@@ -366,7 +370,7 @@ export class MessageStream implements RespStream {
     if (this.#pending && nowMs >= this.#pending.untilMs && !this.#options.keepsWaiting?.()) this.#failPending('unsent');
     const sentAt = this.#pending?.sentAt;
     // A leader ignores a node's first request if the request's position is no longer in its backlog.
-    const mayBeIgnored = sentAt && this.#numberedTerm !== this.#term && !this.#backlog.continues(sentAt);
+    const mayBeIgnored = sentAt && this.#numberedTerm !== this.#term && !this.#backlog.canResumeFrom(sentAt);
     if (!sentAt || mayBeIgnored) this.#sendPending();
     if (this.#sequencer?.tick() || this.#pending) this.#scheduleTick();
   }

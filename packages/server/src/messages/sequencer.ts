@@ -28,6 +28,7 @@ export interface SequencerHost {
   /** Returns the index of the last applied log entry whose script or transaction published messages. */
   readonly publishingIndex: () => number;
   readonly send: (to: number, frame: StreamFrame) => boolean;
+  /** Returns the encoded subscriber counts for a batch's messages, for the replies to their publishers. */
   readonly count: (body: Uint8Array) => Uint8Array;
   readonly deliver: (batch: Batch) => void;
   /** Replaces the undelivered batches of the backlog, and reports a gap if the slice has one. */
@@ -64,6 +65,7 @@ export class Sequencer {
    * scripts to the backlog, so that they are reported to the new leader.
    */
   #isRetired = false;
+  /** Whether a flush is scheduled for the end of this event loop turn. */
   #isFlushDue = false;
 
   constructor(host: SequencerHost, leaderReport: Report) {
@@ -118,7 +120,7 @@ export class Sequencer {
     }
     for (const id of state.lastRequests.keys()) if (!followers.includes(id)) state.lastRequests.delete(id);
     state.fanOut.setFollowers(followers);
-    if (connectedId !== undefined) state.fanOut.reconnected(connectedId);
+    if (connectedId !== undefined) state.fanOut.onReconnect(connectedId);
     this.add(noBytes, 0);
     state.fanOut.probe();
   }
@@ -142,7 +144,7 @@ export class Sequencer {
     const isNew =
       last?.origin === origin
         ? !coversRequest(last)
-        : backlog.continues(position) && !backlog.slice(position).batches.some(coversRequest);
+        : backlog.canResumeFrom(position) && !backlog.slice(position).batches.some(coversRequest);
     if (!isNew) return;
     state.lastRequests.set(from, { origin, request });
     this.#append(state, { position: this.#nextPosition(0), origin, request, counts: count(body), body });

@@ -54,7 +54,7 @@ export class NearCache {
    * Tells the client to drop these keys, or all keys. `done` is called when the client confirms this, which may never
    * happen.
    */
-  forget(keys: readonly Uint8Array[] | 'all', done: () => void): void {
+  invalidate(keys: readonly Uint8Array[] | 'all', done: () => void): void {
     if (!this.#isOpen) return;
     const number = ++this.#lastSequence;
     this.#pendingAcks.push({ number, done });

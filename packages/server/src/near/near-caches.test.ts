@@ -67,7 +67,7 @@ test('cached keys count until the lease expires, even if the client has disconne
   leader.clock.pass(331);
   await leader.apply();
   await written;
-  assert.deepEqual([leader.near.size, leader.near.keys], [0, 0]);
+  assert.deepEqual([leader.near.size, leader.near.keyCount], [0, 0]);
 });
 
 test('nothing may be cached until all writes are applied that were not tracked or have an unknown outcome', async () => {
@@ -114,7 +114,7 @@ test('a write of several keys waits for each of them, and a clear for all keys',
 test('clients drop expired keys, and a new write of such a key waits for that', async () => {
   const { leader, keeper } = await keeping();
   leader.machine.apply({ type: CommandType.clear });
-  leader.near.changed(Buffer.from('a'));
+  leader.near.onKeyChanged(Buffer.from('a'));
   assert.deepEqual(keysOf(keeper), ['a']);
   const written = leader.commit.append(set('a', '2'));
   await turn();
@@ -127,7 +127,7 @@ test('clients drop expired keys, and a new write of such a key waits for that', 
 test('only the leader grants leases, and a former leader ends them with an error', async () => {
   const { leader, keeper } = await keeping();
   leader.isLeader = false;
-  leader.near.leave();
+  leader.near.closeAll();
   assert.equal((keeper.fault as DcacheError).code, 'not-leader');
   assert.throws(() => new Keeper(leader), { code: 'not-leader' });
 });

@@ -63,13 +63,13 @@ async function tell(seed: number): Promise<number> {
     { admit: (command) => near.admit(command) },
   );
   const near = new NearCaches({
-    lend: () => below(300),
+    grantLease: () => below(300),
     isLeader: () => true,
     settle: () => commit.append({ type: CommandType.touch, keys: [] }),
     readStore: async (_, read) => read((key) => machine.inner.read(key)),
     clock,
   });
-  machine.inner.onChange = ({ key }) => near.changed(key);
+  machine.inner.onChange = ({ key }) => near.onKeyChanged(key);
   let index = 0;
   let usable = 0;
   let written = 0;

@@ -6,7 +6,7 @@ import { silentLogger, systemClock } from '@dcache/base';
 import { eventually, freePort, temporaryDirectory } from '@dcache/testing';
 import { newClusterId } from '../log/cluster-id.js';
 import { LocalLog } from '../log/local-log.js';
-import { beginBootstrap } from '../members/bootstrap-marker.js';
+import { writeBootstrapMarker } from '../members/bootstrap-marker.js';
 import { Server } from './server.js';
 
 test('equal nodes wait for each other, and more than the expected ones found one cluster', async (t) => {
@@ -62,8 +62,8 @@ test('the chosen node continues if it has crashed before the first entry of its 
   const dataDir = temporaryDirectory('dcache-');
   const log = await LocalLog.open({ inMemory: false, dataDir, name: 'n0', clock: systemClock, logger: silentLogger });
   const cluster = newClusterId();
-  await beginBootstrap(log, cluster);
-  await log.adopt(cluster);
+  await writeBootstrapMarker(log, cluster);
+  await log.adoptCluster(cluster);
   await log.storage.close();
   const addr = `127.0.0.1:${await freePort()}`;
   const options = { id: 'n0', http: true, addr, rpcPort: 0, join: [addr], bootstrapExpect: 3 };

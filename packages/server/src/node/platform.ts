@@ -1,6 +1,6 @@
 import type { ObjectStorage } from '@dcache/backup';
 import type { CacheStateMachine } from '@dcache/state';
-import { withRescue, withSavedData } from '../admin/rescue.js';
+import { rescueAfterApplyError, rescueBeforeYielding } from '../admin/rescue.js';
 import type { ApiServerOptions } from '../api/api-server.js';
 import { setLogAside } from '../backup/start/replaced-log.js';
 import type { NodeContext } from '../context/node-context.js';
@@ -17,8 +17,8 @@ import type { LocalNode, LocalPlatform } from '../members/local-node.js';
 export interface Platform extends LocalPlatform {
   connect(group: Group, localNode: LocalNode, context: NodeContext): Links;
   readonly setLogAside: typeof setLogAside;
-  readonly withRescue: typeof withRescue;
-  readonly withSavedData: typeof withSavedData;
+  readonly rescueAfterApplyError: typeof rescueAfterApplyError;
+  readonly rescueBeforeYielding: typeof rescueBeforeYielding;
   readonly freeUnused: typeof freeUnused;
   /** Keeps the process running until the returned function is called. */
   keepAlive(): () => void;
@@ -38,8 +38,8 @@ export const systemPlatform: Platform = {
   newClusterId,
   connect: (group, localNode, context) => createPeers(group, localNode, context.security, context),
   setLogAside,
-  withRescue,
-  withSavedData,
+  rescueAfterApplyError,
+  rescueBeforeYielding,
   freeUnused,
   keepAlive() {
     const timer = setInterval(() => {}, 60_000);

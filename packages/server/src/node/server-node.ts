@@ -34,6 +34,7 @@ export interface NodeOwner {
   /** Describes the restart if this node is replacing another. Undefined for a server's first node. */
   readonly restart: Restart | undefined;
   readonly onRestart: (restart: Restart) => void;
+  /** The Redis clients that are held during a failover. They outlive this node. */
   readonly waitingClients: WaitingClients;
   readonly leave: () => Promise<void>;
 }
@@ -167,7 +168,7 @@ export class ServerNode {
       watches: group.changes.watches,
       clock: this.#nodeContext.clock,
       cluster: () => localNode.log?.cluster,
-      caughtUp: (level) => group.requests.readStore({ level }, () => {}),
+      waitUntilCaughtUp: (level) => group.requests.readStore({ level }, () => {}),
       appliedIndex: () => (group.status()?.appliedIndex ?? 0) + group.stateMachine.indexBase,
       hasLeader: () => this.#canServe(),
       onCutOff: group.changes.interrupt,
@@ -274,8 +275,8 @@ export class ServerNode {
   /** Clients held during a failover are released when this returns true, so it must check every readiness condition. */
   #isReady(): boolean {
     const { capacity } = this.member;
-    if (!capacity.hasTried) capacity.poll();
-    return this.#isCaughtUp() && (capacity.hasTried || !this.#nodeContext.settings.followsOptions);
+    if (!capacity.hasCheckedOptions) capacity.poll();
+    return this.#isCaughtUp() && (capacity.hasCheckedOptions || !this.#nodeContext.settings.followsOptions);
   }
 
   /** Passes an availability change on to the Redis server, and holds clients while a failover is in progress. */
@@ -305,7 +306,7 @@ export class ServerNode {
   async #enterCluster(): Promise<void> {
     const { member, lifecycle } = this;
     const { localNode, group } = member;
-    const hasBootstrapped = await member.enter(() => lifecycle.checkStarting());
+    const hasBootstrapped = await member.enterCluster(() => lifecycle.checkStarting());
     member.capacity.start(this.#isCaughtUp);
     const { id, serfAddress } = this.#nodeContext.settings;
     this.#nodeContext.logger.info(
@@ -325,7 +326,9 @@ export class ServerNode {
     if (error instanceof SupersededError || error instanceof AbandonedError) void this.#yieldToOtherCluster(error);
     else
       this.#onFatal(
-        inMemory ? this.#owner.platform.withRescue(error, this.member.group.stateMachine.store, dataDir) : error,
+        inMemory
+          ? this.#owner.platform.rescueAfterApplyError(error, this.member.group.stateMachine.store, dataDir)
+          : error,
       );
   }
 
@@ -341,7 +344,9 @@ export class ServerNode {
     if (error instanceof AbandonedError) await this.member.markAbandoned();
     await requests.drain(clock);
     const hasData = settings.inMemory && stateMachine.keyCount > 0;
-    this.#onFatal(hasData ? this.#owner.platform.withSavedData(error, stateMachine.store, settings.dataDir) : error);
+    this.#onFatal(
+      hasData ? this.#owner.platform.rescueBeforeYielding(error, stateMachine.store, settings.dataDir) : error,
+    );
   }
 
   /** Binds both ports. Returns the address at which other nodes reach the RPC port. */

@@ -11,12 +11,12 @@ import type {
 } from '@dcache/protocol/commands';
 import type { NodeContext } from '../context/node-context.js';
 import type { ServerContext } from '../context/server-context.js';
-import { nodeContextOf } from '../lifecycle/lifecycle.js';
+import { createNodeContext } from '../lifecycle/lifecycle.js';
 import type { Overview } from '../observe/overview.js';
 import type { ServerStatus } from '../observe/status.js';
 import {
+  ignoredDataDirWarning,
   parseProgramOptions,
-  unusedDataDir,
   type WrittenOptions,
   withOptionNames,
 } from '../settings/program-options.js';
@@ -36,7 +36,7 @@ export class Server implements CommandHandler {
   constructor(options: WrittenOptions, context: ServerContext = {}) {
     this.#context = context;
     try {
-      this.#nodeContext = createNodeContext(options, context);
+      this.#nodeContext = buildContextFromOptions(options, context);
       this.#supervisor = new Supervisor(this.#nodeContext, context, systemPlatform);
     } catch (error) {
       throw this.#translateError(error);
@@ -169,10 +169,10 @@ export class Server implements CommandHandler {
   }
 }
 
-function createNodeContext(rawOptions: WrittenOptions, context: ServerContext): NodeContext {
+function buildContextFromOptions(rawOptions: WrittenOptions, context: ServerContext): NodeContext {
   const options = parseProgramOptions(rawOptions);
-  const nodeContext = nodeContextOf(options, context);
-  const warning = unusedDataDir(options);
+  const nodeContext = createNodeContext(options, context);
+  const warning = ignoredDataDirWarning(options);
   if (warning !== undefined && context.logger) context.logger.warn({ id: nodeContext.settings.id }, warning);
   else if (warning !== undefined) process.emitWarning(warning);
   return nodeContext;

@@ -39,7 +39,7 @@ export async function depart(
   } else if (log?.isDurable && !leavesPermanently) {
     group.stopTasks();
     await group.departure.transferLeadership();
-    await group.messages.handedOver();
+    await group.messages.waitForHandover();
     logger.info({ id: name }, hasCluster ? 'stopping but remaining a member' : noClusterMessage);
     await backup?.finish();
   } else {

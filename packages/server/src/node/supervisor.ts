@@ -19,7 +19,7 @@ const readyPollMs = 20;
  * Duration of `hurryBackup` and `expectKill`. It exceeds the time that hosts allow between SIGTERM and SIGKILL, but is
  * finite because an application may keep running after a signal.
  */
-const hurryMs = 600_000;
+const killWindowMs = 600_000;
 
 /**
  * Starts and stops the `ServerNode` of a process. When a standby is promoted or joins its successor, it replaces that
@@ -35,7 +35,7 @@ export class Supervisor {
   #reportingNode: ServerNode;
   /** Resolves when the current node has started or failed to start. Undefined afterwards. */
   #startup: Promise<unknown> | undefined;
-  #hurriedUntilMs = Number.NEGATIVE_INFINITY;
+  #urgentUploadsUntilMs = Number.NEGATIVE_INFINITY;
   /** Cancels the `expectKill` timer. Set while the node is declining to be a voter. */
   #cancelKillTimer: (() => void) | undefined;
   #isStopping = false;
@@ -63,14 +63,14 @@ export class Supervisor {
   }
 
   hurryBackup(): void {
-    this.#hurriedUntilMs = this.#nodeContext.clock.monotonicMs() + hurryMs;
-    this.#node.member.backup?.hurry(this.#hurriedUntilMs);
+    this.#urgentUploadsUntilMs = this.#nodeContext.clock.monotonicMs() + killWindowMs;
+    this.#node.member.backup?.uploadUrgentlyUntil(this.#urgentUploadsUntilMs);
   }
 
   expectKill(): void {
     this.hurryBackup();
     this.#cancelKillTimer?.();
-    this.#cancelKillTimer = this.#nodeContext.clock.after(hurryMs, () => {
+    this.#cancelKillTimer = this.#nodeContext.clock.after(killWindowMs, () => {
       this.#cancelKillTimer = undefined;
       this.#announceTermination();
     });
@@ -145,7 +145,7 @@ export class Supervisor {
     }
     if (this.#isStopping) return;
     this.#node = this.#newNode({ ...this.#nodeContext, settings: nextSettings }, restart);
-    this.#node.member.backup?.hurry(this.#hurriedUntilMs);
+    this.#node.member.backup?.uploadUrgentlyUntil(this.#urgentUploadsUntilMs);
     this.#announceTermination();
     await this.#node.lifecycle.start();
     this.#reportingNode = this.#node;
@@ -165,6 +165,7 @@ export class Supervisor {
     this.#context.backup?.onResumed?.();
   }
 
+  /** Keeps `#startup` set until `start` has settled. Returns `start`. */
   #trackStartup(start: Promise<void>): Promise<void> {
     const startup = Promise.allSettled([start]).then(() => {
       if (this.#startup === startup) this.#startup = undefined;

@@ -22,12 +22,12 @@ const maxReadMs = 2_000 * timeoutScale;
 export function createReadinessCheck(group: Group, isServing: () => boolean, clock: Clock): () => boolean {
   let wasReady = false;
   let caughtUpAtMs: number | undefined;
-  const hasRead = createReadProbe(group, clock);
+  const pollReadProbe = createReadProbe(group, clock);
   return () => {
     if (!isReady(group.status(), !isServing(), wasReady, () => group.membership.isNeededAsVoter)) return false;
-    if (!wasReady && !group.log.isLeader && !hasRead()) return false;
+    if (!wasReady && !group.log.isLeader && !pollReadProbe()) return false;
     caughtUpAtMs ??= clock.monotonicMs();
-    wasReady ||= clock.monotonicMs() - caughtUpAtMs >= deadVoterWaitMs || !hasDeadVoter(group.membership.standing);
+    wasReady ||= clock.monotonicMs() - caughtUpAtMs >= deadVoterWaitMs || !hasDeadVoter(group.membership.voterView);
     return wasReady;
   };
 }

@@ -2,10 +2,10 @@ import type { Clock } from '@dcache/base';
 
 /** Log2 of the number of counters, which take 2 MiB in total. */
 const indexBits = 19;
-const counters = 2 ** indexBits;
+const counterCount = 2 ** indexBits;
 const countersPerKey = 4;
 /** Index of the flag after the counters, which is 1 while counting is enabled. */
-const enabledIndex = counters;
+const enabledIndex = counterCount;
 /** Interval at which all counts are halved, in milliseconds. */
 const halfLifeMs = 60_000;
 
@@ -40,7 +40,7 @@ export class KeyFrequencies {
     const words = this.#ensureAllocated().fill(0);
     words[enabledIndex] = 1;
     this.#stopHalving = clock.every(halfLifeMs, () => {
-      for (let at = 0; at < counters; at++) words[at]! >>>= 1;
+      for (let at = 0; at < counterCount; at++) words[at]! >>>= 1;
     });
   }
 
@@ -64,15 +64,15 @@ export class KeyFrequencies {
   countOf(key: Uint8Array): number {
     const words = this.#ensureAllocated();
     // Use two hashes, because among millions of keys, some would share a single 32-bit hash with a hot key.
-    let first = key.length;
-    let second = 1;
+    let firstHash = key.length;
+    let secondHash = 1;
     for (let at = 0; at < key.length; at++) {
-      first = Math.imul(first ^ (first >>> 15) ^ key[at]!, 0x85ebca6b);
-      second = Math.imul(second ^ (second >>> 13) ^ key[at]!, 0xc2b2ae35);
+      firstHash = Math.imul(firstHash ^ (firstHash >>> 15) ^ key[at]!, 0x85ebca6b);
+      secondHash = Math.imul(secondHash ^ (secondHash >>> 13) ^ key[at]!, 0xc2b2ae35);
     }
     let count = Number.POSITIVE_INFINITY;
     for (let i = 0; i < countersPerKey; i++) {
-      const at = (first + Math.imul(i, second)) >>> (32 - indexBits);
+      const at = (firstHash + Math.imul(i, secondHash)) >>> (32 - indexBits);
       this.#indexes[i] = at;
       count = Math.min(count, words[at]!);
     }
@@ -81,7 +81,7 @@ export class KeyFrequencies {
 
   /** Allocates the counters lazily. The operating system commits the memory only when it is written. */
   #ensureAllocated(): Uint32Array<SharedArrayBuffer> {
-    this.#words ??= new Uint32Array(new SharedArrayBuffer(4 * (counters + 1)));
+    this.#words ??= new Uint32Array(new SharedArrayBuffer(4 * (counterCount + 1)));
     return this.#words;
   }
 }

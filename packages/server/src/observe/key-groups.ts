@@ -12,6 +12,7 @@ const maxGroups = 30;
 const maxPrefixBytes = 128;
 /** A longer prefix gets its own group if it accounts for at least this fraction of the bytes or keys. */
 const minShare = 0.02;
+/** Captures up to three leading segments of a key, each with its trailing `:`, `/` or `|` separators. */
 const prefixPattern = /^([^:/|]*[:/|]+)([^:/|]+[:/|]+)?([^:/|]+[:/|]+)?/;
 
 export type GroupedStore = Pick<Store, 'scanFrom' | 'sizeOf' | 'stats'>;
@@ -77,6 +78,7 @@ export async function groupKeys(getStore: () => GroupedStore, maxKeys: number = 
   const isSample = cursor !== 0;
   const keys = isSample ? entries : sampledKeys;
   const missedBytes = (): number => Math.round(liveBytes - foundBytes - (typicalBytes * keys) / sampledKeys);
+  // Search for large keys if the sample fails to explain more than 5% of the memory.
   const isUnexplained = (): boolean => isSample && missedBytes() > liveBytes / 20;
   for (
     let searchedKeys = 0;
@@ -90,8 +92,8 @@ export async function groupKeys(getStore: () => GroupedStore, maxKeys: number = 
 }
 
 /**
- * Counts a key in its database, and in each of its prefixes. If it has no separator, its prefix ends at the first
- * digit.
+ * Counts a key in its database, and in each of its prefixes. If it has no separator, its prefix is a leading word that
+ * ends with `-`, `_` or `.`, or else the text before the first digit.
  */
 function tallyKey(tallies: Map<string, Tally>, key: Uint8Array, bytes: number, isLarge: boolean): void {
   const database = databaseOf(key);
@@ -120,12 +122,16 @@ function tallyKey(tallies: Map<string, Tally>, key: Uint8Array, bytes: number, i
   }
 }
 
-/** Selects the groups to report. In `tallies`, each prefix must precede its extensions. */
+/**
+ * Selects the groups to report. In `tallies`, each prefix must precede its extensions. `scale` is the number of keys
+ * that each sampled key represents.
+ */
 function largestGroups(tallies: readonly Tally[], scale: number, allKeys: number, allBytes: number): KeyGroup[] {
   const keysOf = ({ keys, largeKeys }: Tally): number => Math.round((keys - largeKeys) * scale + largeKeys);
   const bytesOf = ({ bytes, largeBytes }: Tally): number => Math.round((bytes - largeBytes) * scale + largeBytes);
   const isWorthListing = (tally: Tally): boolean => {
     const share = Math.max(bytesOf(tally) / allBytes, keysOf(tally) / allKeys);
+    // A top-level prefix is listed at a much smaller share than a nested prefix.
     return tally.parent?.parent ? tally.keys > 1 && share >= minShare : share >= minShare / 20;
   };
   const databases = tallies.filter(({ parent }) => !parent);
@@ -133,6 +139,7 @@ function largestGroups(tallies: readonly Tally[], scale: number, allKeys: number
     .filter((tally) => tally.parent && isWorthListing(tally))
     .sort((a, b) => bytesOf(b) - bytesOf(a));
   const listedTallies = [...databases, ...prefixes.slice(0, maxGroups)];
+  // Subtract each listed prefix from its parent, so that no key is counted twice.
   for (const tally of listedTallies)
     for (const field of ['keys', 'bytes', 'largeKeys', 'largeBytes'] as const)
       if (tally.parent) tally.parent[field] -= tally[field];

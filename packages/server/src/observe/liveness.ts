@@ -17,6 +17,7 @@ const timeoutMs = 2_500;
  */
 export async function isLive(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<boolean> {
   const quickSetting = (name: string): string | undefined => plainSetting(name, args, environment);
+  // Look for an uncommented `rpc-port` or `stream-port` key, in any of the configuration file formats.
   const portInFile = /^[^#\n]*\b(?:rpc|stream)[-_]?port["'\s:=]+(\w*)/im.exec(readText(quickSetting('conf')))?.[1];
   const likelyPort = Number(quickSetting('rpc-port') ?? quickSetting('stream-port') ?? portInFile ?? 9200);
   // --serf-addr can bind any address of the container.
@@ -61,6 +62,7 @@ function plainSetting(name: string, args: readonly string[], environment: NodeJS
   return at >= 0 ? words[at + 1] : environment[`DCACHE_${name.toUpperCase().replaceAll('-', '_')}`] || undefined;
 }
 
+/** Reads a file, or returns an empty string on failure. Removing null bytes makes ASCII text in UTF-16 searchable. */
 function readText(path: string | undefined): string {
   try {
     return path ? readFileSync(path, 'latin1').replaceAll('\0', '') : '';
@@ -76,6 +78,7 @@ function probeAny(hosts: readonly string[], port: number): Promise<boolean> {
   );
 }
 
+/** Connects, sends `request` and half-closes. Resolves when the node closes its side. */
 function probe(host: string, port: number, request = ''): Promise<void> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port, timeout: timeoutMs });

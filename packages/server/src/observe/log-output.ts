@@ -23,6 +23,8 @@ const flushTimeoutMs = 1_000;
 const threadWriteMs = 100;
 /** When the buffer is full, only lines of this level are accepted (pino's `fatal`). */
 const fatalLevel = 60;
+/** Pino's `warn` level. */
+const warnLevel = 40;
 
 /**
  * A buffered `pino` destination. A slow reader neither blocks the node nor fills its memory: when `maxBytes` are
@@ -44,6 +46,7 @@ export class LogOutput {
   /** Bytes that another thread is writing. */
   #bytesInThread = 0;
   #retryMs = firstRetryMs;
+  /** Whether `flushSync` has timed out, in which case later calls do not wait for the target. */
   #hasGivenUp = false;
 
   constructor({ target, clock, sleep = sleepSync, maxBytes = 1_048_576, format = identity }: LogOutputOptions) {
@@ -144,7 +147,7 @@ export class LogOutput {
     if (this.#unreportedDrops === 0) return;
     const time = new Date(this.#options.clock.wallMs()).toISOString();
     const msg = 'dropped log lines because the output was too slow';
-    const line = { level: 40, time, dropped: this.#unreportedDrops, msg };
+    const line = { level: warnLevel, time, dropped: this.#unreportedDrops, msg };
     this.#unreportedDrops = 0;
     this.#add(Buffer.from(this.#options.format(`${JSON.stringify(line)}\n`)));
   }

@@ -1,5 +1,8 @@
 import { constants, fstatSync, openSync, write, writeSync } from 'node:fs';
 
+/** The file descriptor of standard error. */
+const stderrFd = 2;
+
 /** A destination for log output. */
 export interface LogTarget {
   /** Writes as many bytes as possible and returns the count, which is 0 if the target is full. */
@@ -14,11 +17,11 @@ export interface LogTarget {
  */
 export function standardError(): LogTarget {
   // Use `bigint`. Otherwise, if stderr is a pipe, Node.js 20 stops resolving package symlinks and loads modules twice.
-  const stats = fstatSync(2, { bigint: true });
+  const stats = fstatSync(stderrFd, { bigint: true });
   if (stats.isFIFO() || stats.isSocket()) {
     // Node.js switches stderr to non-blocking mode when this property is first read.
     void process.stderr;
-    return { writeSync: (bytes) => writeNow(2, bytes) };
+    return { writeSync: (bytes) => writeNow(stderrFd, bytes) };
   }
   if (stats.isCharacterDevice()) {
     try {
@@ -31,9 +34,9 @@ export function standardError(): LogTarget {
     }
   }
   return {
-    writeSync: (bytes) => writeNow(2, bytes),
+    writeSync: (bytes) => writeNow(stderrFd, bytes),
     writeInThread: (bytes, done) =>
-      write(2, bytes, (error, bytesWritten) => done(error ? bytesToDiscard(error, bytes) : bytesWritten)),
+      write(stderrFd, bytes, (error, bytesWritten) => done(error ? bytesToDiscard(error, bytes) : bytesWritten)),
   };
 }
 

@@ -7,6 +7,7 @@ const levels: Readonly<Record<number, string>> = {
   50: 'ERROR',
   60: 'FATAL',
 };
+const infoLevel = 30;
 
 /**
  * Formats a log line as human-readable text: time of day, level unless it is `info`, message, and the other fields.
@@ -20,7 +21,7 @@ export function toText(json: string): string {
     return json;
   }
   const { level, time, msg = '', err, ...rest } = line;
-  const name = level === 30 ? '' : `${levels[level as number] ?? String(level)} `;
+  const name = level === infoLevel ? '' : `${levels[level as number] ?? String(level)} `;
   const fields = fieldsAsText(rest);
   const summary = `${timeOfDay(time)} ${name}${printable(msg)}${formatError(err)}`;
   return `${fields === '' ? summary : `${summary}  (${fields})`}\n${formatStack(err)}`;

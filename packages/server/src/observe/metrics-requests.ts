@@ -74,9 +74,7 @@ export class RequestMetrics {
   /** Cleared after the first warning about a large value, so that it is logged only once. */
   #logger: Logger | undefined;
   #lastId = 0;
-  /**
-   * Key access counts. `Accounting` adds the keys of Redis commands, which can be numerous and belong to a database.
-   */
+  /** Key access counts. This class counts HTTP and gRPC keys; the Redis package counts the keys of its commands. */
   readonly frequencies: KeyFrequencies;
   hits: number = 0;
   misses: number = 0;
@@ -135,7 +133,7 @@ export class RequestMetrics {
     }
   }
 
-  /** Returns the series for a protocol and verb. A protocol server calls this once, when it is created. */
+  /** Returns the series for a protocol and verb, creating it if necessary. Protocol servers keep the result. */
   of(protocol: string, verb: string): RequestSeries {
     let series = this.#series.find((series) => series.protocol === protocol && series.verb === verb);
     if (!series) {

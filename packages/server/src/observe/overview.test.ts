@@ -5,7 +5,7 @@ import type { MemberProgress } from '@dcache/raft';
 import { HandClock } from '@dcache/testing';
 import type { NodeStats } from './metrics-node.js';
 import { RequestMetrics } from './metrics-requests.js';
-import { type OverviewMember, overview } from './overview.js';
+import { buildOverview, type OverviewMember } from './overview.js';
 import { SlowLog } from './slow-log.js';
 import type { ServerStatus } from './status.js';
 
@@ -14,7 +14,7 @@ const names = ['n1', 'n2', 'n3', 'n4'];
 /** The members as `n1` sees them, with this data of its Raft node. */
 function members(progress: readonly Partial<MemberProgress>[]): readonly OverviewMember[] {
   const servers = names.map((id, raftId) => ({ id, raftId, rpcAddr: '', isLeader: false, voteStatus: 'Voter' }));
-  const { members } = overview({
+  const { members } = buildOverview({
     status: { id: 'n1', isDiskFull: false, servers } as unknown as ServerStatus,
     stats: {
       mux: {},

@@ -64,13 +64,14 @@ export interface OverviewSource {
   readonly gossip: (name: string) => string | undefined;
 }
 
-export function overview(source: OverviewSource): Overview {
+/** Assembles the web UI's data from the node's statistics and the memory usage of this process. */
+export function buildOverview(source: OverviewSource): Overview {
   const { stats, requests } = source;
   const { servers, ...status } = source.status;
   const { rss, heapUsed, external } = process.memoryUsage();
   const raft = stats.raft;
   const problems = stats.assessment?.()?.problems;
-  const member = ({ id, raftId, rpcAddr, isLeader, voteStatus }: ServerInfo): OverviewMember => {
+  const describeMember = ({ id, raftId, rpcAddr, isLeader, voteStatus }: ServerInfo): OverviewMember => {
     const progress = raft?.status.progress.find((member) => member.id === raftId);
     const isSelf = id === status.id;
     return {
@@ -91,7 +92,7 @@ export function overview(source: OverviewSource): Overview {
     monotonicMs: source.monotonicMs,
     uptimeSeconds: source.uptimeSeconds,
     status,
-    members: servers.map(member),
+    members: servers.map(describeMember),
     requests: requests.series.map(({ protocol, verb, count, sumSeconds }) => ({ protocol, verb, count, sumSeconds })),
     totals: requestTotals(requests),
     errors: errorKinds.reduce((sum, { count }) => sum + count, 0),

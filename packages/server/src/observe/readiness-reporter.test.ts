@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { silentLogger } from '@dcache/base';
 import type { Member } from '@dcache/serf';
 import { HandClock } from '@dcache/testing';
-import { againMs, firstMs, ReadinessReporter } from './readiness-reporter.js';
+import { firstWarningDelayMs, ReadinessReporter, warningIntervalMs } from './readiness-reporter.js';
 
 interface Situation {
   bootstrap?: boolean;
@@ -54,7 +54,7 @@ function make(situation: Situation) {
 function later(situation: Situation): string {
   const { clock, said } = make(situation);
   said.length = 0;
-  clock.pass(firstMs);
+  clock.pass(firstWarningDelayMs);
   assert.ok(said.length <= 1);
   return said[0] ?? '';
 }
@@ -120,19 +120,19 @@ test('after 30 seconds it reports what it has and has not found', () => {
 test('the message is repeated every five minutes, and a ready node that becomes unready reports it after 30 s', () => {
   const situation: Situation = { addresses: ['a:1'] };
   const { clock, said } = make(situation);
-  clock.pass(firstMs - 1);
+  clock.pass(firstWarningDelayMs - 1);
   assert.equal(said.length, 0);
   clock.pass(1);
   assert.equal(said.length, 1);
-  clock.pass(againMs - 1);
+  clock.pass(warningIntervalMs - 1);
   assert.equal(said.length, 1);
   clock.pass(1);
   assert.match(said[1]!, /^not ready after 330 s: /);
   situation.isReady = true;
-  clock.pass(2 * againMs);
+  clock.pass(2 * warningIntervalMs);
   assert.equal(said.length, 2);
   situation.isReady = false;
-  clock.pass(firstMs - 1_000);
+  clock.pass(firstWarningDelayMs - 1_000);
   assert.equal(said.length, 2, 'the time counts from the moment at which it was ready last');
   clock.pass(1_000);
   assert.match(said[2]!, /^not ready after 30 s: /);
@@ -142,7 +142,7 @@ test('a node that is only catching up or stopping reports nothing', () => {
   assert.equal(later({ cluster: 'c', hasLeader: true }), '');
   const { clock, said, waiting } = make({ addresses: ['a:1'] });
   waiting.stop();
-  clock.pass(firstMs + againMs);
+  clock.pass(firstWarningDelayMs + warningIntervalMs);
   assert.deepEqual(said, []);
   assert.equal(clock.pendingTimers, 0);
 });

@@ -25,8 +25,8 @@ export interface ReadinessReporterOptions {
 }
 
 /** How long a node must be unready before the first warning, and the interval between later warnings. */
-export const firstMs = 30_000;
-export const againMs = 300_000;
+export const firstWarningDelayMs = 30_000;
+export const warningIntervalMs = 300_000;
 /** How often readiness is checked. */
 const pollIntervalMs = 1_000;
 /** Maximum number of members to list by name in a log line. The rest are only counted. */
@@ -40,7 +40,7 @@ export class ReadinessReporter {
   readonly #options: ReadinessReporterOptions;
   #lastReadyAtMs = 0;
   /** How long the node must have been unready before the next warning. */
-  #logAfterMs = firstMs;
+  #logAfterMs = firstWarningDelayMs;
   #cancel: (() => void) | undefined;
 
   constructor(options: ReadinessReporterOptions) {
@@ -75,12 +75,12 @@ export class ReadinessReporter {
     const nowMs = clock.monotonicMs();
     if (isReady()) {
       this.#lastReadyAtMs = nowMs;
-      this.#logAfterMs = firstMs;
+      this.#logAfterMs = firstWarningDelayMs;
       return;
     }
     const unreadyMs = nowMs - this.#lastReadyAtMs;
     if (unreadyMs < this.#logAfterMs) return;
-    this.#logAfterMs = unreadyMs + againMs;
+    this.#logAfterMs = unreadyMs + warningIntervalMs;
     const reason = this.#whyNotReady();
     const seconds = Math.round(unreadyMs / 1_000);
     if (reason !== undefined) logger.warn({ id: settings.id }, `not ready after ${seconds} s: ${reason}`);
@@ -103,7 +103,7 @@ export class ReadinessReporter {
         `${survivors.length === 1 ? 'that node holds' : 'those nodes hold'}, then bootstrap a new cluster; see ` +
         '"Lost quorum" in docs/operations.md'
       );
-    if (group.isMember && group.log?.others().length === 0)
+    if (group.isMember && group.log?.otherMemberIds().length === 0)
       return 'this node is the only member, and is still loading its data';
     if (group.isMember)
       return `cluster ${cluster} has no leader: more than half of its members must be running and able to reach each other; ${this.#describePool()}${this.#takeoverAdvice()}`;

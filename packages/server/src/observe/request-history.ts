@@ -37,7 +37,7 @@ const retentionMs = 3_600_000;
 export class RequestHistory {
   readonly #metrics: RequestMetrics;
   readonly #clock: Clock;
-  #stop: (() => void) | undefined;
+  #stopTimer: (() => void) | undefined;
   readonly #samples: RequestSample[] = [];
 
   constructor(metrics: RequestMetrics, clock: Clock) {
@@ -46,11 +46,11 @@ export class RequestHistory {
   }
 
   start(): void {
-    this.#stop ??= this.#clock.every(intervalMs, () => {
-      this.#add();
+    this.#stopTimer ??= this.#clock.every(intervalMs, () => {
+      this.#takeSample();
       this.#metrics.slow.expire();
     });
-    this.#add();
+    this.#takeSample();
   }
 
   /** Oldest first. */
@@ -59,10 +59,10 @@ export class RequestHistory {
   }
 
   close(): void {
-    this.#stop?.();
+    this.#stopTimer?.();
   }
 
-  #add(): void {
+  #takeSample(): void {
     const monotonicMs = this.#clock.monotonicMs();
     this.#samples.push({ monotonicMs, ...requestTotals(this.#metrics) });
     if (monotonicMs - this.#samples[0]!.monotonicMs > retentionMs) this.#samples.shift();

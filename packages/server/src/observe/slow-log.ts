@@ -33,6 +33,7 @@ export class SlowLog {
   readonly #logger: Logger;
   /** Slowest first. Invariant: at most `maxSlowRequests` requests. */
   #slowest: SlowRequest[] = [];
+  /** The monotonic second that `#loggedThisSecond` covers, or -1 before the first log line. */
   #second = -1;
   /** The requests logged in this second. Pipelined requests finish together, and would produce duplicate lines. */
   readonly #loggedThisSecond = new Set<string>();
@@ -67,7 +68,7 @@ export class SlowLog {
     this.add({ protocol, verb, key: printableKey(key), ms, atMs: this.#clock.wallMs(), error });
   }
 
-  /** Adds a request that another thread has recorded. */
+  /** Records a slow request from this or another thread, and logs it if it reaches the threshold. */
   add(slowRequest: SlowRequest): void {
     if (this.thresholdMs > 0 && slowRequest.ms >= this.thresholdMs) this.#log(slowRequest);
     this.#remember(slowRequest);

@@ -25,7 +25,7 @@ export const pagePaths: ReadonlySet<string> = new Set(Object.keys(files));
  * Returns a web UI file with its headers, or undefined for an unknown path. It is not cached, because speed does not
  * matter here.
  */
-export function pageFile(
+export function readPageFile(
   path: string,
 ):
   | { readonly status: number; readonly content: string; readonly headers: Readonly<Record<string, string>> }

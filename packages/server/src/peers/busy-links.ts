@@ -22,6 +22,8 @@ const maxFrameBytes = 1_024;
  * Side connections that carry only busy announcements (docs/design/scripts.md#time-limits), in addition to the
  * encrypted peer connections.
  *
+ * An announcement tells the followers not to start an election while their leader is unresponsive.
+ *
  * A node sends these announcements from inside a script, while its event loop is blocked. A TLS socket holds each write
  * until the event loop has confirmed the previous write, so they would arrive too late and the node would lose its
  * leadership. These connections therefore use plain TCP. An announcement contains only Raft IDs and a term. An HMAC

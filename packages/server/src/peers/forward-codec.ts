@@ -21,6 +21,7 @@ import {
  */
 
 const forwardFormat = 1;
+const OutcomeTag = { reply: 0, error: 1 } as const;
 
 /** The result of a command: its reply, or an error. */
 export type Outcome = Reply | DcacheError;
@@ -70,8 +71,8 @@ export function encodeForwardResponse(response: ForwardResponse): Uint8Array {
 }
 
 export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
-  if (outcome instanceof DcacheError) writer.u8(1).text(outcome.code).text(outcome.message);
-  else writeReply(writer.u8(0), outcome);
+  if (outcome instanceof DcacheError) writer.u8(OutcomeTag.error).text(outcome.code).text(outcome.message);
+  else writeReply(writer.u8(OutcomeTag.reply), outcome);
 }
 
 /** Decodes the leader's response. Throws a `BytesError` if it is malformed. */
@@ -85,9 +86,10 @@ export function decodeForwardResponse(bytes: Uint8Array): ForwardResponse {
 
 /** Reads one reply or error. Throws a `BytesError` if it is malformed. */
 export function readOutcome(reader: ByteReader): Outcome {
-  return reader.u8() === 0 ? readReply(reader) : readError(reader);
+  return reader.u8() === OutcomeTag.reply ? readReply(reader) : readError(reader);
 }
 
+/** Checks the format byte, and returns a reader for the rest of the frame. */
 function openFrame(bytes: Uint8Array): ByteReader {
   const reader = new ByteReader(bytes);
   const format = reader.u8();

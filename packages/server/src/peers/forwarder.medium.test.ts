@@ -5,8 +5,8 @@ import { type Command, CommandType, commandBytes, DcacheError, type Reply, Reply
 import { NotAppendedError } from '@dcache/protocol/commands';
 import { HandClock, heapGrowth, turn } from '@dcache/testing';
 import fc from 'fast-check';
-import type { Settled } from '../log/write-bundle.js';
-import { replyOf } from '../log/write-receiver.js';
+import type { WriteOutcome } from '../log/write-bundle.js';
+import { promisifyWrite } from '../log/write-receiver.js';
 import {
   decodeForwardRequest,
   decodeForwardResponse,
@@ -47,12 +47,12 @@ function make() {
 }
 
 const send = (forwarder: Forwarder, to: number, command: Command): Promise<Reply> =>
-  replyOf((receiver) => forwarder.add(to, { command, bytes: commandBytes(command), ...receiver }));
+  promisifyWrite((receiver) => forwarder.add(to, { command, bytes: commandBytes(command), ...receiver }));
 
 /** Appends commands one by one. */
 const each =
   (append: (command: Command) => Promise<Reply>) =>
-  (commands: readonly Command[]): Promise<readonly Settled[]> =>
+  (commands: readonly Command[]): Promise<readonly WriteOutcome[]> =>
     Promise.all(
       commands.map((command) =>
         append(command).then(
@@ -248,7 +248,7 @@ test('the leader keeps no reference to the received frame, and refuses an invali
   assert.equal(Buffer.from(kept!).toString(), 'abc');
 
   const two = encodeForwardRequest(1, [{ command: set('a') }, { command: set('b') }]);
-  const never = (): Promise<readonly Settled[]> => assert.fail('half a batch was appended');
+  const never = (): Promise<readonly WriteOutcome[]> => assert.fail('half a batch was appended');
   for (let length = 0; length < two.length; length++)
     await assert.rejects(handleForwarded(two.subarray(0, length), never), BytesError);
 });

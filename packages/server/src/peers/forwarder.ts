@@ -8,7 +8,7 @@ import {
   toDcacheError,
 } from '@dcache/protocol/commands';
 import { splitBatches, totalBytes } from '../log/batches.js';
-import type { Settled } from '../log/write-bundle.js';
+import type { WriteOutcome } from '../log/write-bundle.js';
 import type { WaitingWrite } from '../log/write-receiver.js';
 import {
   decodeForwardRequest,
@@ -98,6 +98,7 @@ export class Forwarder {
     return this.#batches.size;
   }
 
+  /** Queues a write for the leader `to`. It is sent at the end of this event loop turn. */
   add(to: number, write: WaitingWrite): void {
     if (this.#queued.size === 0) setImmediate(() => this.#flush());
     const queue = this.#queued.get(to);
@@ -151,8 +152,8 @@ export class Forwarder {
     if (sendResult === 'sent') {
       // Allow more time for large batches, which take the leader longer to process.
       const items = writes.reduce((sum, { command }) => sum + itemCount(command), 0);
-      const parts = Math.max(1, totalBytes(writes) / bytesPerTimeout, items / itemsPerTimeout);
-      const timeoutMs = this.#timeoutMs * Math.ceil(parts);
+      const timeoutFactor = Math.max(1, totalBytes(writes) / bytesPerTimeout, items / itemsPerTimeout);
+      const timeoutMs = this.#timeoutMs * Math.ceil(timeoutFactor);
       const batch: Batch = {
         to,
         waiting: writes,
@@ -192,7 +193,7 @@ export class Forwarder {
 /** The leader's side: processes a request frame, and returns the response frame when every command has settled. */
 export async function handleForwarded(
   payload: Uint8Array,
-  appendAll: (commands: readonly Command[]) => Promise<readonly Settled[]>,
+  appendAll: (commands: readonly Command[]) => Promise<readonly WriteOutcome[]>,
 ): Promise<Uint8Array> {
   // Copy a small frame, whose buffer may be reused while the commands are pending. `Buffer.slice` would not copy.
   const { batch, commands } = decodeForwardRequest(

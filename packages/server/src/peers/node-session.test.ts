@@ -20,7 +20,7 @@ class FakeLeader {
 test('the first writes share one request for a session, and each gets the next sequence number', async () => {
   const leader = new FakeLeader();
   const session = new NodeSession();
-  const stamps = await Promise.all([1, 2, 3].map(() => session.begin(leader.open)));
+  const stamps = await Promise.all([1, 2, 3].map(() => session.acquireStamp(leader.open)));
   assert.equal(leader.opened, 1);
   assert.deepEqual(
     stamps,
@@ -31,35 +31,35 @@ test('the first writes share one request for a session, and each gets the next s
 test('the lowest unanswered number follows the answered writes, in any order', async () => {
   const leader = new FakeLeader();
   const session = new NodeSession();
-  const [a, b, c] = await Promise.all([1, 2, 3].map(() => session.begin(leader.open)));
-  session.end(b!);
-  assert.equal((await session.begin(leader.open)).lowestUnanswered, 1);
-  session.end(a!);
-  assert.equal((await session.begin(leader.open)).lowestUnanswered, 3);
-  session.end(c!);
-  assert.equal((await session.begin(leader.open)).lowestUnanswered, 4);
+  const [a, b, c] = await Promise.all([1, 2, 3].map(() => session.acquireStamp(leader.open)));
+  session.releaseStamp(b!);
+  assert.equal((await session.acquireStamp(leader.open)).lowestUnanswered, 1);
+  session.releaseStamp(a!);
+  assert.equal((await session.acquireStamp(leader.open)).lowestUnanswered, 3);
+  session.releaseStamp(c!);
+  assert.equal((await session.acquireStamp(leader.open)).lowestUnanswered, 4);
 });
 
 test('if a session cannot be opened, all waiting writes fail, and the next write tries again', async () => {
   const leader = new FakeLeader();
   const session = new NodeSession();
   leader.failure = new Error('no leader');
-  const both = await Promise.allSettled([session.begin(leader.open), session.begin(leader.open)]);
+  const both = await Promise.allSettled([session.acquireStamp(leader.open), session.acquireStamp(leader.open)]);
   assert.ok(both.every(({ status }) => status === 'rejected'));
   leader.failure = undefined;
-  assert.equal((await session.begin(leader.open)).session, 100);
+  assert.equal((await session.acquireStamp(leader.open)).session, 100);
 });
 
 test('an expired session is replaced once, and writes of the old one do not affect the new one', async () => {
   const leader = new FakeLeader();
   const session = new NodeSession();
-  const [a, b] = await Promise.all([session.begin(leader.open), session.begin(leader.open)]);
-  session.expired(a!);
-  const fresh = await session.begin(leader.open);
+  const [a, b] = await Promise.all([session.acquireStamp(leader.open), session.acquireStamp(leader.open)]);
+  session.discardExpired(a!);
+  const fresh = await session.acquireStamp(leader.open);
   assert.deepEqual(fresh, { session: 200, sequence: 1, lowestUnanswered: 1 });
-  session.expired(b!);
-  session.end(b!);
-  assert.deepEqual(await session.begin(leader.open), { session: 200, sequence: 2, lowestUnanswered: 1 });
+  session.discardExpired(b!);
+  session.releaseStamp(b!);
+  assert.deepEqual(await session.acquireStamp(leader.open), { session: 200, sequence: 2, lowestUnanswered: 1 });
   assert.equal(leader.opened, 2);
 });
 
@@ -67,10 +67,10 @@ test('bursts of more than 4,000 writes open further sessions, and reuse them', a
   const leader = new FakeLeader();
   const session = new NodeSession();
   for (let burst = 0; burst < 3; burst++) {
-    const stamps = await Promise.all(Array.from({ length: 10_000 }, () => session.begin(leader.open)));
+    const stamps = await Promise.all(Array.from({ length: 10_000 }, () => session.acquireStamp(leader.open)));
     assert.equal(new Set(stamps.map((one) => `${one.session} ${one.sequence}`)).size, stamps.length);
     assert.ok(stamps.every((one) => one.sequence - one.lowestUnanswered < maxUnanswered));
-    for (const stamp of stamps) session.end(stamp);
+    for (const stamp of stamps) session.releaseStamp(stamp);
   }
   assert.equal(leader.opened, 3);
 });
@@ -80,12 +80,12 @@ test('if one write does not complete, the state machine still accepts later ones
   const session = new NodeSession();
   const table = new SessionTable();
   for (let id = 100; id <= 1_000; id += 100) table.open(id, 1e9, 0);
-  const hanging = await session.begin(leader.open);
+  const hanging = await session.acquireStamp(leader.open);
   for (let i = 0; i < 3 * maxUnanswered; i++) {
-    const stamp = await session.begin(leader.open);
+    const stamp = await session.acquireStamp(leader.open);
     const reply = table.once(stamp, 0, () => ({ type: ReplyType.ok, revision: i }));
     assert.equal(reply.type, ReplyType.ok, `write ${i} was refused`);
-    session.end(stamp);
+    session.releaseStamp(stamp);
   }
   assert.equal(leader.opened, 2, 'one more session, for all that came after');
   assert.equal(table.once(hanging, 0, () => ({ type: ReplyType.ok, revision: 7 })).revision, 7, 'nor that one');
@@ -94,13 +94,13 @@ test('if one write does not complete, the state machine still accepts later ones
 test('a write uses the session of its predecessor, and does not overtake writes that wait for a session', async () => {
   const leader = new FakeLeader();
   const session = new NodeSession();
-  const stamps = await Promise.all(Array.from({ length: 4_000 }, () => session.begin(leader.open)));
-  const waiting = session.begin(leader.open);
-  session.end(stamps[0]!);
-  assert.equal(session.next(), undefined);
+  const stamps = await Promise.all(Array.from({ length: 4_000 }, () => session.acquireStamp(leader.open)));
+  const waiting = session.acquireStamp(leader.open);
+  session.releaseStamp(stamps[0]!);
+  assert.equal(session.nextStamp(), undefined);
   const lastOfFirst = await waiting;
-  const firstOfSecond = await session.begin(leader.open);
-  assert.equal(session.next(lastOfFirst), undefined);
-  for (const stamp of stamps) session.end(stamp);
-  assert.deepEqual(session.next(firstOfSecond), { session: 200, sequence: 2, lowestUnanswered: 1, after: 1 });
+  const firstOfSecond = await session.acquireStamp(leader.open);
+  assert.equal(session.nextStamp(lastOfFirst), undefined);
+  for (const stamp of stamps) session.releaseStamp(stamp);
+  assert.deepEqual(session.nextStamp(firstOfSecond), { session: 200, sequence: 2, lowestUnanswered: 1, after: 1 });
 });

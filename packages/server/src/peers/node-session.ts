@@ -23,10 +23,11 @@ export class NodeSession {
   readonly #sessions = new Map<number, WriteSequence>();
 
   /**
-   * Returns the stamp for a new write. Undefined if `begin` must open a session first, or if the session of `after` is
-   * full or has expired.
+   * Allocates the stamp (session ID and sequence number) for a new write. `after` is a write that must be applied
+   * first. Returns undefined if `acquireStamp` must open a session first, or if the session of `after` is full or has
+   * expired.
    */
-  next(after?: SessionStamp): SessionStamp | undefined {
+  nextStamp(after?: SessionStamp): SessionStamp | undefined {
     if (after) return this.#sessions.get(after.session)?.next(after.sequence);
     // A write must not overtake writes that are waiting for a new session.
     if (this.#opening) return undefined;
@@ -37,22 +38,22 @@ export class NodeSession {
     return undefined;
   }
 
-  /** Like `next`, but opens a session if necessary, using `open` to submit the command. */
-  async begin(open: (command: Command) => Promise<Reply>): Promise<SessionStamp> {
+  /** Like `nextStamp`, but opens a session if necessary, using `open` to submit the command. */
+  async acquireStamp(open: (command: Command) => Promise<Reply>): Promise<SessionStamp> {
     for (;;) {
-      const stamp = this.next();
+      const stamp = this.nextStamp();
       if (stamp) return stamp;
       await this.#open(open);
     }
   }
 
   /** Marks a write as completed or canceled. It must not be sent again. */
-  end(stamp: SessionStamp): void {
+  releaseStamp(stamp: SessionStamp): void {
     this.#sessions.get(stamp.session)?.end(stamp);
   }
 
   /** Discards a session that has expired on the leader, so that later writes use another session. */
-  expired({ session }: SessionStamp): void {
+  discardExpired({ session }: SessionStamp): void {
     this.#sessions.delete(session);
   }
 

@@ -46,6 +46,8 @@ export interface PeerIdentity {
 
 /** How long either side waits for the other's part of the handshake. */
 const handshakeTimeoutMs = 5_000;
+/** The size of the length that precedes each handshake message. Proofs do not cover it. */
+const lengthPrefixBytes = 2;
 
 class ClosedEarlyError extends Error {}
 
@@ -178,7 +180,7 @@ async function performHandshake(
   const { answer: response, fields, proof, gossip, time } = decodeHelloResponse(body);
   if (isTooOld(response.feature, self.level)) throw new Error(tooOldMessage('that node', response.feature));
   if (response.status !== HelloStatus.ok) throw new PeerRefusal(response, gossip);
-  const helloBytes = hello.subarray(peerPreface.length + 2);
+  const helloBytes = hello.subarray(peerPreface.length + lengthPrefixBytes);
   const { feature } = response;
   if (keys === undefined) {
     if (proof.length > 0)
@@ -220,7 +222,7 @@ async function encrypt(
 }
 
 /** The result of an incoming handshake. `refusal` gives the reason if the peer was rejected. */
-export interface Accepted extends OpenedConnection {
+export interface AcceptResult extends OpenedConnection {
   readonly hello: Hello;
   readonly refusal: string | undefined;
   /** Whether the peer has proved that it shares a key or token with this node. */
@@ -231,7 +233,11 @@ export interface Accepted extends OpenedConnection {
  * Performs the handshake on an incoming connection. A rejected peer is told the reason and disconnected. The promise
  * rejects if the handshake does not complete or the peer fails to authenticate.
  */
-export async function acceptPeer(socket: Socket, self: PeerIdentity, security: PeerSecurity = {}): Promise<Accepted> {
+export async function acceptPeer(
+  socket: Socket,
+  self: PeerIdentity,
+  security: PeerSecurity = {},
+): Promise<AcceptResult> {
   // A peer may go away at any moment, even between its rejection and the end of this socket.
   socket.on('error', ignore);
   try {
@@ -266,7 +272,7 @@ async function respondWithoutKeys(
   helloBytes: Uint8Array,
   hello: Hello,
   context: { readonly response: HelloResponse; readonly self: PeerIdentity; readonly security: PeerSecurity },
-): Promise<Omit<Accepted, 'hello' | 'socket'>> {
+): Promise<Omit<AcceptResult, 'hello' | 'socket'>> {
   const { self, security } = context;
   const tokenKeys = context.response.status === HelloStatus.ok ? security.tokenKeys?.() : undefined;
   const response = tokenKeys ? { ...context.response, nonce: newNonce() } : context.response;
@@ -279,7 +285,7 @@ async function respondWithoutKeys(
   const exchange = {
     dialNonce: hello.nonce,
     answerNonce: response.nonce,
-    transcript: concatBytes([helloBytes, responseBytes.subarray(2)]),
+    transcript: concatBytes([helloBytes, responseBytes.subarray(lengthPrefixBytes)]),
   };
   return verifyPeerToken(
     socket,
@@ -304,16 +310,8 @@ async function verifyPeerKey(
   const responseBytes = encodeHelloResponse(fields, ownProof, undefined, time);
   socket.write(responseBytes);
   const peerProof = await readHandshake(socket, 0);
-  if (
-    !verifyProof(
-      peerProof,
-      keys,
-      'dial',
-      hello.nonce,
-      response.nonce,
-      concatBytes([helloBytes, responseBytes.subarray(2)]),
-    )
-  )
+  const transcript = concatBytes([helloBytes, responseBytes.subarray(lengthPrefixBytes)]);
+  if (!verifyProof(peerProof, keys, 'dial', hello.nonce, response.nonce, transcript))
     throw new Error(`${hello.name} does not have this node's Serf key`);
 }
 

@@ -31,7 +31,7 @@ export function startTls(
   let timer: NodeJS.Timeout;
   return new Promise<Socket>((resolve, reject) => {
     const fail = (cause: Error): void => reject(new Error(`the TLS handshake failed: ${cause.message}`, { cause }));
-    const open = (secure: TLSSocket): void => {
+    const onSecure = (secure: TLSSocket): void => {
       secure.on('error', fail);
       if (secure.authorized) resolve(secure);
       else fail(new Error("the peer's certificate does not match any of this node's keys"));
@@ -39,11 +39,11 @@ export function startTls(
     timer = setTimeout(() => fail(new Error(`no response within ${timeoutMs} ms`)), timeoutMs);
     socket.once('close', () => fail(new Error('the connection closed')));
     if (role === 'server') {
-      createServer({ ...options, requestCert: true }, open)
+      createServer({ ...options, requestCert: true }, onSecure)
         .on('tlsClientError', fail)
         .emit('connection', socket);
     } else {
-      const secure: TLSSocket = connect({ ...options, socket, servername: peerName }, () => open(secure));
+      const secure: TLSSocket = connect({ ...options, socket, servername: peerName }, () => onSecure(secure));
       secure.on('error', fail);
     }
   }).finally(() => clearTimeout(timer));

@@ -117,7 +117,7 @@ export class Peers implements Transport, FrameSender {
         logger,
       });
     this.#unproven = unproven;
-    this.#security = unproven ? { ...security, refusalOf: (name) => unproven.refusal(name) } : security;
+    this.#security = unproven ? { ...security, refusalOf: (name) => unproven.checkPeer(name) } : security;
     this.#busyLinks = new BusyLinks({
       keys: () => security!.keys!()!,
       onMessages: (from, messages) => {
@@ -155,32 +155,32 @@ export class Peers implements Transport, FrameSender {
   }
 
   send(to: NodeId, messages: readonly Message[]): void {
-    const link = this.#linkTo(to);
+    const link = this.#findOrDial(to);
     if (link) link.send(messages);
     else this.#handler?.onUnreachable(to);
   }
 
   sendAtOnce(message: Message): void {
-    this.#linkTo(message.to)?.sendAtOnce(message);
+    this.#findOrDial(message.to)?.sendAtOnce(message);
     this.#busyLinks.send(message);
   }
 
   sendSnapshotPiece(to: NodeId, piece: SnapshotPiece): boolean {
-    return this.#linkTo(to)?.sendSnapshotPiece(piece) ?? false;
+    return this.#findOrDial(to)?.sendSnapshotPiece(piece) ?? false;
   }
 
   sendSnapshotAck(to: NodeId, ack: SnapshotAck): boolean {
-    return this.#linkTo(to)?.sendSnapshotAck(ack) ?? false;
+    return this.#findOrDial(to)?.sendSnapshotAck(ack) ?? false;
   }
 
   sendFrame(to: NodeId, kind: number, payload: Uint8Array): 'sent' | 'busy' | 'no-link' {
-    const link = this.#linkTo(to);
+    const link = this.#findOrDial(to);
     return link ? sendOn(link, kind, payload) : 'no-link';
   }
 
   /** Like `sendFrame`, but uses the oldest connection, so that frames stay in order when a new connection opens. */
   sendInOrder(to: NodeId, kind: number, payload: Uint8Array): 'sent' | 'busy' | 'no-link' {
-    const link = this.#links.get(to)?.find(isOpen)?.connection ?? this.#linkTo(to);
+    const link = this.#links.get(to)?.find(isOpen)?.connection ?? this.#findOrDial(to);
     return link ? sendOn(link, kind, payload) : 'no-link';
   }
 
@@ -202,7 +202,10 @@ export class Peers implements Transport, FrameSender {
     return false;
   }
 
-  /** Takes over a socket that starts with the peer preface. `isRelayed` is true if an I/O thread accepted it. */
+  /**
+   * Takes over a socket that starts with the peer preface. `isRelayed` is true if an I/O thread accepted it. `onProven`
+   * is called once the handshake has succeeded.
+   */
   accept(socket: Socket, onProven: () => void = () => {}, isRelayed = false): void {
     acceptPeer(socket, this.#options.identity(), this.#security).then(
       ({ socket: peerSocket, hello, refusal, isProven, nonces }) => {
@@ -245,11 +248,12 @@ export class Peers implements Transport, FrameSender {
   }
 
   #logRefused({ remoteAddress }: Socket, fault: string): void {
-    if (this.#refusals.isNew(`${remoteAddress} ${fault}`))
+    if (this.#refusals.tryRecord(`${remoteAddress} ${fault}`))
       this.#options.logger.warn({ from: remoteAddress, fault }, 'rejected a peer');
   }
 
-  #linkTo(id: NodeId): PeerConnection | undefined {
+  /** Returns the newest open connection, preferring a direct connection. If there is none, starts dialing the peer. */
+  #findOrDial(id: NodeId): PeerConnection | undefined {
     const links = this.#links.get(id);
     const link = links?.findLast((link) => isOpen(link) && !link.isRelayed) ?? links?.findLast(isOpen);
     if (!link) this.#dials.dial(id);

@@ -9,6 +9,8 @@ const maxWaitMs = 5_000;
 const maxWaitingBytes = 4_194_304;
 /** Maximum frame size. A larger message gets its own frame. */
 const maxFrameBytes = 1_048_576;
+/** The estimated size of a message's framing. */
+const messageOverheadBytes = 16;
 /** How long `ask` waits for all nodes to respond, in milliseconds. */
 const broadcastTimeoutMs = 1_000;
 /** The timeout for a query to a single node, in milliseconds. */
@@ -29,6 +31,7 @@ export interface RelayPeers {
 type SendReply = (kind: number, payload: Uint8Array) => boolean;
 
 interface PendingQuery {
+  /** The number of responses that have not arrived yet. */
   missing: number;
   readonly answers: (readonly Uint8Array[])[];
   readonly done: () => void;
@@ -54,11 +57,12 @@ export class Relay {
   onMessage: (message: RelayMessage, from?: number) => void = () => {};
   /** Returns the response to another node's query. */
   onQuery: (parts: readonly Uint8Array[], from?: number) => readonly Uint8Array[] = () => [];
+  /** Messages and queries for individual nodes. */
   readonly links: RelayLinks = {
     others: () => this.#peers.others(),
     send: (to, message) => this.#sendFrame(to, encodeRelayMessages([message])) === 'sent',
     ask: async (to, parts) => {
-      const [response] = await this.#ask(parts, singleTimeoutMs, (frame) => {
+      const [response] = await this.#runQuery(parts, singleTimeoutMs, (frame) => {
         this.#sendOrWait(to, frame);
         return 1;
       });
@@ -77,7 +81,7 @@ export class Relay {
   send(message: RelayMessage): void {
     if (this.#queue.length === 0) setImmediate(() => this.#flush());
     this.#queue.push(message);
-    this.#queuedBytes += message.parts.reduce((sum, part) => sum + part.length, 16);
+    this.#queuedBytes += message.parts.reduce((sum, part) => sum + part.length, messageOverheadBytes);
     if (this.#queuedBytes >= maxFrameBytes) this.#flush();
   }
 
@@ -85,7 +89,7 @@ export class Relay {
   ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
     this.#flush();
     const others = this.#peers.others();
-    return this.#ask(
+    return this.#runQuery(
       parts,
       broadcastTimeoutMs,
       (frame) => others.filter((to) => this.#sendFrame(to, frame) === 'sent').length,
@@ -93,9 +97,13 @@ export class Relay {
   }
 
   /** Runs a query. `send` must transmit the frame and return the number of responses to wait for. */
-  #ask(parts: readonly Uint8Array[], maxMs: number, send: (frame: Uint8Array) => number): ReturnType<Relay['ask']> {
+  #runQuery(
+    parts: readonly Uint8Array[],
+    maxMs: number,
+    send: (frame: Uint8Array) => number,
+  ): ReturnType<Relay['ask']> {
     const id = ++this.#lastQueryId;
-    const frame = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [numberBytes(id), ...parts] }]);
+    const frame = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [encodeVarint(id), ...parts] }]);
     return new Promise((resolve) => {
       const answers: (readonly Uint8Array[])[] = [];
       const cancel = this.#peers.clock.after(maxMs, () => done());
@@ -131,6 +139,7 @@ export class Relay {
     else this.onMessage(message, from);
   }
 
+  /** Sends the frames that were queued for a node. Call this when a connection to it opens. */
   linkUp(id: number): void {
     // Notify the listener first, so that its messages arrive before any queued query.
     this.links.onChange(id, true);
@@ -181,6 +190,6 @@ export class Relay {
   }
 }
 
-function numberBytes(value: number): Uint8Array {
+function encodeVarint(value: number): Uint8Array {
   return new ByteWriter(8).varint(value).copy();
 }

@@ -35,7 +35,7 @@ test('a follower adopts the log time of a leader whose clock was set back', () =
   apply(stampMs);
   apply(stampMs);
   assert.equal(requests.length, 1);
-  follower.probe.receive(1, leader.probe.answer(requests[0]!));
+  follower.probe.receive(1, leader.probe.handleRequest(requests[0]!));
   assert.equal(follower.time.stamp(), stampMs + 1);
 });
 
@@ -45,7 +45,7 @@ test('a late entry and a late response leave a right clock as it is', () => {
   const stampMs = leader.time.stamp();
   pass(5_000);
   apply(stampMs);
-  const response = leader.probe.answer(requests[0]!);
+  const response = leader.probe.handleRequest(requests[0]!);
   pass(5_000);
   follower.probe.receive(1, response);
   assert.equal(follower.time.stamp(), follower.clock.wallMs());

@@ -29,7 +29,7 @@ export interface TimeProbeContext {
  */
 export class TimeProbe {
   readonly #context: TimeProbeContext;
-  #lastProbe = 0;
+  #lastProbeNumber = 0;
   #sentAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: TimeProbeContext) {
@@ -44,11 +44,11 @@ export class TimeProbe {
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#sentAtMs < intervalMs) return;
     this.#sentAtMs = nowMs;
-    links.sendFrame(leader, ForwardFrame.timeRequest, new ByteWriter(8).varint(++this.#lastProbe).finish());
+    links.sendFrame(leader, ForwardFrame.timeRequest, new ByteWriter(8).varint(++this.#lastProbeNumber).finish());
   }
 
   /** Returns the response to a probe. Throws a `BytesError` if the request is malformed. */
-  answer(request: Uint8Array): Uint8Array {
+  handleRequest(request: Uint8Array): Uint8Array {
     return new ByteWriter(16).varint(new ByteReader(request).varint()).varint(this.#context.time.knownMs()).finish();
   }
 
@@ -58,7 +58,7 @@ export class TimeProbe {
     const reader = new ByteReader(response);
     const number = reader.varint();
     const logMs = reader.varint();
-    if (number === this.#lastProbe && from === log.leader() && logMs > 0)
+    if (number === this.#lastProbeNumber && from === log.leader() && logMs > 0)
       time.correct(logMs, clock.monotonicMs() - this.#sentAtMs);
   }
 }

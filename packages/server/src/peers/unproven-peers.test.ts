@@ -29,14 +29,14 @@ test('while tokens are given to a running cluster, a member without one is accep
   const { state, peers, warnings } = make();
   state.proved.add(2);
   peers.poll();
-  assert.equal(peers.refusal('node3'), undefined);
-  assert.equal(peers.refusal('node3'), undefined);
+  assert.equal(peers.checkPeer('node3'), undefined);
+  assert.equal(peers.checkPeer('node3'), undefined);
   assert.equal(warnings.length, 1);
   assert.match(
     warnings[0]!,
     /^accepted node3 without authentication; .*; give node3 the same --auth-token-file .* or start all nodes with --encrypt$/,
   );
-  assert.match(peers.refusal(undefined)!, /no write token in common/, 'neither the log nor gossip knows it');
+  assert.match(peers.checkPeer(undefined)!, /no write token in common/, 'neither the log nor gossip knows it');
 });
 
 test('once every member has proved itself, proofs are required and announced', () => {
@@ -45,7 +45,7 @@ test('once every member has proved itself, proofs are required and announced', (
   peers.poll();
   peers.poll();
   assert.equal(state.announced, 1);
-  assert.match(peers.refusal('node3')!, /no write token in common; give node3 the same --auth/);
+  assert.match(peers.checkPeer('node3')!, /no write token in common; give node3 the same --auth/);
   // What is required once stays required.
   state.proved.clear();
   assert.ok(peers.checkRequired());
@@ -65,7 +65,7 @@ test('a node that joins accepts its leader without a proof, unless another membe
   const { state, peers } = make();
   state.members = undefined;
   peers.poll();
-  assert.equal(peers.refusal('node3'), undefined);
+  assert.equal(peers.checkPeer('node3'), undefined);
   state.isElsewhere = true;
-  assert.notEqual(peers.refusal('node3'), undefined);
+  assert.notEqual(peers.checkPeer('node3'), undefined);
 });

@@ -48,13 +48,13 @@ export class UnprovenPeers {
 
   /**
    * Returns the reason for rejecting an unauthenticated peer, or undefined to accept it. `name` is undefined if the
-   * peer appears in neither the log nor gossip.
+   * peer appears in neither the log nor gossip. Logs a warning if it is accepted.
    */
-  refusal(name: string | undefined): string | undefined {
+  checkPeer(name: string | undefined): string | undefined {
     const remedy = `give ${name ?? 'it'} the same --auth-token-file as the other nodes, including a write token, or start all nodes with --encrypt`;
     if (this.checkRequired() || name === undefined)
       return `peer authentication failed, because the nodes have no write token in common; ${remedy}`;
-    if (this.#repeats.isNew(name))
+    if (this.#repeats.tryRecord(name))
       this.#options.logger.warn(
         { peer: name },
         `accepted ${name} without authentication; until all nodes have tokens, other programs can impersonate a node; ${remedy}`,

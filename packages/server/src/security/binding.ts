@@ -14,7 +14,7 @@ interface Binding {
 
 /**
  * Checks that this node's listen addresses are protected. Each port that other machines can reach needs a secret of its
- * own, or `--insecure`. Throws a `TypeError` that names the flag. Call this with every port that the node opens.
+ * own, or `--insecure`. Throws a `TypeError` that names the flag.
  */
 export function checkBindings(options: ResolvedOptions): void {
   const { serfAddress, serfRpc, serfRpcAuth, serverTlsCertFile, authTokenFile, insecure } = options;

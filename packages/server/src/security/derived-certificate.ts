@@ -45,6 +45,9 @@ const oid = {
   ecdsaWithSha256: '1.2.840.10045.4.3.2',
 } as const;
 
+/** The context-specific tags of the `GeneralName` types (RFC 5280, 4.2.1.6). */
+const NameTag = { dnsName: 2, ipAddress: 7 } as const;
+
 /** The order of the P-256 group (NIST SP 800-186, 3.2.1.3). */
 const curveOrder = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
 
@@ -101,6 +104,7 @@ export function deriveCertificate(
   return { key: leaf.privateKeyPem, cert };
 }
 
+/** Derives a P-256 key pair and a subject name. Different labels yield unrelated keys. */
 function deriveIdentity(secret: Uint8Array | string, label: string): Identity {
   // The 64 extra bits make the modulo bias negligible. (FIPS 186-5, A.2.1)
   const bits = BigInt(`0x${Buffer.from(hkdfSync('sha256', secret, 'dcache tls 1', label, 40)).toString('hex')}`);
@@ -118,6 +122,7 @@ function deriveIdentity(secret: Uint8Array | string, label: string): Identity {
   return { privateKeyPem, publicKey, keyId, subject };
 }
 
+/** Returns a PEM certificate for `holder`, signed by `issuer`. */
 function issue(holder: Identity, issuer: Identity, extensions: readonly Buffer[]): string {
   const algorithm = der.sequence(der.objectId(oid.ecdsaWithSha256));
   const allExtensions = der.sequence(
@@ -160,9 +165,13 @@ function criticalExtension(id: string, value: Buffer): Buffer {
  * subdomains.
  */
 function generalName(name: string, isConstraint: boolean): Buffer {
-  if (isIP(name) === 0) return der.primitive(2, Buffer.from(isConstraint ? name.replace(/^\*\./, '') : name));
+  if (isIP(name) === 0)
+    return der.primitive(NameTag.dnsName, Buffer.from(isConstraint ? name.replace(/^\*\./, '') : name));
   const address = addressBytes(name);
-  return der.primitive(7, isConstraint ? Buffer.concat([address, Buffer.alloc(address.length, 0xff)]) : address);
+  return der.primitive(
+    NameTag.ipAddress,
+    isConstraint ? Buffer.concat([address, Buffer.alloc(address.length, 0xff)]) : address,
+  );
 }
 
 function addressBytes(address: string): Buffer {

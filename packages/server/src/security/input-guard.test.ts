@@ -36,7 +36,7 @@ test('an exception of a handler is not passed to the caller, and its cause is lo
 test('a timer that throws runs again, and the other timers continue', () => {
   const { guard, clock, lines } = make();
   let runs = 0;
-  guard.clock(clock).every(10, () => {
+  guard.guardClock(clock).every(10, () => {
     runs++;
     throw new Error('broken');
   });
@@ -48,7 +48,7 @@ test('a timer that throws runs again, and the other timers continue', () => {
 test('a listener that throws closes its own connection', async () => {
   const { guard, lines } = make();
   const server = createServer((socket) => {
-    guard.socket(socket).on('data', () => {
+    guard.guardSocket(socket).on('data', () => {
       throw new Error('broken');
     });
   });

@@ -45,18 +45,18 @@ export class InputGuard {
   }
 
   report(source: InputSource, error: Error): void {
-    if (this.#repeats.isNew(`${source} ${error.message}`))
+    if (this.#repeats.tryRecord(`${source} ${error.message}`))
       this.#logger.error({ source, err: error }, `a handler failed: ${error.message}`);
   }
 
   /** Closes a connection if one of its listeners throws. */
-  socket(socket: Socket): Socket {
+  guardSocket(socket: Socket): Socket {
     socket.emit = this.#emit;
     return socket;
   }
 
   /** Returns a clock with guarded timers. A periodic timer continues after an exception. */
-  clock(clock: Clock): Clock {
+  guardClock(clock: Clock): Clock {
     const { beat } = clock;
     const withGuard = (run: () => void) => () => this.run('timer', run);
     return {

@@ -6,20 +6,20 @@ import { RepeatFilter, repeatAfterMs } from './repeat-filter.js';
 test('a repeated line is logged once a minute, and a different one immediately', () => {
   const clock = new HandClock();
   const repeats = new RepeatFilter(clock);
-  assert.equal(repeats.isNew('a'), true);
-  assert.equal(repeats.isNew('b'), true);
+  assert.equal(repeats.tryRecord('a'), true);
+  assert.equal(repeats.tryRecord('b'), true);
   clock.pass(repeatAfterMs - 1);
-  assert.equal(repeats.isNew('a'), false);
+  assert.equal(repeats.tryRecord('a'), false);
   clock.pass(1);
-  assert.equal(repeats.isNew('a'), true);
-  assert.equal(repeats.isNew('a'), false, 'it was said again just now');
+  assert.equal(repeats.tryRecord('a'), true);
+  assert.equal(repeats.tryRecord('a'), false, 'it was said again just now');
 });
 
 test('at most 64 different lines are logged per minute', () => {
   const clock = new HandClock();
   const repeats = new RepeatFilter(clock);
   const said = (from: number): number =>
-    Array.from({ length: 1_000 }, (_, i) => repeats.isNew(`line ${from + i}`)).filter((isNew) => isNew).length;
+    Array.from({ length: 1_000 }, (_, i) => repeats.tryRecord(`line ${from + i}`)).filter((isNew) => isNew).length;
   assert.equal(said(0), 64);
   clock.pass(repeatAfterMs - 1);
   assert.equal(said(1_000), 0);

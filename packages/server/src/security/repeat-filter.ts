@@ -17,8 +17,8 @@ export class RepeatFilter {
     this.#clock = clock;
   }
 
-  /** Whether to log `line` now. If so, it counts as logged. */
-  isNew(line: string): boolean {
+  /** Records `line` and returns true if the caller should log it. Returns false for a repeat, or at `maxLines`. */
+  tryRecord(line: string): boolean {
     const nowMs = this.#clock.monotonicMs();
     const loggedAtMs = this.#loggedAtMs.get(line);
     if (loggedAtMs !== undefined && nowMs - loggedAtMs < repeatAfterMs) return false;

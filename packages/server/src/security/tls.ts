@@ -65,12 +65,12 @@ export class Tls {
   constructor(files: TlsFiles, name: string, nowMs: number) {
     this.#files = files;
     this.#name = name;
-    this.#contexts = load(files, name, nowMs);
+    this.#contexts = loadContexts(files, name, nowMs);
   }
 
   /** Reloads the files. If any is unusable, throws a `TypeError` and keeps the previous certificates. */
   reload(nowMs: number): void {
-    this.#contexts = load(this.#files, this.#name, nowMs);
+    this.#contexts = loadContexts(this.#files, this.#name, nowMs);
     for (const server of this.#servers) server.setSecureContext(this.#contexts.server);
   }
 
@@ -164,7 +164,7 @@ export function certificateOf(
   };
 }
 
-function load(files: TlsFiles, name: string, nowMs: number): TlsContexts {
+function loadContexts(files: TlsFiles, name: string, nowMs: number): TlsContexts {
   const serverCa = readCertificates('server-tls-ca-file', files.serverCa, nowMs);
   const peerCa = readCertificates('peer-tls-ca-file', files.peerCa, nowMs);
   const clientCas = [serverCa, peerCa].filter((ca): ca is string => ca !== undefined);
@@ -210,7 +210,7 @@ function contextOptions(
   nowMs: number,
 ): SecureContextOptions {
   const cert = readCertificates(`${side}-tls-cert-file`, certFile, nowMs);
-  const key = keyFile === undefined ? undefined : read(`${side}-tls-key-file`, keyFile);
+  const key = keyFile === undefined ? undefined : readFlagFile(`${side}-tls-key-file`, keyFile);
   // Node.js treats an empty key as no key, and every handshake would fail.
   if (key === '')
     throw new TypeError(`--${side}-tls-key-file ${keyFile} is empty; it must contain a private key in PEM format`);
@@ -233,7 +233,7 @@ function contextOptions(
 /** Reads a certificate file. Throws if any certificate in it has expired or is not yet valid. */
 function readCertificates(flag: string, file: string | undefined, nowMs: number): string | undefined {
   if (file === undefined) return undefined;
-  const text = read(flag, file);
+  const text = readFlagFile(flag, file);
   let certificates: X509Certificate[];
   try {
     certificates = certificatesOf(text);
@@ -252,7 +252,7 @@ function readCertificates(flag: string, file: string | undefined, nowMs: number)
   return text;
 }
 
-function read(flag: string, file: string): string {
+function readFlagFile(flag: string, file: string): string {
   return readTextFile(file, `--${flag} ${file}`);
 }
 

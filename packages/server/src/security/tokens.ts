@@ -15,7 +15,7 @@ interface Holder {
   readonly onRevoked: () => void;
 }
 
-interface Content {
+interface TokenIndex {
   /** Keyed by token digest, so that lookup timing reveals nothing about the tokens. */
   readonly accessByDigest: ReadonlyMap<string, Access>;
   readonly peerKeys: readonly Uint8Array[];
@@ -26,30 +26,30 @@ export class Tokens {
   readonly #source: string | readonly string[];
   readonly #metricsToken: string | undefined;
   readonly #holders = new Set<Holder>();
-  #content: Content;
+  #index: TokenIndex;
 
   /** Loads a token file, or uses a list of full-access tokens. Throws a `TypeError` that names any invalid line. */
   constructor(source: string | readonly string[], metricsToken?: string) {
     this.#source = source;
     this.#metricsToken = metricsToken;
-    this.#content = this.#read();
+    this.#index = this.#read();
   }
 
   get files(): readonly string[] {
     return typeof this.#source === 'string' ? [this.#source] : [];
   }
 
-  #read(): Content {
+  #read(): TokenIndex {
     const source = this.#source;
     const lines: readonly TokenLine[] =
       typeof source === 'string' ? readTokenFile(source) : source.map((token) => ({ token, access: 'write' }));
     const token = this.#metricsToken;
-    if (token === undefined) return contentOf(lines);
+    if (token === undefined) return buildIndex(lines);
     if (typeof token !== 'string' || !/^[!-~]{16,}$/.test(token) || lines.some((line) => line.token === token))
       throw new TypeError(
         `${settingName('metrics-token')} must have at least 16 visible ASCII characters, and must differ from all other secrets`,
       );
-    return contentOf([...lines, { token, access: 'metrics' }]);
+    return buildIndex([...lines, { token, access: 'metrics' }]);
   }
 
   /**
@@ -58,7 +58,7 @@ export class Tokens {
    * token.
    */
   get peerKeys(): readonly Uint8Array[] {
-    return this.#content.peerKeys;
+    return this.#index.peerKeys;
   }
 
   /**
@@ -66,9 +66,9 @@ export class Tokens {
    * throws like the constructor and keeps the old tokens.
    */
   reload(): void {
-    this.#content = this.#read();
+    this.#index = this.#read();
     for (const holder of [...this.#holders]) {
-      if (allows(this.#content.accessByDigest.get(holder.digest), holder.access)) continue;
+      if (allows(this.#index.accessByDigest.get(holder.digest), holder.access)) continue;
       this.#holders.delete(holder);
       holder.onRevoked();
     }
@@ -82,7 +82,7 @@ export class Tokens {
     const token = tokenOf(authorization);
     if (token === undefined)
       throw new DcacheError('unauthenticated', 'this server requires a token; send authorization: Bearer TOKEN');
-    const grantedAccess = this.#content.accessByDigest.get(digestOf(token));
+    const grantedAccess = this.#index.accessByDigest.get(digestOf(token));
     if (grantedAccess === undefined) throw new DcacheError('unauthenticated', 'the token is not valid for this server');
     if (!allows(grantedAccess, access))
       throw new DcacheError('forbidden', `this token may only read${grantedAccess === 'metrics' ? ' /-/metrics' : ''}`);
@@ -116,7 +116,7 @@ function allows(grantedAccess: Access | undefined, access: Access): boolean {
   return grantedAccess === 'write' || grantedAccess === access || (grantedAccess === 'read' && access === 'metrics');
 }
 
-function contentOf(lines: readonly TokenLine[]): Content {
+function buildIndex(lines: readonly TokenLine[]): TokenIndex {
   const keys = lines
     .filter(({ access }) => access === 'write')
     .map(({ token }) => createHmac('sha256', token).update('dcache peer key 1').digest())

@@ -12,7 +12,7 @@ import type { SourceValues } from './effective.js';
 import { synonymsOf } from './names.js';
 import { camelCase, settings } from './settings.js';
 import { groups, type Setting } from './table.js';
-import { parseBoolean, type Written } from './values.js';
+import { parseBoolean, type RawValue } from './values.js';
 
 /** The parsed command line. */
 export interface CommandLine {
@@ -94,9 +94,8 @@ export function parseCommandLine(args: readonly string[], version: string): Comm
   if (command !== undefined && !subcommands.includes(command)) {
     const commandList =
       'the commands are config, completion, run, certificate and dev; the last three must be the first argument';
-    program.error(
-      `error: unknown command '${command}'; ${strayValueAdvice(normalizeArguments(args), command) ?? serverCommandAdvice(command) ?? commandList}`,
-    );
+    const advice = strayValueAdvice(normalizeArguments(args), command) ?? serverCommandAdvice(command) ?? commandList;
+    program.error(`error: unknown command '${command}'; ${advice}`);
   }
   if (command === 'completion' && !completionShells.includes(shell ?? ''))
     program.error(`error: completion requires one of ${completionShells.join(', ')}`);
@@ -164,10 +163,10 @@ export function addFlags(program: Command, flags: readonly Setting[], headingOf:
 }
 
 /** Returns the values of the flags given on the command line, keyed by flag name. */
-export function flagValues(program: Command, flags: readonly Setting[]): Map<string, Written> {
-  const values = new Map<string, Written>();
+export function flagValues(program: Command, flags: readonly Setting[]): Map<string, RawValue> {
+  const values = new Map<string, RawValue>();
   for (const { name } of flags) {
-    const value = program.getOptionValue(camelCase(name)) as boolean | Written | undefined;
+    const value = program.getOptionValue(camelCase(name)) as boolean | RawValue | undefined;
     if (value !== undefined) values.set(name, typeof value === 'boolean' ? String(value) : value);
   }
   return values;

@@ -6,7 +6,7 @@ import { readEnvironment } from './environment.js';
 import { hasInvisibleEdge, invisibleCharacterIn } from './invisible-characters.js';
 import { settingNamed, settings } from './settings.js';
 import type { Setting } from './table.js';
-import type { Written } from './values.js';
+import type { RawValue } from './values.js';
 
 /** The first marker value for `findNumberLiterals`, chosen to be far from realistic settings. */
 const firstMarker = 7_000_000_000_000;
@@ -22,7 +22,7 @@ const parsers: Readonly<Record<string, Parser>> = {
   '.json': async (text) => {
     const fault = (await import('./json-fault.js')).findJsonFault(text);
     if (!fault) return JSON.parse(quoteNumbers(text));
-    throw Object.assign(new SyntaxError(fault.what), lineAndColumnAt(text, fault.offset));
+    throw Object.assign(new SyntaxError(fault.message), lineAndColumnAt(text, fault.offset));
   },
   '.toml': async (text) => (await import('smol-toml')).parse(text),
   '.yaml': parseYaml,
@@ -35,6 +35,7 @@ const parsers: Readonly<Record<string, Parser>> = {
 
 /** Converts the numbers in JSON to strings. Otherwise `1.10` would lose its zero, and long numbers would be rounded. */
 function quoteNumbers(text: string): string {
+  // Match strings too, so that the digits inside them are left alone.
   return text.replace(/"(?:[^"\\]|\\.)*"?|-?\d[\d.eE+-]*/g, (part) => (part.startsWith('"') ? part : `"${part}"`));
 }
 
@@ -133,7 +134,7 @@ async function parseValues(text: string, format: string, path: string): Promise<
   const section = sectionOf(parsed);
   const hasNumbers = Object.values(section ?? parsed).some(isNumber);
   const numberLiterals = hasNumbers ? await findNumberLiterals(text, format, path) : undefined;
-  const values = new Map<string, Written>();
+  const values = new Map<string, RawValue>();
   for (const [key, value] of Object.entries(section ?? parsed)) {
     const { name, kind, choices } = settingOf(key) ?? throwUnknownKey(key, path);
     // A list parses as null if all of its items are commented out.
@@ -196,7 +197,7 @@ function throwUnknownKey(key: string, path: string): never {
   );
 }
 
-function toRawValue(value: unknown, key: string, path: string): Written {
+function toRawValue(value: unknown, key: string, path: string): RawValue {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint') return String(value);
   if (Array.isArray(value) && value.every((part) => typeof part === 'string')) return value;
@@ -216,6 +217,7 @@ async function findNumberLiterals(
   path: string,
 ): Promise<Map<string, string | undefined>> {
   const literalsByMarker = new Map<unknown, string>();
+  // Matches a separator and a number that is the whole value, up to a delimiter, a comment or the end of the line.
   const numberPattern = /([=:])([ \t]*'?)([-+]?(?:\d[\w.+-]*|inf|nan))(?='?[ \t]*(?:$|[,;}#/]))/gm;
   const markedText = text.replace(numberPattern, (all, separator: string, space: string, literal: string) => {
     // Only HCL assigns with a colon. In TOML, it is part of a time.
@@ -304,6 +306,7 @@ function withoutComments(text: string): string {
   let isContinued = false;
   return text.replace(/[^\r\n]*(?:\r\n|\r|\n|$)/g, (line) => {
     if (!isContinued && /^[ \t\f]*[#!]/.test(line)) return line.replace(/[^\r\n]/g, ' ');
+    // A line continues if it ends with an odd number of backslashes.
     isContinued = /(?:^|[^\\])(?:\\\\)*\\[\r\n]+$/.test(line);
     return line;
   });

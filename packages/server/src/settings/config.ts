@@ -1,7 +1,7 @@
 import { type CommandLine, parseCommandLine } from './command-line.js';
 import { readConfigFile } from './config-file.js';
 import {
-  type Effective,
+  type EffectiveSetting,
   resolveSettings,
   type SourceValues,
   unusedDataDirWarning,
@@ -9,13 +9,13 @@ import {
   withStoredName,
 } from './effective.js';
 import { readEnvironment } from './environment.js';
-import { withoutPlaceholders } from './placeholders.js';
+import { expandPlaceholders } from './placeholders.js';
 import { unitWarnings } from './unit-warnings.js';
 
 export interface Configuration {
   readonly action: CommandLine['action'];
   readonly completion: string;
-  readonly effective: readonly Effective[];
+  readonly effective: readonly EffectiveSetting[];
   /** Warnings to show the user, for example about settings that have no effect. */
   readonly warnings: readonly string[];
 }
@@ -36,7 +36,7 @@ export async function loadConfiguration(
   const sources: SourceValues[] = [flags, variables];
   const file = conf === undefined ? undefined : await readConfigFile(conf);
   if (file) sources.push(file);
-  const { effective, warnings: placeholderWarnings } = withoutPlaceholders(resolveSettings(sources), {
+  const { effective, warnings: placeholderWarnings } = expandPlaceholders(resolveSettings(sources), {
     environment,
     file: file?.variables,
     quoted: file?.quoted,
@@ -53,14 +53,14 @@ export async function loadConfiguration(
   return { action, completion, effective: withDefaultProtocols(withStoredName(effective)), warnings: allWarnings };
 }
 
-function unusedTokenWarning(effective: readonly Effective[], variables: NodeJS.ProcessEnv): string | undefined {
+function unusedTokenWarning(effective: readonly EffectiveSetting[], variables: NodeJS.ProcessEnv): string | undefined {
   const hasTokens = effective.some(({ setting, written }) => setting.name === 'auth-token-file' && written);
   if (hasTokens || !variables['DCACHE_TOKEN']) return undefined;
   return 'DCACHE_TOKEN applies only to dcache-client, so this server requires no token; to require one, use --auth-token-file';
 }
 
 /** Warns about an empty backup key, which a template produces when its secret is missing. */
-function emptyKeyWarning(effective: readonly Effective[]): string | undefined {
+function emptyKeyWarning(effective: readonly EffectiveSetting[]): string | undefined {
   const [backup, key] = ['backup', 'backup-key'].map((name) => effective.find(({ setting }) => setting.name === name));
   if (!backup?.written || !key || key.source === 'default' || /[^\s,]/.test(String(key.written ?? '')))
     return undefined;
@@ -71,13 +71,13 @@ function emptyKeyWarning(effective: readonly Effective[]): string | undefined {
  * Formats one line per setting: `name = value  # source`. Secrets are not shown. For an empty value, the comment
  * explains the default.
  */
-export function formatConfiguration(effective: readonly Effective[]): string {
+export function formatConfiguration(effective: readonly EffectiveSetting[]): string {
   const lines = effective.map(({ setting, written, source, place }) => {
     const value = written === undefined ? '' : [written].flat().join(',');
+    const defaultLabel = value ? 'default' : `default: ${setting.otherwise ?? 'none'}`;
     return {
       left: `${setting.name} = ${setting.isSecret && value !== '' ? '(secret)' : value}`,
-      right:
-        source !== 'default' ? `${source} ${place}` : value ? 'default' : `default: ${setting.otherwise ?? 'none'}`,
+      right: source === 'default' ? defaultLabel : `${source} ${place}`,
     };
   });
   const width = Math.max(...lines.map(({ left }) => left.length));

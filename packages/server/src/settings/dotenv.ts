@@ -83,6 +83,7 @@ export function parseDotenv(content: string, file: string, isSetting: (name: str
 
 function parseStatements(content: string): Statement[] {
   const lines = content.split('\n');
+  // Matches a quoted value, which may span lines and contain escaped quotes, and any comment after it.
   const quotedValue = /(["'`])(?:\\\1|(?!\1)[\s\S])*\1[^\S\n]*(?:#[^\n]*)?(?=\n|$)/y;
   const statements: Statement[] = [];
   for (let at = 0, offset = 0; at < lines.length; ) {
@@ -99,6 +100,7 @@ function parseStatements(content: string): Statement[] {
   return statements;
 }
 
+/** Whether `line` is a label such as `Cache:` above the assignment `next`. */
 function isHeadingOf(line: string, next: string): boolean {
   // Because of its padding, a secret in Base64 looks like an assignment.
   const isValue = hasPrefix(line) && !hasPrefix(next) && /^\s*[\w-]+==?\s*$/.test(next);
@@ -125,6 +127,7 @@ function ignoredSettingWarnings(
   });
 }
 
+/** Returns the names of the variables that a value references, skipping the escape `$$`. */
 function placeholdersIn(value: string): string[] {
   return [...value.matchAll(/\$\$|\$\{?(\w+)/g)].flatMap(([, name]) => name ?? []);
 }
@@ -146,10 +149,12 @@ function differenceFromCompose(value: string): string | undefined {
   const [quote] = value;
   if (quote === '`') return 'backticks are quotes here, but Compose keeps them in the value; use single quotes';
   if (quote !== '"' && quote !== "'") {
+    // Check whether the first `#` has no space before it.
     if (/^(?:[^#]*[^# ])?#/.test(value))
       return '# begins a comment here, but Compose keeps it in the value; add quotes, or a space between the value and the comment';
     return value.split('#')[0]!.includes('\\$') ? escapeDifference : undefined;
   }
+  // Split the value at its first unescaped closing quote.
   const [, inside, rest] = new RegExp(`^${quote}((?:\\\\.|[^\\\\${quote}])*)${quote}(.*)$`, 's').exec(value) ?? [];
   if (inside === undefined || !/^\s*(#|$)/.test(rest!))
     return 'the quotes do not enclose the whole value, so Compose reads it differently; put all of it in one pair of quotes';

@@ -1,6 +1,6 @@
 import { type Address, parseAddress } from '@dcache/base';
 
-/** The address of an engine, and the credentials for it. */
+/** The address and credentials of an engine: the external Valkey or Redis server that holds the data. */
 export interface EngineAddress {
   readonly nodes: readonly Address[];
   readonly isTls: boolean;
@@ -24,6 +24,7 @@ export function parseEngine(text: string): EngineAddress {
     throw new TypeError(
       '--engine: the user and password must be percent-encoded; write % as %25, : as %3A and @ as %40',
     );
+  // Credentials without a colon are only a password.
   const colon = login?.indexOf(':') ?? -1;
   const [username, password] = login === undefined ? [] : [login.slice(0, Math.max(0, colon)), login.slice(colon + 1)];
   return {

@@ -1,7 +1,7 @@
 import type { SourceValues } from './effective.js';
 import { settings } from './settings.js';
 import type { Setting } from './table.js';
-import type { Written } from './values.js';
+import type { RawValue } from './values.js';
 
 /** Returns a setting's environment variable, such as `DCACHE_RPC_PORT` for `rpc-port`. */
 export function variableName(name: string): string {
@@ -20,6 +20,7 @@ const nonSettingVariables = new Set([
   'DCACHE_BACKUP_SESSION_TOKEN',
 ]);
 
+/** Also matches the variables of `dcache-client` and `dcache run`. `DCACHE_CLIENT_MEMORY` is a server setting. */
 function isNonSetting(variable: string): boolean {
   return nonSettingVariables.has(variable) || /^DCACHE_(CLIENT_(?!MEMORY$)|RUN_)/.test(variable);
 }
@@ -45,7 +46,7 @@ export function readEnvironment(
   where = 'the environment',
   program: { readonly name: string; readonly settings: readonly Setting[] } = { name: 'dcache', settings },
 ): SourceValues & { readonly warnings: readonly string[] } {
-  const values = new Map<string, Written>();
+  const values = new Map<string, RawValue>();
   const variableBySetting = new Map<string, string>();
   const warnings: string[] = [];
   for (const [variable, value] of Object.entries(environment)) {

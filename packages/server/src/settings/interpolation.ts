@@ -31,14 +31,15 @@ export function interpolate(template: string, variables: Variables, needsBraces:
   let steps = 0;
 
   /** `parents` are the variables of the file whose values are being expanded. */
-  function expand(text: string, parents: readonly string[], isBraced: boolean): string {
-    const start = /\$(?:\$|([a-z_]\w*)|\{(\w+)(?:\}|(:?)([-?+])))/iy;
+  function expand(text: string, parents: readonly string[], requiresBraces: boolean): string {
+    // Matches `$$`, `$NAME`, `${NAME}`, or `${NAME` followed by an optional colon and an operator.
+    const placeholderStart = /\$(?:\$|([a-z_]\w*)|\{(\w+)(?:\}|(:?)([-?+])))/iy;
     let result = '';
     let at = 0;
     while (at < text.length && steps < maxSteps && result.length < maxLength) {
-      start.lastIndex = at;
+      placeholderStart.lastIndex = at;
       const [head, bare, name = bare, colon, operator] =
-        (!isBraced || text[at + 1] === '{' ? start.exec(text) : null) ?? [];
+        (!requiresBraces || text[at + 1] === '{' ? placeholderStart.exec(text) : null) ?? [];
       if (head === undefined || name === undefined) {
         result += text[at];
         at += head?.length ?? 1;
@@ -48,7 +49,7 @@ export function interpolate(template: string, variables: Variables, needsBraces:
       if (end === undefined) break;
       steps++;
       const found = lookUp(name, parents);
-      const argument = (): string => expand(text.slice(at + head.length, end - 1), parents, isBraced);
+      const argument = (): string => expand(text.slice(at + head.length, end - 1), parents, requiresBraces);
       const value = applyOperator(colon && found === '' ? undefined : found, operator, argument);
       if (value === undefined) missing.push({ name, isRequired: operator === '?' });
       result += value ?? text.slice(at, end);
@@ -87,7 +88,7 @@ function endOfBraces(text: string, from: number): number | undefined {
 }
 
 /** Expands a template as version 0.7.0 did, because existing data and clients may depend on that result. */
-export function formerInterpolation(template: string, { environment, file }: Variables, isSecret: boolean): string {
+export function interpolateLegacy(template: string, { environment, file }: Variables, isSecret: boolean): string {
   const valuesByName = new Map(Object.entries({ ...file, ...environment }));
   const placeholder = /\$\{(\w{1,200})(?::-([^${}]{0,1000}))?\}/g;
   const isUnset = [...template.matchAll(placeholder)].some(

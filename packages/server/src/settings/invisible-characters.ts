@@ -4,6 +4,7 @@ const invisible = /(?! )[\p{Z}\p{Cf}]/u;
 /** Describes the first invisible character outside comments, and its position. Returns undefined if there is none. */
 export function invisibleCharacterIn(text: string): string | undefined {
   for (const [at, line] of text.split('\n').entries()) {
+    // Ignore a comment, which begins with `#`, `;` or `//` at the start of the line or after a space or tab.
     const found = invisible.exec(line.split(/(?:^|[ \t])(?:[#;]|\/\/)/, 1)[0]!);
     if (!found) continue;
     const code = found[0].codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0');

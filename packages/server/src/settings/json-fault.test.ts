@@ -6,7 +6,7 @@ import { findJsonFault } from './json-fault.js';
 /** The error for a text, with `^` at its position in the text. */
 function told(text: string): string | undefined {
   const fault = findJsonFault(text);
-  return fault && `${text.slice(0, fault.offset)}^${text.slice(fault.offset)}: ${fault.what}`;
+  return fault && `${text.slice(0, fault.offset)}^${text.slice(fault.offset)}: ${fault.message}`;
 }
 
 test('each kind of mistake is reported with its position and cause', () => {
@@ -59,7 +59,7 @@ test('a text has a fault exactly if JSON.parse refuses it', () => {
         const place = at % (json.length + 1);
         const changed = json.slice(0, place) + put + json.slice(place + (put === '' ? 1 : at % 2));
         const fault = findJsonFault(changed);
-        if (fault?.what.endsWith('occurs twice')) return;
+        if (fault?.message.endsWith('occurs twice')) return;
         assert.equal(fault === undefined, parses(changed), JSON.stringify(changed));
         if (fault) assert.ok(fault.offset >= 0 && fault.offset <= changed.length);
       },

@@ -4,7 +4,7 @@ import { type JSONVisitor, printParseErrorCode, visit } from 'jsonc-parser';
 export interface JsonFault {
   /** The offset into the text, in UTF-16 code units. */
   readonly offset: number;
-  readonly what: string;
+  readonly message: string;
 }
 
 /** Maximum nesting depth. The parser is recursive, and no real configuration is nested this deeply. */
@@ -34,9 +34,9 @@ const messages: Readonly<Record<string, string>> = {
  */
 export function findJsonFault(text: string): JsonFault | undefined {
   let fault: JsonFault | undefined;
-  const stop = (offset: number, what: string): never => {
-    fault = { offset, what };
-    throw new SyntaxError(what);
+  const stop = (offset: number, message: string): never => {
+    fault = { offset, message };
+    throw new SyntaxError(message);
   };
   /** The keys of each open object or array. */
   const keySetStack: Set<string>[] = [];

@@ -25,6 +25,7 @@ export function connectionLimit(
 ): number {
   if (openFiles === undefined) return maxConnections;
   const files = openFiles - ioThreads * threadFiles;
+  // Reserve at most half of the descriptors, so that a very low limit still allows some connections.
   return Math.max(2, Math.min(maxConnections, files - Math.min(reservedFiles, Math.ceil(files / 2))));
 }
 

@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { homedir, hostname } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import type { Effective } from './effective.js';
+import type { EffectiveSetting } from './effective.js';
 import { variableName } from './environment.js';
-import { formerInterpolation, interpolate, type Variables } from './interpolation.js';
+import { interpolate, interpolateLegacy, type Variables } from './interpolation.js';
 import { readNameFile } from './stored-name.js';
 
 /**
@@ -29,7 +29,7 @@ interface Deployment {
 
 /** The expansion of one value. */
 interface Expansion {
-  readonly value: Effective;
+  readonly value: EffectiveSetting;
   /** The name of the setting's environment variable. */
   readonly variable: string;
   readonly variables: Variables;
@@ -43,13 +43,13 @@ interface Expansion {
  * name or password that is already in use keeps its previous meaning, with a warning. Throws a `TypeError` if an
  * unexpanded placeholder would become a new path or secret, or if an unset variable would disable a setting.
  */
-export function withoutPlaceholders(
-  effective: readonly Effective[],
+export function expandPlaceholders(
+  effective: readonly EffectiveSetting[],
   suppliedVariables: Variables,
-): { readonly effective: readonly Effective[]; readonly warnings: readonly string[] } {
+): { readonly effective: readonly EffectiveSetting[]; readonly warnings: readonly string[] } {
   // Shells set HOSTNAME without exporting it.
   const variables = { ...suppliedVariables, file: { HOSTNAME: hostname(), ...suppliedVariables.file } };
-  const expand = (value: Effective, deployment: Deployment, warnings: string[]): Effective => {
+  const expand = (value: EffectiveSetting, deployment: Deployment, warnings: string[]): EffectiveSetting => {
     const { setting, written: rawValue, source, place } = value;
     if (rawValue === undefined || source === 'default') return value;
     const variable = variableOf(value);
@@ -73,10 +73,11 @@ export function withoutPlaceholders(
   return { effective: effective.map((value) => expand(value, deployment, warnings)), warnings };
 }
 
-function variableOf({ setting: { name } }: Effective): string {
+function variableOf({ setting: { name } }: EffectiveSetting): string {
   return /^DCACHE_/i.test(name) ? name : variableName(name);
 }
 
+/** Inspects the data directory, the backup location and the peer settings. `read` returns a setting's value. */
 function detectDeployment(read: (setting: string) => string): Deployment {
   const dataDir = read('data-dir');
   const { name: nodeName, placeholders } = dataDir ? readNameFile(dataDir) : {};
@@ -108,9 +109,9 @@ function expandText(rawValue: string, expansion: Expansion): string {
     isLocation ? exists(candidate) : variable === 'DCACHE_ID' && candidate === deployment.nodeName,
   );
   if (valueInUse !== undefined && (valueInUse !== result || fault)) {
-    warn(
-      `keeps the value ${valueInUse}, because ${isLocation ? 'this path exists' : 'the data directory has this name'}; ${fault || (isLocation ? `move it to ${result}` : 'remove the setting')}`,
-    );
+    const reason = isLocation ? 'this path exists' : 'the data directory has this name';
+    const remedy = isLocation ? `move it to ${result}` : 'remove the setting';
+    warn(`keeps the value ${valueInUse}, because ${reason}; ${fault || remedy}`);
     return valueInUse;
   }
   if (fault && (isLocation || missing.some(({ isRequired }) => isRequired)))
@@ -132,6 +133,7 @@ function expandSecret(rawValue: string, expansion: Expansion): string {
   const { value, variable, variables, deployment, warn, createError } = expansion;
   const { text, former, missing } = expandBothWays(rawValue, expansion, true);
   const isFromFile = value.source === 'file';
+  // Reject a secret that consists only of unexpanded placeholders.
   if (isFromFile && /^(\$\{\w+\})+$/.test(text)) throw createError(unsetVariableMessage);
   const mayBeInUse =
     passwords.includes(variable) && former.length >= minPasswordLength && !/\s|^\$\{\w+\}$/.test(former);
@@ -162,7 +164,7 @@ function expandSecret(rawValue: string, expansion: Expansion): string {
 
 const unsetVariableMessage = `refers to a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`;
 
-/** Expands a value twice: by the current rules, and by the rules of version 0.7.0. */
+/** Expands a value twice: by the current rules (`text`), and by the rules of version 0.7.0 (`former`). */
 function expandBothWays(
   rawValue: string,
   { value, variable, variables, createError }: Expansion,
@@ -173,11 +175,12 @@ function expandBothWays(
   const template = variables.quoted?.has(variable) ? rawValue : rawValue.replace(/^\$([A-Z_][A-Z\d_]*)$/, '$${$1?}');
   const { [variable]: _, ...file } = variables.file ?? {};
   const { text, missing } = interpolate(needsBraces ? template : rawValue, { ...variables, file }, needsBraces);
+  // Reject a value that consists only of variables, all of which are empty.
   if (text.trim() === '' && /^(\$\{\w+\??\}|\$\w+)+$/.test(rawValue)) throw createError(unsetVariableMessage);
-  return { text, missing, former: formerInterpolation(rawValue, variables, value.setting.isSecret === true) };
+  return { text, missing, former: interpolateLegacy(rawValue, variables, value.setting.isSecret === true) };
 }
 
-function expansionAdvice({ source }: Effective): string {
+function expansionAdvice({ source }: EffectiveSetting): string {
   return source === 'file'
     ? 'check its syntax, and the values of its variables'
     : 'variables are expanded only in configuration files';

@@ -2,7 +2,7 @@ import { hostname } from 'node:os';
 import { isLoopback, parseAddress, settingName, show } from '@dcache/base';
 import type { ServerOptions } from './options.js';
 import { optionName, settingNamed, settings } from './settings.js';
-import { storedName } from './stored-name.js';
+import { readStoredName } from './stored-name.js';
 import { defaultAddr, defaultDataDir } from './table.js';
 import { parseSetting } from './values.js';
 
@@ -30,9 +30,9 @@ export function parseProgramOptions(rawOptions: WrittenOptions): ServerOptions {
   }
   const options = parsed as ServerOptions;
   if (options.id !== undefined) return options;
-  const id = options.inMemory === false ? storedName(options.dataDir ?? defaultDataDir) : undefined;
+  const id = options.inMemory === false ? readStoredName(options.dataDir ?? defaultDataDir) : undefined;
   if (id !== undefined) return { ...options, id };
-  return mayShareHost(options) ? { ...options, id: idAt(options.addr!) } : options;
+  return mayShareHost(options) ? { ...options, id: nodeIdForAddress(options.addr!) } : options;
 }
 
 /**
@@ -45,14 +45,17 @@ function mayShareHost({ addr = defaultAddr, join, inMemory = true, serverTlsCert
   return isLoopback(address.host) || address.port !== parseAddress(defaultAddr)!.port;
 }
 
-/** Returns an ID that no other running node has, and that stays the same after a restart at this address. */
-export function idAt(addr: string): string {
+/**
+ * Returns an ID that no other running node has. It stays the same after a restart at this address, except with port 0,
+ * for which it is random. Both parts are truncated to fit the 128-byte limit for IDs.
+ */
+export function nodeIdForAddress(addr: string): string {
   const suffix = parseAddress(addr)?.port === 0 ? `${process.pid}-${Math.random().toString(36).slice(2, 8)}` : addr;
   return `${hostname().slice(0, 64)}-${suffix.slice(-63)}`;
 }
 
 /** Returns a warning if `dataDir` is set but the log is in memory by default. */
-export function unusedDataDir({ dataDir, inMemory }: ServerOptions): string | undefined {
+export function ignoredDataDirWarning({ dataDir, inMemory }: ServerOptions): string | undefined {
   if (dataDir === undefined || inMemory !== undefined) return undefined;
   return `dataDir ${dataDir} has no effect: the log is kept in memory, and all data is lost when all nodes stop; set inMemory: false to keep it on disk, or inMemory: true to confirm this`;
 }

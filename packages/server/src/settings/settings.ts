@@ -30,7 +30,8 @@ export function optionName(setting: Setting): string {
 /** Returns the help placeholder for a setting that does not specify one. */
 function placeholderOf({ name, kind }: Row): string | undefined {
   if (name.endsWith('-file')) return 'file';
-  return kind === 'duration' ? 'time' : kind === 'bytes' || kind === 'count' ? kind : undefined;
+  if (kind === 'duration') return 'time';
+  return kind === 'bytes' || kind === 'count' ? kind : undefined;
 }
 
 /** The setting with this name or alias. */

@@ -12,7 +12,7 @@ export interface NameFile {
 }
 
 /** The name of the node to which the directory belongs. Undefined if it has none yet. */
-export function storedName(dataDir: string): string | undefined {
+export function readStoredName(dataDir: string): string | undefined {
   const { name } = readNameFile(dataDir);
   return typeof name === 'string' ? name : undefined;
 }

@@ -1,11 +1,14 @@
 import { durationMs, missingUnitWarning, usualTtlMs } from '@dcache/base';
-import type { Effective } from './effective.js';
+import type { EffectiveSetting } from './effective.js';
 
-/** Warns of durations without a unit that were probably meant in seconds. */
-export function unitWarnings(effective: readonly Effective[]): string[] {
+/** The typical value assumed for a duration whose default is 0. */
+const fallbackUsualMs = 10_000;
+
+/** Returns a warning for each duration without a unit that was probably meant in seconds. */
+export function unitWarnings(effective: readonly EffectiveSetting[]): string[] {
   return effective.flatMap(({ setting: { name, kind, byDefault = '0' }, written, source, place }) => {
     if (kind !== 'duration' || typeof written !== 'string') return [];
-    const usualMs = durationMs(byDefault) || (name === 'default-ttl' ? usualTtlMs : 10_000);
+    const usualMs = durationMs(byDefault) || (name === 'default-ttl' ? usualTtlMs : fallbackUsualMs);
     return missingUnitWarning(source === 'flag' ? place : `--${name} (${place})`, written, usualMs) ?? [];
   });
 }

@@ -3,10 +3,10 @@ import { parseDuration } from '@dcache/protocol/commands';
 import type { Setting } from './table.js';
 
 /** A setting's unparsed value. It can be an array, because a list setting may be given more than once. */
-export type Written = string | readonly string[];
+export type RawValue = string | readonly string[];
 
 /** Parses a setting's value. Ignores surrounding spaces, which come from files, quoting and lists. */
-export function parseSetting(setting: Setting, rawValue: Written): unknown {
+export function parseSetting(setting: Setting, rawValue: RawValue): unknown {
   const { name, kind } = setting;
   if (kind === 'list')
     return [rawValue].flat().flatMap((part) =>

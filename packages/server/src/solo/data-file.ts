@@ -86,7 +86,7 @@ async function load(bytes: Uint8Array, cache: SoloCache, clock: Clock): Promise<
     clock,
     nowMs: () => cache.nowMs(),
     maxValueBytes: maxBytes,
-    settled: async () => cache.store,
+    waitForStore: async () => cache.store,
   });
   await restore.run(reader.finish(), false);
 }

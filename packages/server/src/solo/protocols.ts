@@ -41,7 +41,7 @@ export function openSoloApis({ enabled, cache, status, authorize, clock, resp }:
   const watches = new WatchService({
     watches: cache.changes.watches,
     cluster: () => cluster,
-    caughtUp: async () => {},
+    waitUntilCaughtUp: async () => {},
     appliedIndex: () => cache.index,
     hasLeader: () => true,
     onCutOff: () => {},

@@ -18,7 +18,7 @@ import { type EvictionPolicy, latestEvictionVersion, type Store } from '@dcache/
 import type { RequestTarget } from '../group/request-gate.js';
 import { ValueReader } from '../group/value-reader.js';
 import { firstRevisionOf, newClusterId } from '../log/cluster-id.js';
-import { report } from '../log/write-receiver.js';
+import { forwardResult } from '../log/write-receiver.js';
 import { ChangeFeed } from '../watch/change-feed.js';
 
 /** Interval at which expired entries are removed, in milliseconds. */
@@ -136,7 +136,7 @@ export class SoloCache implements RespCache, RequestTarget {
 
   submit(command: Command, receiver: WriteReceiver): void {
     // Report asynchronously, because the caller may not expect a result before `submit` returns.
-    report(this.#write(command, receiver.observe), receiver);
+    forwardResult(this.#write(command, receiver.observe), receiver);
   }
 
   async readStore<Result>(_options: ReadOptions, read: (find: Find) => Result): Promise<Result> {

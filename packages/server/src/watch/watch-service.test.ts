@@ -5,7 +5,7 @@ import type { DcacheError, WatchedNews } from '@dcache/protocol';
 import { set } from '@dcache/state/testing';
 import { turn, until } from '@dcache/testing';
 import { cluster, Watched } from '#test/watched.js';
-import { type OpenWatch, progressMs } from './watch-service.js';
+import { type OpenWatch, progressIntervalMs } from './watch-service.js';
 
 const all = { prefix: new Uint8Array() };
 
@@ -29,7 +29,7 @@ test('a watch first reports its start position, then each change, and its positi
   const change = { kind: 'set', key: utf8('ab'), revision: 3, position: `${cluster}-2-2` };
   assert.deepEqual(news[1]!.changes, [change]);
   machine.applyAt(3, set('b', '1'));
-  clock.pass(progressMs);
+  clock.pass(progressIntervalMs);
   await until('the position', () => news.length === 3);
   assert.deepEqual(news[2], { changes: [], position: `${cluster}-3`, isCompacted: false });
   watch.close();
@@ -99,15 +99,15 @@ test('a node that stops, or has had no leader for longer than an election, ends 
   const doubts: string[] = [];
   feed.listen(({ kind }) => void doubts.push(kind));
   watched.hasLeader = false;
-  clock.pass(progressMs);
+  clock.pass(progressIntervalMs);
   await turn();
   watched.hasLeader = true;
-  clock.pass(progressMs);
+  clock.pass(progressIntervalMs);
   await until('an election is no reason', () => first.news.length >= 2);
   watched.hasLeader = false;
-  clock.pass(2 * progressMs);
+  clock.pass(2 * progressIntervalMs);
   await assert.rejects(first.run, { code: 'no-leader' });
-  clock.pass(3 * progressMs);
+  clock.pass(3 * progressIntervalMs);
   assert.deepEqual(doubts, ['replaced'], 'clients that keep values are told once');
   watched.hasLeader = true;
   const second = await service.open(all, undefined);

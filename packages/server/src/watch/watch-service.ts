@@ -19,7 +19,7 @@ export interface WatchedReplica {
    * Resolves when this node has its data. If `level` is `linearizable`, also waits for everything that was committed
    * before the call. Rejects with a `DcacheError`.
    */
-  readonly caughtUp: (level: 'local' | 'linearizable') => Promise<void>;
+  readonly waitUntilCaughtUp: (level: 'local' | 'linearizable') => Promise<void>;
   /** Index of the last applied entry, including Raft's internal entries. */
   readonly appliedIndex: () => number;
   readonly hasLeader: () => boolean;
@@ -29,10 +29,12 @@ export interface WatchedReplica {
 }
 
 /** How often a watch reports its position if nothing changes, in milliseconds. */
-export const progressMs = 2_000;
+export const progressIntervalMs = 2_000;
 /** Memory limit for the keys and prefixes of all watches, including a fixed overhead per watch. */
 const maxFilterBytes = hostLimits().tables.watchFilterBytes;
 const watchOverheadBytes = 1_024;
+/** Watches end after this many progress intervals without a leader, which is longer than an election takes. */
+const maxLeaderlessTicks = 2;
 
 const kinds: Readonly<Record<ChangeKind, WatchedKind>> = {
   set: 'set',
@@ -59,7 +61,7 @@ export class WatchService {
 
   constructor(replica: WatchedReplica) {
     this.#replica = replica;
-    this.#stopTicks = replica.clock.every(progressMs, () => this.#tick());
+    this.#stopTicks = replica.clock.every(progressIntervalMs, () => this.#tick());
   }
 
   get size(): number {
@@ -72,9 +74,9 @@ export class WatchService {
    * client's connection, if it can have several watches.
    */
   async open(filter: WatchFilter, from: string | undefined, client: object = {}): Promise<OpenWatch> {
-    const { watches, cluster, caughtUp, appliedIndex } = this.#replica;
+    const { watches, cluster, waitUntilCaughtUp, appliedIndex } = this.#replica;
     this.#checkServing();
-    await caughtUp('local');
+    await waitUntilCaughtUp('local');
     const id = cluster();
     if (id === undefined)
       throw new DcacheError('not-ready', 'this node has not joined a cluster yet; try another node');
@@ -82,7 +84,7 @@ export class WatchService {
     const isAhead = ({ index }: Position): boolean => index > Math.max(watches.position.index, appliedIndex());
     // The position may come from a node that is ahead of this one, but no node is ahead of the committed entries.
     if (position && isAhead(position)) {
-      await caughtUp('linearizable');
+      await waitUntilCaughtUp('linearizable');
       if (isAhead(position))
         throw new DcacheError('bad-argument', `the position ${from} is later than the last write of this cluster`);
     }
@@ -118,9 +120,9 @@ export class WatchService {
 
   #tick(): void {
     this.#leaderlessTicks = this.#replica.hasLeader() ? 0 : this.#leaderlessTicks + 1;
-    // Two ticks outlast an election. A partitioned node receives no changes, so its clients should try another node.
-    const isCutOff = this.#leaderlessTicks >= 2;
-    if (this.#leaderlessTicks === 2) this.#replica.onCutOff();
+    // A partitioned node receives no changes, so its clients should try another node.
+    const isCutOff = this.#leaderlessTicks >= maxLeaderlessTicks;
+    if (this.#leaderlessTicks === maxLeaderlessTicks) this.#replica.onCutOff();
     for (const watch of this.#openWatches)
       if (isCutOff) watch.fail(new DcacheError('no-leader', 'this node has lost its leader; try another node'));
       else watch.wake();
@@ -149,10 +151,10 @@ export class OpenWatch {
    * it reports its position at intervals. Rejects with a `DcacheError` if this node can no longer report changes.
    */
   async run(send: (update: WatchedNews) => Promise<void>): Promise<void> {
-    let isMore = false;
+    let hasMore = false;
     while (!this.#isClosed) {
       if (this.#error) throw this.#error;
-      if (!isMore && !this.#isReady) {
+      if (!hasMore && !this.#isReady) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
@@ -160,9 +162,9 @@ export class OpenWatch {
       }
       const batch = this.#watch.take();
       this.#isReady = false;
-      ({ isMore } = batch);
+      hasMore = batch.hasMore;
       // While skipping changes to other keys, send nothing. Report the position once that is done.
-      if (!isMore || batch.changes.length > 0) await this.#awaitSent(send(this.#toUpdate(batch)));
+      if (!hasMore || batch.changes.length > 0) await this.#awaitSent(send(this.#toUpdate(batch)));
       // Lets other tasks run, even if this client is fast.
       else await new Promise((resolve) => setImmediate(resolve));
     }

@@ -53,13 +53,13 @@ function takeAll(watch: Watch): { readonly told: string[]; readonly compacted: n
   const told: string[] = [];
   let compacted = 0;
   for (;;) {
-    const { changes, isCompacted, isMore, position } = watch.take();
+    const { changes, isCompacted, hasMore, position } = watch.take();
     if (isCompacted) {
       told.length = 0;
       compacted++;
     }
     told.push(...changes.map(textOf));
-    if (!isMore) return { told, compacted, position };
+    if (!hasMore) return { told, compacted, position };
   }
 }
 
@@ -108,7 +108,7 @@ test('a watch reports the requested changes in order, each once, or that some ar
             told += taken.changes.length;
             assert.deepEqual(taken.changes.map(textOf), expected.slice(0, taken.changes.length));
             assert.deepEqual(log.behind(taken.position, known.filter), expected.slice(taken.changes.length));
-            if (!taken.isMore) assert.equal(taken.changes.length, expected.length);
+            if (!taken.hasMore) assert.equal(taken.changes.length, expected.length);
           }
           known.from = taken.position;
         }

@@ -100,7 +100,7 @@ export class DriverCluster {
     this.#service = neighbour ? 'second' : 'first';
     this.#lastId = neighbour ? 500 : 0;
     this.#membersCheck = new MembersCheck(this.members, this.connections);
-    const hasStopped = ({ id, node }: Member): boolean => node?.group.leaveNotices.known.has(id) ?? true;
+    const hasStopped = ({ id, node }: Member): boolean => node?.group.leaveNotices.byRaftId.has(id) ?? true;
     this.renewals = new Renewals(this.members, hasStopped);
   }
 

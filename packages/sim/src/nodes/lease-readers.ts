@@ -75,7 +75,7 @@ export class LeaseReaders {
     const { leaseTable, stateMachine } = node.group;
     const view = this.#views.get(node) ?? new LeaseView(leaseTable.memory, node.clock, () => {});
     this.#views.set(node, view);
-    if (!view.isOpen()) return false;
+    if (!view.checkOpen()) return false;
     const find = view.guard(
       (key) => ({ expiresAtMs: stateMachine.store.peekMeta(key)?.expiresAtMs ?? 0 }),
       () => 0,

@@ -180,7 +180,8 @@ export class Messages {
     this.#termSinceMs.set(log.leaderTerm, sinceMs);
     const isSteady = (one: Member): boolean =>
       (one.process?.awakeMs ?? 0) > healthyMs &&
-      (one === leader || (log.others().includes(one.id) && this.#connections.steadyMs(leader.id, one.id) > healthyMs));
+      (one === leader ||
+        (log.otherMemberIds().includes(one.id) && this.#connections.steadyMs(leader.id, one.id) > healthyMs));
     const hasFollower = members().some((one) => one !== leader && isSteady(one));
     return scheduler.nowMs - sinceMs > healthyMs && isSteady(leader) && isSteady(member) && hasFollower;
   }

@@ -180,7 +180,7 @@ export class Publishers {
       (sender.process?.awakeMs ?? 0) > neededMs &&
       termOf(sender) === term &&
       (sender === member ||
-        (sender.node!.group.log.others().includes(member.id) &&
+        (sender.node!.group.log.otherMemberIds().includes(member.id) &&
           this.#connections.steadyMs(sender.id, member.id) > neededMs));
     return known.includes(member.id) && member.process!.awakeMs > neededMs && senders.every(isSteady);
   }

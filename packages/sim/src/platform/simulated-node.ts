@@ -4,10 +4,10 @@ import { defaultLimits, type Reply, type RespReply, RespReplyWriter } from '@dca
 import { type Message, MessageType, makeMessage, type NodeId, type RaftNodeOptions } from '@dcache/raft';
 import {
   type ClusterNode,
+  createNodeContext,
   type Group,
   nearCall,
   nearReads,
-  nodeContextOf,
   type Platform,
   type RespApi,
   RespClient,
@@ -80,7 +80,7 @@ export class SimulatedNode {
       ...(service !== undefined && { join: [`${host}:${gossipPort}`] }),
       ...options.settings,
     };
-    const checked = nodeContextOf(settings, context);
+    const checked = createNodeContext(settings, context);
     this.supervisor = new Supervisor(
       { ...checked, settings: { ...checked.settings, ...options.sizes } },
       context,
@@ -194,8 +194,8 @@ export class SimulatedNode {
         options.setLogAside?.();
         return `${directory}/replaced`;
       },
-      withRescue: (error) => error,
-      withSavedData: (error) => error,
+      rescueAfterApplyError: (error) => error,
+      rescueBeforeYielding: (error) => error,
       freeUnused: () => {},
       keepAlive: () => () => {},
     };

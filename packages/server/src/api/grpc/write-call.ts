@@ -1,6 +1,6 @@
 import type { Command, CommandHandler, Reply, RequestOptions } from '@dcache/protocol';
 import type { WriteReceiver } from '@dcache/protocol/commands';
-import { report } from '../../log/write-receiver.js';
+import { forwardResult } from '../../log/write-receiver.js';
 
 /** Starts a write, and reports the outcome to `receiver` exactly once. */
 type Submit = (command: Command, receiver: WriteReceiver, options: RequestOptions) => void;
@@ -35,5 +35,5 @@ export class WriteCall<Request, Response> {
 /** Returns a function that submits writes to the handler, without a promise if the handler supports that. */
 export function submitTo(handler: CommandHandler & { readonly submit?: Submit }): Submit {
   if (handler.submit) return (command, receiver, options) => handler.submit!(command, receiver, options);
-  return (command, receiver, options) => report(handler.write(command, options), receiver);
+  return (command, receiver, options) => forwardResult(handler.write(command, options), receiver);
 }

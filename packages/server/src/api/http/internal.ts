@@ -3,7 +3,7 @@ import type { KeyGroups } from '../../observe/key-groups.js';
 import type { Overview } from '../../observe/overview.js';
 import type { RequestHistory } from '../../observe/request-history.js';
 import type { ServerStatus } from '../../observe/status.js';
-import { pageFile, pagePaths } from '../../page/files.js';
+import { pagePaths, readPageFile } from '../../page/files.js';
 import type { ResponseBody } from './exchange.js';
 
 /** A response from one of the internal endpoints under `/-/`. */
@@ -88,6 +88,6 @@ export async function serveInternal(
       return { status: 200, content: text, headers: { 'content-type': type } };
     }
     default:
-      return pageFile(path);
+      return readPageFile(path);
   }
 }

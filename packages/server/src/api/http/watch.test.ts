@@ -4,7 +4,7 @@ import { set } from '@dcache/state/testing';
 import { until } from '@dcache/testing';
 import { Client, get, start } from '#test/http.js';
 import { cluster, Watched } from '#test/watched.js';
-import { progressMs } from '../../watch/watch-service.js';
+import { progressIntervalMs } from '../../watch/watch-service.js';
 
 /** A header for the fast path, and one for node:http. */
 const ways = { 'fast path': '', 'node:http': 'TE: trailers\r\n' };
@@ -21,7 +21,7 @@ for (const [way, more] of Object.entries(ways)) {
     const event = `id: ${cluster}-1-2\ndata: {"kind":"set","key":"a%20b","revision":2}\n\n`;
     await until('the change', () => client.text.includes(event));
     watched.machine.applyAt(2, set('b', '1'));
-    watched.clock.pass(progressMs);
+    watched.clock.pass(progressIntervalMs);
     await until('the position', () => client.text.includes(`id: ${cluster}-2\n\n`));
     const back = new Client(port).send(get('-/watch?key=a&key=b', `${more}Last-Event-ID: ${cluster}-1\r\n`));
     await until('what came since', () => back.text.includes(`id: ${cluster}-2-1\ndata: {"kind":"set","key":"b"`));
@@ -64,7 +64,7 @@ test('an invalid watch is refused like any request, and a watch ends when its cl
   client.socket.destroy();
   // A client that has ended its side may still read. The next event shows that it has gone.
   await until('it is closed', () => {
-    clock.pass(progressMs);
+    clock.pass(progressIntervalMs);
     return service.size === 0;
   });
 });

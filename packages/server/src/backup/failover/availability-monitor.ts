@@ -16,9 +16,11 @@ export class AvailabilityMonitor {
   readonly #access: StoreAccess;
   readonly #compute: (lease: LeaseState) => Availability;
   readonly #onChange: (availability: Availability) => void;
+  /** The state of this node's own writer lease at the last update. Always `valid` on a follower. */
   #localLeaseState: LeaseState = 'valid';
   #cancelTimer: (() => void) | undefined;
 
+  /** `compute` derives the availability from the state of the leader's lease. `onChange` receives each new result. */
   constructor(
     context: Context,
     access: StoreAccess,
@@ -68,7 +70,7 @@ export class AvailabilityMonitor {
     // that a pause here can only make the deadline earlier.
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
     const remainingMs = Math.min(lease.remainingMs(), leaderLeaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
-    group.leaseTable.limit({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
+    group.leaseTable.capExpiry({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
     // A node that is about to become ready may already be the leader, and must run the tasks that followers send.
     group.suspend(next.kind === 'unavailable' || next.reason === reasons.leaseExpired ? next.reason : undefined);
     group.requests.hold(leaderLeaseState === 'confirming');

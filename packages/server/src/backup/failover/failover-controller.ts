@@ -2,7 +2,7 @@ import { BackupError } from '@dcache/backup';
 import { assert, pause } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol/commands';
 import type { BackupView, ClusterAction } from '../../members/cluster-action.js';
-import { logAgainMs } from '../../members/cluster-watch.js';
+import { logRepeatIntervalMs } from '../../members/cluster-watch.js';
 import type { LogRank } from '../../members/recovery-plan.js';
 import type { BackupContext } from '../backup-context.js';
 import { hasNetwork } from '../lease/writer-hosts.js';
@@ -23,10 +23,10 @@ import {
   retire,
   type Verdict,
 } from '../policy/failover-state.js';
-import { checkMs } from '../start/disk-check.js';
+import { startupCheckTimeoutMs } from '../start/disk-check.js';
 import { startFromBackup } from '../start/restore.js';
 import { cannotJoinWarning, missingVolumeWarning } from '../start/start-advice.js';
-import { hasMoved } from '../upload/upload-plan.js';
+import { hasPlacementChanged } from '../upload/upload-plan.js';
 import { ForeignBackupError } from '../upload/uploader.js';
 import type { Handover } from './handover.js';
 import { LivenessProbe } from './liveness-probe.js';
@@ -96,6 +96,7 @@ export class FailoverController {
     const { chain, uploader, node, group, localNode, settings, timing, clock } = this.#context;
     const { raftId, hasHistory } = localNode.openLog;
     const voters = group.status()?.confState.voters ?? [];
+    const nonVoterRole = group.isMember ? 'learner' : 'none';
     return {
       state: this.#state,
       nowMs: clock.monotonicMs(),
@@ -113,7 +114,7 @@ export class FailoverController {
       hasPeers: settings.join.length > 0,
       seesWriter: localNode.membersOf(chain.head?.cluster).length > 0,
       isNewProcess: this.#isNewProcess,
-      role: voters.includes(raftId) ? 'voter' : group.isMember ? 'learner' : 'none',
+      role: voters.includes(raftId) ? 'voter' : nonVoterRole,
       voters: voters.length,
       isVolatile: (settings.inMemory || settings.isForOneBoot === true) && settings.lostMajority === 'renew',
       isUnadmitted: this.#options.restart !== undefined && !hasHistory,
@@ -151,7 +152,7 @@ export class FailoverController {
   /**
    * Claims the backup (see `startFromBackup`). On failure, a standby is replaced, because it may be partly restored.
    */
-  async claim(cluster: string): Promise<boolean> {
+  async claimBackup(cluster: string): Promise<boolean> {
     const { group, tasks, timing, clock } = this.#context;
     if (this.#state.name !== 'claiming') this.#state = beginClaim(this.#state, undefined);
     expectState(this.#state, 'claiming');
@@ -163,7 +164,7 @@ export class FailoverController {
       if (!verdict || !(error instanceof BackupError) || tasks.signal.aborted) throw error;
       if (error.code !== 'foreign') {
         if (this.#isNewProcess) throw error;
-        tasks.ended('restore', error);
+        tasks.recordResult('restore', error);
         await pause(clock, timing.takeoverMs, tasks.signal);
       }
       this.#restart({ name: 'standby', verdict: undefined }, true);
@@ -200,7 +201,7 @@ export class FailoverController {
     const { group, chain, tasks, changes, timing } = this.#context;
     const preconditionError = (reason: string): Error =>
       new DcacheError('precondition-failed', `${reason}; nothing was done`);
-    const timeoutMs = electionMs + checkMs + 3 * timing.takeoverMs;
+    const timeoutMs = electionMs + startupCheckTimeoutMs + 3 * timing.takeoverMs;
     this.#waitingOperators++;
     await changes.until(() => this.isStandby || group.hasLeader || tasks.signal.aborted, timeoutMs);
     this.#waitingOperators--;
@@ -265,14 +266,14 @@ export class FailoverController {
     // The leader polls on behalf of its followers.
     if (isStableWriter && !isActiveLeader) return this.#probe.end();
     if (state.name === 'member' && !isMemberWithLeader(state) && localNode.discovery)
-      this.#logRank = this.#context.group.recovery.rank();
+      this.#logRank = this.#context.group.recovery.pollLogRank();
     const isFullPoll =
       !isStableWriter || lease.isNeeded() || clock.monotonicMs() - this.#lastFullPollAtMs >= timing.idlePollMs;
     if (isFullPoll) this.#lastFullPollAtMs = clock.monotonicMs();
     try {
       await Promise.all([chain.poll(isFullPoll), isActiveLeader && isFullPoll && hasWritten && lease.poll()]);
       if (isActiveLeader && this.#needsRecord() && !tasks.errors.has('upload')) tasks.wake('upload');
-      if (!tasks.signal.aborted) await this.#execute(localNode.decide(), isActiveLeader);
+      if (!tasks.signal.aborted) await this.#execute(localNode.pollAction(), isActiveLeader);
     } catch (error) {
       this.#probe.reset();
       const isReplaced = this.enterStandbyIfReplaced() && error instanceof ForeignBackupError;
@@ -285,8 +286,10 @@ export class FailoverController {
   #needsRecord(): boolean {
     const { chain, uploader, node } = this.#context;
     const { head } = chain;
-    if (chain.missing || head !== uploader.head) return true;
-    return head !== undefined && hasMoved({ addresses: node.addresses(head.cluster), hosts: node.hosts() }, head);
+    if (chain.missingObject || head !== uploader.head) return true;
+    return (
+      head !== undefined && hasPlacementChanged({ addresses: node.addresses(head.cluster), hosts: node.hosts() }, head)
+    );
   }
 
   async #execute(action: ClusterAction, isActiveLeader: boolean): Promise<void> {
@@ -304,6 +307,7 @@ export class FailoverController {
     if (kind === 'request-handover' && name === 'member') this.#retire('unreachable');
   }
 
+  /** Stops probing. A leader also reverts an abandoned handover and renews an expired lease. */
   async #keepServing(isActiveLeader: boolean): Promise<void> {
     const { uploader, lease } = this.#context;
     if (isActiveLeader && this.#handover.isSealed) await this.#handover.reopen();
@@ -322,16 +326,20 @@ export class FailoverController {
     // Upload in case another survivor with a shorter log fails over first. Do so early, because a new record resets the
     // failover timeout.
     if (this.#probe.result.unansweredMs === 0) await this.#uploadCommitted();
-    await this.#probe.repeat();
+    await this.#probe.poll();
     this.#reportObstacle();
     if (localNode.action().kind !== 'probe') tasks.wake('handover');
   }
 
+  /** Periodically logs why a new process can neither join nor replace the writer. */
   #reportObstacle(): void {
     const { chain, localNode, logger } = this.#context;
     const facts = this.facts();
     const obstacle = obstacleOf(facts);
-    if (!obstacle || facts.nowMs - (this.#lastWarningAtMs.get(obstacle) ?? Number.NEGATIVE_INFINITY) < logAgainMs)
+    if (
+      !obstacle ||
+      facts.nowMs - (this.#lastWarningAtMs.get(obstacle) ?? Number.NEGATIVE_INFINITY) < logRepeatIntervalMs
+    )
       return;
     this.#lastWarningAtMs.set(obstacle, facts.nowMs);
     const fault = facts.seesWriter ? undefined : (localNode.discovery?.fault ?? { text: 'no response' });
@@ -373,7 +381,7 @@ export class FailoverController {
     let verdict = this.#verdictOf(action);
     if (state.cause === 'unreachable') verdict ??= { kind: 'unreachable', writer: node.cluster()! };
     // If the objects were deleted meanwhile, this log may be the last copy.
-    let isSaved = (await state.isSaved) && !chain.missing;
+    let isSaved = (await state.isSaved) && !chain.missingObject;
     if (hasUnsavedTail(state) && !isSaved) {
       const mayUpload = action.kind === 'promote' && (chain.head?.cluster ?? node.cluster()) === node.cluster();
       if (!mayUpload) hooks.onWritesLost?.();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Announcement, encodeTags } from '../../members/announcement.js';
 import { unknownSuccessor } from '../lease/possible-successors.js';
-import { followersOf, leaderReportOf } from './followers.js';
+import { checkFollowers, leaderReportOf } from './followers.js';
 
 const healthy = { status: 'alive', isInGossip: true, isActive: true, isConnected: true };
 
@@ -14,24 +14,24 @@ function contextOf(facts: Partial<typeof healthy>, announcement: Partial<Announc
   const raft = { id: 1, progress: [{ id: 1 }, { id: 2, isActive }], confState: { voters: [1, 2], learners: [] } };
   const log = { id: 1, leader: () => 2, status: () => raft };
   return {
-    group: { log, nameOf: () => 'n2', links: { ensureConnected: () => isConnected }, reachesLeader: isConnected },
+    group: { log, nameOf: () => 'n2', links: { ensureConnected: () => isConnected }, isLeaderConnected: isConnected },
     localNode: { openLog: {}, membersOf: members, serf: { members, localMember: () => ({ tags: new Map() }) } },
   } as never;
 }
 
 test('a member is accounted for while it answers, and after it has left', () => {
   const follower = { id: 2, address: 'n2:1', isAccountedFor: true, mayFailOver: true };
-  assert.deepEqual(followersOf(contextOf({})), [follower]);
+  assert.deepEqual(checkFollowers(contextOf({})), [follower]);
   for (const fault of [{ isActive: false, status: 'failed' }, { isConnected: false }])
-    assert.deepEqual(followersOf(contextOf(fault)), [{ ...follower, isAccountedFor: false }]);
+    assert.deepEqual(checkFollowers(contextOf(fault)), [{ ...follower, isAccountedFor: false }]);
   const left = { ...follower, address: undefined, mayFailOver: false };
-  assert.deepEqual(followersOf(contextOf({ isActive: false, status: 'left' })), [left]);
+  assert.deepEqual(checkFollowers(contextOf({ isActive: false, status: 'left' })), [left]);
 });
 
 test('a member may fail over unless its tags rule that out', () => {
-  assert.equal(followersOf(contextOf({}, { disk: 'volume' }))[0]!.mayFailOver, false);
-  assert.equal(followersOf(contextOf({}, { hasWitness: false }))[0]!.mayFailOver, false);
-  assert.equal(followersOf(contextOf({ isInGossip: false }))[0]!.mayFailOver, true);
+  assert.equal(checkFollowers(contextOf({}, { disk: 'volume' }))[0]!.mayFailOver, false);
+  assert.equal(checkFollowers(contextOf({}, { hasWitness: false }))[0]!.mayFailOver, false);
+  assert.equal(checkFollowers(contextOf({ isInGossip: false }))[0]!.mayFailOver, true);
 });
 
 test('a follower copies the missing members from a leader that it reaches, except itself', () => {

@@ -6,8 +6,11 @@ import { isExpectedToFailOver } from '../policy/failover-rule.js';
 
 type Context = Pick<BackupContext, 'group' | 'localNode'>;
 
-/** Describes the other members for the leader's `WriterLease`, including members that have left. */
-export function followersOf({ group, localNode }: Context): Follower[] {
+/**
+ * Describes the other members for the leader's `WriterLease`, including members that have left. Starts connecting to
+ * any active follower that has no connection.
+ */
+export function checkFollowers({ group, localNode }: Context): Follower[] {
   const { id: selfId, progress, confState } = group.log.status();
   const membersById = new Map(localNode.serf.members().map((member) => [announcementOf(member).raftId, member]));
   const ownAnnouncement = announcementOf(localNode.serf.localMember());
@@ -18,6 +21,7 @@ export function followersOf({ group, localNode }: Context): Follower[] {
     const address = member && formatAddress(member.address, member.port);
     if (member?.status === 'left') return [{ id, address: undefined, isAccountedFor: true, mayFailOver: false }];
     const isActive = progress.find((follower) => follower.id === id)?.isActive;
+    // This node appears only in gossip, and is not a Raft member.
     if (isActive === undefined) return [];
     const mayFailOver =
       !member || isExpectedToFailOver(announcementOf(member), ownAnnouncement, confState.voters.length);
@@ -31,12 +35,13 @@ export function followersOf({ group, localNode }: Context): Follower[] {
 export function leaderReportOf({ group, localNode }: Context): LeaderReport | undefined {
   const alive = localNode.membersOf(localNode.openLog.cluster).map(announcementOf);
   const leader = alive.find(({ raftId }) => raftId === group.log.leader());
-  if (!leader || !group.reachesLeader) return undefined;
+  if (!leader || !group.isLeaderConnected) return undefined;
   const { voters, learners } = group.log.status().confState;
   const possibleSuccessors = new Set(
     alive.filter((member) => isExpectedToFailOver(member, leader, voters.length)).map(({ raftId }) => raftId),
   );
   const hasExpired = leader.storeAccess === 'expired' || leader.storeAccess === 'confirming';
+  // If the lease has expired although no member is reported missing, an unidentified node may have taken over.
   const missing = leader.missing ?? (hasExpired ? [unknownSuccessor] : []);
   return {
     missing: missing.filter((id) => id !== group.log.id),

@@ -21,7 +21,7 @@ const abandonAfterTimeouts = 3;
  */
 export class Handover {
   readonly #context: Context;
-  #hasSeal = false;
+  #isSealApplied = false;
   /** The term in which this leader has proposed a seal. No write may follow it. */
   #sealingTerm: number | undefined;
   #releasedAtMs: number | undefined;
@@ -31,12 +31,14 @@ export class Handover {
   }
 
   get isSealed(): boolean {
-    return this.#hasSeal || (this.#sealingTerm !== undefined && this.#sealingTerm === this.#context.node.leaderTerm());
+    return (
+      this.#isSealApplied || (this.#sealingTerm !== undefined && this.#sealingTerm === this.#context.node.leaderTerm())
+    );
   }
 
   /** Updates the state whenever a log entry that seals or unseals the cluster is applied. */
-  sealed(isSealed: boolean): void {
-    this.#hasSeal = isSealed;
+  onSealApplied(isSealed: boolean): void {
+    this.#isSealApplied = isSealed;
     this.#releasedAtMs = undefined;
   }
 
@@ -49,13 +51,12 @@ export class Handover {
     // Make the lease depend on the object store. Otherwise, losing access now would allow stale reads forever.
     lease.expectProbe();
     // Withdraw an abandoned request. If the requester is still running, it will ask again.
-    if (
+    const isAbandoned =
       this.#releasedAtMs !== undefined &&
-      clock.monotonicMs() - this.#releasedAtMs > abandonAfterTimeouts * timing.takeoverMs
-    )
-      return chain.archive.withdrawRequest();
+      clock.monotonicMs() - this.#releasedAtMs > abandonAfterTimeouts * timing.takeoverMs;
+    if (isAbandoned) return chain.archive.withdrawRequest();
     const upload = (): Promise<boolean> => {
-      assert(this.#hasSeal, 'the seal must be applied before the backup is released');
+      assert(this.#isSealApplied, 'the seal must be applied before the backup is released');
       return uploader.upload({ isReleased: true });
     };
     await lease.withHeartbeats(this.seal().then(upload));
@@ -64,7 +65,7 @@ export class Handover {
 
   /** Resolves when all writes that this leader has accepted are applied. */
   async seal(): Promise<void> {
-    if (this.#hasSeal) return;
+    if (this.#isSealApplied) return;
     this.#sealingTerm = this.#context.node.leaderTerm();
     // Wake any write that is waiting for the lease, because it would delay the seal.
     this.#context.changes.notify();

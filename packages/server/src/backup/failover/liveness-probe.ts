@@ -4,6 +4,7 @@ import type { ProbeResult } from '../policy/failover-policy.js';
 type Context = Pick<BackupContext, 'chain' | 'localNode' | 'timing' | 'clock'>;
 
 interface Observation extends ProbeResult {
+  /** The ID of the cluster that wrote the last record. */
   readonly writer: string | undefined;
   /** The hash of the last record, and the content of the last heartbeat. */
   readonly hash: string | undefined;
@@ -32,6 +33,7 @@ export class LivenessProbe {
     this.#context = context;
   }
 
+  /** The outcome of probing the current writer so far. A new backup record counts as a response. */
   get result(): ProbeResult {
     const { head } = this.#context.chain;
     const last = this.#lastObservation;
@@ -41,7 +43,7 @@ export class LivenessProbe {
   }
 
   /** Renews the probe and checks for a heartbeat. Call this after each poll of the chain. */
-  async repeat(): Promise<void> {
+  async poll(): Promise<void> {
     const { chain, timing, clock } = this.#context;
     const { archive, head } = chain;
     const address = await this.#recordOtherProber();

@@ -1,7 +1,7 @@
 import { settingName } from '@dcache/base';
 import type { IdFile } from '../../log/id-file.js';
 import { announcementOf } from '../../members/announcement.js';
-import { logAgainMs } from '../../members/cluster-watch.js';
+import { logRepeatIntervalMs } from '../../members/cluster-watch.js';
 import { healthLevel } from '../../peers/forwarder.js';
 import type { BackupContext } from '../backup-context.js';
 import { type LookupResult, ObjectLookup } from './object-lookup.js';
@@ -52,7 +52,7 @@ export class LocationCheck {
 
   async load(): Promise<void> {
     await this.file.load();
-    for (const id of this.file.ids) this.#mismatched.add(id);
+    for (const id of this.file.loadedIds) this.#mismatched.add(id);
   }
 
   start(): void {
@@ -122,9 +122,9 @@ export class LocationCheck {
     };
     const isReadDue = nowMs - this.#lastCheckAtMs >= readIntervalMs;
     // After an error, only a successful write proves that access is restored.
-    if (peers.some(isDue) || (isReadDue && this.#error)) await this.#check(() => this.#compare(peers));
-    else if (isReadDue && isFollowingVoter) await this.#check(() => chain.archive.signal('standby'));
-    this.#report();
+    if (peers.some(isDue) || (isReadDue && this.#error)) await this.#runCheck(() => this.#compare(peers));
+    else if (isReadDue && isFollowingVoter) await this.#runCheck(() => chain.archive.signal('standby'));
+    this.#saveAndWarn();
   }
 
   /** Updates the member sets from gossip and the Raft configuration. Returns the members to check. */
@@ -153,7 +153,8 @@ export class LocationCheck {
     return peers;
   }
 
-  async #check(run: () => Promise<unknown>): Promise<void> {
+  /** Runs an object store operation, and records its start time and error for `accessError`. */
+  async #runCheck(run: () => Promise<unknown>): Promise<void> {
     this.#lastCheckAtMs = this.#context.clock.monotonicMs();
     this.#isChecking = true;
     this.#error = await run().then(
@@ -171,33 +172,35 @@ export class LocationCheck {
       if (tasks.signal.aborted) return;
       const ownRead = chain.archive.storage.get(name);
       const ask = async (id: number): Promise<void> => {
-        const result = await this.lookup.ask(id, name);
-        if (result === 'found') this.#record(id, true);
+        const result = await this.lookup.request(id, name);
+        if (result === 'found') this.#recordResult(id, true);
         // The location may have been emptied in the meantime.
-        else if (result === 'missing' && (await chain.archive.storage.get(name))) this.#record(id, false);
+        else if (result === 'missing' && (await chain.archive.storage.get(name))) this.#recordResult(id, false);
       };
       const steps = [ownRead, ...peers.map(ask)];
+      // Wait for all reads before rethrowing an error, because the test object is deleted afterwards.
       await Promise.allSettled(steps);
       await Promise.all(steps);
     });
   }
 
+  /** Handles the result of looking up the test object of the member `from`. */
   #onLookup(from: number, result: LookupResult): void {
-    if (result === 'found') this.#record(from, true);
+    if (result === 'found') this.#recordResult(from, true);
     else if (result === 'missing' && !this.#mismatched.has(from) && !this.#suspects.has(from)) {
       this.#suspects.add(from);
       this.onConnect(from);
     }
   }
 
-  #record(id: number, isShared: boolean): void {
+  #recordResult(id: number, isShared: boolean): void {
     this.#suspects.delete(id);
     (isShared ? this.#confirmed : this.#mismatched).add(id);
     (isShared ? this.#mismatched : this.#confirmed).delete(id);
     this.#context.group.health.update();
   }
 
-  #report(): void {
+  #saveAndWarn(): void {
     const { tasks, clock, logger } = this.#context;
     if (tasks.signal.aborted) return;
     this.file.update([...this.#mismatched]);
@@ -205,7 +208,7 @@ export class LocationCheck {
     const atMs = clock.monotonicMs();
     // Deduplicate access errors under one key, because each message contains a different test object name.
     const text = this.mismatch ?? 'access';
-    if (!problem || (this.#lastWarning?.text === text && atMs - this.#lastWarning.atMs < logAgainMs)) return;
+    if (!problem || (this.#lastWarning?.text === text && atMs - this.#lastWarning.atMs < logRepeatIntervalMs)) return;
     this.#lastWarning = { text, atMs };
     logger.warn({}, `this node cannot rely on the backup: ${problem}`);
   }

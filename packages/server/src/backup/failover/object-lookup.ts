@@ -4,9 +4,8 @@ import { ForwardFrame } from '../../peers/forwarder.js';
 import type { BackupContext } from '../backup-context.js';
 
 /*
- *   frame  kind:u8 | name:text
- *
- * Append only: the positions in this list are the protocol.
+ * A lookup frame has the layout `kind:u8 | name:text`, where `kind` is an index into this list. Add new kinds only at
+ * the end, because the indexes are part of the peer protocol.
  */
 const kinds = ['request', 'found', 'missing', 'failed'] as const;
 export type LookupResult = Exclude<(typeof kinds)[number], 'request'>;
@@ -32,7 +31,7 @@ export class ObjectLookup {
   }
 
   /** Asks a member to look up an object. Only one request per member may be pending. Never rejects. */
-  ask(id: number, name: string): Promise<LookupResult> {
+  request(id: number, name: string): Promise<LookupResult> {
     return new Promise((resolve) => {
       const end = (result: LookupResult): void => {
         cancel();

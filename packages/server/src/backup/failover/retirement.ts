@@ -30,9 +30,11 @@ export async function stopCluster(
   return isEmpty;
 }
 
+/** Stops Raft after another cluster has taken over the backup, and reports any writes that were not backed up. */
 async function stopReplaced(context: Context, handover: Handover, isNewProcess: boolean): Promise<boolean> {
   const { group, chain, node, hooks, logger } = context;
-  // The seal makes followers poll the object store. It also stops a later leader that cannot reach the store.
+  // Append a seal, the log entry that stops all writes. It makes followers poll the object store, and also stops a
+  // later leader that cannot reach the store.
   if (group.log.isLeader) await handover.seal().catch(() => {});
   const isSaved = hasSavedAll(context, handover.isSealed);
   const { message } = chain.newerFormat ?? new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);

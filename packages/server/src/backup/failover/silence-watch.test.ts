@@ -7,7 +7,7 @@ import { SilenceWatch } from './silence-watch.js';
 function startWatch(backupTakeoverMs = 10_000) {
   const clock = new HandClock();
   const stopping = new AbortController();
-  const chain = { polls: 0, archive: { url: 's3://bucket' } };
+  const chain = { pollCount: 0, archive: { url: 's3://bucket' } };
   const role = { term: 1 as number | undefined, isSealed: false };
   const warnings: string[] = [];
   const woken: string[] = [];
@@ -30,7 +30,7 @@ test('polls without a response are an outage, which ends with the next response'
   assert.deepEqual([watch.isOutage, woken], [false, []]);
   clock.pass(1);
   assert.deepEqual([watch.isOutage, woken], [true, ['access']]);
-  chain.polls++;
+  chain.pollCount++;
   assert.equal(watch.isOutage, false);
   clock.pass(1_000);
   assert.deepEqual([watch.isOutage, watch.silentMs], [false, 0]);
@@ -45,7 +45,7 @@ for (const takeoverMs of [3_000, 10_000]) {
       clock.pass(60_000);
       assert.equal(warnings.length, count);
       assert.match(warnings.at(-1)!, /s3:\/\/bucket has not responded for 10 s/);
-      chain.polls++;
+      chain.pollCount++;
     }
   });
 
@@ -54,7 +54,7 @@ for (const takeoverMs of [3_000, 10_000]) {
       const { clock, chain, warnings, woken } = startWatch(takeoverMs);
       for (let turn = 1; turn <= 50; turn++) {
         clock.pause(scriptMs);
-        if (turn % 5 === 0) chain.polls++;
+        if (turn % 5 === 0) chain.pollCount++;
       }
       assert.deepEqual([woken, warnings], [[], []], `scripts of ${scriptMs} ms`);
     }

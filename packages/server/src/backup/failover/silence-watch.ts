@@ -21,6 +21,7 @@ export class SilenceWatch {
   #lastPollCount = 0;
   #cancelTimer: (() => void) | undefined;
 
+  /** `isSealed` returns whether the cluster has stopped accepting writes for a handover. */
   constructor(context: Context, isSealed: () => boolean) {
     this.#context = context;
     this.#isSealed = isSealed;
@@ -31,6 +32,7 @@ export class SilenceWatch {
     return this.silentMs >= this.#context.timing.stepDownMs && this.#isSilent();
   }
 
+  /** Describes the silence. Undefined until it has lasted for `warnAfterMs`. */
   get message(): string | undefined {
     if (this.silentMs < warnAfterMs) return undefined;
     return `${this.#context.chain.archive.url} has not responded for ${Math.floor(this.silentMs / 1_000)} s`;
@@ -39,11 +41,12 @@ export class SilenceWatch {
   start(): void {
     const { chain, tasks, timing } = this.#context;
     if (tasks.signal.aborted) return;
-    this.#lastPollCount = chain.polls;
+    this.#lastPollCount = chain.pollCount;
     this.#checkAfter(1, timing.pollMs);
     tasks.signal.addEventListener('abort', () => this.#cancelTimer?.());
   }
 
+  /** Runs the next check after `timerCount` consecutive timers of `delayMs` each. */
   #checkAfter(timerCount: number, delayMs: number): void {
     const next = (): void => (timerCount > 1 ? this.#checkAfter(timerCount - 1, delayMs) : this.#check());
     this.#cancelTimer = this.#context.clock.after(delayMs, next);
@@ -53,7 +56,7 @@ export class SilenceWatch {
     const { chain, tasks, timing, logger } = this.#context;
     const hadMessage = this.message !== undefined;
     this.silentMs = this.#isSilent() ? this.silentMs + timing.pollMs : 0;
-    this.#lastPollCount = chain.polls;
+    this.#lastPollCount = chain.pollCount;
     const timerCount = this.silentMs > 0 ? timersPerInterval : 1;
     this.#checkAfter(timerCount, timing.pollMs / timerCount);
     if (this.isOutage) tasks.wake('access');
@@ -64,6 +67,6 @@ export class SilenceWatch {
   /** Whether an expected poll is missing. None is expected on a follower or during a handover's final upload. */
   #isSilent(): boolean {
     const { chain, node } = this.#context;
-    return chain.polls === this.#lastPollCount && node.leaderTerm() !== undefined && !this.#isSealed();
+    return chain.pollCount === this.#lastPollCount && node.leaderTerm() !== undefined && !this.#isSealed();
   }
 }

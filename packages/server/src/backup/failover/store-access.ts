@@ -88,8 +88,9 @@ export class StoreAccess {
     this.#failedForMs = errors.some((error) => error && !isFull(error)) ? this.#failedForMs + elapsedMs : 0;
     const isFailing = this.#failedForMs >= timing.stepDownMs || this.#silence.isOutage;
     const state = lease.checkState();
+    const accessState = isFailing ? 'failing' : undefined;
     localNode.announce({
-      storeAccess: state !== 'valid' ? state : isFailing ? 'failing' : undefined,
+      storeAccess: state === 'valid' ? accessState : state,
       isBackupFailing: this.isLeaderFailing,
     });
     if (!isFailing) return;
@@ -124,4 +125,5 @@ export class StoreAccess {
   }
 }
 
+/** Returns NaN, which matches no ID, if the member has not announced a Raft ID. */
 const raftIdOf = (member: PoolMember): number => announcementOf(member).raftId ?? Number.NaN;

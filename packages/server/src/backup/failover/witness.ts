@@ -2,6 +2,9 @@ import { hasAtomicCondition } from '@dcache/backup';
 import { pause } from '@dcache/base';
 import type { BackupContext } from '../backup-context.js';
 
+/** The retry delay while Raft is not yet ready to request the backup's vote. */
+const candidacyRetryMs = 2;
+
 /** The check interval, in milliseconds, while a two-voter cluster has no leader or the other voter is lagging. */
 const urgentCheckIntervalMs = 50;
 /** How long a healthy partner (the other voter) may take to respond to a pre-vote, and to complete an election. */
@@ -54,8 +57,8 @@ export class Witness {
     });
     const isUrgent = (): boolean =>
       this.#isAtomic !== false &&
-      this.#isInPair() &&
-      (!group.hasLeader || this.#hasLostPartner() || this.#partnerLag !== undefined);
+      this.#hasTwoVoters() &&
+      (!group.hasLeader || this.#checkPartnerLost() || this.#partnerLag !== undefined);
     const intervalMs = (): number => (isUrgent() && !tasks.errors.has('vote') ? urgentCheckIntervalMs : timing.pollMs);
     void tasks.repeat('vote', intervalMs, () => this.#requestVoteIfNeeded());
   }
@@ -74,13 +77,13 @@ export class Witness {
     const { group, chain, uploader, lease, timing, clock, logger } = this.#context;
     // This runs at startup, so that it does not delay a vote.
     this.#isAtomic ??= await this.#testObjectStore();
-    if (!this.#isAtomic || !this.#isInPair()) return;
-    if (!this.#hasLostPartner() || !this.#wouldWin()) return;
+    if (!this.#isAtomic || !this.#hasTwoVoters()) return;
+    if (!this.#checkPartnerLost() || !this.#wouldWin()) return;
     const { node } = group.log;
     const readStartMs = clock.monotonicMs();
     // This read acts as a pre-vote: a node that cannot reach the object store does not raise its term.
     await chain.read();
-    if (!this.#hasLostPartner()) return;
+    if (!this.#checkPartnerLost()) return;
     // The read is valid for one lease. Later, the next record may have been pruned, or a standby may have taken over.
     const isReadFresh = (): boolean => clock.monotonicMs() - readStartMs < timing.leaseMs;
     const { leaderTerm } = group.log;
@@ -89,10 +92,10 @@ export class Witness {
       const term = node.standBeforeWitness();
       if (wasLastLeader) this.#ownTerm = group.log.status().term;
       const { head } = chain;
-      if (term === undefined) await pause(clock, 2);
+      if (term === undefined) await pause(clock, candidacyRetryMs);
       else if (!head || !(await lease.regain(() => uploader.vote(head, term)))) await chain.read();
       else {
-        if (isReadFresh() && this.#isInPair() && node.leadWithWitness(term))
+        if (isReadFresh() && this.#hasTwoVoters() && node.leadWithWitness(term))
           logger.warn(
             { term },
             'the other voter is not responding, so this node is continuing alone; no writes were lost',
@@ -117,7 +120,7 @@ export class Witness {
     return false;
   }
 
-  #isInPair(): boolean {
+  #hasTwoVoters(): boolean {
     const { group, tasks } = this.#context;
     return !tasks.signal.aborted && this.#isMember() && group.log.status().confState.voters.length === 2;
   }
@@ -133,21 +136,26 @@ export class Witness {
   #wouldWin(): boolean {
     const { group, chain, uploader, node } = this.#context;
     const { head } = chain;
-    if (!this.#isInPair() || !group.log.node.mayAskWitness || chain.missing || chain.newerFormat) return false;
+    if (!this.#hasTwoVoters() || !group.log.node.mayAskWitness || chain.missingObject || chain.newerFormat)
+      return false;
     // If the voters had separate backups, each could win the vote of its own backup.
     if (!this.#isShared() && !this.#isLastLeader()) return false;
-    if (!head) return chain.polls === 0;
+    if (!head) return chain.pollCount === 0;
     const { lastTerm, lastIndex } = group.log.status();
     if (head.cluster !== node.cluster() || head.isReleased || lastIndex < head.position.index) return false;
     return lastTerm >= head.term || head.leader === uploader.id;
   }
 
-  /** Whether the partner appears lost. This only triggers the vote; a false positive costs a record and a promotion. */
-  #hasLostPartner(): boolean {
+  /**
+   * Updates `#partnerLag`, and returns whether the partner appears lost. This only triggers the vote, so a false
+   * positive merely costs a backup record and the partner's promotion back to voter.
+   */
+  #checkPartnerLost(): boolean {
     const { group, clock } = this.#context;
     const { id, role, leader, term, lastTerm, progress } = group.log.status();
     const nowMs = clock.monotonicMs();
-    const waitMs = this.#wasPaused ? yieldMs : term === lastTerm ? preVoteTimeoutMs : electionTimeoutMs;
+    const responseTimeoutMs = term === lastTerm ? preVoteTimeoutMs : electionTimeoutMs;
+    const waitMs = this.#wasPaused ? yieldMs : responseTimeoutMs;
     if (leader === undefined) return nowMs - this.#leaderChangedAtMs >= waitMs;
     const partner = progress.find((member) => member.id !== id && !member.isLearner);
     if (role !== 'leader' || !partner || group.log.pendingMembers().at(-1)?.voters.length === 1) return false;

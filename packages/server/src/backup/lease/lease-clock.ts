@@ -13,6 +13,7 @@ export class LeaseClock {
   readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly #tickMs: number;
   #lastTickAtMs: number;
+  /** The wall clock minus the monotonic clock, as of the last `nowMs` call. */
   #wallOffsetMs: number;
   #suspendedMs = 0;
 
@@ -36,6 +37,7 @@ export class LeaseClock {
     return monotonicMs + this.#suspendedMs;
   }
 
+  /** Advances `steadyMs`, unless this tick is late. Call this every `tickMs`. */
   tick(): void {
     const nowMs = this.nowMs();
     const limitMs = 2 * this.#tickMs;

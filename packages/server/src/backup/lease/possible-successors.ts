@@ -49,7 +49,7 @@ export class PossibleSuccessors {
   }
 
   /** The latest time at which all listed members are known to have had a leader. Infinite if the list is empty. */
-  get contactMs(): number {
+  get oldestContactAtMs(): number {
     return Math.min(...[...this.#contacts.values()].map(({ earliestMs }) => earliestMs));
   }
 
@@ -62,7 +62,7 @@ export class PossibleSuccessors {
   }
 
   /** Marks members as silent. Without a recorded contact, they may have been leaderless for arbitrarily long. */
-  suspect(ids: readonly number[], nowMs: number): void {
+  markSilent(ids: readonly number[], nowMs: number): void {
     for (const id of ids) {
       const contact = this.#contacts.get(id) ?? { earliestMs: Number.NEGATIVE_INFINITY, latestMs: nowMs };
       this.#contacts.set(id, { ...contact, isSilent: true });
@@ -70,17 +70,17 @@ export class PossibleSuccessors {
   }
 
   /** Updates the list on a follower from the leader's report. */
-  follow({ missing, alive }: LeaderReport, nowMs: number): void {
+  updateAsFollower({ missing, alive }: LeaderReport, nowMs: number): void {
     for (const id of this.ids) if (!missing.includes(id)) this.#contacts.delete(id);
     for (const id of alive) if (!missing.includes(id)) this.#recordContact(id, nowMs);
-    this.suspect(missing, nowMs);
+    this.markSilent(missing, nowMs);
   }
 
   /**
    * Updates the list on the leader. A member that has been silent since `crashedMs` is dropped, because it would have
    * sent a probe by now if it were running.
    */
-  lead(followers: readonly Follower[], nowMs: number, crashedMs: number): void {
+  updateAsLeader(followers: readonly Follower[], nowMs: number, crashedMs: number): void {
     for (const [id, contact] of this.#contacts) {
       // A member that was removed while still responsive has left gracefully.
       const hasLeft = !contact.isSilent && !followers.some((follower) => follower.id === id);

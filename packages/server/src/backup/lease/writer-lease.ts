@@ -9,6 +9,7 @@ import { type Follower, type LeaderReport, PossibleSuccessors, unknownSuccessor 
  */
 export type LeaseState = 'valid' | 'confirming' | 'expired';
 
+/** The lease's view of its node. */
 export interface LeaseHolder {
   /** Returns the Raft term if this node is leading the cluster that writes the backup, and undefined otherwise. */
   term(): number | undefined;
@@ -104,11 +105,11 @@ export class WriterLease {
     leaseClock.tick();
     // Keep some lag: all members may have been paused, so a follower elected soon afterwards must write a record.
     if (!isLeader) leaseClock.steadyMs = Math.max(leaseClock.steadyMs, leaseClock.nowMs() - 2 * leaseMs);
-    this.observe();
+    this.updateSuccessors();
   }
 
   /** Updates and publishes the possible successors. Also call this before stopping, as members may have just left. */
-  observe(): void {
+  updateSuccessors(): void {
     if (Number.isFinite(this.remainingMs())) this.#observeAsLeader();
     else this.#observeAsFollower();
     const placeholderIds = this.#mayHaveUnknownSuccessor ? [unknownSuccessor] : [];
@@ -137,7 +138,7 @@ export class WriterLease {
     }
     // A promoted standby also deletes its probe, so only `regain` can renew an expired lease.
     if (this.#remainingAsLeaderMs <= 0) return this.#sendHeartbeat();
-    if (mark === undefined) this.#prove(startMs);
+    if (mark === undefined) this.#renewFrom(startMs);
     if (this.#probe && (mark !== this.#probe.mark || startMs >= this.#probe.untilMs)) {
       if (mark !== undefined) await this.#archive.storage.delete('standby');
       if (this.#remainingAsLeaderMs > 0) this.#forgetProbe();
@@ -153,7 +154,7 @@ export class WriterLease {
   async regain(append: () => Promise<boolean>): Promise<boolean> {
     const sentAtMs = this.#time.nowMs();
     const isAdded = await this.withHeartbeats(append());
-    if (isAdded) this.#prove(sentAtMs);
+    if (isAdded) this.#renewFrom(sentAtMs);
     return isAdded;
   }
 
@@ -171,8 +172,8 @@ export class WriterLease {
   start(successors: readonly number[], hasReadBackup: boolean): void {
     const nowMs = this.#time.nowMs();
     this.#time.steadyMs = nowMs;
-    this.#successors.suspect(successors, nowMs);
-    if (hasReadBackup && successors.length === 0) this.#prove(nowMs);
+    this.#successors.markSilent(successors, nowMs);
+    if (hasReadBackup && successors.length === 0) this.#renewFrom(nowMs);
   }
 
   /** The time that remains on the lease, assuming that this node is the leader. Never infinite. */
@@ -192,8 +193,8 @@ export class WriterLease {
   #observeAsLeader(): void {
     const followers = this.#holder.followers();
     for (const { address, isAccountedFor } of followers) if (isAccountedFor && address) this.#probers.delete(address);
-    this.#successors.lead(followers, this.#time.nowMs(), this.#provenMs - this.#timing.probeDueMs);
-    const assumedAtMs = Math.min(this.#time.steadyMs, this.#successors.contactMs);
+    this.#successors.updateAsLeader(followers, this.#time.nowMs(), this.#provenMs - this.#timing.probeDueMs);
+    const assumedAtMs = Math.min(this.#time.steadyMs, this.#successors.oldestContactAtMs);
     this.#assumedAtMs = this.#mayHaveUnknownSuccessor ? Number.NEGATIVE_INFINITY : assumedAtMs;
   }
 
@@ -205,12 +206,12 @@ export class WriterLease {
     this.#wasPaused = false;
     // Use steady time, because a node that resumes from a pause briefly assumes that its old leader is still there.
     const { steadyMs } = this.#time;
-    this.#successors.follow(report, steadyMs);
-    if (report.missing.length === 0) this.#prove(steadyMs);
+    this.#successors.updateAsFollower(report, steadyMs);
+    if (report.missing.length === 0) this.#renewFrom(steadyMs);
   }
 
   /** Renews the lease from `atMs`, a time at which there was provably no successor. */
-  #prove(atMs: number): void {
+  #renewFrom(atMs: number): void {
     assert(atMs <= this.#time.nowMs(), 'the writer lease cannot begin in the future');
     this.#provenMs = Math.max(this.#provenMs, atMs);
     this.#time.steadyMs = Math.max(this.#time.steadyMs, atMs);
@@ -227,6 +228,6 @@ export class WriterLease {
     await this.#archive.renew('heartbeat');
     this.#lastHeartbeatAtMs = sentAtMs;
     // Count from the send time, because a standby may have read the heartbeat long before the response arrived here.
-    if (this.#remainingAsLeaderMs > 0) this.#prove(sentAtMs);
+    if (this.#remainingAsLeaderMs > 0) this.#renewFrom(sentAtMs);
   }
 }

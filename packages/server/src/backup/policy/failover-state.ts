@@ -91,6 +91,7 @@ export function isMemberWithLeader(state: FailoverState): boolean {
   return state.name === 'member' && state.leaderlessSinceMs === undefined;
 }
 
+/** Whether the node has failed over, so that the end of its log may be missing from the backup. */
 export function hasUnsavedTail(state: FailoverState): boolean {
   return state.name === 'retired' && state.cause === 'failed-over';
 }

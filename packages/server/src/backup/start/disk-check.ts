@@ -7,7 +7,7 @@ import { nodeFileSystem, replaceFile } from '@dcache/raft';
 import type { BackupContext } from '../backup-context.js';
 
 /** How long a node that can start without the object store waits for it, in milliseconds. */
-export const checkMs = 3_000;
+export const startupCheckTimeoutMs = 3_000;
 const markerName = 'backup-unchecked';
 
 type Context = Omit<BackupContext, 'settings' | 'timing' | 'machine' | 'node' | 'lease'>;
@@ -35,9 +35,9 @@ export class DiskCheck {
     if (dataDir !== '' && existsSync(join(dataDir, markerName))) this.#markerWrite = Promise.resolve();
     const timeoutError = (): Error => new BackupError('storage', `${chain.archive.url} is not responding`);
     try {
-      await inTime(clock, checkMs, chain.poll(false), timeoutError);
+      await inTime(clock, startupCheckTimeoutMs, chain.poll(false), timeoutError);
       // The probe gets a longer timeout, because it writes one key three times and R2 allows one such write per second.
-      if (hasHistory) await inTime(clock, 2 * checkMs, chain.archive.probe(), timeoutError);
+      if (hasHistory) await inTime(clock, 2 * startupCheckTimeoutMs, chain.archive.probe(), timeoutError);
     } catch (error) {
       const { code, message } = error as BackupError;
       if (code === 'unknown-key') throw error;
@@ -48,14 +48,16 @@ export class DiskCheck {
     }
   }
 
-  /** On a sole voter, waits up to `checkMs` for the first upload, which compares the disk with the backup. */
+  /**
+   * On a sole voter, waits up to `startupCheckTimeoutMs` for the first upload, which compares the disk with the backup.
+   */
   async awaitComparison(isStandby: () => boolean): Promise<void> {
     const { group, localNode, chain, uploader, tasks, changes } = this.#context;
     const { dataDir } = localNode.openLog;
     const isAlone = (): boolean => group.log.status().confState.voters.every((id) => id === group.log.id);
     const isPending = (): boolean =>
       chain.head !== undefined && uploader.head?.term !== group.log.leaderTerm && tasks.errors.size === 0;
-    await changes.until(() => isStandby() || !isAlone() || !isPending() || tasks.signal.aborted, checkMs);
+    await changes.until(() => isStandby() || !isAlone() || !isPending() || tasks.signal.aborted, startupCheckTimeoutMs);
     // In a cluster with several voters, the leader compares on behalf of all, if the object store is reachable.
     if (dataDir === '' || isStandby() || uploader.head || (chain.head && !isAlone())) return;
     // Ignore errors, because a node must be able to start on a full disk.
@@ -67,7 +69,7 @@ export class DiskCheck {
    * Removes the marker after a comparison. `unverifiedHead` is a record too old to compare. The local data takes
    * precedence over it, because the usual cause is that the node kept running during an object store outage.
    */
-  compared(unverifiedHead: Head | undefined): void {
+  onCompared(unverifiedHead: Head | undefined): void {
     const { localNode, hooks, logger } = this.#context;
     if (!this.#markerWrite) return;
     // Ignore errors. A leftover marker causes at most a false alarm.

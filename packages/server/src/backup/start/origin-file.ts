@@ -30,19 +30,19 @@ export class OriginFile {
     if (dataDir === '') return;
     const text = await readFile(join(dataDir, fileName), 'utf8').catch(() => '');
     const [, cluster, origin, sequence] = /^(\S+) (\S+) (\d+)\n$/.exec(text) ?? [];
-    if (cluster && origin) chain.written = { cluster, origin, sequence: Number(sequence) };
+    if (cluster && origin) chain.ownRecord = { cluster, origin, sequence: Number(sequence) };
   }
 
   /** Writes the file, once per cluster and backup. Call this whenever the last record may have changed. */
   update(): void {
     const { chain, localNode, node } = this.#context;
     const { dataDir } = localNode.openLog;
-    const { head, written } = chain;
+    const { head, ownRecord } = chain;
     if (dataDir === '' || !head || head.cluster !== node.cluster()) return;
     const { cluster, sequence } = head;
     const origin = originOf(head);
-    if (written?.cluster === cluster && written.origin === origin) return;
-    chain.written = { cluster, origin, sequence };
+    if (ownRecord?.cluster === cluster && ownRecord.origin === origin) return;
+    chain.ownRecord = { cluster, origin, sequence };
     const content = utf8(`${cluster} ${origin} ${sequence}\n`);
     // Ignore errors, because a node must keep running on a full disk.
     this.saved = this.saved.then(() => replaceFile(nodeFileSystem, dataDir, fileName, content)).catch(() => {});

@@ -5,6 +5,7 @@ import { nodeFileSystem } from '@dcache/raft';
 
 /** How many replaced logs to keep if they are not fully backed up. Each contains a full copy of the data. */
 const maxUnsavedLogs = 3;
+/** Matches the directory of a log that is not fully backed up, such as `replaced-2026-01-31T235959.000Z`. */
 const unsavedName = /^replaced-\d{4}-\d\d-\d\dT\d{6}\.\d{3}Z$/;
 
 /**

@@ -90,7 +90,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   // Overwrite any concurrent handover request. Those instances will join this cluster, and must not seal it.
   if (verdict?.kind === 'unreachable') await archive.request(cluster).catch(() => {});
   chain.head = claimRecord;
-  chain.missing = undefined;
+  chain.missingObject = undefined;
   const { head } = replay;
   if (!head) {
     logger.warn(
@@ -131,12 +131,17 @@ function createReplay({ chain, machine, clock, logger }: Context): Replay {
   });
 }
 
+/**
+ * Builds the record with which `cluster` claims the backup. If the backup is empty or the time was set back, this also
+ * uploads a snapshot.
+ */
 async function buildFirstRecord(
   { chain, machine, node, timing, clock }: Context,
   cluster: string,
   head: Head | undefined,
   setsTimeBack: boolean,
 ): Promise<Addition> {
+  // After a crash, skip the revisions that the previous writer may have assigned to lost writes.
   const revision = machine.revision + (!head || head.isReleased ? 0 : skippedRevisions);
   const position = { ...firstPosition(machine), revision };
   const record = {

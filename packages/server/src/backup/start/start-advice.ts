@@ -20,11 +20,7 @@ export function handoverWarning(url: string, head: Head, usesDiscovery: boolean)
  * Explains why the writer cannot be joined. `fault` is gossip's last error, or undefined if gossip reaches the writer.
  */
 export function cannotJoinWarning({ cluster, addresses = [] }: Head, fault: Discovery['fault']): string {
-  const cause = !fault
-    ? `Gossip works, so the port of ${settingName('rpc-port')} (TCP) is probably blocked, or the address of this instance is unreachable; check ${settingName('advertise')}`
-    : fault.reason === 'key'
-      ? 'The instances probably have different secrets; give all of them the same secret'
-      : `This instance is probably outside their private network (${fault.text}); ${networkAdvice()}`;
+  const cause = describeJoinFault(fault);
   return (
     `cannot join cluster ${cluster} at ${addresses.join(', ')}; retrying for as long as that cluster is serving. ${cause}. ` +
     `To force a takeover, stop the other instances, or start this instance once without ${settingAdvice('discovery', (name) => name, 'discovery')}`
@@ -38,6 +34,13 @@ export function missingVolumeWarning(url: string, { cluster }: Head): string {
     `the volume is lost, start an instance with ${settingName('data-dir')} on a new volume, or discard those ` +
     'writes with: dcache-client backup-restore URL --to URL --replace, where URL is the backup location'
   );
+}
+
+function describeJoinFault(fault: Discovery['fault']): string {
+  if (!fault)
+    return `Gossip works, so the port of ${settingName('rpc-port')} (TCP) is probably blocked, or the address of this instance is unreachable; check ${settingName('advertise')}`;
+  if (fault.reason === 'key') return 'The instances probably have different secrets; give all of them the same secret';
+  return `This instance is probably outside their private network (${fault.text}); ${networkAdvice()}`;
 }
 
 function networkAdvice(): string {

@@ -13,15 +13,15 @@ export class Chain {
   /** The last record. It is kept even if its object is deleted, so that an earlier writer does not appear current. */
   head: Head | undefined;
   /** Describes an object that a restore needs but that is missing or corrupt. If set, the next upload is a snapshot. */
-  missing: string | undefined;
+  missingObject: string | undefined;
   /** The content of the `handover` object, which names the cluster that last requested a handover. */
   requester: string | undefined;
   /** Set while the last record is in a format that this version cannot read. In that case, `head` is out of date. */
   newerFormat: NewerFormatError | undefined;
   /** The number of polls that have succeeded. */
-  polls = 0;
+  pollCount = 0;
   /** A record that this cluster is known to have written, persisted by `origin-file.ts`. */
-  written: WrittenRecord | undefined;
+  ownRecord: WrittenRecord | undefined;
   #knownWriter: string | undefined;
 
   constructor(archive: Archive) {
@@ -32,12 +32,12 @@ export class Chain {
   wasWrittenBy(cluster: string | undefined): boolean {
     if (cluster === undefined) return false;
     if (this.head?.cluster === cluster || this.head?.predecessors.includes(cluster)) this.#knownWriter = cluster;
-    return this.#knownWriter === cluster || (this.written?.cluster === cluster && this.#hasOutgrown(this.written));
+    return this.#knownWriter === cluster || (this.ownRecord?.cluster === cluster && this.#hasOutgrown(this.ownRecord));
   }
 
   /** Whether the location has been empty for as long as this node has belonged to `cluster`. */
   hasAlwaysBeenEmpty(cluster: string | undefined): boolean {
-    return this.polls > 0 && this.head === undefined && this.written?.cluster !== cluster;
+    return this.pollCount > 0 && this.head === undefined && this.ownRecord?.cluster !== cluster;
   }
 
   /**
@@ -49,6 +49,7 @@ export class Chain {
     return head !== undefined && originOf(head) === origin && head.sequence > sequence + head.predecessors.length;
   }
 
+  /** Whether another cluster is asking the current writer for a handover. */
   get isRequested(): boolean {
     return this.head !== undefined && isRequest(this.requester, this.head);
   }
@@ -64,7 +65,7 @@ export class Chain {
     const [requester, hasNext] = await Promise.all([archive.requester(), next]);
     if (!head || this.newerFormat || hasNext || requester !== this.requester) await this.read();
     this.requester = requester;
-    this.polls++;
+    this.pollCount++;
   }
 
   /** Reads the last record from the object store, and detects whether the known head was lost or replaced. */
@@ -80,7 +81,7 @@ export class Chain {
     if (cachedHead && (storedHead?.sequence ?? 0) <= cachedHead.sequence && storedHead?.hash !== cachedHead.hash) {
       const isNewChain = storedHead && ![cachedHead.cluster, ...cachedHead.predecessors].includes(storedHead.cluster);
       if (isNewChain) this.head = storedHead;
-      else this.missing = 'its last record';
+      else this.missingObject = 'its last record';
     } else if (storedHead) this.advance(storedHead);
   }
 

@@ -34,12 +34,14 @@ export class KeyChange {
   }
 
   /**
-   * Whether the next record should use the new key. Never rejects, because uploads can continue with the current key.
+   * Returns whether the next record should use the new key, and logs which node is preventing the change. Never
+   * rejects, because uploads can continue with the current key.
    */
-  async isDue({ keyId }: Head): Promise<boolean> {
+  async checkDue({ keyId }: Head): Promise<boolean> {
     const { archive, clock, logger } = this.#context;
     if (keyId === archive.keys.writing?.id) return false;
     const label = archive.keys.labels![0]!;
+    // The result is undefined if no standby is probing, and null if the request failed.
     const standbyKeys = await archive.keyLabelsOf('standby').catch(() => null);
     if (standbyKeys === null) return false;
     if (standbyKeys) this.#standbyExpectedUntilMs = Number.NEGATIVE_INFINITY;
@@ -61,7 +63,7 @@ export class KeyChange {
     const { group, localNode } = this.#context;
     const announcements = localNode.announcements();
     const alive = localNode.serf.members().filter(({ status }) => status === 'alive');
-    const ids = [...group.log.others(), ...alive.flatMap((member) => announcementOf(member).raftId ?? [])];
+    const ids = [...group.log.otherMemberIds(), ...alive.flatMap((member) => announcementOf(member).raftId ?? [])];
     const id = ids.find(
       (candidate) => candidate !== group.log.id && !announcements.get(candidate)?.backupKeys?.includes(label),
     );

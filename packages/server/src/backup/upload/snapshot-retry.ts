@@ -11,7 +11,7 @@ export class SnapshotRetry {
   #elapsedIntervals = 0;
 
   /** Advances the backoff and returns whether to retry now. Call this once per interval, except during a snapshot. */
-  isDue(hasFailed: boolean): boolean {
+  advance(hasFailed: boolean): boolean {
     if (hasFailed && ++this.#elapsedIntervals < this.#delayIntervals) return false;
     this.#elapsedIntervals = 0;
     this.#delayIntervals = hasFailed ? Math.min(2 * this.#delayIntervals, maxDelayIntervals) : initialDelayIntervals;

@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planUpload, type Upload, type UploadView } from './upload-plan.js';
+import { planUpload, type UploadOptions, type UploadView } from './upload-plan.js';
 
 const position = { index: 10, stampMs: 100, revision: 5, hash: 'h' };
 const head = { term: 2, leader: 'me', position, isReleased: false };
 const leader = { kind: 'leader', term: 2, id: 'me', addresses: undefined } as const;
 const follower = { kind: 'follower' } as const;
 const idle: UploadView = { role: leader, head, entries: 'none', bufferStart: position, revision: 5, isDamaged: false };
-const plan = (view: Partial<UploadView>, upload: Upload = {}): string => planUpload({ ...idle, ...view }, upload);
+const plan = (view: Partial<UploadView>, upload: UploadOptions = {}): string =>
+  planUpload({ ...idle, ...view }, upload);
 
 test('a leader adds a record only for entries, a new term, new addresses, a release or on demand', () => {
   assert.equal(plan({}), 'up-to-date');

@@ -3,7 +3,7 @@ import type { Head, Position } from '@dcache/backup';
 /** A snapshot is due when the records since the last snapshot reach both this size and twice the size of the state. */
 const minCheckpointWeight = 16 * 1_048_576;
 
-export interface Upload {
+export interface UploadOptions {
   /** Marks the backup as released: the cluster has stopped accepting writes, and a successor may take over. */
   readonly isReleased?: boolean;
   /** Adds a record even if nothing has changed. */
@@ -55,7 +55,7 @@ export type UploadPlan =
   | 'append-snapshot';
 
 /** Decides what the next upload must contain, by comparing the last record with this node's buffered entries. */
-export function planUpload(view: UploadView, upload: Upload): UploadPlan {
+export function planUpload(view: UploadView, upload: UploadOptions): UploadPlan {
   const { role, head, entries } = view;
   const isBackupAhead = head !== undefined && entries === 'unknown' && !precedesBuffer(head, view);
   // A follower may lag, so only a leader can tell that a record is not on its timeline.
@@ -67,6 +67,7 @@ export function planUpload(view: UploadView, upload: Upload): UploadPlan {
   return needsRecord(head, view, upload) ? 'append-entries' : 'up-to-date';
 }
 
+/** Whether to upload a snapshot. `weight` measures the size of the records since the last snapshot. */
 export function isCheckpointDue(weight: number, stateBytes: number): boolean {
   return weight >= Math.max(minCheckpointWeight, 2 * stateBytes);
 }
@@ -84,19 +85,19 @@ function isFromRival({ term, leader }: LastRecord, role: Extract<UploaderRole, {
   return term > role.term || (term === role.term && leader !== undefined && leader !== role.id);
 }
 
-function needsRecord(head: LastRecord, view: UploadView, { isReleased = false, isForced }: Upload): boolean {
+function needsRecord(head: LastRecord, view: UploadView, { isReleased = false, isForced }: UploadOptions): boolean {
   const { role } = view;
   if (isForced) return true;
   // Every new leader adds a record, so that even an idle copy detects its rival. Only a leader may revoke a release.
   if (role.kind === 'leader' && (head.term < role.term || isReleased !== head.isReleased)) return true;
   // Keys keep expiring after a release. That needs no record, because the successor expires them itself.
   if (head.isReleased) return head.position.revision !== view.revision;
-  return view.entries === 'some' || (role.kind === 'leader' && hasMoved(role, head));
+  return view.entries === 'some' || (role.kind === 'leader' && hasPlacementChanged(role, head));
 }
 
 type Placement = Pick<Head, 'addresses' | 'hosts'>;
 
 /** Whether the cluster's addresses or hosts have changed since the last record. */
-export function hasMoved(current: Placement, head: Placement): boolean {
+export function hasPlacementChanged(current: Placement, head: Placement): boolean {
   return JSON.stringify([current.addresses, current.hosts]) !== JSON.stringify([head.addresses, head.hosts]);
 }

@@ -3,7 +3,7 @@ import { type Addition, BackupError, formatTime, type Head, type WriterHosts } f
 import { assert, type Logger } from '@dcache/base';
 import type { BufferingMachine } from './buffering-machine.js';
 import type { Chain } from './chain.js';
-import { isCheckpointDue, planUpload, type Upload, type UploaderRole } from './upload-plan.js';
+import { isCheckpointDue, planUpload, type UploaderRole, type UploadOptions } from './upload-plan.js';
 
 /** The uploader's view of its node. */
 export interface UploadingNode {
@@ -20,7 +20,7 @@ export interface UploadingNode {
   /** Returns the addresses at which the cluster can be joined, or undefined if discovery is disabled. */
   addresses(cluster: string): readonly string[] | undefined;
   hosts(): WriterHosts;
-  /** Whether the next record should use a new encryption key. See `KeyChange.isDue`. */
+  /** Whether the next record should use a new encryption key. See `KeyChange.checkDue`. */
   changesKey(head: Head): Promise<boolean>;
   readonly takeoverMs: number;
   /** Called when a snapshot upload succeeds or fails. */
@@ -51,7 +51,7 @@ export class ForeignBackupError extends BackupError {
  * those after the last record, and a new leader continues where its predecessor stopped. A leader that no longer has
  * those entries uploads a snapshot instead.
  *
- * Appending does not verify that earlier objects still exist. The audit does that, and sets `Chain.missing`.
+ * Appending does not verify that earlier objects still exist. The audit does that, and sets `Chain.missingObject`.
  */
 export class Uploader {
   /** The last record that this node has written, or has accepted as belonging to its own cluster. */
@@ -64,6 +64,7 @@ export class Uploader {
   readonly #machine: BufferingMachine;
   readonly #node: UploadingNode;
   readonly #logger: Logger;
+  /** Identifies this process in the `leader` field of its records. */
   readonly id: string = randomUUID();
   /** The term in which this leader last read or wrote `head`. In any other term, the head must be read again. */
   #headTerm: number | undefined;
@@ -80,13 +81,13 @@ export class Uploader {
   /** Whether the backup is known to contain everything that this node has applied. */
   get isComplete(): boolean {
     const { head } = this;
-    if (!head || this.#chain.missing) return false;
+    if (!head || this.#chain.missingObject) return false;
     // A snapshot from the leader can have a later index and the same state.
     return head.position.index >= this.#machine.buffer.last.index || this.#entriesAfter(head)?.length === 0;
   }
 
   /** Queues an upload, and resolves to whether it added a record. */
-  upload(upload: Upload = {}): Promise<boolean> {
+  upload(upload: UploadOptions = {}): Promise<boolean> {
     const run = this.#queue.then(() => this.#upload(upload));
     // Reread the head after an error, because the record may have been stored even though the request failed.
     this.#queue = run.catch(() => (this.#headTerm = undefined));
@@ -114,7 +115,7 @@ export class Uploader {
     return added !== undefined;
   }
 
-  async #upload(upload: Upload): Promise<boolean> {
+  async #upload(upload: UploadOptions): Promise<boolean> {
     for (;;) {
       const result = await this.#attempt(upload);
       if (result !== 'conflict') return result === 'added';
@@ -123,7 +124,7 @@ export class Uploader {
   }
 
   /** Makes one upload attempt. `conflict` means that another node added a record or that leadership changed. */
-  async #attempt(upload: Upload): Promise<'added' | 'skipped' | 'conflict'> {
+  async #attempt(upload: UploadOptions): Promise<'added' | 'skipped' | 'conflict'> {
     const node = this.#node;
     const term = node.leaderTerm();
     const role = this.#roleIn(term);
@@ -136,13 +137,14 @@ export class Uploader {
     if (node.leaderTerm() !== term) return 'conflict';
     if (!this.#machine.isIntact) return 'skipped';
     const entries = head && this.#entriesAfter(head);
+    const knownEntries = entries?.length ? 'some' : 'none';
     const uploadView = {
       role,
       head,
-      entries: entries ? (entries.length > 0 ? 'some' : 'none') : 'unknown',
+      entries: entries ? knownEntries : 'unknown',
       bufferStart: this.#machine.buffer.start,
       revision: this.#machine.revision,
-      isDamaged: this.#chain.missing !== undefined,
+      isDamaged: this.#chain.missingObject !== undefined,
     } as const;
     const plan = planUpload(uploadView, upload);
     if (plan === 'diverged') {
@@ -172,10 +174,10 @@ export class Uploader {
   }
 
   /** Returns the last record, after waiting until this node has applied enough of the log to compare with it. */
-  async #readHead(role: UploaderRole, { isCheckpoint }: Upload): Promise<Head | undefined> {
+  async #readHead(role: UploaderRole, { isCheckpoint }: UploadOptions): Promise<Head | undefined> {
     const chain = this.#chain;
     // A successor may have pruned the missing object.
-    if (role.kind === 'follower' || role.term !== this.#headTerm || chain.missing) await chain.read();
+    if (role.kind === 'follower' || role.term !== this.#headTerm || chain.missingObject) await chain.read();
     const { head } = chain;
     if (head && head.cluster !== this.#node.cluster()) throw this.#foreignError(head);
     // Catch up after the read, so that this node's log covers every record on its timeline.
@@ -194,7 +196,7 @@ export class Uploader {
 
   async #appendEntries(
     entries: Uint8Array[],
-    { isReleased = false, isCheckpoint: isRequested, changesKey = false }: Upload,
+    { isReleased = false, isCheckpoint: isRequested, changesKey = false }: UploadOptions,
   ): Promise<boolean> {
     const machine = this.#machine;
     const { weight, position: savedPosition } = this.head!;
@@ -236,10 +238,12 @@ export class Uploader {
     this.#node.onCheckpoint(failure);
   }
 
-  async #appendSnapshot({ isReleased = false, changesKey = false }: Upload): Promise<boolean> {
-    const { archive, missing } = this.#chain;
+  async #appendSnapshot({ isReleased = false, changesKey = false }: UploadOptions): Promise<boolean> {
+    const { archive, missingObject } = this.#chain;
     const gapReason = this.head && `this node no longer has the entries that follow ${formatTime(this.head.timeMs)}`;
-    const reason = missing ? `the backup has lost ${missing}` : (gapReason ?? 'the backup location was empty');
+    const reason = missingObject
+      ? `the backup has lost ${missingObject}`
+      : (gapReason ?? 'the backup location was empty');
     // Wait for any previous snapshot, because each open snapshot holds memory.
     await this.checkpoint;
     await archive.probe();
@@ -253,7 +257,7 @@ export class Uploader {
     if (!(await this.#append({ timeMs, position, snapshot, isReleased, changesKey }))) return false;
     this.#logger.warn({}, `uploaded a snapshot to ${archive.url}, because ${reason}`);
     await archive.announce(this.head!, snapshot);
-    this.#chain.missing = undefined;
+    this.#chain.missingObject = undefined;
     this.#node.onCheckpoint();
     return true;
   }
