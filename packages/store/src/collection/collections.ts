@@ -9,12 +9,12 @@ import { combiningItems } from './combine.js';
 import {
   type EncodedPart,
   type EncodedValue,
-  hasTimes,
+  hasFieldExpiry,
   hasTrees,
   type Part,
   partsOf,
   valueOfItems,
-  withTimes,
+  withFieldExpiry,
 } from './entry-parts.js';
 import { PackedItems } from './packed-items.js';
 import { PageMemory } from './page-memory.js';
@@ -39,6 +39,8 @@ const MAX_FREED_PAGES = 500;
 const ITEM_COPY_FRACTION = 1 / 8;
 /** The number of items copied per step. */
 const STEP_ITEMS = 256;
+/** An entry has up to two trees for its items, and two for its field expiry times. */
+const ROOTS_PER_ENTRY = 4;
 
 /** Selects a part of an entry: 0 for its items, or 1 for its field expiry times. */
 type PartIndex = 0 | 1;
@@ -61,13 +63,14 @@ export class Collections implements TreeMemory {
   readonly #visitor: Tree;
   /** The tree roots of both parts, by entry ID. They differ between replicas, so they are kept out of the value. */
   readonly #roots: Pages;
+  /** The bytes that `freeInProportion` still has to free. They accumulate until they amount to a page. */
   #owedBytes = 0;
 
   constructor(indexPool: IndexPool, pool: SegmentPool) {
     this.memory = new PageMemory((id) => this.#visitor.childrenOf(id), pool);
     this.tree = new Tree(this.memory);
     this.#visitor = new Tree(this.memory);
-    this.#roots = new Pages(4, indexPool);
+    this.#roots = new Pages(ROOTS_PER_ENTRY, indexPool);
   }
 
   get allocatedBytes(): number {
@@ -79,10 +82,10 @@ export class Collections implements TreeMemory {
    * result is valid until the store changes.
    */
   open(id: number, record: RecordView, bytes: Uint8Array, nowMs: number): StoredCollection | undefined {
-    return this.#open(this, this.#pageOf, id, record, bytes, nowMs);
+    return this.#open(this, this.#rootsPageOf, id, record, bytes, nowMs);
   }
 
-  readonly #pageOf = (id: number): Uint32Array => this.#roots.read(id);
+  readonly #rootsPageOf = (id: number): Uint32Array => this.#roots.read(id);
 
   #open(
     trees: TreeMemory,
@@ -96,7 +99,7 @@ export class Collections implements TreeMemory {
     if (type === undefined) return undefined;
     const { tree } = trees;
     const page = hasTrees(flags) ? rootsPage(id) : undefined;
-    if (!hasTimes(flags)) {
+    if (!hasFieldExpiry(flags)) {
       const whole = { type, isInTrees: page !== undefined, at: valueAt, end };
       return new StoredCollection(trees, this.#itemsOf(tree, page, id, bytes, whole, 0), undefined, nowMs);
     }
@@ -176,7 +179,7 @@ export class Collections implements TreeMemory {
     const items = valueOfItems(type, encodedPart(collection));
     if (!times) return items;
     // Copy the first part, because all headers are encoded into one shared buffer.
-    return withTimes({ ...items, value: items.value.slice() }, encodedPart(times), collection.firstExpiryMs);
+    return withFieldExpiry({ ...items, value: items.value.slice() }, encodedPart(times), collection.firstExpiryMs);
   }
 
   /** Stores the roots of an entry. They are 0 if its trees were deleted. */

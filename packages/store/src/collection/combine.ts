@@ -1,11 +1,11 @@
 import { CollectionType, type Combining, copyBytes, item, noBytes, type Steps } from '@dcache/base';
 import { CollectionHeader } from './collection-header.js';
-import { countItem, countSelected, countSize, digest } from './item-count.js';
+import { accountForItem, accountForSelected, accountForSize, itemDigest } from './item-count.js';
 import { MAX_MEMBER_BYTES } from './member-key.js';
 import type { PageCursor } from './page-cursor.js';
 import { SCORE_REST_BYTES, ScoreKey } from './score-key.js';
 import { orderingScores } from './score-order.js';
-import { readMemberItem, scoreIn, withMember } from './selected-item.js';
+import { prependLongMember, readMemberItem, selectedScoreOf } from './selected-item.js';
 import type { TreeMemory } from './stored-collection.js';
 import { MAX_KEY_BYTES, Tree } from './tree.js';
 import { SPARE_BYTES, TreeBuilder } from './tree-builder.js';
@@ -22,15 +22,15 @@ class Source {
   readonly tree: Tree;
   readonly type: CollectionType;
   /** The operand's position, which determines the order in which a member's scores are combined. */
-  readonly at: number;
+  readonly operandIndex: number;
   readonly #root: number;
   readonly #weight: number;
   #remaining: number;
 
-  constructor({ memory }: TreeMemory, { type, size, roots }: TreeItems, at: number, weight: number) {
+  constructor({ memory }: TreeMemory, { type, size, roots }: TreeItems, operandIndex: number, weight: number) {
     this.tree = new Tree(memory);
     this.type = type;
-    this.at = at;
+    this.operandIndex = operandIndex;
     this.#weight = weight;
     this.#root = type === CollectionType.sortedSet ? roots.scores : roots.ordered;
     this.#remaining = size;
@@ -52,8 +52,9 @@ class Source {
     return this.tree.seek(this.#root, head, soughtKey, keyBytes);
   }
 
+  /** The selected member's weighted score. Members of a plain set have the score 1, as in Redis. */
   get score(): number {
-    return nanToZero((this.type === CollectionType.set ? 1 : scoreIn(this.tree)) * this.#weight);
+    return nanToZero((this.type === CollectionType.set ? 1 : selectedScoreOf(this.tree)) * this.#weight);
   }
 }
 
@@ -93,11 +94,12 @@ class ResultBuilder {
     this.#members = new TreeBuilder(trees.memory, SPARE_BYTES);
   }
 
+  /** Appends the member that `source` has selected. `score` is ignored if the result is a plain set. */
   add(source: Source, score: number): void {
     const { tree, type } = source;
     if (this.#type === CollectionType.set) {
       this.#members.copy(tree);
-      countSelected(this.#header, type, tree, 1);
+      accountForSelected(this.#header, type, tree, 1);
       return;
     }
     // Normalize negative zero, which would sort differently from zero.
@@ -105,13 +107,13 @@ class ResultBuilder {
     scoreKey.set(score);
     scoreKey.writeWhole(scoreValue);
     if (tree.keyBytes <= MAX_MEMBER_BYTES) {
-      digest.countScored(this.#header.digest, tree.bytes, tree.keyAt, tree.keyBytes, score, 1);
-      countSize(this.#header, this.#type, tree.keyBytes, 0, 1);
+      itemDigest.updateScoredItem(this.#header.digest, tree.bytes, tree.keyAt, tree.keyBytes, score, 1);
+      accountForSize(this.#header, this.#type, tree.keyBytes, 0, 1);
       this.#members.addKeyOf(tree, scoreValue);
     } else {
       const { member } = readMemberItem(tree, type);
-      countItem(this.#header, this.#type, item(member, noBytes, score), 1);
-      this.#members.addKeyOf(tree, withMember(member, scoreValue));
+      accountForItem(this.#header, this.#type, item(member, noBytes, score), 1);
+      this.#members.addKeyOf(tree, prependLongMember(member, scoreValue));
     }
     this.#scores[this.#count] = score;
     this.#pages[this.#count] = this.#members.lastPage;
@@ -147,12 +149,12 @@ class ResultBuilder {
       const at = order[i]!;
       const { bytes, keyAt, keyBytes } = select(at);
       scoreKey.set(scores[at]!);
-      scoreKey.write(key);
+      scoreKey.writeRest(key);
       copyBytes(bytes, keyAt, key, SCORE_REST_BYTES, keyBytes);
       const value =
         keyBytes <= MAX_MEMBER_BYTES
           ? noBytes
-          : withMember(readMemberItem(cursor, CollectionType.sortedSet).member, noBytes);
+          : prependLongMember(readMemberItem(cursor, CollectionType.sortedSet).member, noBytes);
       builder.add(scoreKey.head, key, SCORE_REST_BYTES + keyBytes, value);
     }
     return builder.finish();
@@ -177,7 +179,7 @@ export function* combiningItems(
   else if (how === 'difference' && operands[0]) yield* subtract(sources, result);
   else if (how === 'intersection' && sources.length === operands.length)
     yield* intersect(
-      [...sources].sort((a, b) => operands[a.at]!.size - operands[b.at]!.size),
+      [...sources].sort((a, b) => operands[a.operandIndex]!.size - operands[b.operandIndex]!.size),
       result,
       aggregates[aggregate],
     );
@@ -266,14 +268,14 @@ class Heap {
 }
 
 function isBefore(a: Source, b: Source): boolean {
-  return (compareMembers(a, b) || a.at - b.at) < 0;
+  return (compareMembers(a, b) || a.operandIndex - b.operandIndex) < 0;
 }
 
 function compareMembers({ tree: a }: Source, { tree: b }: Source): number {
   return a.head === b.head ? compareKeys(a, b) : a.head - b.head;
 }
 
-/** Compares keys without their heads. */
+/** Compares the key bytes that follow the heads. A head is a key's first 32 bits, which hold the member's hash. */
 function compareKeys(a: PageCursor, b: PageCursor): number {
   const length = Math.min(a.keyBytes, b.keyBytes);
   for (let i = 0; i < length; i++) {

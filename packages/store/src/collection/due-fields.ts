@@ -11,6 +11,7 @@ const STEP_ITEMS = 1_024;
 export class DueFields {
   readonly count: number;
   readonly #fields: Items;
+  /** A sorted set of the fields that have an expiry time, scored by that time. */
   readonly #times: Collection;
   readonly #nowMs: number;
   /** The expired fields' ranks in ascending order. Computed lazily, because only reads by rank need them. */
@@ -29,6 +30,7 @@ export class DueFields {
     return count === 0 ? undefined : new DueFields(fields, times, nowMs, count);
   }
 
+  /** Whether the field has expired. */
   has(member: Uint8Array): boolean {
     return (this.#times.find(member)?.score ?? Number.POSITIVE_INFINITY) <= this.#nowMs;
   }
@@ -55,6 +57,7 @@ export class DueFields {
     return low;
   }
 
+  /** Computes and caches the sorted ranks of the expired fields, yielding between batches. */
   *findingRanks(): Steps<Uint32Array> {
     const ranks = new Uint32Array(this.count);
     for (let at = 0; at < this.count; ) {

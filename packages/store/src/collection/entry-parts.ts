@@ -16,6 +16,7 @@ const IN_TREES = 0x1000;
 const HAS_TIMES = 0x2000;
 const TIMES_IN_TREES = 0x4000;
 
+/** The size of the trailer after the second part: that part's length and the earliest expiry time. */
 export const TAIL_BYTES = 12;
 
 /** The location of the items or the expiry times within an entry's value. */
@@ -48,13 +49,13 @@ export function hasItemTrees(flags: number): boolean {
 }
 
 /** Whether the flags describe a hash with expiring fields. */
-export function hasTimes(flags: number): boolean {
+export function hasFieldExpiry(flags: number): boolean {
   return (flags & HAS_TIMES) !== 0 && collectionTypeOf(flags) === CollectionType.hash;
 }
 
 /** The earliest expiry time of a field in the value that ends at `end`, or Infinity. */
-export function firstTimeMs(flags: number, bytes: Uint8Array, end: number): number {
-  return hasTimes(flags) ? floatAt(bytes, end - 8) : Number.POSITIVE_INFINITY;
+export function firstFieldExpiryMs(flags: number, bytes: Uint8Array, end: number): number {
+  return hasFieldExpiry(flags) ? floatAt(bytes, end - 8) : Number.POSITIVE_INFINITY;
 }
 
 /** Locates the parts of the collection value that spans `at` to `end`. */
@@ -66,7 +67,7 @@ export function partsOf(
 ): readonly [items: Part, times?: Part] {
   const type = collectionTypeOf(flags)!;
   const isInTrees = (flags & IN_TREES) !== 0;
-  if (!hasTimes(flags)) return [{ type, isInTrees, at, end }];
+  if (!hasFieldExpiry(flags)) return [{ type, isInTrees, at, end }];
   const tailAt = end - TAIL_BYTES;
   const timesAt = tailAt - wordAt(bytes, tailAt);
   return [
@@ -78,19 +79,20 @@ export function partsOf(
 /** Returns the logical size of an entry's value, including any items stored in trees. */
 export function logicalBytes(flags: number, bytes: Uint8Array, valueAt: number, valueBytes: number): number {
   if (!hasTrees(flags)) return valueBytes;
-  if (!hasTimes(flags)) return valueBytes + treeBytesAt(bytes, valueAt);
+  if (!hasFieldExpiry(flags)) return valueBytes + treeBytesAt(bytes, valueAt);
   let sum = valueBytes;
   for (const part of partsOf(flags, bytes, valueAt, valueAt + valueBytes))
     if (part?.isInTrees) sum += treeBytesAt(bytes, part.at);
   return sum;
 }
 
+/** Returns the value and flags for a collection without field expiry times. */
 export function valueOfItems(type: CollectionType, { bytes, isInTrees }: EncodedPart): EncodedValue {
   return { value: bytes, flags: collectionFlags(type) | (isInTrees ? IN_TREES : 0) };
 }
 
 /** Appends the field expiry times to a hash's encoded value. */
-export function withTimes(items: EncodedValue, { bytes, isInTrees }: EncodedPart, firstMs: number): EncodedValue {
+export function withFieldExpiry(items: EncodedValue, { bytes, isInTrees }: EncodedPart, firstMs: number): EncodedValue {
   const tailAt = items.value.length + bytes.length;
   const value = new Uint8Array(tailAt + TAIL_BYTES);
   value.set(items.value);

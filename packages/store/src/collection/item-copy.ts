@@ -1,6 +1,8 @@
 import { Copies, type Item, item, noBytes, objectBytes, spend, unfilledBytes } from '@dcache/base';
 
 const SCRATCH_BYTES = 262_144;
+/** Up to this size, `allocateUnfilled` uses the same allocator as `allocate`. */
+const MAX_SMALL_BYTES = 4_096;
 
 const copies = new Copies();
 let scratch: Uint8Array | undefined;
@@ -12,7 +14,7 @@ export function allocate(length: number): Uint8Array {
 
 /** Allocates memory that may be uninitialized. The caller must overwrite all of it. */
 export function allocateUnfilled(length: number): Uint8Array {
-  return length > 4_096 ? unfilledBytes(length) : allocate(length);
+  return length > MAX_SMALL_BYTES ? unfilledBytes(length) : allocate(length);
 }
 
 /**
@@ -31,10 +33,10 @@ export function copyOf(bytes: Uint8Array, from: number, to: number): Uint8Array 
 }
 
 /**
- * Creates an item from copied bytes, and charges it to the caller's meter. Every item that a collection returns is
- * created here.
+ * Creates an item from copied bytes, and charges its size to the running command's memory allowance. Every item that a
+ * collection returns is created here.
  */
-export function copiedItem(member: Uint8Array, value: Uint8Array, score = 0): Item {
+export function createMeteredItem(member: Uint8Array, value: Uint8Array, score = 0): Item {
   spend(member.length + value.length + objectBytes);
   return item(member, value, score);
 }

@@ -6,30 +6,32 @@ import { SCORE_REST_BYTES, scoreOf } from './score-key.js';
 import { readOrderedItem } from './selected-item.js';
 import type { Tree } from './tree.js';
 
-// Updates a collection's header as items are added or removed. List elements also need `ItemDigest.link`.
+// Updates a collection's header as items are added or removed. List elements also need `ItemDigest.updateLink`.
 
-export const digest: ItemDigest = new ItemDigest();
+export const itemDigest: ItemDigest = new ItemDigest();
 
 /** Adds (`sign` 1) or removes (`sign` -1) an item of a hash, set, sorted set or stream. */
-export function countItem(header: CollectionHeader, type: CollectionType, item: Item, sign: 1 | -1): void {
-  digest.count(header.digest, type, item, sign);
-  countSize(header, type, item.member.length, item.value.length, sign);
+export function accountForItem(header: CollectionHeader, type: CollectionType, item: Item, sign: 1 | -1): void {
+  itemDigest.updateItem(header.digest, type, item, sign);
+  accountForSize(header, type, item.member.length, item.value.length, sign);
 }
 
-/** Like `countItem`, for the ordered tree's selected item. Only long items are copied. */
-export function countSelected(header: CollectionHeader, type: CollectionType, tree: Tree, sign: 1 | -1): void {
+/** Like `accountForItem`, for the ordered tree's selected item. Only long items are copied. */
+export function accountForSelected(header: CollectionHeader, type: CollectionType, tree: Tree, sign: 1 | -1): void {
   const { bytes, keyAt, keyBytes, valueBytes } = tree;
   const isSorted = type === CollectionType.sortedSet;
   const memberBytes = isSorted ? keyBytes - SCORE_REST_BYTES : keyBytes;
-  if (tree.isLong || memberBytes > MAX_MEMBER_BYTES) return countItem(header, type, readOrderedItem(tree, type), sign);
+  if (tree.isLong || memberBytes > MAX_MEMBER_BYTES)
+    return accountForItem(header, type, readOrderedItem(tree, type), sign);
   if (isSorted) {
     const score = scoreOf(tree.head, bytes, keyAt);
-    digest.countScored(header.digest, bytes, keyAt + SCORE_REST_BYTES, memberBytes, score, sign);
-  } else digest.countAt(header.digest, tree.view, keyAt, keyBytes + valueBytes, keyBytes, sign);
-  countSize(header, type, memberBytes, valueBytes, sign);
+    itemDigest.updateScoredItem(header.digest, bytes, keyAt + SCORE_REST_BYTES, memberBytes, score, sign);
+  } else itemDigest.updateItemAt(header.digest, tree.view, keyAt, keyBytes + valueBytes, keyBytes, sign);
+  accountForSize(header, type, memberBytes, valueBytes, sign);
 }
 
-export function countSize(
+/** Adds or subtracts one item in the header's count and logical size. Does not change the digest. */
+export function accountForSize(
   header: CollectionHeader,
   type: CollectionType,
   memberBytes: number,

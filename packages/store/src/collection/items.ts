@@ -12,7 +12,7 @@ export interface Items
   each(visit: (item: Item) => void): void;
 }
 
-/** See `CollectionDraft.removingEach`. */
+/** Removes the items at `ranks`, which must be in ascending order. Calls `visit` with each item before removing it. */
 export function removeOneByOne(
   items: Pick<Items, 'range' | 'removeAt'>,
   ranks: Ranks,

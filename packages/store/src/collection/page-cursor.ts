@@ -1,5 +1,5 @@
 import { copyBytes } from '@dcache/base';
-import { HAS_LONG, HEAD_BYTES, ITEMS, LEVEL, type PageMemory, USED } from './page-memory.js';
+import { HAS_LONG, ITEMS, LEVEL, PAGE_HEADER_BYTES, type PageMemory, USED } from './page-memory.js';
 
 /** A slot has three 16-bit words: the high and low halves of the key's head, and the item's offset in the page. */
 const SLOT_WORDS = 3;
@@ -21,7 +21,9 @@ const noBytes = new Uint8Array(0);
  */
 export class PageCursor {
   readonly memory: PageMemory;
+  /** The selected page's segment, viewed as 16-bit words. */
   protected halves: Uint16Array = new Uint16Array(0);
+  /** The byte offset of the selected page in its segment. */
   protected base = 0;
   /** The position of the page in `halves`. */
   #page = 0;
@@ -34,6 +36,7 @@ export class PageCursor {
   keyBytes = 0;
   valueAt = 0;
   valueBytes = 0;
+  /** Whether the selected item's value is a reference to overflow pages. */
   isLong = false;
 
   constructor(memory: PageMemory) {
@@ -185,7 +188,7 @@ export class PageCursor {
       for (let last = this.count - 1; last >= index; last--) this.removeItem(last);
       return;
     }
-    this.halves[this.#page + USED] = HEAD_BYTES;
+    this.halves[this.#page + USED] = PAGE_HEADER_BYTES;
     this.halves[this.#page + ITEMS] = 0;
   }
 
@@ -195,7 +198,7 @@ export class PageCursor {
    * half a page.
    */
   protected splitPoint(index: number, bytes: number): readonly [cut: number, isRight: boolean] {
-    const half = (this.memory.pageBytes - HEAD_BYTES - this.freeBytes + bytes) / 2;
+    const half = (this.memory.pageBytes - PAGE_HEADER_BYTES - this.freeBytes + bytes) / 2;
     let isRight = true;
     let keptCount = 0;
     for (let left = 0; ; ) {
@@ -210,19 +213,21 @@ export class PageCursor {
   }
 
   protected readNumber(at: number): number {
-    return numberAt(this.bytes, at);
+    return uint32At(this.bytes, at);
   }
 
+  /** Returns the position of an item's slot in `halves`. */
   #slot(index: number): number {
     return this.#page + (this.memory.pageBytes >> 1) - SLOT_WORDS * (index + 1);
   }
 }
 
-export function numberAt(bytes: Uint8Array, at: number): number {
+/** Reads a little-endian unsigned 32-bit integer. */
+export function uint32At(bytes: Uint8Array, at: number): number {
   return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
 }
 
-export function writeNumber(bytes: Uint8Array, at: number, value: number): void {
+export function writeUint32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = value;
   bytes[at + 1] = value >>> 8;
   bytes[at + 2] = value >>> 16;
@@ -234,6 +239,7 @@ export function itemBytes(keyBytes: number, valueBytes: number): number {
   return 2 * SLOT_WORDS + (keyBytes < 0x40 ? 1 : 2) + (valueBytes < 0x80 ? 1 : 2) + keyBytes + valueBytes;
 }
 
+/** Writes a varint of one or two bytes, and returns the offset after it. */
 function writeLength(bytes: Uint8Array, at: number, length: number): number {
   if (length >= 0x80) bytes[at++] = (length & 0x7f) | 0x80;
   bytes[at++] = length >= 0x80 ? length >>> 7 : length;

@@ -24,13 +24,13 @@ export class ScoreKey {
   }
 
   /** Increments the encoded score, so that it sorts after every key with the original score. */
-  increase(): void {
+  increment(): void {
     this.rest = (this.rest + 1) >>> 0;
     if (this.rest === 0) this.head++;
   }
 
   /** Writes the bytes after the head. */
-  write(bytes: Uint8Array): void {
+  writeRest(bytes: Uint8Array): void {
     writeWord(bytes, 0, this.rest);
   }
 

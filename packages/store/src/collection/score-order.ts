@@ -63,14 +63,15 @@ function* sortByNumber(
   for (const numbers of [rests, heads])
     for (const shift of [0, DIGIT_BITS])
       if (yield* sortByDigit(numbers, shift, order, next)) [order, next] = [next, order];
-  for (let from = 0, to = 1, stepAt = 0; from < order.length; from = to++) {
+  // The scores are now in order. Sort each run of equal scores.
+  for (let from = 0, to = 1, lastYieldAt = 0; from < order.length; from = to++) {
     while (to < order.length && scores[order[to]!] === scores[order[from]!]) to++;
     const ties = order.subarray(from, to);
     if (ties.length > MANY_TIES) ties.set(yield* breakTies(ties));
     else if (ties.length > 1) ties.sort(compare);
-    if (to - stepAt < MANY_TIES) continue;
+    if (to - lastYieldAt < MANY_TIES) continue;
     yield;
-    stepAt = to;
+    lastYieldAt = to;
   }
   return order;
 }
@@ -90,13 +91,13 @@ function* sortByText(
   let common = first.end - first.start;
   for (let i = 1; i < ties.length; i++) {
     loadText(ties[i]!, text);
-    common = commonBytes(first, text, common);
+    common = commonPrefixLength(first, text, common);
     if (i % MANY_TIES === 0) yield;
   }
   const numbers = new Float64Array(ties.length);
   for (let i = 0; i < ties.length; i++) {
     loadText(ties[i]!, text);
-    numbers[i] = numberAt(text, common);
+    numbers[i] = packBytes(text, common);
     if (i % MANY_TIES === 0) yield;
   }
   const compareEqual = (a: number, b: number): number => compare(ties[a]!, ties[b]!);
@@ -111,13 +112,13 @@ function emptyView(): TextView {
 function compareTexts(a: TextView, b: TextView): number {
   const length = a.end - a.start;
   const otherLength = b.end - b.start;
-  const common = commonBytes(a, b, Math.min(length, otherLength));
+  const common = commonPrefixLength(a, b, Math.min(length, otherLength));
   if (common === length || common === otherLength) return length - otherLength;
   return a.bytes[a.start + common]! - b.bytes[b.start + common]!;
 }
 
 /** Returns the length of the common prefix of two strings, up to `max`. */
-function commonBytes(a: TextView, b: TextView, max: number): number {
+function commonPrefixLength(a: TextView, b: TextView, max: number): number {
   const end = Math.min(max, b.end - b.start);
   let at = 0;
   while (at < end && a.bytes[a.start + at] === b.bytes[b.start + at]) at++;
@@ -125,7 +126,7 @@ function commonBytes(a: TextView, b: TextView, max: number): number {
 }
 
 /** Packs `NUMBER_BYTES` bytes of a text into a number with the same sort order. */
-function numberAt({ bytes, start, end }: TextView, from: number): number {
+function packBytes({ bytes, start, end }: TextView, from: number): number {
   let number = 0;
   for (let at = start + from; at < start + from + NUMBER_BYTES; at++)
     number = number * 257 + (at < end ? bytes[at]! + 1 : 0);

@@ -1,6 +1,6 @@
 import type { Steps } from '@dcache/base';
 import { SCORE_REST_BYTES, scoreOf } from './score-key.js';
-import { scoreIn } from './selected-item.js';
+import { selectedScoreOf } from './selected-item.js';
 import type { Tree } from './tree.js';
 import { SPARE_BYTES, TreeBuilder } from './tree-builder.js';
 
@@ -14,29 +14,30 @@ interface SortKey {
 }
 
 /**
- * Rebuilds the member-to-score tree without the members in a range of ranks, using one scan and no lookups. Returns the
- * new root.
+ * Rebuilds a sorted set's member-to-score tree without the members whose ranks range from `startRank` up to, but not
+ * including, `endRank`. Uses one scan and no lookups. `ordered` and `scores` are the roots of the set's two trees, and
+ * `size` is its member count. Frees the old `scores` tree and returns the new root.
  */
-export function* scoresWithout(
+export function* rebuildingScoresWithout(
   tree: Tree,
   { ordered, scores }: { readonly ordered: number; readonly scores: number },
   size: number,
-  rank: number,
-  end: number,
+  startRank: number,
+  endRank: number,
 ): Steps<number> {
   const sortKeyAt = (at: number): SortKey => {
     tree.seekRank(ordered, at);
     const { head, bytes, keyAt, valueAt } = tree;
     return { score: scoreOf(head, bytes, keyAt), key: bytes.slice(keyAt + SCORE_REST_BYTES, valueAt) };
   };
-  const first = sortKeyAt(rank);
-  const next = end === size ? undefined : sortKeyAt(end);
+  const firstRemoved = sortKeyAt(startRank);
+  const firstAfterRange = endRank === size ? undefined : sortKeyAt(endRank);
   const builder = new TreeBuilder(tree.memory, SPARE_BYTES);
   tree.seekRank(scores, 0);
-  for (let left = size; left > 0; left--) {
-    if (isBefore(tree, first) || (next && !isBefore(tree, next))) builder.copy(tree);
-    if (left % STEP_ITEMS === 0) yield;
-    if (left > 1) tree.step(1);
+  for (let remaining = size; remaining > 0; remaining--) {
+    if (isBefore(tree, firstRemoved) || (firstAfterRange && !isBefore(tree, firstAfterRange))) builder.copy(tree);
+    if (remaining % STEP_ITEMS === 0) yield;
+    if (remaining > 1) tree.step(1);
   }
   tree.free(scores);
   return builder.finish();
@@ -44,6 +45,6 @@ export function* scoresWithout(
 
 /** Whether the selected member sorts before the given position. */
 function isBefore(tree: Tree, { score, key }: SortKey): boolean {
-  const selectedScore = scoreIn(tree);
+  const selectedScore = selectedScoreOf(tree);
   return selectedScore === score ? tree.isBelow(key) : selectedScore < score;
 }

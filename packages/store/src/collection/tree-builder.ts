@@ -1,6 +1,6 @@
 import { assert } from '@dcache/base';
-import { itemBytes, numberAt, PageCursor, writeNumber } from './page-cursor.js';
-import { HEAD_BYTES, type PageMemory } from './page-memory.js';
+import { itemBytes, PageCursor, uint32At, writeUint32 } from './page-cursor.js';
+import { PAGE_HEADER_BYTES, type PageMemory } from './page-memory.js';
 import { MAX_KEY_BYTES } from './tree.js';
 
 /** Space left free in each leaf of a tree with random insertions, so that not every insertion splits a page. */
@@ -17,7 +17,7 @@ const LONG_BYTES = 8;
 export class TreeBuilder extends PageCursor {
   /** The last page of each level, and the number of items below it. */
   readonly #pages: number[] = [];
-  readonly #totals: number[] = [];
+  readonly #itemCounts: number[] = [];
   /** The number of bytes to leave free in each leaf. */
   readonly #spareBytes: number;
 
@@ -28,7 +28,7 @@ export class TreeBuilder extends PageCursor {
 
   /** Appends another cursor's selected item. A long value's pages are shared instead of copied. */
   copy({ head, bytes, keyAt, keyBytes, valueAt, valueBytes, isLong }: PageCursor): void {
-    if (isLong) this.memory.share(numberAt(bytes, valueAt));
+    if (isLong) this.memory.share(uint32At(bytes, valueAt));
     this.#append(0, head, bytes, keyAt, keyBytes, bytes, valueAt, valueBytes, isLong, 1);
   }
 
@@ -37,17 +37,18 @@ export class TreeBuilder extends PageCursor {
     this.#add(head, bytes, keyAt, keyBytes, value);
   }
 
+  /** Appends an item whose key consists of the 32-bit `head` and the first `keyBytes` bytes of `key`. */
   add(head: number, key: Uint8Array, keyBytes: number, value: Uint8Array): void {
     this.#add(head, key, 0, keyBytes, value);
   }
 
   #add(head: number, key: Uint8Array, keyAt: number, keyBytes: number, value: Uint8Array): void {
     assert(keyBytes <= MAX_KEY_BYTES, `a key of ${keyBytes} bytes is too long for a page`);
-    const isLong = itemBytes(keyBytes, value.length) > (this.memory.pageBytes - HEAD_BYTES) / 2;
+    const isLong = itemBytes(keyBytes, value.length) > (this.memory.pageBytes - PAGE_HEADER_BYTES) / 2;
     const stored = isLong ? new Uint8Array(LONG_BYTES) : value;
     if (isLong) {
-      writeNumber(stored, 0, this.memory.writeLong(value));
-      writeNumber(stored, 4, value.length);
+      writeUint32(stored, 0, this.memory.writeLong(value));
+      writeUint32(stored, 4, value.length);
     }
     this.#append(0, head, key, keyAt, keyBytes, stored, 0, stored.length, isLong, 1);
   }
@@ -71,6 +72,10 @@ export class TreeBuilder extends PageCursor {
     return this.#pages.at(-1)!;
   }
 
+  /**
+   * Appends an item to the last page of a level (0 for leaves), starting a new page if necessary. `itemCount` is the number
+   * of leaf items that the item represents.
+   */
   #append(
     level: number,
     head: number,
@@ -81,31 +86,31 @@ export class TreeBuilder extends PageCursor {
     valueAt: number,
     valueBytes: number,
     isLong: boolean,
-    total: number,
+    itemCount: number,
   ): void {
     const page = this.#pages[level];
     if (page !== undefined) this.selectPage(page);
     if (page === undefined || this.freeBytes < itemBytes(keyBytes, valueBytes) + (level === 0 ? this.#spareBytes : 0)) {
       if (page !== undefined) this.#linkToParent(level);
       this.#pages[level] = this.memory.take(level);
-      this.#totals[level] = 0;
+      this.#itemCounts[level] = 0;
       this.selectPage(this.#pages[level]!);
     }
     this.put(this.count, head, key, keyBytes, value, valueBytes, isLong, keyAt, valueAt);
-    this.#totals[level]! += total;
+    this.#itemCounts[level]! += itemCount;
   }
 
   /** Adds the last page of a level to the level above. */
   #linkToParent(level: number): void {
     const page = this.#pages[level]!;
-    const total = this.#totals[level]!;
+    const itemCount = this.#itemCounts[level]!;
     this.selectPage(page);
     this.selectItem(0);
     const { head, bytes, keyAt, keyBytes } = this;
     // Use a new buffer, because this method recurses if the level above is also full.
     const child = new Uint8Array(CHILD_BYTES);
-    writeNumber(child, 0, page);
-    writeNumber(child, 4, total);
-    this.#append(level + 1, head, bytes, keyAt, keyBytes, child, 0, CHILD_BYTES, false, total);
+    writeUint32(child, 0, page);
+    writeUint32(child, 4, itemCount);
+    this.#append(level + 1, head, bytes, keyAt, keyBytes, child, 0, CHILD_BYTES, false, itemCount);
   }
 }

@@ -51,6 +51,7 @@ export function isWorthRebuilding(engine: Engine, callsSinceRebuild: number): bo
   const { entries, ghosts, liveBytes, local, collections } = engine;
   if (collections.memory.usedPages > MAX_QUICK_COPIES) return false;
   const emptyIndexBytes = local.sharing ? MIN_INDEX_BYTES : 0;
+  // An estimate of what a new engine would allocate for the same entries.
   const neededBytes = emptyIndexBytes + 4 * local.segmentBytes + 2 * liveBytes + 1.5 * ghosts.allocatedBytes;
   const savedBytes = allocatedBytesOf(engine) - neededBytes;
   if (savedBytes <= MIN_SAVED_BYTES) return false;

@@ -9,12 +9,16 @@ export interface EngineView {
   readonly settings: Readonly<Settings>;
   readonly nowMs: number;
   readonly stateHash: string;
+  /** The ID of the entry that SIEVE eviction checks next, or 0 for the oldest. */
   readonly hand: number;
   readonly entries: EntriesView;
   readonly segments: readonly Uint8Array[];
-  readonly timeMs: (id: number) => number;
+  /** Returns an entry's expiry time, or Infinity if it has none. */
+  readonly expiryTimeOf: (id: number) => number;
+  /** The slots of the ghosts, which are fingerprints of recently evicted keys. The end is exclusive. */
   readonly ghostRange: readonly [number, number];
-  readonly ghostAt: (place: number) => readonly [number, number];
+  /** Returns the two words of the fingerprint in a slot. */
+  readonly ghostAt: (slot: number) => readonly [number, number];
   readonly collections: CollectionsView;
   /** Whether the store has any collection. */
   readonly hasCollections: boolean;

@@ -1,7 +1,7 @@
 import { assert, CollectionType, collectionTypeOf, equalBytes, noBytes } from '@dcache/base';
 import { hasTrees } from '../collection/entry-parts.js';
 import type { StoredCollection } from '../collection/stored-collection.js';
-import { WHOLE } from '../records/record.js';
+import { WHOLE_VALUE } from '../records/record.js';
 import type { DamageListener, ExpiredFields } from '../types.js';
 import type { Engine } from './engine.js';
 import { admit } from './limits.js';
@@ -55,8 +55,8 @@ export function expireFields(engine: Engine, revision: number, maxCount: number)
     return { key, work: 1, isGone: true };
   }
   let work = 0;
-  const remove = (hash: StoredCollection): boolean => {
-    work = hash.removeDue(maxCount);
+  const remove = (fields: StoredCollection): boolean => {
+    work = fields.removeDue(maxCount);
     return true;
   };
   edit(engine, key, CollectionType.hash, revision, remove, 0);
@@ -151,8 +151,8 @@ export function copy(engine: Engine, key: Uint8Array, to: Uint8Array, revision: 
   const { valueAt, end, flags } = engine.record;
   const value = bytes.subarray(valueAt, end);
   const expiresAtMs = engine.expiresAtMs(id);
-  const copy = engine.insert(hash, to, value, revision, expiresAtMs, flags, admit(engine, to, hash, expiresAtMs));
-  if (hasTrees(flags)) engine.collections.copy(id, copy);
+  const copyId = engine.insert(hash, to, value, revision, expiresAtMs, flags, admit(engine, to, hash, expiresAtMs));
+  if (hasTrees(flags)) engine.collections.copy(id, copyId);
   engine.compactor.run();
 }
 
@@ -168,7 +168,7 @@ function rename(engine: Engine, id: number, key: Uint8Array, revision: number): 
   engine.table.remove(oldHash, id);
   engine.index?.remove(oldHash, engine.sharedId(id), engine.entries.offset(id));
   engine.count(id, -1);
-  engine.replace(id, hash, key, value, revision, expiresAtMs, flags, isPlain ? 0 : WHOLE);
+  engine.replace(id, hash, key, value, revision, expiresAtMs, flags, isPlain ? 0 : WHOLE_VALUE);
   engine.count(id, 1);
   engine.table.add(hash, id);
   engine.index?.add(hash, engine.sharedId(id), engine.entries.offset(id), revision, expiresAtMs);

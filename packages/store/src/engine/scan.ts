@@ -7,18 +7,22 @@ import type { Engine } from './engine.js';
 
 /** Maximum number of entries that one page of a scan visits, matching or not. This takes a few milliseconds. */
 const MAX_SCANNED = 10_000;
+/** The number of distinct key hashes. A scan visits them in ascending order. */
+const HASH_SPACE = 2 ** 32;
+const ID_SPACE = 2 ** 32;
 
 /** See `Store.scan`. `generation` counts how many times the store's engine has been replaced. */
 export function scan(engine: Engine, options: ScanOptions, generation: number): ScanPage {
   const limit = checkInteger('limit', options.limit, 1, Number.MAX_SAFE_INTEGER);
   const prefix = options.prefix ?? new Uint8Array(0);
   const entries: ScanEntry[] = [];
-  let [hash, from] = readCursor(engine, options.cursor, generation);
+  let [hash, fromId] = readCursor(engine, options.cursor, generation);
   let examinedCount = 0;
-  let last = 0;
+  // The ID at which the next page starts, or 0 while this page has room.
+  let resumeId = 0;
   const visit = (_: number, id: number): boolean => {
     if (entries.length === limit || examinedCount === MAX_SCANNED) {
-      last = id;
+      resumeId = id;
       return false;
     }
     examinedCount++;
@@ -29,10 +33,10 @@ export function scan(engine: Engine, options: ScanOptions, generation: number): 
     entries.push({ key: bytes.slice(keyAt, valueAt), ...metaOf(engine, id) });
     return true;
   };
-  while (hash < 2 ** 32) {
-    hash = engine.table.walkShard(hash, from, visit);
-    if (last !== 0) return { entries, cursor: cursorOf(engine, hash, last, generation) };
-    from = 0;
+  while (hash < HASH_SPACE) {
+    hash = engine.table.walkShard(hash, fromId, visit);
+    if (resumeId !== 0) return { entries, cursor: cursorOf(engine, hash, resumeId, generation) };
+    fromId = 0;
   }
   return { entries, cursor: undefined };
 }
@@ -46,15 +50,15 @@ export function scanFrom(
   prefix?: Uint8Array,
 ): { readonly entries: readonly ScanEntry[]; readonly next: number } {
   const entries: ScanEntry[] = [];
-  let last = -1;
+  let previousHash = -1;
   let next = 0;
   let examinedCount = 0;
   const visit = (hash: number, id: number): boolean => {
-    if (hash !== last && (entries.length >= limit || examinedCount >= MAX_SCANNED)) {
+    if (hash !== previousHash && (entries.length >= limit || examinedCount >= MAX_SCANNED)) {
       next = hash;
       return false;
     }
-    last = hash;
+    previousHash = hash;
     if (engine.isDue(id)) return true;
     const bytes = engine.read(id);
     const { keyAt, keyBytes } = engine.record;
@@ -72,10 +76,12 @@ export function scanFrom(
     const bytes = engine.read(id);
     return engine.record.keyBytes >= prefix!.length && equalAt(bytes, engine.record.keyAt, prefix!);
   };
-  for (let hash = position, targetCount = 1.25 * limit + 16; hash < 2 ** 32; targetCount *= 4) {
+  // Request slightly more IDs than the page needs, and increase the number if the page is still not full.
+  for (let hash = position, targetCount = 1.25 * limit + 16; hash < HASH_SPACE; targetCount *= 4) {
     hash = engine.table.walkShard(hash, 0, visit, targetCount, prefix && hasPrefix);
     if (next !== 0) return { entries, next };
-    if (prefix) return { entries, next: hash % 2 ** 32 };
+    // With a prefix, few keys may match, so end the page after one walk to limit the work.
+    if (prefix) return { entries, next: hash % HASH_SPACE };
   }
   return { entries, next: 0 };
 }
@@ -93,7 +99,12 @@ function readCursor(engine: Engine, cursor: string | undefined, currentGeneratio
   const [, hash = Number.NaN, id = Number.NaN, generation] = cursor
     .split('-', 4)
     .map((part) => Number.parseInt(part, 36));
-  if (generation === undefined || cursor !== cursorOf(engine, hash, id, generation) || hash >= 2 ** 32 || id >= 2 ** 32)
+  if (
+    generation === undefined ||
+    cursor !== cursorOf(engine, hash, id, generation) ||
+    hash >= HASH_SPACE ||
+    id >= ID_SPACE
+  )
     throw new StoreError('bad-cursor', `the scan cursor '${cursor.slice(0, 64)}' was not issued by this store`);
   // Ids differ between engines. Repeat all keys with this hash: returning one twice is better than missing it.
   return [hash, generation === currentGeneration ? id : 0];

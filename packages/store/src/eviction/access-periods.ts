@@ -5,6 +5,8 @@ const PERIODS_PER_TURNOVER = 16;
  * fraction of the free memory.
  */
 const FREE_SHARE = 0.25;
+/** Period numbers fit into one byte, in which 0 means no access. */
+const PERIOD_COUNT = 255;
 
 /**
  * Limits how often a node reports reads of the same key: once per period. Periods advance with added and evicted data,
@@ -32,7 +34,7 @@ export class AccessPeriods {
   /** Whether the entry was accessed within the last quarter turnover, and so is unlikely to be evicted soon. */
   isRecent(id: number): boolean {
     const period = id < this.#periods.length ? this.#periods[id]! : 0;
-    return period !== 0 && (this.#current - period + 255) % 255 < PERIODS_PER_TURNOVER / 4;
+    return period !== 0 && (this.#current - period + PERIOD_COUNT) % PERIOD_COUNT < PERIODS_PER_TURNOVER / 4;
   }
 
   noteAccess(id: number): void {
@@ -67,7 +69,7 @@ export class AccessPeriods {
   }
 
   #advance(): void {
-    this.#current = 1 + (this.#current % 255);
+    this.#current = 1 + (this.#current % PERIOD_COUNT);
     this.#addedBytes = 0;
     this.#evictedBytes = 0;
   }

@@ -31,4 +31,5 @@ export class MissSample {
  * `MissSample.nextWeight`, and the two `EvictionHistory` clocks at the time of the miss.
  */
 export type SharedMisses = Float64Array;
-export const MISS_NUMBERS = 4;
+/** The number of array elements per miss in `SharedMisses`. */
+export const FIELDS_PER_MISS = 4;

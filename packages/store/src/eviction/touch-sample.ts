@@ -13,6 +13,7 @@ const SLOT_COUNT = 4096;
  */
 export class TouchSample {
   readonly #periods: AccessPeriods;
+  /** Entries without a recent access, which may be close to eviction. */
   readonly #urgent = new IdTable();
   readonly #recent = new IdTable();
 

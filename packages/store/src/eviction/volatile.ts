@@ -13,6 +13,7 @@ export abstract class Volatile extends Eviction {
     this.continueAtHand();
     const { entries, expiry, liveBytes, expiringBytes } = this.host;
     for (let step = 0; step <= MAX_STEPS; step++) {
+      // If the main queue is too small to hold all entries with a TTL, some must be in the small queue.
       const hasExpiringInSmall = liveBytes - this.smallBytes < expiringBytes;
       const isSmall = entries.counts[Queue.main] === 0 || (hasExpiringInSmall && step < MAX_STEPS / 2);
       const id = entries.oldest[isSmall ? Queue.small : Queue.main];
@@ -34,14 +35,14 @@ export abstract class Volatile extends Eviction {
 /** Evicts the least recently used entry that has a TTL. */
 export class VolatileLru extends Volatile {
   override needsTouch(id: number): boolean {
-    return !this.host.periods.isCurrent(id) && this.#expires(id);
+    return !this.host.periods.isCurrent(id) && this.#hasExpiry(id);
   }
 
   override touch(id: number): void {
-    if (this.#expires(id)) this.moveToNewest(id);
+    if (this.#hasExpiry(id)) this.moveToNewest(id);
   }
 
-  #expires(id: number): boolean {
+  #hasExpiry(id: number): boolean {
     return (this.host.entries.bits(id) & Bit.expires) !== 0;
   }
 }

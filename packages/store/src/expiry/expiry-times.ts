@@ -16,6 +16,7 @@ interface Page {
   absolute: Float64Array | undefined;
   /** The number of ids with an expiry time. */
   count: number;
+  /** The epoch in which the page was allocated, which determines whether an open view sees it. */
   birth: number;
 }
 

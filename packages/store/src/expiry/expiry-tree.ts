@@ -2,9 +2,11 @@ import type { IndexPool } from '../memory/index-pool.js';
 import { ExpiryTimes } from './expiry-times.js';
 
 const FAN_SHIFT = 5;
-const FAN = 1 << FAN_SHIFT;
+const FAN_OUT = 1 << FAN_SHIFT;
 const CHUNK_SHIFT = 8;
 const CHUNK_NODES = 1 << CHUNK_SHIFT;
+/** A node holds a 64-bit time and a 32-bit ID. */
+const NODE_BYTES = 12;
 const NEVER: number = Number.POSITIVE_INFINITY;
 
 /** One level of the tree. Each node holds the earliest-expiring entry among its 32 children, and its expiry time. */
@@ -62,7 +64,7 @@ export class ExpiryTree {
 
   get allocatedBytes(): number {
     const chunks = this.#levels.reduce((sum, level) => sum + level.times.length, 0);
-    return this.#times.allocatedBytes + chunks * CHUNK_NODES * 12;
+    return this.#times.allocatedBytes + chunks * CHUNK_NODES * NODE_BYTES;
   }
 
   /** The entry that expires next, or 0. */
@@ -99,7 +101,7 @@ export class ExpiryTree {
 
   /** Adds nodes and levels for all ids up to this one. Nodes are allocated in chunks. */
   #growTo(id: number): void {
-    const last = (id | (FAN * CHUNK_NODES - 1)) >>> 0;
+    const last = (id | (FAN_OUT * CHUNK_NODES - 1)) >>> 0;
     let node = last >>> FAN_SHIFT;
     for (let height = 0; ; height++, node >>>= FAN_SHIFT) {
       if (height === this.#levels.length) {
@@ -129,6 +131,7 @@ export class ExpiryTree {
       if (oldTimeMs > winnerMs && challengerMs > winnerMs) return;
       const winners = level.winners[node >>> CHUNK_SHIFT]!;
       const winner = winners[at]!;
+      // If the changed entry was the winner and has not become earlier, any child may win, so compare them all.
       if (winner === id && !(challenger === id && challengerMs < winnerMs)) {
         challenger = height === 0 ? this.#bestId(node) : this.#bestNode(this.#levels[height - 1]!, node);
         challengerMs = challenger === 0 ? NEVER : this.#times.read(challenger);
@@ -142,8 +145,8 @@ export class ExpiryTree {
   #bestId(node: number): number {
     let best = 0;
     let bestMs = NEVER;
-    const end = (node + 1) * FAN;
-    for (let id = node * FAN; id < end; id++) {
+    const end = (node + 1) * FAN_OUT;
+    for (let id = node * FAN_OUT; id < end; id++) {
       const timeMs = this.#times.read(id);
       if (timeMs > bestMs || timeMs === NEVER || !this.#goesFirst(id, timeMs, best, bestMs)) continue;
       best = id;
@@ -154,12 +157,12 @@ export class ExpiryTree {
 
   /** Returns the earliest-expiring ID under a higher-level node, or 0 if there is none. */
   #bestNode(below: Level, node: number): number {
-    const from = (node * FAN) & (CHUNK_NODES - 1);
-    const times = below.times[(node * FAN) >>> CHUNK_SHIFT]!;
-    const winners = below.winners[(node * FAN) >>> CHUNK_SHIFT]!;
+    const from = (node * FAN_OUT) & (CHUNK_NODES - 1);
+    const times = below.times[(node * FAN_OUT) >>> CHUNK_SHIFT]!;
+    const winners = below.winners[(node * FAN_OUT) >>> CHUNK_SHIFT]!;
     let best = 0;
     let bestMs = NEVER;
-    for (let at = from; at < from + FAN; at++) {
+    for (let at = from; at < from + FAN_OUT; at++) {
       const timeMs = times[at]!;
       if (timeMs > bestMs || timeMs === NEVER || !this.#goesFirst(winners[at]!, timeMs, best, bestMs)) continue;
       best = winners[at]!;

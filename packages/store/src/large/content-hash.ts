@@ -53,7 +53,7 @@ export class ContentHash {
 
   /** Adds an entry to the hash. Call after writing its record. `length` is the record's length. */
   add(id: number, length: number): void {
-    if (length < MIN_CACHED_BYTES) return this.#term(id, length).add();
+    if (length < MIN_CACHED_BYTES) return this.#loadTerm(id, length).add();
     this.#unhashedIds.add(id);
     this.#unhashedBytes += length;
     while (this.#unhashedBytes > MAX_UNHASHED_BYTES && this.#unhashedIds.size > 1) this.#hashOldest();
@@ -62,7 +62,7 @@ export class ContentHash {
   /** Removes an entry from the hash. Call before changing or freeing its record. */
   remove(id: number, length: number): void {
     if (length >= MIN_CACHED_BYTES && this.#unhashedIds.delete(id)) this.#unhashedBytes -= length;
-    else this.#term(id, length).subtract();
+    else this.#loadTerm(id, length).subtract();
   }
 
   /**
@@ -71,11 +71,11 @@ export class ContentHash {
    */
   retime(id: number, length: number, sign: 1 | -1): void {
     if (length >= MIN_CACHED_BYTES && this.#unhashedIds.has(id)) return;
-    if (sign === 1) this.#term(id, length).add();
-    else this.#term(id, length).subtract();
+    if (sign === 1) this.#loadTerm(id, length).add();
+    else this.#loadTerm(id, length).subtract();
   }
 
-  /** The sum for all entries, as 16 hexadecimal digits. */
+  /** Hashes the records that are still waiting, and returns the sum for all entries as 16 hexadecimal digits. */
   total(): string {
     while (this.#unhashedIds.size > 0) this.#hashOldest();
     return this.#sum.toString();
@@ -91,10 +91,11 @@ export class ContentHash {
     this.#unhashedIds.delete(id);
     this.#unhashedBytes -= length;
     this.#cachedHashes.write(id).set(Digest.begin(bytes, at, length), this.#cachedHashes.at(id));
-    this.#term(id, length).add();
+    this.#loadTerm(id, length).add();
   }
 
-  #term(id: number, length: number): Digest {
+  /** Makes an entry's hash the current term of `#sum`. The caller then adds or subtracts it. */
+  #loadTerm(id: number, length: number): Digest {
     const { arena, entries } = this.#source;
     const revision = entries.revision(id);
     const expiresAtMs = this.#source.expiresAtMs(id);

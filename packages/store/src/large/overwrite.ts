@@ -1,12 +1,12 @@
 import { copyBytes, putBytes } from '@dcache/base';
 import { type Arena, Stream } from '../records/arena.js';
-import { patchedBytes, type RecordView, WHOLE, writeHead } from '../records/record.js';
+import { patchedLength, type RecordView, WHOLE_VALUE, writeHead } from '../records/record.js';
 
 /**
  * Chooses a location for the record that replaces `old`, which is at `offset` in `segment`, and stores it in
  * `arena.segment` and `arena.offset`. Returns whether the old record will be overwritten in place. If `keepsValue` is
  * set, this happens only if the value need not move. If the process is out of memory, throws a RangeError before
- * changing anything.
+ * changing anything. `length` is the size of the new record, and `valueBytes` the size of its value.
  */
 export function placeRecord(
   arena: Arena,
@@ -18,8 +18,8 @@ export function placeRecord(
   keepsValue: boolean,
 ): boolean {
   const start = keepsValue ? old.valueAt + valueBytes - length : offset;
-  const isSame = start === offset && offset + length === old.end && !arena.isSeen(segment);
-  if (isSame || (keepsValue && arena.resize(segment, start, length))) {
+  const fitsExactly = start === offset && offset + length === old.end && !arena.isSeen(segment);
+  if (fitsExactly || (keepsValue && arena.resize(segment, start, length))) {
     arena.segment = segment;
     arena.offset = start;
     return true;
@@ -29,7 +29,7 @@ export function placeRecord(
 }
 
 /**
- * Writes a record at the arena's current position. If `at` is `WHOLE`, its value is `bytes`. Otherwise, it is the old
+ * Writes a record at the arena's current position. If `at` is `WHOLE_VALUE`, its value is `bytes`. Otherwise, it is the old
  * value from `source`, patched with `bytes` at offset `at`. Any gap is filled with zeros.
  */
 export function overwrite(
@@ -42,8 +42,8 @@ export function overwrite(
   flags: number,
 ): void {
   const target = arena.bytes[arena.segment]!;
-  const valueAt = writeHead(target, arena.offset, key, patchedBytes(old.valueBytes, bytes, at), flags);
-  if (at === WHOLE) return putBytes(target, valueAt, bytes);
+  const valueAt = writeHead(target, arena.offset, key, patchedLength(old.valueBytes, bytes, at), flags);
+  if (at === WHOLE_VALUE) return putBytes(target, valueAt, bytes);
   if (target !== source || valueAt !== old.valueAt) copyBytes(source, old.valueAt, target, valueAt, old.valueBytes);
   target.fill(0, valueAt + old.valueBytes, valueAt + at);
   putBytes(target, valueAt + at, bytes);

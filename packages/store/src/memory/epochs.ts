@@ -8,24 +8,24 @@ export class Epochs {
   current: number = 0;
   /** The newest epoch that is visible to an open view, or -1. Invariant: newestView < current. */
   newestView: number = -1;
-  readonly #open: Set<number> = new Set();
+  readonly #openViews: Set<number> = new Set();
 
   /** Opens a view of all existing memory. Returns the number that `close` needs. */
   open(): number {
     const view = this.current++;
-    this.#open.add(view);
+    this.#openViews.add(view);
     this.newestView = view;
     return view;
   }
 
   close(view: number): void {
-    this.#open.delete(view);
-    this.newestView = Math.max(-1, ...this.#open);
+    this.#openViews.delete(view);
+    this.newestView = Math.max(-1, ...this.#openViews);
   }
 
   /** Whether an open view sees memory that was created in the epoch `birth`, and freed in the epoch `end`. */
   wasSeen(birth: number, end: number): boolean {
-    for (const view of this.#open) if (birth <= view && view < end) return true;
+    for (const view of this.#openViews) if (birth <= view && view < end) return true;
     return false;
   }
 

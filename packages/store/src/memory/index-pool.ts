@@ -7,6 +7,8 @@ const UNIT_BYTES = 512;
 const MAX_UNITS = 128;
 /** The first blocks get their own buffer, so that a small store needs no slab. */
 const LOOSE_BYTES = 2 ** 20;
+/** The maximum number of retired blocks that one allocation frees. */
+const RECLAIM_BATCH = 16;
 
 /** Blocks that were allocated in the epoch `birth`, and replaced in the epoch `end`. */
 interface Retired {
@@ -106,7 +108,7 @@ export class IndexPool {
   #reclaim(): void {
     for (const [key, { birth, end, blocks }] of this.#retired) {
       if (this.epochs.wasSeen(birth, end)) continue;
-      for (const block of blocks.splice(-16)) this.give(block);
+      for (const block of blocks.splice(-RECLAIM_BATCH)) this.give(block);
       if (blocks.length === 0) this.#retired.delete(key);
       return;
     }

@@ -16,7 +16,7 @@ type Resizable = new (bytes: number, options?: { readonly maxByteLength: number 
  * Allocates a buffer, with its own memory mapping if it is large enough. `count` is the number of buffers that the
  * caller already has. An unshared mapped buffer is slower to access than an ordinary buffer.
  */
-export function mappedBytes(kind: Resizable, length: number, count: number): Uint8Array {
+export function allocateMapped(kind: Resizable, length: number, count: number): Uint8Array {
   const isMapped = count < MAX_MAPPED && length >= MIN_MAPPED_BYTES;
   return new Uint8Array(isMapped ? new kind(length, { maxByteLength: length }) : new kind(length), 0, length);
 }
@@ -29,9 +29,11 @@ function unmap({ buffer }: Uint8Array): void {
 
 /** Above this, freed buffers are left to the garbage collector. */
 const MAX_SPARE_BYTES = hostLimits().buffers.storeSpareBytes;
+/** A spare buffer is reused only if its physical memory is at most this multiple of the requested length. */
+const MAX_REUSE_RATIO = 1.25;
 
 /** A buffer for one large record. */
-export interface OwnBuffer {
+export interface DedicatedBuffer {
   readonly bytes: Uint8Array;
   /** The number of bytes ever written. Only these consume physical memory. */
   readonly touchedBytes: number;
@@ -41,28 +43,28 @@ export interface OwnBuffer {
  * Allocates and recycles the dedicated buffers of large records. Filling a new mapping takes twenty times as long as
  * copying into a used buffer.
  */
-export class OwnBuffers {
+export class DedicatedBuffers {
   /** Freed buffers, oldest first. The operation that freed a buffer may still be reading it. */
-  readonly #spareBuffers: OwnBuffer[] = [];
+  readonly #spareBuffers: DedicatedBuffer[] = [];
   #spareBytes = 0;
   /** Whether a buffer was taken since the last call of `tidy`. */
   #isBusy = false;
 
   /**
    * Returns an uninitialized buffer of at least `length` bytes. A new buffer has room to grow. `count` is passed to
-   * `mappedBytes`.
+   * `allocateMapped`.
    */
-  take(length: number, count: number): OwnBuffer {
+  allocate(length: number, count: number): DedicatedBuffer {
     this.#isBusy = true;
     const at = this.#spareBuffers.findLastIndex(
-      (spare) => spare.bytes.length >= length && spare.touchedBytes <= 1.25 * length,
+      (spare) => spare.bytes.length >= length && spare.touchedBytes <= MAX_REUSE_RATIO * length,
     );
     if (at >= 0) return this.#remove(at);
-    return { bytes: mappedBytes(ArrayBuffer, length + Math.floor(length / 8), count), touchedBytes: 0 };
+    return { bytes: allocateMapped(ArrayBuffer, length + Math.floor(length / 8), count), touchedBytes: 0 };
   }
 
   /** Recycles a buffer, which must not be visible to any view. */
-  give(buffer: OwnBuffer): void {
+  free(buffer: DedicatedBuffer): void {
     markReusable(buffer.bytes, buffer.touchedBytes);
     while (this.#spareBytes >= MAX_SPARE_BYTES) this.#remove(0);
     this.#spareBuffers.push(buffer);
@@ -75,7 +77,7 @@ export class OwnBuffers {
     this.#isBusy = false;
   }
 
-  #remove(at: number): OwnBuffer {
+  #remove(at: number): DedicatedBuffer {
     const buffer = this.#spareBuffers.splice(at, 1)[0]!;
     this.#spareBytes -= buffer.touchedBytes;
     return buffer;

@@ -14,10 +14,12 @@ const PAGE_ROWS = 1 << PAGE_SHIFT;
 export class Pages {
   readonly #epochs: Epochs;
   readonly #pool: IndexPool;
+  /** The number of words per row. */
   readonly #stride: number;
   #pages: (Uint32Array | undefined)[] = [];
-  #births: number[] = [];
-  #count = 0;
+  /** The epoch in which each page was allocated, which determines whether an open view sees it. */
+  #birthEpochs: number[] = [];
+  #pageCount = 0;
 
   constructor(stride: number, pool: IndexPool) {
     this.#stride = stride;
@@ -26,7 +28,7 @@ export class Pages {
   }
 
   get allocatedBytes(): number {
-    return this.#count * PAGE_ROWS * this.#stride * 4;
+    return this.#pageCount * PAGE_ROWS * this.#stride * 4;
   }
 
   /** The position of the row in its page. */
@@ -43,7 +45,7 @@ export class Pages {
   write(id: number): Uint32Array {
     const pageIndex = id >>> PAGE_SHIFT;
     const page = this.#pages[pageIndex];
-    if (page !== undefined && this.#births[pageIndex]! > this.#epochs.newestView) return page;
+    if (page !== undefined && this.#birthEpochs[pageIndex]! > this.#epochs.newestView) return page;
     return this.#makeWritable(pageIndex, page);
   }
 
@@ -55,14 +57,14 @@ export class Pages {
   #makeWritable(pageIndex: number, existing: Uint32Array | undefined): Uint32Array {
     while (this.#pages.length < pageIndex) {
       this.#pages.push(undefined);
-      this.#births.push(0);
+      this.#birthEpochs.push(0);
     }
     const page = existing
-      ? this.#pool.replace(existing, this.#births[pageIndex]!)
+      ? this.#pool.replace(existing, this.#birthEpochs[pageIndex]!)
       : this.#pool.take(PAGE_ROWS * this.#stride);
-    if (existing === undefined) this.#count++;
+    if (existing === undefined) this.#pageCount++;
     this.#pages[pageIndex] = page;
-    this.#births[pageIndex] = this.#epochs.current;
+    this.#birthEpochs[pageIndex] = this.#epochs.current;
     return page;
   }
 }

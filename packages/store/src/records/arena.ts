@@ -1,6 +1,6 @@
 import { markReusable } from '@dcache/base';
 import type { Epochs } from '../memory/epochs.js';
-import { OwnBuffers } from '../memory/mapped-bytes.js';
+import { DedicatedBuffers } from '../memory/mapped-bytes.js';
 import type { SegmentOwner, SegmentPool } from '../memory/segment-pool.js';
 import type { SharedIndex } from '../sharing/shared-index.js';
 import { PRIVATE } from '../sharing/shared-layout.js';
@@ -19,6 +19,8 @@ const noView = new DataView(noBytes.buffer);
 const NO_SEGMENT = -1;
 /** Space reserved at the start of a dedicated buffer, so that the key can grow without moving the value. */
 const HEADROOM_BYTES = 256;
+/** The number of segments that do not count towards fragmentation. */
+const TOLERATED_SEGMENTS = 3;
 
 /**
  * Stores records in large buffers outside the garbage-collected heap. A segment is filled from its start. It is only
@@ -61,7 +63,7 @@ export class Arena implements SegmentOwner {
   #dedicatedCount = 0;
   /** The sum of `#usedBytesBySegment` over all dedicated buffers. */
   #dedicatedUsedBytes = 0;
-  readonly #dedicatedBuffers = new OwnBuffers();
+  readonly #dedicatedBuffers = new DedicatedBuffers();
   /** The position of the record that `reserve` has placed. */
   segment: number = 0;
   offset: number = 0;
@@ -87,7 +89,7 @@ export class Arena implements SegmentOwner {
    * segments to matter.
    */
   get fragmentation(): number {
-    const bytes = (this.#standardSegmentCount - 3) * this.segmentBytes;
+    const bytes = (this.#standardSegmentCount - TOLERATED_SEGMENTS) * this.segmentBytes;
     return bytes <= this.#standardLiveBytes ? 1 : bytes / this.#standardLiveBytes;
   }
 
@@ -112,7 +114,7 @@ export class Arena implements SegmentOwner {
    */
   reserve(length: number, stream: Stream): void {
     if (length > this.segmentBytes / 4) {
-      const { bytes, touchedBytes } = this.#dedicatedBuffers.take(HEADROOM_BYTES + length, this.#dedicatedCount);
+      const { bytes, touchedBytes } = this.#dedicatedBuffers.allocate(HEADROOM_BYTES + length, this.#dedicatedCount);
       this.segment = this.#open(bytes, true);
       this.offset = HEADROOM_BYTES;
       this.#setDedicatedSize(this.segment, length, Math.max(touchedBytes, HEADROOM_BYTES + length));
@@ -155,7 +157,7 @@ export class Arena implements SegmentOwner {
     markDead(this.bytes[segment]!, offset);
     if (this.#isDedicated[segment]) {
       if (!this.isSeen(segment))
-        this.#dedicatedBuffers.give({ bytes: this.bytes[segment]!, touchedBytes: this.#usedBytesBySegment[segment]! });
+        this.#dedicatedBuffers.free({ bytes: this.bytes[segment]!, touchedBytes: this.#usedBytesBySegment[segment]! });
       this.#setDedicatedSize(segment, 0, 0);
       this.#dedicatedCount--;
       this.#freeSegmentNumber(segment);

@@ -18,6 +18,7 @@ const MAX_STEP_BYTES = 1 << 20;
 const IDLE_BYTES = 32_768;
 /** The cost of skipping a dead record, in moved bytes. */
 const DEAD_COST = 16;
+/** The fixed cost of moving a live record, in addition to its length. */
 const LIVE_COST = 128;
 
 /**
@@ -138,6 +139,7 @@ export class Compactor {
     return LIVE_COST + length;
   }
 
+  /** Returns the ID of the entry whose record is at this position, or 0. */
   #ownerOf(segment: number, offset: number, hash: number): number {
     let id = this.#table.first(hash);
     while (id !== 0 && (this.#entries.offset(id) !== offset || this.#entries.segment(id) !== segment))

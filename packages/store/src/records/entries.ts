@@ -34,6 +34,7 @@ export type Queue = (typeof Queue)[keyof typeof Queue];
  */
 export class Entries {
   readonly digest: Digest = new Digest();
+  /** The ID at each end of a queue, and its length. All three arrays are indexed by `Queue`. */
   readonly oldest: [number, number] = [0, 0];
   readonly newest: [number, number] = [0, 0];
   readonly counts: [number, number] = [0, 0];
@@ -58,7 +59,7 @@ export class Entries {
     return this.#pages.allocatedBytes;
   }
 
-  /** Returns an unused id. The caller must fill its row with `place` and `push`. */
+  /** Returns an unused id. The caller must fill its row with `place` and `start`. */
   take(): number {
     if (this.#firstFreeId === 0) return ++this.#highestId;
     const id = this.#firstFreeId;
@@ -213,6 +214,7 @@ export class Entries {
     this.#digestTerm(id).add();
   }
 
+  /** Makes an entry's hash the digest's current term. The caller then adds or subtracts it. */
   #digestTerm(id: number): Digest {
     const newer = this.newer(id);
     const bits = this.bits(id) & hashedBits;

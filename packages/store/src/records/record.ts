@@ -81,11 +81,11 @@ export function writeRecord(bytes: Uint8Array, at: number, key: Uint8Array, valu
 }
 
 /** A patch offset that means "replace the whole value". */
-export const WHOLE = -1;
+export const WHOLE_VALUE = -1;
 
 /** Returns a value's length after `bytes` is written into it at offset `at`. */
-export function patchedBytes(valueBytes: number, bytes: Uint8Array, at: number): number {
-  return at === WHOLE ? bytes.length : Math.max(valueBytes, at + bytes.length);
+export function patchedLength(valueBytes: number, bytes: Uint8Array, at: number): number {
+  return at === WHOLE_VALUE ? bytes.length : Math.max(valueBytes, at + bytes.length);
 }
 
 /** Sets the dead bit of the record at `at`. */
@@ -100,7 +100,10 @@ export function equalAt(bytes: Uint8Array, at: number, key: Uint8Array): boolean
 }
 
 function varintBytes(value: number): number {
-  return value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x20_0000 ? 3 : value < 0x1000_0000 ? 4 : 5;
+  if (value < 0x80) return 1;
+  if (value < 0x4000) return 2;
+  if (value < 0x20_0000) return 3;
+  return value < 0x1000_0000 ? 4 : 5;
 }
 
 function writeVarint(bytes: Uint8Array, at: number, value: number): number {

@@ -4,6 +4,9 @@ import type { IndexPool } from '../memory/index-pool.js';
 /** Maximum number of slots in a shard before it is split: 32 KiB. Rehashing it takes about ten microseconds. */
 const MAX_SLOTS = 4096;
 const MIN_SLOTS = 16;
+/** A slot holds a 32-bit hash and a 32-bit ID. */
+const SLOT_BYTES = 8;
+const POINTER_BYTES = 8;
 /** Maximum load of a shard. At this load, linear probing visits about 4 adjacent slots for a hit and 23 for a miss. */
 const MAX_LOAD = 0.85;
 /** Load after a rehash. Growing by a quarter keeps the average load near 0.76. Doubling would result in 0.6. */
@@ -42,7 +45,7 @@ export class Table {
   #directory: Shard[];
   /** The directory has 2^depth elements. */
   #depth = 0;
-  #allocatedBytes = MIN_SLOTS * 8;
+  #allocatedBytes = MIN_SLOTS * SLOT_BYTES;
   /** The position of the last result, for `next`. */
   #slots: Uint32Array;
   #hash = 0;
@@ -55,7 +58,7 @@ export class Table {
   }
 
   get allocatedBytes(): number {
-    return this.#allocatedBytes + this.#directory.length * 8;
+    return this.#allocatedBytes + this.#directory.length * POINTER_BYTES;
   }
 
   /** Returns the first ID with this hash, or 0. IDs with the same hash are returned in no particular order. */
@@ -128,7 +131,8 @@ export class Table {
 
   /**
    * Visits the IDs in the shard that contains `hash`, ordered by hash and then ID, starting at (`hash`, `id`). `visit`
-   * returns false to stop. Returns the first hash of the next shard, or 2^32 after the last shard.
+   * returns false to stop, and the result is then the hash at which it stopped. Otherwise, the result is the first hash
+   * of the next shard, or 2^32 after the last shard.
    *
    * Sorting dominates the cost, so pass `targetCount` to stop after about that many IDs. The result is then the hash to
    * resume from. IDs that `accepts` rejects may be skipped.
@@ -176,7 +180,7 @@ export class Table {
     const resized = newShard(this.#pool, size, shard.depth);
     for (let i = 0; i < shard.slots.length; i += 2)
       if (shard.slots[i + 1] !== 0) insertSlot(resized.slots, size, shard.slots[i]!, shard.slots[i + 1]!);
-    this.#allocatedBytes += (size - shard.size) * 8;
+    this.#allocatedBytes += (size - shard.size) * SLOT_BYTES;
     this.#pool.give(shard.slots);
     shard.slots = resized.slots;
     shard.size = size;
@@ -206,7 +210,7 @@ export class Table {
       insertSlot(half.slots, half.size, shard.slots[i]!, shard.slots[i + 1]!);
       half.count++;
     }
-    this.#allocatedBytes += (halves[0]!.size + halves[1]!.size - shard.size) * 8;
+    this.#allocatedBytes += (halves[0]!.size + halves[1]!.size - shard.size) * SLOT_BYTES;
     this.#pool.give(shard.slots);
     const span = 2 ** (this.#depth - shard.depth);
     const from = this.#directory.indexOf(shard);

@@ -1,13 +1,13 @@
-import { mappedBytes } from '../memory/mapped-bytes.js';
+import { allocateMapped } from '../memory/mapped-bytes.js';
 import {
   DIRECTORY_BITS,
   directoryIndex,
   EMPTY,
   HEAD_WORDS,
   Head,
-  homeOf,
+  homeSlotOf,
   MAX_NUMBER,
-  NO_NUMBERS,
+  NUMBERS_TOO_LARGE,
   PRIVATE,
   SHARD_WORDS,
   SHARDS_PER_SLAB,
@@ -60,7 +60,7 @@ export class SharedIndex {
 
   /** Creates a segment that readers can read. */
   newSegment(bytes: number): Uint8Array {
-    const segment = mappedBytes(SharedArrayBuffer, bytes, this.segments.size);
+    const segment = allocateMapped(SharedArrayBuffer, bytes, this.segments.size);
     const id = ++this.#lastSegment;
     this.segments.set(segment, id);
     this.listener?.segment(id, segment.buffer as SharedArrayBuffer);
@@ -98,7 +98,10 @@ export class SharedIndex {
     this.#unlockShard();
   }
 
-  /** Updates an entry's position, revision and expiry time, and releases any `lock`. */
+  /**
+   * Moves the entry at `segment` and `offset` to a new position, and releases any `lock`. Also updates its revision and
+   * expiry time if `revision` is given.
+   */
   change(
     hash: number,
     segment: number,
@@ -154,7 +157,7 @@ export class SharedIndex {
   #find(hash: number, segment: number, offset: number): number {
     const words = this.#words;
     const first = this.#base + HEAD_WORDS;
-    for (let slot = homeOf(hash); ; slot = (slot + 1) & (SLOTS - 1)) {
+    for (let slot = homeSlotOf(hash); ; slot = (slot + 1) & (SLOTS - 1)) {
       const at = first + slot * SLOT_WORDS;
       if (words[at + Slot.segment] === EMPTY) return -1;
       if (words[at] === (hash | 0) && words[at + Slot.segment] === segment && words[at + Slot.offset] === offset)
@@ -166,7 +169,7 @@ export class SharedIndex {
   #allocateSlot(hash: number, segment: number, offset: number): number {
     const words = this.#words;
     const first = this.#base + HEAD_WORDS;
-    let slot = homeOf(hash);
+    let slot = homeSlotOf(hash);
     while (words[first + slot * SLOT_WORDS + Slot.segment] !== EMPTY) slot = (slot + 1) & (SLOTS - 1);
     const at = first + slot * SLOT_WORDS;
     words[at + Slot.hash] = hash;
@@ -179,7 +182,7 @@ export class SharedIndex {
   #setRevisionAndExpiry(at: number, revision: number, expiresAtMs: number): void {
     const words = this.#words;
     if (revision >= MAX_NUMBER || expiresAtMs >= MAX_NUMBER) {
-      words[at + Slot.high] = NO_NUMBERS;
+      words[at + Slot.high] = NUMBERS_TOO_LARGE;
       return;
     }
     words[at + Slot.revision] = revision;
@@ -197,7 +200,7 @@ export class SharedIndex {
     for (let slot = (hole + 1) & (SLOTS - 1); ; slot = (slot + 1) & (SLOTS - 1)) {
       const from = first + slot * SLOT_WORDS;
       if (words[from + Slot.segment] === EMPTY) break;
-      const home = homeOf(words[from + Slot.hash]!);
+      const home = homeSlotOf(words[from + Slot.hash]!);
       if (((slot - home) & (SLOTS - 1)) < ((slot - hole) & (SLOTS - 1))) continue;
       words.copyWithin(first + hole * SLOT_WORDS, from, from + SLOT_WORDS);
       hole = slot;
@@ -245,7 +248,9 @@ export class SharedIndex {
   #addShard(depth: number): number {
     const shard = this.#depths.length;
     if (shard % SHARDS_PER_SLAB === 0) {
-      const slab = slabOf(mappedBytes(SharedArrayBuffer, SHARDS_PER_SLAB * SHARD_WORDS * 4, this.slabs.length).buffer);
+      const slab = slabOf(
+        allocateMapped(SharedArrayBuffer, SHARDS_PER_SLAB * SHARD_WORDS * 4, this.slabs.length).buffer,
+      );
       this.slabs.push(slab);
       this.listener?.slab(slab.buffer as SharedArrayBuffer);
     }

@@ -29,10 +29,10 @@ export const EMPTY = 0;
 /** The segment ID that marks an entry as readable only by the writer. */
 export const PRIVATE = 1;
 
-/** Revisions and expiry times must be below this to fit in a slot without being mistaken for `NO_NUMBERS`. */
+/** Revisions and expiry times must be below this to fit in a slot without being mistaken for `NUMBERS_TOO_LARGE`. */
 export const MAX_NUMBER: number = 2 ** 48 - 2 ** 32;
 /** The `high` word of a slot whose revision or expiry time does not fit. Only the writer can read such an entry. */
-export const NO_NUMBERS = -1;
+export const NUMBERS_TOO_LARGE = -1;
 
 /**
  * The header lives as long as the `StoreSharing`. It holds the current index's number, log time, a sequence number that
@@ -52,7 +52,7 @@ export function directoryIndex(hash: number): number {
 }
 
 /** The slot where the search for a hash begins. */
-export function homeOf(hash: number): number {
+export function homeSlotOf(hash: number): number {
   return hash & (SLOTS - 1);
 }
 

@@ -93,14 +93,17 @@ export class StoreSharing implements IndexListener {
     }
   }
 
+  /** Announces a new slab of index shards to all readers. */
   slab(buffer: SharedArrayBuffer): void {
     this.#post({ type: 'slab', buffer });
   }
 
+  /** Announces a new segment of records to all readers. */
   segment(id: number, buffer: SharedArrayBuffer): void {
     this.#post({ type: 'segment', id, buffer });
   }
 
+  /** Tells all readers to release a segment. */
   dropped(id: number): void {
     this.#post({ type: 'dropped', id });
   }

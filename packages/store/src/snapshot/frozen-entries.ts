@@ -16,6 +16,7 @@ export interface FrozenEntries extends Iterable<FrozenEntry> {
   close(): void;
 }
 
+/** Wraps a view as an iterable of its entries. Closing the result closes the view. */
 export function frozenEntries(view: EngineView): FrozenEntries {
   let isClosed = false;
   return {
@@ -31,7 +32,7 @@ export function frozenEntries(view: EngineView): FrozenEntries {
   };
 }
 
-function entryOf({ entries, segments, timeMs, collections, nowMs }: EngineView, id: number): FrozenEntry {
+function entryOf({ entries, segments, expiryTimeOf: timeMs, collections, nowMs }: EngineView, id: number): FrozenEntry {
   const record = new RecordView();
   const bytes = segments[entries.segment(id)]!;
   record.read(bytes, entries.offset(id));

@@ -40,6 +40,10 @@ export const COLLECTIONS_VERSION = 2;
 export const FIELDS_VERSION = 3;
 export const FrameKind = { header: 1, entries: 2, part: 3, ghosts: 4, end: 5, items: 6, largeItem: 7 } as const;
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
+/**
+ * The bits of an entry's first byte: its eviction state (access count, small queue, SIEVE's hand), whether an expiry
+ * time and flags follow, and whether its value follows in `part` frames.
+ */
 export const EntryBit = {
   touches: 0x03,
   small: 0x04,
@@ -62,6 +66,7 @@ export const MAX_WHOLE_VALUE_BYTES: number = 64 * 1024;
  * thousands of small entries would block the event loop for milliseconds.
  */
 export const CHUNK_BYTES: number = 16 * 1024;
+const KIND_OFFSET = 4;
 const HEAD_BYTES = 5;
 const TAIL_BYTES = 4;
 
@@ -70,38 +75,38 @@ export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
   const frame = new Uint8Array(HEAD_BYTES + payload.length + TAIL_BYTES);
   const view = new DataView(frame.buffer);
   view.setUint32(0, payload.length);
-  frame[4] = kind;
+  frame[KIND_OFFSET] = kind;
   frame.set(payload, HEAD_BYTES);
-  view.setUint32(HEAD_BYTES + payload.length, crc32(frame.subarray(4, HEAD_BYTES + payload.length)));
+  view.setUint32(HEAD_BYTES + payload.length, crc32(frame.subarray(KIND_OFFSET, HEAD_BYTES + payload.length)));
   return frame;
 }
 
 /** Reads frames from chunks of any size. Buffers at most one frame. */
 export class SnapshotFrameReader {
   #buffer: Uint8Array = new Uint8Array(HEAD_BYTES + TAIL_BYTES);
-  #length = 0;
-  #at = 0;
+  #bufferedBytes = 0;
+  #streamOffset = 0;
 
   /** Whether the last frame is incomplete. */
   get hasPartialFrame(): boolean {
-    return this.#length > 0;
+    return this.#bufferedBytes > 0;
   }
 
   /** Adds input and calls `onFrame` for each completed frame. The payload is valid only during the call. */
   write(bytes: Uint8Array, onFrame: (kind: number, payload: Uint8Array) => void): void {
     for (let from = 0; from < bytes.length; ) {
-      const needed = this.#length < HEAD_BYTES ? HEAD_BYTES : this.#frameBytes();
-      const part = bytes.subarray(from, from + needed - this.#length);
-      this.#buffer.set(part, this.#length);
-      this.#length += part.length;
+      const needed = this.#bufferedBytes < HEAD_BYTES ? HEAD_BYTES : this.#frameBytes();
+      const part = bytes.subarray(from, from + needed - this.#bufferedBytes);
+      this.#buffer.set(part, this.#bufferedBytes);
+      this.#bufferedBytes += part.length;
       from += part.length;
-      this.#at += part.length;
-      if (this.#length === HEAD_BYTES) this.#reserve();
-      else if (this.#length > HEAD_BYTES && this.#length === this.#frameBytes()) {
-        this.#check();
-        const payload = this.#buffer.subarray(HEAD_BYTES, this.#length - TAIL_BYTES);
-        this.#length = 0;
-        onFrame(this.#buffer[4]!, payload);
+      this.#streamOffset += part.length;
+      if (this.#bufferedBytes === HEAD_BYTES) this.#reserve();
+      else if (this.#bufferedBytes > HEAD_BYTES && this.#bufferedBytes === this.#frameBytes()) {
+        this.#verifyChecksum();
+        const payload = this.#buffer.subarray(HEAD_BYTES, this.#bufferedBytes - TAIL_BYTES);
+        this.#bufferedBytes = 0;
+        onFrame(this.#buffer[KIND_OFFSET]!, payload);
       }
     }
   }
@@ -113,17 +118,19 @@ export class SnapshotFrameReader {
   #reserve(): void {
     const bytes = this.#frameBytes();
     if (bytes > HEAD_BYTES + MAX_PAYLOAD_BYTES + TAIL_BYTES)
-      throw corrupt(`a frame before byte ${this.#at} claims ${bytes} bytes; the limit is 65 MiB`);
+      throw corruptSnapshotError(
+        `a frame before byte ${this.#streamOffset} claims ${bytes} bytes; the limit is 65 MiB`,
+      );
     if (bytes <= this.#buffer.length) return;
     const grown = new Uint8Array(Math.min(MAX_PAYLOAD_BYTES + HEAD_BYTES + TAIL_BYTES, bytes * 2));
     grown.set(this.#buffer.subarray(0, HEAD_BYTES));
     this.#buffer = grown;
   }
 
-  #check(): void {
-    const end = this.#length - TAIL_BYTES;
-    if (new DataView(this.#buffer.buffer).getUint32(end) !== crc32(this.#buffer.subarray(4, end)))
-      throw corrupt(`checksum mismatch in the frame that ends at byte ${this.#at}`);
+  #verifyChecksum(): void {
+    const end = this.#bufferedBytes - TAIL_BYTES;
+    if (new DataView(this.#buffer.buffer).getUint32(end) !== crc32(this.#buffer.subarray(KIND_OFFSET, end)))
+      throw corruptSnapshotError(`checksum mismatch in the frame that ends at byte ${this.#streamOffset}`);
   }
 }
 
@@ -136,10 +143,10 @@ export function readPayload(payload: Uint8Array, repeat: boolean, read: (reader:
     reader.end();
   } catch (cause) {
     if (!(cause instanceof BytesError)) throw cause;
-    throw corrupt(`the content of a frame does not match its kind: ${cause.message}`, cause);
+    throw corruptSnapshotError(`the content of a frame does not match its kind: ${cause.message}`, cause);
   }
 }
 
-export function corrupt(message: string, cause?: unknown): StoreError {
+export function corruptSnapshotError(message: string, cause?: unknown): StoreError {
   return new StoreError('corrupt-snapshot', `the snapshot is damaged: ${message}`, { cause });
 }

@@ -122,11 +122,8 @@ export class SnapshotWriter implements StoreSnapshot {
   }
 
   #writeHeader(): void {
-    const { settings, nowMs, entries, ghostRange, hasCollections, hasExpiringFields } = this.#view;
-    this.#writer
-      .u32(MAGIC)
-      .u8(hasExpiringFields ? FIELDS_VERSION : hasCollections ? COLLECTIONS_VERSION : VERSION)
-      .u8(POLICIES.indexOf(settings.eviction));
+    const { settings, nowMs, entries, ghostRange } = this.#view;
+    this.#writer.u32(MAGIC).u8(formatVersionOf(this.#view)).u8(POLICIES.indexOf(settings.eviction));
     this.#writer.varint(settings.maxBytes).varint(settings.maxKeyBytes).varint(settings.maxValueBytes);
     this.#writer
       .varint(nowMs)
@@ -136,7 +133,7 @@ export class SnapshotWriter implements StoreSnapshot {
 
   /** Writes an entry. Returns its value if that is too large for the payload and must follow in parts. */
   #writeEntry(id: number): Uint8Array | undefined {
-    const { entries, segments, hand, timeMs, collections } = this.#view;
+    const { entries, segments, hand, expiryTimeOf: timeMs, collections } = this.#view;
     const record = new RecordView();
     const bytes = segments[entries.segment(id)]!;
     record.read(bytes, entries.offset(id));
@@ -162,6 +159,12 @@ export class SnapshotWriter implements StoreSnapshot {
     this.#writer.raw(value);
     return undefined;
   }
+}
+
+/** Returns the oldest format version that can represent the view. */
+function formatVersionOf({ hasExpiringFields, hasCollections }: EngineView): number {
+  if (hasExpiringFields) return FIELDS_VERSION;
+  return hasCollections ? COLLECTIONS_VERSION : VERSION;
 }
 
 function* partFrames(value: Uint8Array): Generator<Uint8Array, void, undefined> {
