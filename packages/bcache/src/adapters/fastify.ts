@@ -40,6 +40,7 @@ export interface FastifyBcacheOptions extends CacheOptions {
  * ```
  */
 export async function fastifyBcache(server: Instance, options: FastifyBcacheOptions): Promise<void> {
+  // Fastify's own options are extracted only to keep them out of `cacheOptions`.
   const { cache: existingCache, decorator = 'cache', prefix, logLevel, logSerializers, ...cacheOptions } = options;
   const [conflictingOption] =
     existingCache === undefined ? [] : (Object.entries(cacheOptions).find(([, value]) => value !== undefined) ?? []);

@@ -47,18 +47,18 @@ export class KeyvBcache extends EventEmitter {
   }
 
   async get<T>(key: string): Promise<Stored<T>> {
-    return (await this.#cache.async.get(this.#keyOf(key))) as Stored<T>;
+    return (await this.#cache.async.get(this.#resolveKey(key))) as Stored<T>;
   }
 
   async getMany<T>(keys: readonly string[]): Promise<Stored<T>[]> {
-    const cacheKeys = keys.map((key) => this.#keyOf(key));
+    const cacheKeys = keys.map((key) => this.#resolveKey(key));
     const values = await this.#cache.async.getMany(cacheKeys);
     return cacheKeys.map((cacheKey) => values.get(cacheKey) as Stored<T>);
   }
 
   /** Stores a value. `ttl` is in milliseconds; if you omit it, the value never expires. */
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
-    this.#cache.set(this.#keyOf(key), value, ttl === undefined ? {} : { ttl: exactMs(ttl) });
+    this.#cache.set(this.#resolveKey(key), value, ttl === undefined ? {} : { ttl: exactMs(ttl) });
     return true;
   }
 
@@ -67,7 +67,7 @@ export class KeyvBcache extends EventEmitter {
   }
 
   async has(key: string): Promise<boolean> {
-    return this.#cache.async.has(this.#keyOf(key));
+    return this.#cache.async.has(this.#resolveKey(key));
   }
 
   async hasMany(keys: readonly string[]): Promise<boolean[]> {
@@ -75,7 +75,7 @@ export class KeyvBcache extends EventEmitter {
   }
 
   async delete(key: string): Promise<boolean> {
-    return this.#cache.delete(this.#keyOf(key));
+    return this.#cache.delete(this.#resolveKey(key));
   }
 
   /**
@@ -83,7 +83,7 @@ export class KeyvBcache extends EventEmitter {
    * any.
    */
   async deleteMany(keys: readonly string[]): Promise<boolean | boolean[]> {
-    const results = keys.map((key) => this.#cache.delete(this.#keyOf(key)));
+    const results = keys.map((key) => this.#cache.delete(this.#resolveKey(key)));
     return this.#isVersion6 ? results : results.includes(true);
   }
 
@@ -109,7 +109,8 @@ export class KeyvBcache extends EventEmitter {
     for (const key of this.#cache.keys()) if (key.startsWith(prefix)) yield key;
   }
 
-  #keyOf(key: string): string {
+  /** Returns the cache key. The first key without the namespace prefix turns on prefixing for all later keys. */
+  #resolveKey(key: string): string {
     if (this.namespace === undefined) return key;
     const prefix = `${this.namespace}:`;
     if (!key.startsWith(prefix)) this.#addsPrefix = true;

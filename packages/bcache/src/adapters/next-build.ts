@@ -23,10 +23,11 @@ export class NextBuild {
   /** Identifies the build. Empty if there is no finished build. */
   readonly id: string = '';
   /** The modification time of BUILD_ID, which Next.js writes before it prerenders pages. */
-  readonly builtMs: number = 0;
+  readonly builtAtMs: number = 0;
   readonly #directory: string;
   readonly #revalidationSecret: string | undefined;
   readonly #replacedKeys = new Set<string>();
+  /** Next.js's default handler class. Undefined until it is first needed, and null if it failed to load. */
   #FileCache: FileCache | null | undefined;
 
   constructor({ serverDistDir = '', dev }: NextSetup) {
@@ -36,7 +37,7 @@ export class NextBuild {
     // With a deployment ID, all builds have the same BUILD_ID.
     const { config } = JSON.parse(this.#read('required-server-files.json') ?? '{}');
     this.id = digestOf(`${buildId}:${process.env['NEXT_DEPLOYMENT_ID'] || config?.deploymentId || ''}`).slice(0, 16);
-    this.builtMs = statSync(this.#path('BUILD_ID')).mtimeMs;
+    this.builtAtMs = statSync(this.#path('BUILD_ID')).mtimeMs;
     // The location depends on the version of Next.js.
     const props = JSON.parse(this.#read('server/preview-props.json') ?? this.#read('prerender-manifest.json') ?? '{}');
     this.#revalidationSecret = (props.preview ?? props).previewModeId;
@@ -55,16 +56,17 @@ export class NextBuild {
     return new this.#FileCache({ fs, serverDistDir, flushToDisk: false, revalidatedTags: [] }).get(key, context);
   }
 
+  /** Whether a newer rendering has replaced the prerendered page. */
   isReplaced(key: string): boolean {
-    return this.#replacedKeys.has(key) || existsSync(this.#markerOf(key));
+    return this.#replacedKeys.has(key) || existsSync(this.#markerPathOf(key));
   }
 
   /** Records on disk that a prerendered page is outdated, so that it does not return after all servers restart. */
-  async setReplaced({ flushToDisk }: NextSetup, key: string): Promise<void> {
+  async markReplaced({ flushToDisk }: NextSetup, key: string): Promise<void> {
     if (this.#replacedKeys.has(key)) return;
     this.#replacedKeys.add(key);
     if (!flushToDisk) return;
-    const marker = this.#markerOf(key);
+    const marker = this.#markerPathOf(key);
     try {
       await mkdir(dirname(marker), { recursive: true });
       await writeFile(marker, '');
@@ -87,7 +89,7 @@ export class NextBuild {
     return null;
   }
 
-  #markerOf(key: string): string {
+  #markerPathOf(key: string): string {
     return this.#path(join('bcache-replaced', digestOf(key)));
   }
 

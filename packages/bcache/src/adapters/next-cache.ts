@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { Namespace } from '../api/namespace.js';
 import { type Duration, exactMs } from '../arguments/duration.js';
 import { Cache } from '../cache.js';
-import { networkNames } from '../net/options.js';
+import { networkOptionNames } from '../net/options.js';
 import type { CacheOptions } from '../options.js';
 import { NextTags } from './next-tags.js';
 
@@ -19,8 +19,10 @@ export interface NextCache {
 /** The open caches by source, so that an application's two handlers share one cache. */
 const cachesBySource = new WeakMap<NextCacheSource, Promise<NextCache>>();
 
+const hourMs = 3_600_000;
+const dayMs = 24 * hourMs;
 /** The entries of a build expire if no server reads them for this long. That removes the entries of retired builds. */
-const idleTtlMs = 7 * 86_400_000;
+const idleTtlMs = 7 * dayMs;
 const maxPlainKeyLength = 512;
 
 /** Whether this process is a worker of `next build` or `next dev`. */
@@ -41,7 +43,7 @@ export function openNextCache(source: NextCacheSource): Promise<NextCache> {
 
 async function open(source: NextCacheSource): Promise<NextCache> {
   if (source instanceof Namespace) return { cache: source, tags: new NextTags(source), synced: Promise.resolve() };
-  const localOptions = Object.entries(source).filter(([name]) => !(name in networkNames || name === 'bus'));
+  const localOptions = Object.entries(source).filter(([name]) => !(name in networkOptionNames || name === 'bus'));
   let tags!: NextTags;
   const root = await Cache.open(isNextWorker() ? Object.fromEntries(localOptions) : source, (cache) => {
     tags = new NextTags(cache.namespace('next'));
@@ -67,9 +69,9 @@ export function idleTtl(expiresAtMs: number): Duration {
 }
 
 /** Extends the TTL of an entry that is still in use, at most once a day. */
-export function renew<V>(entries: Namespace<V>, key: string, expiresAtMs: number): void {
+export function renewIdleTtl<V>(entries: Namespace<V>, key: string, expiresAtMs: number): void {
   const leftMs = entries.ttl(key) ?? idleTtlMs;
   // The margin allows for clock differences between servers.
-  const expiresEarly = leftMs < expiresAtMs - Date.now() - 3_600_000;
-  if (expiresEarly && leftMs < idleTtlMs - 86_400_000) entries.touch(key, idleTtl(expiresAtMs));
+  const expiresEarly = leftMs < expiresAtMs - Date.now() - hourMs;
+  if (expiresEarly && leftMs < idleTtlMs - dayMs) entries.touch(key, idleTtl(expiresAtMs));
 }

@@ -33,12 +33,13 @@ export interface StoredEntry {
 /** The header in which Next.js stores the tags of a page. */
 const tagsHeader = 'x-next-cache-tags';
 
+/** Builds the entry to cache, collecting its tags from the context, the value and the value's headers. */
 export function toStoredEntry(
   value: NextValue | null,
   { tags = [], cacheControl }: NextContext,
   lastModified: number,
 ): StoredEntry {
   const header = value?.headers?.[tagsHeader];
-  const all = [...tags, ...(value?.tags ?? []), ...(typeof header === 'string' ? header.split(',') : [])];
-  return { lastModified, value, tags: all, ...(cacheControl && { cacheControl }) };
+  const allTags = [...tags, ...(value?.tags ?? []), ...(typeof header === 'string' ? header.split(',') : [])];
+  return { lastModified, value, tags: allTags, ...(cacheControl && { cacheControl }) };
 }

@@ -34,6 +34,7 @@ export interface NextIsrCacheHandler {
  */
 export function nextIsrCacheHandler(source: NextCacheSource): new (context?: NextSetup) => NextIsrCacheHandler {
   const stores = openNextCache(source).then((next) => ({ ...next, entries: next.cache.namespace<StoredEntry>('isr') }));
+  // Avoid an unhandled rejection. Each handler method awaits `stores`, and so receives the error.
   stores.catch(() => {});
   const builds = new Map<string | undefined, NextPages>();
   const pagesOf = (next: NextCache, setup: NextSetup): NextPages => {
@@ -51,7 +52,7 @@ export function nextIsrCacheHandler(source: NextCacheSource): new (context?: Nex
     async get(cacheKey: string, context: NextContext = {}): Promise<NextIsrEntry | null> {
       const next = await stores;
       // The kind is optional. Only the keys of pages start with a slash.
-      const isPage = context.kind === undefined ? cacheKey.startsWith('/') : !isData(context.kind);
+      const isPage = context.kind === undefined ? cacheKey.startsWith('/') : !isBuildIndependent(context.kind);
       const stored = isPage
         ? await pagesOf(next, this.#setup).get(this.#setup, cacheKey, context)
         : next.entries.get(cacheKey);
@@ -66,7 +67,7 @@ export function nextIsrCacheHandler(source: NextCacheSource): new (context?: Nex
     async set(cacheKey: string, data: unknown, context: NextContext = {}): Promise<void> {
       const next = await stores;
       const stored = toStoredEntry(data as NextValue | null, context, Date.now());
-      if (!isData(stored.value?.kind)) return pagesOf(next, this.#setup).set(this.#setup, cacheKey, stored);
+      if (!isBuildIndependent(stored.value?.kind)) return pagesOf(next, this.#setup).set(this.#setup, cacheKey, stored);
       const expire = context.cacheControl?.expire;
       next.entries.set(cacheKey, stored, expire === undefined ? {} : { ttl: exactMs(expire * 1000) });
     }
@@ -81,7 +82,7 @@ export function nextIsrCacheHandler(source: NextCacheSource): new (context?: Nex
 }
 
 /** Whether entries of this kind are independent of the build. */
-function isData(kind: string | undefined): boolean {
+function isBuildIndependent(kind: string | undefined): boolean {
   return kind === 'FETCH' || kind === 'IMAGE';
 }
 

@@ -1,6 +1,6 @@
 import type { Namespace } from '../api/namespace.js';
 import type { NextBuild, NextSetup } from './next-build.js';
-import { idleTtl, type NextCache, renew, shortKey } from './next-cache.js';
+import { idleTtl, type NextCache, renewIdleTtl, shortKey } from './next-cache.js';
 import { type NextContext, type StoredEntry, toStoredEntry } from './next-entry.js';
 
 const expiresAtMs = ({ lastModified, cacheControl }: StoredEntry): number =>
@@ -40,13 +40,13 @@ export class NextPages {
     // The files must not be used before this server knows what has been revalidated.
     if (this.#renderedPages.ttl(key) === undefined) await this.#next.synced;
     const isReplaced = this.#next.tags.markedAt(`replaced:${key}`) !== undefined;
-    if (isReplaced) await this.#build.setReplaced(setup, key);
+    if (isReplaced) await this.#build.markReplaced(setup, key);
     const entry = this.#renderedPages.get(key);
-    if (entry !== undefined) renew(this.#renderedPages, key, expiresAtMs(entry));
+    if (entry !== undefined) renewIdleTtl(this.#renderedPages, key, expiresAtMs(entry));
     if (entry !== undefined || isReplaced) return entry;
     // Next.js reads fewer files for a fallback.
     const copyKey = context.isFallback ? `fallback:${key}` : key;
-    const copy = this.#copies.get(copyKey) ?? (await this.#load(setup, cacheKey, context, copyKey));
+    const copy = this.#copies.get(copyKey) ?? (await this.#loadPrerendered(setup, cacheKey, context, copyKey));
     if (copy === undefined) return undefined;
     this.#prerenderedKeys.add(key);
     return copy;
@@ -60,10 +60,11 @@ export class NextPages {
     if (!this.#prerenderedKeys.delete(key)) return;
     tags.mark(`replaced:${key}`, entry.lastModified);
     this.#copies.deleteMany([key, `fallback:${key}`]);
-    await this.#build.setReplaced(setup, key);
+    await this.#build.markReplaced(setup, key);
   }
 
-  async #load(
+  /** Reads a prerendered page from disk and caches it. Returns undefined if it is missing or may be outdated. */
+  async #loadPrerendered(
     setup: NextSetup,
     cacheKey: string,
     context: NextContext,
@@ -72,9 +73,9 @@ export class NextPages {
     const page = (await this.#build.readPage(setup, cacheKey, context)) as Omit<StoredEntry, 'tags'> | null | undefined;
     if (!page) return undefined;
     const key = this.#keyOf(cacheKey);
-    const builtMs = this.#builtAtMs();
+    const builtMs = this.#reconcileBuildTime();
     this.#prerenderedKeys.add(key);
-    if (this.#build.isReplaced(key) || !this.#next.tags.remembers(builtMs)) return undefined;
+    if (this.#build.isReplaced(key) || !this.#next.tags.hasHistorySince(builtMs)) return undefined;
     const copy = { ...toStoredEntry(page.value, page, page.lastModified), builtMs };
     try {
       this.#copies.set(copyKey, copy, { ttl: '1d' });
@@ -84,9 +85,12 @@ export class NextPages {
     return copy;
   }
 
-  /** The earliest time that any server has seen for this build, because a deployment may reset file times. */
-  #builtAtMs(): number {
-    const { id, builtMs } = this.#build;
+  /**
+   * Shares this server's build time if it is the earliest, and returns the earliest time that any server has seen for
+   * this build. The times can differ, because a deployment may reset file times.
+   */
+  #reconcileBuildTime(): number {
+    const { id, builtAtMs: builtMs } = this.#build;
     const recordedAtMs = this.#next.tags.markedAt(`build:${id}`) ?? Number.POSITIVE_INFINITY;
     if (builtMs < recordedAtMs) this.#next.tags.mark(`build:${id}`, builtMs);
     return Math.min(builtMs, recordedAtMs);

@@ -41,7 +41,7 @@ export class NextTags {
   }
 
   /** Whether all revalidations since `fromMs` are still known. */
-  remembers(fromMs: number): boolean {
+  hasHistorySince(fromMs: number): boolean {
     const { keys, evictions } = this.#marks.stats();
     if (keys < maxMarks) return true;
     if (evictions >= this.#horizon.untilEvictions) {
@@ -61,8 +61,8 @@ export class NextTags {
     return states.some(({ staleMs }) => staleMs >= fromMs) ? 'stale' : 'fresh';
   }
 
-  /** The last time at which one of the tags expired, or 0. */
-  lastExpired(tags: readonly string[]): number {
+  /** The latest expiry time of any of the tags, which may be in the future, or 0 if there is none. */
+  latestExpiryMs(tags: readonly string[]): number {
     return this.#statesOf(tags).reduce((last, { expiredMs }) => Math.max(last, expiredMs), 0);
   }
 

@@ -1,5 +1,5 @@
 import type { Namespace } from '../api/namespace.js';
-import { idleTtl, type NextCacheSource, openNextCache, renew, shortKey } from './next-cache.js';
+import { idleTtl, type NextCacheSource, openNextCache, renewIdleTtl, shortKey } from './next-cache.js';
 import { toNextMs, toWallMs } from './next-time.js';
 
 export type { NextCacheSource } from './next-cache.js';
@@ -50,6 +50,7 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
     entries: cache.namespace<StoredEntry>('entries'),
     tags,
   }));
+  // Avoid an unhandled rejection. The handler methods await `stores`, and so receive the error.
   stores.catch(() => {});
   const pendingWrites = new Map<string, Promise<void>>();
 
@@ -63,8 +64,9 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
       if (entry === undefined || Date.now() >= expiresAtMs(entry)) return undefined;
       const state = tags.freshnessOf([...entry.tags, ...softTags], entry.timestamp);
       if (state === 'expired') return undefined;
-      renew(entries, key, expiresAtMs(entry));
+      renewIdleTtl(entries, key, expiresAtMs(entry));
       const { bytes, ...rest } = entry;
+      // A negative lifetime makes Next.js treat the entry as stale.
       const revalidate = state === 'stale' ? -1 : entry.revalidate;
       return {
         ...rest,
@@ -89,7 +91,7 @@ export function nextCacheHandler(source: NextCacheSource): NextCacheHandler {
     async refreshTags() {},
 
     async getExpiration(tags) {
-      const wallMs = (await stores).tags.lastExpired(tags);
+      const wallMs = (await stores).tags.latestExpiryMs(tags);
       return wallMs === 0 ? 0 : toNextMs(wallMs);
     },
 

@@ -53,7 +53,7 @@ export class ExpressRateLimitStore {
   }
 
   async increment(key: string): Promise<Hits> {
-    return toExpressHits(await take(this.#counters, key, this.#windowMs, this.#limit));
+    return toExpressHits(await countRequest(this.#counters, key, this.#windowMs, this.#limit));
   }
 
   async decrement(key: string): Promise<void> {
@@ -127,8 +127,9 @@ export function fastifyRateLimitStore(
     }
 
     incr(key: string, callback: Callback, timeWindow: number, max: number): void {
+      // A ban depends on how far a client exceeds the limit, so rejected requests must be counted too.
       const limit = this.#isBanning ? Number.MAX_SAFE_INTEGER : max;
-      respond(callback, () => take(this.#counters, key, timeWindow, limit));
+      respond(callback, () => countRequest(this.#counters, key, timeWindow, limit));
     }
 
     read(key: string, callback: Callback): void {
@@ -187,7 +188,7 @@ export async function rateLimitHeaders(_request: unknown, reply: Reply): Promise
 type Total = Pick<Counted, 'total' | 'leftMs'>;
 
 /** Counts a request. If it is rejected, the total is above `limit`, as the libraries expect. */
-async function take(counters: RateCounters, key: string, windowMs: number, limit: number): Promise<Total> {
+async function countRequest(counters: RateCounters, key: string, windowMs: number, limit: number): Promise<Total> {
   const { total, leftMs, isCounted } = await counters.take(key, windowMs, limit);
   return { total: isCounted ? total : total + 1, leftMs };
 }

@@ -17,6 +17,7 @@ interface Client {
   destroy?(): unknown;
 }
 
+/** Throws an `ArgumentError` unless `client` is an ioredis or node-redis client for a single server. */
 export function checkClient(client: unknown): void {
   const has = (name: string): boolean => typeof client === 'object' && client !== null && name in client;
   if (!['duplicate', 'publish', 'subscribe'].every(has))
@@ -82,7 +83,7 @@ export class PubSub {
     }
   }
 
-  /** Returns the number of receivers. Never rejects. */
+  /** Publishes a message and returns the number of receivers, or 0 after a failure. Never rejects. */
   async publish(channel: string, message: Buffer): Promise<number> {
     try {
       return Number(await this.#publisher.publish(channel, message));

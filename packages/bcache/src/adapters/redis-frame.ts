@@ -16,7 +16,19 @@ const kinds = ['join', 'heartbeat', 'leave', 'direct', 'shared', 'probe', 'ack']
 const version = 1;
 const headerBytes = 10;
 const maxIdBytes = 512;
+const instanceOffset = 2;
+const u48Bytes = 6;
+/** The size of a probe or ack. Only a leave frame is shorter. */
+const probeBytes = 16;
+// Offsets in a join or heartbeat frame.
+const protocolOffset = 16;
+const idOffset = 17;
+// Offsets in a direct or shared frame.
+const sizeFieldOffset = 16;
+const offsetFieldOffset = 20;
+const partDataOffset = 24;
 
+/** A piece of a message to one peer (`direct`) or to all peers (`shared`). A lane is a channel's send queue. */
 export interface Part {
   readonly kind: 'direct' | 'shared';
   readonly position: number;
@@ -33,26 +45,26 @@ export type Frame =
 
 /** Encodes a frame. `instance` identifies the sender, as 16 hexadecimal digits. */
 export function encodeFrame(instance: string, frame: Frame): Buffer {
-  const head = Buffer.allocUnsafe(headerBytes + 14);
+  const head = Buffer.allocUnsafe(partDataOffset);
   head[0] = version;
   head[1] = kinds.indexOf(frame.kind);
-  head.write(instance, 2, 'hex');
+  head.write(instance, instanceOffset, 'hex');
   if (frame.kind === 'leave') return head.subarray(0, headerBytes);
   if ('member' in frame) {
     const { id, startedMs = 0, protocol = 0 } = frame.member;
-    head.writeUIntBE(startedMs, 10, 6);
-    head[16] = protocol;
-    return Buffer.concat([head.subarray(0, 17), Buffer.from(id)]);
+    head.writeUIntBE(startedMs, headerBytes, u48Bytes);
+    head[protocolOffset] = protocol;
+    return Buffer.concat([head.subarray(0, idOffset), Buffer.from(id)]);
   }
-  head.writeUIntBE(frame.position, 10, 6);
-  if (!('bytes' in frame)) return head.subarray(0, 16);
-  head.writeUInt32BE(frame.size, 16);
-  head.writeUInt32BE(frame.offset, 20);
+  head.writeUIntBE(frame.position, headerBytes, u48Bytes);
+  if (!('bytes' in frame)) return head.subarray(0, probeBytes);
+  head.writeUInt32BE(frame.size, sizeFieldOffset);
+  head.writeUInt32BE(frame.offset, offsetFieldOffset);
   return Buffer.concat([head, frame.bytes]);
 }
 
 export function senderOf(message: Buffer): string {
-  return message.toString('hex', 2, headerBytes);
+  return message.toString('hex', instanceOffset, headerBytes);
 }
 
 /** Decodes a frame, or returns undefined if the message is invalid. */
@@ -60,20 +72,22 @@ export function decodeFrame(message: Buffer): Frame | undefined {
   const kind = kinds[message[1] ?? -1];
   if (message[0] !== version || kind === undefined) return undefined;
   if (kind === 'leave') return message.length === headerBytes ? { kind } : undefined;
-  if (message.length < 16) return undefined;
-  const number = message.readUIntBE(10, 6);
-  if (kind === 'probe' || kind === 'ack') return message.length === 16 ? { kind, position: number } : undefined;
+  if (message.length < probeBytes) return undefined;
+  const positionOrStartMs = message.readUIntBE(headerBytes, u48Bytes);
+  if (kind === 'probe' || kind === 'ack')
+    return message.length === probeBytes ? { kind, position: positionOrStartMs } : undefined;
   if (kind === 'join' || kind === 'heartbeat') {
-    const id = message.length <= 17 + maxIdBytes ? message.toString('utf8', 17) : '';
+    const id = message.length <= idOffset + maxIdBytes ? message.toString('utf8', idOffset) : '';
+    // A node ID must not be empty, or contain a slash or NUL.
     return /^[^/\0]+$/.test(id)
-      ? { kind, member: { id, address: '', protocol: message[16]!, startedMs: number } }
+      ? { kind, member: { id, address: '', protocol: message[protocolOffset]!, startedMs: positionOrStartMs } }
       : undefined;
   }
-  if (message.length < 24) return undefined;
-  const size = message.readUInt32BE(16);
-  const offset = message.readUInt32BE(20);
-  const bytes = message.subarray(24);
+  if (message.length < partDataOffset) return undefined;
+  const size = message.readUInt32BE(sizeFieldOffset);
+  const offset = message.readUInt32BE(offsetFieldOffset);
+  const bytes = message.subarray(partDataOffset);
   return size <= maxMessageBytes && offset + bytes.length <= size
-    ? { kind, position: number, size, offset, bytes }
+    ? { kind, position: positionOrStartMs, size, offset, bytes }
     : undefined;
 }

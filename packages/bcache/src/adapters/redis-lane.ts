@@ -1,7 +1,10 @@
 import type { Frame, Part } from './redis-frame.js';
 
 const partBytes = 256 * 1024;
-/** By default, Redis disconnects a subscriber that is 32 MB behind, or 8 MB for a minute. */
+/**
+ * The maximum amount of unacknowledged data. By default, Redis disconnects a subscriber that is 32 MB behind, or 8 MB
+ * for a minute.
+ */
 const windowBytes = 2 * 1024 * 1024;
 /** Approximate memory overhead per queued message. */
 const overheadBytes = 256;
@@ -63,6 +66,7 @@ export class Lane {
     if (!this.isEmpty) this.#probe();
   }
 
+  /** Asks the receiver to acknowledge everything sent so far. */
   #probe(): void {
     this.#probedPosition = this.#sentPosition;
     this.#publish({ kind: 'probe', position: this.#sentPosition });

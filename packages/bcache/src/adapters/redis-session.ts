@@ -4,7 +4,7 @@ import type { Frame, Part } from './redis-frame.js';
 import { Assembler, Lane } from './redis-lane.js';
 
 export interface SessionSetup {
-  readonly own: BusMember;
+  readonly localMember: BusMember;
   readonly instance: string;
   readonly maxQueueBytes: number;
   readonly handlers: BusHandlers;
@@ -59,8 +59,9 @@ export class Session {
     if (this.#byId.size > 0 && lane?.send(bytes) === false) this.#setup.stats.overflows++;
   }
 
+  /** Sends a heartbeat and removes silent peers. A replaced node sends its heartbeat only to itself. */
   tick(): void {
-    const { publish, own: localMember, instance } = this.#setup;
+    const { publish, localMember, instance } = this.#setup;
     if (this.#replacedTicks > 0) this.#replacedTicks--;
     publish(this.#replacedTicks > 0 ? instance : everyone, { kind: 'heartbeat', member: localMember });
     this.#broadcastLane.tick();
@@ -70,7 +71,8 @@ export class Session {
     }
   }
 
-  step(from: string, frame: Frame): void {
+  /** Handles a frame. `from` is the sender's instance, a random ID that changes on each start. */
+  handleFrame(from: string, frame: Frame): void {
     if (from === this.#setup.instance) {
       if (frame.kind === 'probe') this.#broadcastLane.acknowledge(frame.position);
       return;
@@ -103,7 +105,7 @@ export class Session {
   }
 
   #add(instance: string, member: BusMember): void {
-    const { own: localMember, handlers, maxQueueBytes, publish } = this.#setup;
+    const { localMember, handlers, maxQueueBytes, publish } = this.#setup;
     // If two processes share an ID, the newer one wins.
     const isNewerThan = (other: BusMember, otherInstance: string): boolean =>
       member.startedMs === other.startedMs ? instance > otherInstance : member.startedMs! > other.startedMs!;
@@ -124,12 +126,12 @@ export class Session {
 
   /** Sends a heartbeat to a new peer, which ignores this node's messages until it has received one. */
   #greet({ instance, member }: Peer): void {
-    this.#setup.publish(instance, { kind: 'heartbeat', member: this.#setup.own });
+    this.#setup.publish(instance, { kind: 'heartbeat', member: this.#setup.localMember });
     this.#setup.handlers.connected(member.id);
   }
 
   #onDuplicateId(): void {
-    const { own: localMember, handlers } = this.#setup;
+    const { localMember, handlers } = this.#setup;
     const message = `another node uses the id '${localMember.id}'. This node runs standalone until that node stops; give each node its own peerId`;
     if (this.#replacedTicks === 0) handlers.error(new CacheError('duplicate-id', message));
     this.#replacedTicks = maxSilentTicks;

@@ -2,7 +2,7 @@ import { ArgumentError, type Known, show } from '@dcache/base';
 import { showRedacted } from '../arguments/argument.js';
 import type { Duration } from '../arguments/duration.js';
 import type { SpaceMode } from '../core/memory/space.js';
-import { defaultNames, type FillOptions, type SetOptions } from '../fill/options.js';
+import { defaultOptionNames, type FillOptions, type SetOptions } from '../fill/options.js';
 
 export interface NamespaceOptions extends Omit<FillOptions, 'signal' | 'tags'> {
   /**
@@ -29,11 +29,11 @@ export type Filled<V, T> = unknown extends V ? T : V;
 
 export type CounterOptions = Pick<SetOptions, 'ttl'>;
 
-export const counterNames: Known<CounterOptions> = { ttl: true };
+export const counterOptionNames: Known<CounterOptions> = { ttl: true };
 /** Maximum length of a key in characters. */
 export const maxKeyLength: number = 16 * 1024;
-export const namespaceNames: Known<NamespaceOptions> = {
-  ...defaultNames,
+export const namespaceOptionNames: Known<NamespaceOptions> = {
+  ...defaultOptionNames,
   mode: true,
   maxKeys: true,
   maxBytes: true,
@@ -41,7 +41,7 @@ export const namespaceNames: Known<NamespaceOptions> = {
 };
 
 /** Converts the last argument of `getOrSet` and similar methods, which can be a time to live instead of options. */
-export function fillOptions<O extends object>(optionsOrTtl: O | Duration | undefined): O | undefined {
+export function toFillOptions<O extends object>(optionsOrTtl: O | Duration | undefined): O | undefined {
   return typeof optionsOrTtl === 'string' || typeof optionsOrTtl === 'number'
     ? ({ ttl: optionsOrTtl } as unknown as O)
     : optionsOrTtl;
@@ -52,7 +52,7 @@ export function invalidKeyError(key: unknown): ArgumentError {
 }
 
 /** Throws unless `list` is an iterable. Strings are rejected, because they would be split into characters. */
-export function iterable<T>(method: string, subject: string, list: Iterable<T>): Iterable<T> {
+export function checkIterable<T>(method: string, subject: string, list: Iterable<T>): Iterable<T> {
   if (typeof list === 'string' || typeof (list as Iterable<T> | undefined)?.[Symbol.iterator] !== 'function')
     throw new ArgumentError(`${method} requires an array or other iterable of ${subject}, got ${showRedacted(list)}`);
   return list;

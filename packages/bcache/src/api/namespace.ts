@@ -1,5 +1,5 @@
 import { ArgumentError, redactKey, show } from '@dcache/base';
-import { checkWellFormed, kindOf, oneOf } from '../arguments/argument.js';
+import { checkOneOf, checkWellFormed, kindOf } from '../arguments/argument.js';
 import type { Duration } from '../arguments/duration.js';
 import { noLimits, resolveLimits } from '../arguments/limits.js';
 import { versionSuffix } from '../arguments/version-mark.js';
@@ -7,18 +7,24 @@ import type { ManyFiller } from '../fill/batch.js';
 import {
   type Filler,
   type FillOptions,
-  fillNames,
+  fillOptionNames,
   resolveDefaults,
   resolveFill,
   type SureFiller,
 } from '../fill/options.js';
 import { type WrapOptions, type Wrapped, type WrapTarget, wrapFunction } from '../fill/wrap.js';
 import type { Count, Counted } from '../update/count.js';
-import { type SureUpdater, type UpdateOptions, type Updater, updateNames } from '../update/options.js';
+import { type SureUpdater, type UpdateOptions, type Updater, updateOptionNames } from '../update/options.js';
 import { detachedCopy } from '../value/own-text.js';
 import { AsyncNamespace } from './async-namespace.js';
 import { MemoryNamespace } from './memory-namespace.js';
-import { type Filled, fillOptions, iterable, type NamespaceOptions, namespaceNames } from './namespace-options.js';
+import {
+  checkIterable,
+  type Filled,
+  type NamespaceOptions,
+  namespaceOptionNames,
+  toFillOptions,
+} from './namespace-options.js';
 
 /**
  * A named set of keys and values. Methods that return a promise may wait for fillers, other nodes or the second tier.
@@ -58,7 +64,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
       throw new ArgumentError(`updater must be a function that returns the new value, got ${kindOf(updater)}`);
     this.checkReplicated('update');
     const options = typeof optionsOrTtl === 'object' ? optionsOrTtl : { ttl: optionsOrTtl };
-    const { ttlMs, graceMs, tags, hardTimeoutMs } = resolveFill(options, this.defaults, updateNames, 'update');
+    const { ttlMs, graceMs, tags, hardTimeoutMs } = resolveFill(options, this.defaults, updateOptionNames, 'update');
     const overrides = {
       ...(options.ttl === undefined ? {} : { ttlMs }),
       ...(options.grace === undefined ? {} : { graceMs }),
@@ -101,7 +107,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     options?: FillOptions | Duration,
   ): Promise<Filled<V, T> | undefined>;
   getOrSet(key: string, filler: Filler<V>, optionsOrTtl?: FillOptions | Duration): Promise<V | undefined> {
-    const options = fillOptions(optionsOrTtl);
+    const options = toFillOptions(optionsOrTtl);
     let value: V | undefined;
     try {
       value = this.get(key);
@@ -128,12 +134,12 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     filler: ManyFiller<V>,
     optionsOrTtl?: FillOptions | Duration,
   ): Promise<Map<string, V>> {
-    const options = fillOptions(optionsOrTtl);
-    const uniqueKeys = [...new Set(iterable('getOrSetMany', 'keys', keys))];
+    const options = toFillOptions(optionsOrTtl);
+    const uniqueKeys = [...new Set(checkIterable('getOrSetMany', 'keys', keys))];
     for (const key of uniqueKeys) this.check(key);
     if (typeof filler !== 'function')
       throw new ArgumentError(`the getOrSetMany filler must be a function, got ${kindOf(filler)}`);
-    const fill = resolveFill(options, this.defaults, fillNames, 'getOrSetMany');
+    const fill = resolveFill(options, this.defaults, fillOptionNames, 'getOrSetMany');
     const values = this.getMany(uniqueKeys);
     const missingKeys = uniqueKeys.filter((key) => !values.has(key));
     if (fill.refreshAhead > 0) this.driver.parts.loader.refreshManyAhead(this.space, [...values.keys()], filler, fill);
@@ -183,9 +189,9 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
       wrapped: this.driver.wrappedIn(this.name),
       getOrSet: (key, filler, fill) => this.getOrSet(key, filler, fill),
       delete: (key) => this.delete(key),
-      check: (fill) => void resolveFill(fill, this.defaults, fillNames, 'wrap'),
+      check: (fill) => void resolveFill(fill, this.defaults, fillOptionNames, 'wrap'),
     };
-    return wrapFunction(target, load, fillOptions(options) ?? {});
+    return wrapFunction(target, load, toFillOptions(options) ?? {});
   }
 
   /**
@@ -196,8 +202,8 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
       throw new ArgumentError(`namespace name must be 1 to 1024 characters, got ${show(name)}`);
     checkWellFormed('namespace', name);
     this.checkOpen();
-    const defaults = resolveDefaults(options, this.defaults, namespaceNames, 'namespace');
-    const mode = options.mode === undefined ? undefined : oneOf('mode', options.mode, ['replicate', 'invalidate']);
+    const defaults = resolveDefaults(options, this.defaults, namespaceOptionNames, 'namespace');
+    const mode = options.mode === undefined ? undefined : checkOneOf('mode', options.mode, ['replicate', 'invalidate']);
     const { maxKeys, maxBytes, version } = options;
     const versionedName = `${name}${versionSuffix(version)}`;
     const fullName = detachedCopy(this.name === '' ? versionedName : `${this.name}:${versionedName}`);
@@ -219,7 +225,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
       this.check(key);
       if (typeof filler !== 'function')
         throw new ArgumentError(`the getOrSet filler must be a function, got ${kindOf(filler)}`);
-      const fill = resolveFill(options, this.defaults, fillNames, 'getOrSet');
+      const fill = resolveFill(options, this.defaults, fillOptionNames, 'getOrSet');
       if (value === undefined) return this.driver.parts.loader.load(this.space, key, filler, fill, options?.signal);
       if (fill.refreshAhead > 0) this.driver.parts.loader.refreshAhead(this.space, key, filler, fill);
       return Promise.resolve(value);

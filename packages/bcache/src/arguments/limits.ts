@@ -14,13 +14,9 @@ export const noLimits: Limits = { maxKeys: maxPossibleKeys, maxBytes: Number.POS
 
 /** Checks the limits of a cache or namespace. If only `maxBytes` is set, the default key limit does not apply. */
 export function resolveLimits({ maxKeys, maxBytes }: LimitOptions, defaults: Limits): Limits {
+  const defaultMaxKeys = maxBytes === undefined ? defaults.maxKeys : maxPossibleKeys;
   return {
-    maxKeys:
-      maxKeys === undefined
-        ? maxBytes === undefined
-          ? defaults.maxKeys
-          : maxPossibleKeys
-        : checkInteger('maxKeys', maxKeys, 1, maxPossibleKeys),
+    maxKeys: maxKeys === undefined ? defaultMaxKeys : checkInteger('maxKeys', maxKeys, 1, maxPossibleKeys),
     maxBytes: maxBytes === undefined ? defaults.maxBytes : toBytes(maxBytes, 'maxBytes'),
   };
 }

@@ -5,7 +5,7 @@ import type { BusMember } from './bus.js';
 export interface ContactsOptions {
   readonly clock: Clock;
   /** This node, as the others see it. */
-  readonly own: () => BusMember;
+  readonly localMember: () => BusMember;
   /** Called once for each member that does not respond. */
   readonly onSilent: (error: CacheError) => void;
 }
@@ -37,7 +37,7 @@ export class Contacts {
   }
 
   /** Starts watching a new member. */
-  joined(member: BusMember): void {
+  watch(member: BusMember): void {
     if (this.#pendingContacts.has(member.id)) return;
     const cancel = this.#options.clock.after(responseTimeoutMs, () => {
       const fault = this.#errorFor(member.id);
@@ -48,13 +48,13 @@ export class Contacts {
   }
 
   /** Records that a stream to the member has opened. */
-  reached(id: string): void {
+  recordConnected(id: string): void {
     const contact = this.#pendingContacts.get(id);
     if (contact !== undefined) contact.isReached = true;
   }
 
   /** Records why a stream to the member failed to open. */
-  failed(id: string, fault: Error): void {
+  recordFailure(id: string, fault: Error): void {
     const contact = this.#pendingContacts.get(id);
     if (contact !== undefined) contact.fault = fault;
   }
@@ -63,7 +63,7 @@ export class Contacts {
    * Stops watching a member that has responded or left. Failed members are still watched, because they may only be
    * unreachable from this node.
    */
-  settled(id: string): void {
+  unwatch(id: string): void {
     this.#forget(id);
   }
 
@@ -91,7 +91,7 @@ export class Contacts {
     const cause = fault === undefined ? {} : { cause: fault };
     const summary = `peer '${id}'${location === '' ? '' : ` at ${location}`} is a member, but does not exchange data with this node`;
     if (isReached || fault === undefined) {
-      const { streams, address } = this.#options.own();
+      const { streams, address } = this.#options.localMember();
       const localAddress = streams ?? address;
       return new CacheError(
         code,

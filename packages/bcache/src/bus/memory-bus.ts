@@ -27,6 +27,7 @@ export class MemoryHub {
     this.#changeMembership(() => this.#partitioned.delete(id));
   }
 
+  /** Connects a bus that is starting, and notifies all members. */
   enter(bus: MemoryBus, handlers: BusHandlers): void {
     this.#replace(bus.id);
     const isFirst = this.#buses.size === 0;
@@ -34,6 +35,7 @@ export class MemoryHub {
     if (isFirst) handlers.alone();
   }
 
+  /** Disconnects a bus that is stopping, unless a newer bus has replaced it. */
   leave(bus: MemoryBus): void {
     if (this.holds(bus)) this.#changeMembership(() => this.#buses.delete(bus.id));
   }

@@ -5,7 +5,7 @@ import { afterEach, type TestContext, test } from 'node:test';
 import type { JoinReason } from '@dcache/serf';
 import { freePort, until } from '@dcache/testing';
 import { type Cache, createCache } from '../cache.js';
-import { joinFault } from '../net/join-fault.js';
+import { joinFailureMessage } from '../net/join-fault.js';
 import type { CacheOptions } from '../options.js';
 
 interface Warning {
@@ -102,7 +102,7 @@ test('the message for each reason why a peer does not answer says what to do', a
   assert.match(said[0]!.error, /the listen port of another node/);
   await cache.close();
   silent.close();
-  const remedy = (reason: JoinReason): string => joinFault(new Map([['a:1', { text: 'any text', reason }]]));
+  const remedy = (reason: JoinReason): string => joinFailureMessage(new Map([['a:1', { text: 'any text', reason }]]));
   assert.match(remedy('unresolved'), /host name/);
   assert.match(remedy('no-answer'), /firewall/);
   assert.match(remedy('not-listening'), /first node, you can ignore this message/);

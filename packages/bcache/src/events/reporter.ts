@@ -69,6 +69,7 @@ export class Reporter {
     this.#options.logger.warn({ ...fields, ...redacted, code: codeOf(error), error: error.message }, 'cache error');
   }
 
+  /** Ends the startup phase. New errors are emitted immediately, and those held back follow after a delay. */
   started(): void {
     this.#isStarted = true;
     this.#cancelStartupTimer = this.#options.clock.after(startupDelayMs, () => this.#emitStartupErrors());
@@ -89,7 +90,7 @@ export class Reporter {
     if (this.#issuedWarnings.has(code)) return;
     this.#issuedWarnings.add(code);
     const message = `set(${show(redactKey(key))}) received a frozen object returned by the cache. Changes to it have no effect; store a copy such as { ...value }, or set copy: 'clone'. To extend only the TTL, use touch`;
-    advise(this.#options.logger, code, message);
+    logOrEmitWarning(this.#options.logger, code, message);
   }
 
   /**
@@ -98,22 +99,23 @@ export class Reporter {
   mistakenCall(message: string): void {
     if (this.#issuedWarnings.has(message)) return;
     this.#issuedWarnings.add(message);
-    advise(this.#options.logger, 'mistaken-call', message);
+    logOrEmitWarning(this.#options.logger, 'mistaken-call', message);
   }
 
   /** Warns that other machines can reach this node although it has no gossip key. */
   unprotected(address: string, hasTls: boolean): void {
     const risk = hasTls ? 'add and remove members' : 'read and change all values';
-    advise(
+    logOrEmitWarning(
       this.#options.logger,
       'no-keyring',
       `the cache is listening on ${address} without a key, so any host that reaches this address can ${risk}. Set the keyring option on all nodes; \`openssl rand -base64 32\` generates a key`,
     );
   }
 
+  /** Warns that this node is leaving before a peer has confirmed receipt of its data. */
   notHandedOver(limitMs: number): void {
     const message = `peers did not confirm receipt of this node's data within ${Math.round(limitMs)} ms of closing. If they are slow or the cache is large, pass a longer timeout to close()`;
-    advise(this.#options.logger, 'handover-incomplete', message);
+    logOrEmitWarning(this.#options.logger, 'handover-incomplete', message);
   }
 
   close(): void {
@@ -150,7 +152,7 @@ export class Reporter {
 }
 
 /** Logs a warning, or emits a process warning if there is no logger. */
-export function advise(logger: Logger, code: string, message: string): void {
+export function logOrEmitWarning(logger: Logger, code: string, message: string): void {
   if (logger === silentLogger) warn(code, message);
   else logger.warn({ code }, message);
 }

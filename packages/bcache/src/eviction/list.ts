@@ -2,7 +2,8 @@ import type { Slots } from '../core/memory/slots.js';
 
 /**
  * A doubly linked list of slots, from the oldest (head) to the newest (tail). A slot is in at most one list. All
- * operations are O(1).
+ * operations are O(1). Slot s stores its older neighbor in `links[2s]` and its newer one in `links[2s + 1]`. A value
+ * of -1 means no slot.
  */
 export class SlotList {
   readonly #slots: Slots;

@@ -3,8 +3,10 @@ import type { Policy } from '../core/memory/policy.js';
 import type { Slots } from '../core/memory/slots.js';
 import { SlotList } from './list.js';
 
+// Per-slot flags: the entry has been read, and the entry is in the main queue.
 const readBit = 1;
 const mainBit = 4;
+/** The small queue's target share of all entries. */
 const smallShare = 0.25;
 
 /**

@@ -23,7 +23,7 @@ export class FrequencySketch {
    * Makes room for twice as many keys. They keep their counts: the upper half of the blocks begins as a copy of the
    * lower half.
    */
-  double(): void {
+  doubleCapacity(): void {
     const table = new Int32Array(this.#table.length * 2);
     table.set(this.#table);
     table.set(this.#table, this.#table.length);
@@ -57,6 +57,7 @@ export class FrequencySketch {
   }
 
   #halve(): void {
+    // Halve eight counters at once. The mask clears the bit that each receives from its neighbor.
     for (let i = 0; i < this.#table.length; i++) this.#table[i] = (this.#table[i]! >>> 1) & 0x77777777;
     this.#additions >>>= 1;
   }

@@ -8,8 +8,10 @@ const Region = { window: 0, probation: 1, protected: 2 } as const;
 
 /** Hill climbing takes one step after this many accesses per entry of capacity. */
 const sampleFactor = 10;
+/** The initial step for resizing the window, as a share of the capacity. */
 const firstStepShare = 0.0625;
 const stepDecay = 0.98;
+/** A change in the hit ratio of at least this much resets the step to its full size. */
 const restartThreshold = 0.05;
 const protectedShare = 0.8;
 const firstCapacity = 1024;
@@ -44,7 +46,7 @@ export class TinyLfuPolicy implements Policy {
   #misses = 0;
   #lastHitRatio = 0;
   #step: number;
-  #admissions = 0;
+  #warmCandidateCount = 0;
 
   constructor(slots: Slots, capacity: number) {
     this.#slots = slots;
@@ -91,7 +93,7 @@ export class TinyLfuPolicy implements Policy {
   }
 
   victim(writtenSlot: number): number {
-    const victim = this.#choose();
+    const victim = this.#selectVictim();
     if (victim !== writtenSlot) return victim;
     for (const list of [this.#probation, this.#protected, this.#window]) {
       const other = list.head === writtenSlot ? list.next(writtenSlot) : list.head;
@@ -100,7 +102,7 @@ export class TinyLfuPolicy implements Policy {
     return victim;
   }
 
-  #choose(): number {
+  #selectVictim(): number {
     // Surplus entries of the window move to the end of probation. The last one competes with the victim.
     let candidate = -1;
     while (this.#window.length > this.#windowTarget) {
@@ -112,15 +114,15 @@ export class TinyLfuPolicy implements Policy {
     const victim = this.#probation.head;
     if (victim < 0) return this.#protected.head >= 0 ? this.#protected.head : this.#window.head;
     if (candidate < 0 || candidate === victim) return victim;
-    return this.#isAdmitted(candidate, victim) ? victim : candidate;
+    return this.#tryAdmit(candidate, victim) ? victim : candidate;
   }
 
-  #isAdmitted(candidate: number, victim: number): boolean {
+  #tryAdmit(candidate: number, victim: number): boolean {
     const candidateFrequency = this.#sketch.frequency(this.#hashOf(candidate));
     const victimFrequency = this.#sketch.frequency(this.#hashOf(victim));
     if (candidateFrequency > victimFrequency) return true;
     // Admit one in 128 warm candidates. A counter replaces a random number to keep runs reproducible.
-    return candidateFrequency >= warmFrequency && ++this.#admissions % 128 === 0;
+    return candidateFrequency >= warmFrequency && ++this.#warmCandidateCount % 128 === 0;
   }
 
   /** Limits the protected segment to its share. */
@@ -142,7 +144,7 @@ export class TinyLfuPolicy implements Policy {
     this.#capacity = Math.min(this.#capacity * 2, this.#maxCapacity);
     this.#windowTarget *= 2;
     this.#step *= 2;
-    this.#sketch.double();
+    this.#sketch.doubleCapacity();
   }
 
   /**
@@ -183,6 +185,7 @@ export class TinyLfuPolicy implements Policy {
 
   #listOf(slot: number): SlotList {
     const region = this.#region(slot);
-    return region === Region.window ? this.#window : region === Region.probation ? this.#probation : this.#protected;
+    if (region === Region.window) return this.#window;
+    return region === Region.probation ? this.#probation : this.#protected;
   }
 }

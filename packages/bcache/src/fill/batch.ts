@@ -27,9 +27,9 @@ interface Member {
 }
 
 /**
- * Combines the fills of many keys into one filler call. Each key still has its own flight, and either joins the call
- * (`join`) or leaves because its value comes from elsewhere (`leave`). The filler is called once every key has done one
- * or the other. Keys that join later, because another node's filler failed, trigger another call.
+ * Combines the fills of many keys into one filler call. Each key still has its own flight (pending fill), and either
+ * joins the call (`join`) or leaves because its value comes from elsewhere (`leave`). The filler is called once every
+ * key has done one or the other. Keys that join later, because another node's filler failed, trigger another call.
  */
 export class Batch<V> {
   readonly span: FillSpan | undefined;
@@ -55,7 +55,7 @@ export class Batch<V> {
   }
 
   /** Records an error, and returns whether it repeats the previous one. A single error can affect many keys. */
-  isReported(error: unknown): boolean {
+  noteError(error: unknown): boolean {
     const isKnown = this.#lastReportedError === error;
     this.#lastReportedError = error;
     return isKnown;

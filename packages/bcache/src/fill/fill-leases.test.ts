@@ -4,7 +4,7 @@ import { HandClock, turn } from '@dcache/testing';
 import { ownerOf } from '../locks/owner.js';
 import { PeerWatch } from '../locks/peer-watch.js';
 import { FillLeases, type LeaseResponse } from './fill-leases.js';
-import { decodeLease, LeaseOutcome, LeaseWait, storedMark } from './lease.js';
+import { decodeLease, LeaseOutcome, LeaseWait, tierLeasePrefix } from './lease.js';
 
 /** Several desks. The test controls their messages and their time. */
 class Coordinators {
@@ -71,7 +71,7 @@ class Coordinators {
     const noted: { answer: LeaseResponse | undefined } = { answer: undefined };
     this.desks
       .get(node)!
-      .ask(space, 'k', leaseMs, LeaseWait.yes)
+      .acquire(space, 'k', leaseMs, LeaseWait.yes)
       .then((answer) => {
         noted.answer = answer;
       });
@@ -158,7 +158,7 @@ test('an expired lease frees the waiting nodes; if a release is lost, the value 
   others.deliver();
   const waiting = others.ask(second);
   others.deliver();
-  others.desks.get(owner)!.stored('', 'k');
+  others.desks.get(owner)!.onValueStored('', 'k');
   others.deliver();
   await turn();
   assert.equal(waiting.answer, 'stored');
@@ -241,7 +241,7 @@ test('a lease that is granted to a late copy of a request does not block the oth
 });
 
 test('a write to the store keeps waiting for a slow holder, unlike a fill', async () => {
-  for (const space of ['', storedMark]) {
+  for (const space of ['', tierLeasePrefix]) {
     const desks = new Coordinators(names);
     desks.ask(first, 10_000, space);
     desks.deliver();

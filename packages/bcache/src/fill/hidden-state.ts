@@ -68,6 +68,7 @@ function findInPrototype(prototype: object): string | undefined {
   return privateState.test(Function.prototype.toString.call(type)) ? `a ${type.name} with private fields` : undefined;
 }
 
+/** Whether a constructor is built into the JavaScript engine. */
 export function isNative(type: unknown): boolean {
   return typeof type === 'function' && /\{\s*\[native code\]\s*\}$/.test(Function.prototype.toString.call(type));
 }
@@ -81,11 +82,11 @@ export function findOmittedField(value: object, json: unknown, text: string): st
   const isRecord = typeof json === 'object' && json !== null;
   for (const [key, field] of Object.entries(value)) {
     if (/^[_$]/.test(key) || field === undefined || (isRecord && key in json)) continue;
-    const isContained =
-      typeof field === 'string'
-        ? text.includes(JSON.stringify(field).slice(1, -1))
-        : !isRecord ||
-          (typeof field === 'object' ? field === json || isDeepStrictEqual(field, json) : text.includes(String(field)));
+    let isContained: boolean;
+    if (typeof field === 'string') isContained = text.includes(JSON.stringify(field).slice(1, -1));
+    else if (!isRecord) isContained = true;
+    else if (typeof field === 'object') isContained = field === json || isDeepStrictEqual(field, json);
+    else isContained = text.includes(String(field));
     if (!isContained) return `the field ${key} that toJSON omits`;
   }
   return undefined;

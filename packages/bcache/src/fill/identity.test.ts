@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm';
 import { ArgumentError } from '@dcache/base';
 import fc from 'fast-check';
 import { local } from '#test/local.js';
-import { textOf } from './identity.js';
+import { serializeArguments } from './identity.js';
 
 test('functions with the same name have separate keys, and two with the same source need the option key', async () => {
   const { cache } = await local<string>();
@@ -64,11 +64,14 @@ test('different arguments have different keys', () => {
     ['x'.repeat(2_000)],
     [`${'x'.repeat(2_000)}y`],
   ];
-  assert.equal(new Set(different.map((args) => textOf('f', args))).size, different.length);
+  assert.equal(new Set(different.map((args) => serializeArguments('f', args))).size, different.length);
   fc.assert(
     fc.property(fc.array(fc.jsonValue()), (args) => {
       fc.pre(!JSON.stringify(args).includes('-0') && JSON.stringify(args).length < 1_000);
-      assert.deepEqual(JSON.parse(textOf('f', args).replaceAll('-0', '0')), JSON.parse(JSON.stringify(args)));
+      assert.deepEqual(
+        JSON.parse(serializeArguments('f', args).replaceAll('-0', '0')),
+        JSON.parse(JSON.stringify(args)),
+      );
     }),
   );
 });
@@ -84,7 +87,7 @@ test('an argument without a unique text is refused, and the error says where it 
   circle.push(circle);
   for (const argument of [() => 1, Symbol('s'), new Secret(), { deep: [new WeakMap()] }, Promise.resolve(), circle])
     assert.throws(
-      () => textOf('find', [1, argument]),
+      () => serializeArguments('find', [1, argument]),
       (error) =>
         error instanceof ArgumentError && /key option for 'find': argument 2 is or contains/.test(error.message),
     );
@@ -97,8 +100,8 @@ test('calls that mean the same have one key, so delete finds the result', async 
   });
   await find({ size: 10, from: 20 }, undefined);
   assert.equal(find.delete({ from: 20, size: 10 }), true);
-  assert.equal(textOf('f', [undefined]), textOf('f', []));
-  assert.notEqual(textOf('f', [undefined, 1]), textOf('f', [1]));
+  assert.equal(serializeArguments('f', [undefined]), serializeArguments('f', []));
+  assert.notEqual(serializeArguments('f', [undefined, 1]), serializeArguments('f', [1]));
   await cache.close();
 });
 
@@ -143,7 +146,11 @@ test('an argument with data that its key would not contain is refused', () => {
     'a used regular expression': Object.assign(/a/g, { lastIndex: 1 }),
   };
   for (const [name, argument] of Object.entries(hidden))
-    assert.throws(() => textOf('find', [argument]), /wrap requires the key option for 'find': argument 1/, name);
+    assert.throws(
+      () => serializeArguments('find', [argument]),
+      /wrap requires the key option for 'find': argument 1/,
+      name,
+    );
 });
 
 test('a second class with the same name is refused', () => {
@@ -152,12 +159,12 @@ test('a second class with the same name is refused', () => {
       readonly age = 30;
     })();
   const classes = new Map();
-  assert.equal(textOf('find', [filter()], classes), '[Filter{"age":30}]');
-  assert.throws(() => textOf('find', [filter()], classes), /a second class with the name 'Filter'/);
+  assert.equal(serializeArguments('find', [filter()], classes), '[Filter{"age":30}]');
+  assert.throws(() => serializeArguments('find', [filter()], classes), /a second class with the name 'Filter'/);
 });
 
 test('arguments that show all their data keep their keys', () => {
   const args = [new URL('http://a/'), Buffer.from('a'), new Float64Array([Number.NaN]).subarray(1), /a/g, new Date(1)];
-  assert.equal(textOf('f', args), '[URL("http://a/"),Buffer(YQ==),Float64Array(),RegExp(/a/g),Date(1)]');
-  assert.equal(textOf('f', runInNewContext('[{ a: [1] }]')), '[Object{"a":[1]}]');
+  assert.equal(serializeArguments('f', args), '[URL("http://a/"),Buffer(YQ==),Float64Array(),RegExp(/a/g),Date(1)]');
+  assert.equal(serializeArguments('f', runInNewContext('[{ a: [1] }]')), '[Object{"a":[1]}]');
 });

@@ -16,11 +16,11 @@ const maxTextLength = 1_000;
 const maxDepth = 100;
 
 /**
- * Returns an identity for a function that is the same on all nodes, based on its name and source. Functions with the
- * same source can still capture different variables, so this throws if `functionsByIdentity` already has a different
- * function with that identity.
+ * Registers a function, and returns an identity that is the same on all nodes, based on its name and source. Functions
+ * with the same source can still capture different variables, so this throws if `functionsByIdentity` already has a
+ * different function with that identity.
  */
-export function identityOf(load: LoadFunction, functionsByIdentity: Map<string, LoadFunction>): string {
+export function registerFunction(load: LoadFunction, functionsByIdentity: Map<string, LoadFunction>): string {
   if (load.name === '') throw new ArgumentError('wrap requires the key or name option for an anonymous function');
   const identity = `${load.name}#${digest(Function.prototype.toString.call(load)).slice(0, 10)}`;
   const previousEntry = functionsByIdentity.get(identity);
@@ -36,7 +36,7 @@ export function identityOf(load: LoadFunction, functionsByIdentity: Map<string, 
  * Serializes arguments to a unique, JSON-like string. Trailing undefined arguments and the order of properties are
  * ignored. Throws an `ArgumentError` if an argument cannot be serialized uniquely.
  */
-export function textOf(name: string, args: readonly unknown[], classes: Classes = new Map()): string {
+export function serializeArguments(name: string, args: readonly unknown[], classes: Classes = new Map()): string {
   const significantArgs = args.slice(0, args.findLastIndex((arg) => arg !== undefined) + 1);
   const text = significantArgs.map((arg, index) => serialize(arg, { name, index, classes, ancestors: [] })).join();
   return text.length > maxTextLength ? `[#${digest(text)}]` : `[${text}]`;
@@ -101,7 +101,7 @@ function serializeObject(value: object, context: ArgumentContext): string {
   }
   if (prototype === Object.prototype || prototype === null) return `{${serializeFields()}}`;
   const type = (value.constructor as { name?: string } | undefined)?.name ?? 'object';
-  rejectIf(findClassConflict(type, prototype, context.classes));
+  rejectIf(registerClass(type, prototype, context.classes));
   const content = contentOf(value, serializeList);
   if (content !== undefined) {
     rejectIf(findExtraProperty(value) ?? findHiddenClassState(prototype));
@@ -131,8 +131,11 @@ function contentOf(value: object, serializeList: (values: Iterable<unknown>) => 
   return value instanceof ArrayBuffer ? Buffer.from(value).toString('base64') : undefined;
 }
 
-/** Detects a second class with the same name. Built-in classes from different realms count as the same class. */
-function findClassConflict(type: string, prototype: object, classes: Classes): string | undefined {
+/**
+ * Remembers a class by name, and describes the conflict if another class has that name. Built-in classes from different
+ * realms count as the same class.
+ */
+function registerClass(type: string, prototype: object, classes: Classes): string | undefined {
   const previousEntry = classes.get(type);
   if (previousEntry === prototype) return undefined;
   const identity = isNative(prototype.constructor) ? 'native' : prototype;

@@ -2,11 +2,11 @@ import { BytesError } from '@dcache/base';
 import type { Change } from '../core/record/change.js';
 import {
   decodeFields,
+  duration,
   encodeFields,
   type Field,
   type Formats,
   record,
-  span,
   text,
   varint,
 } from '../core/record/fields.js';
@@ -15,9 +15,12 @@ import {
 export const LeaseType = { ask: 32, grant: 33, done: 34, release: 35 } as const;
 
 /** Namespace prefix that marks a lease for a second-tier write. Such names do not refer to real namespaces. */
-export const storedMark = '\0stored:';
+export const tierLeasePrefix = '\0stored:';
 
-/** How a fill ended. Append only. */
+/**
+ * How a fill ended. `empty` means that it found no value. `timeout` tells the waiting nodes to run their own fillers.
+ * Append only.
+ */
 export const LeaseOutcome = { stored: 0, failed: 1, empty: 2, timeout: 3 } as const;
 export type LeaseOutcome = (typeof LeaseOutcome)[keyof typeof LeaseOutcome];
 
@@ -28,6 +31,7 @@ export type LeaseOutcome = (typeof LeaseOutcome)[keyof typeof LeaseOutcome];
 export const LeaseWait = { refresh: 0, yes: 1, no: 2 } as const;
 export type LeaseWait = (typeof LeaseWait)[keyof typeof LeaseWait];
 
+/** Messages between a node that wants to fill a key and the key's coordinator, which grants one lease at a time. */
 export type LeaseMessage =
   | {
       readonly type: typeof LeaseType.ask;
@@ -71,7 +75,7 @@ const outcome: Field<LeaseOutcome> = {
 };
 
 const formats: Formats<LeaseMessage> = {
-  [LeaseType.ask]: { id: varint, space: text, key: text, leaseMs: span, wait },
+  [LeaseType.ask]: { id: varint, space: text, key: text, leaseMs: duration, wait },
   [LeaseType.grant]: { id: varint },
   [LeaseType.done]: { id: varint, outcome, record },
   [LeaseType.release]: { space: text, key: text, outcome },

@@ -1,8 +1,8 @@
 import { type Clock, QueueMap } from '@dcache/base';
 import { fullKey } from '../core/memory/space.js';
 
-/** An expired value within its grace period. */
-export interface Expired {
+/** The value that a refresh would replace. It is either fresh, or expired but within its grace period. */
+export interface RefreshTarget {
   /** Identifies the value. */
   readonly stamp: number;
   readonly graceMs: number;
@@ -24,7 +24,7 @@ const maxFailures = 10_000;
 export interface RetriesOptions {
   readonly clock: Clock;
   /** The current value of a key, fresh or expired. */
-  readonly expiredOf: (space: string, key: string) => Expired;
+  readonly expiredOf: (space: string, key: string) => RefreshTarget;
 }
 
 /**
@@ -39,6 +39,7 @@ export class Retries {
     this.#options = options;
   }
 
+  /** Whether a refresh may start: no backoff is in effect, or the value has changed since the failure. */
   mayTry(space: string, key: string): boolean {
     const failure = this.#failures.get(fullKey(space, key));
     if (failure === undefined || this.#nowMs >= failure.untilMs) return true;
@@ -46,7 +47,7 @@ export class Retries {
   }
 
   /** Records a failed refresh. Returns whether it is the first known failure for this value. */
-  failed(space: string, key: string, staleEntry: Expired = this.#options.expiredOf(space, key)): boolean {
+  recordFailure(space: string, key: string, staleEntry: RefreshTarget = this.#options.expiredOf(space, key)): boolean {
     const { stamp, graceMs } = staleEntry;
     const previousFailure = this.#failureOf(space, key, stamp);
     const count = (previousFailure?.count ?? 0) + 1;
@@ -60,13 +61,13 @@ export class Retries {
   }
 
   /** Postpones the next refresh, because another node is refreshing the value or recently failed to. */
-  denied(space: string, key: string): void {
+  postpone(space: string, key: string): void {
     const { stamp } = this.#options.expiredOf(space, key);
     const count = this.#failureOf(space, key, stamp)?.count ?? 0;
     this.#set(space, key, { stamp, count, untilMs: this.#nowMs + firstDelayMs });
   }
 
-  succeeded(space: string, key: string): void {
+  recordSuccess(space: string, key: string): void {
     if (this.#failures.size > 0) this.#failures.delete(fullKey(space, key));
   }
 

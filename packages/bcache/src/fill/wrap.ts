@@ -1,9 +1,9 @@
 import { ArgumentError, type Known, show } from '@dcache/base';
-import { checkKnown, checkWellFormed, showRedacted } from '../arguments/argument.js';
+import { checkKnownOptions, checkWellFormed, showRedacted } from '../arguments/argument.js';
 import type { Duration } from '../arguments/duration.js';
 import { versionSuffix } from '../arguments/version-mark.js';
-import { type Classes, identityOf, type LoadFunction, textOf } from './identity.js';
-import { checkTags, type Filler, type FillOptions, fillNames } from './options.js';
+import { type Classes, type LoadFunction, registerFunction, serializeArguments } from './identity.js';
+import { checkTags, type Filler, type FillOptions, fillOptionNames } from './options.js';
 
 export interface WrapOptions<A extends readonly unknown[], V> extends Omit<FillOptions, 'ttl' | 'tags'> {
   /**
@@ -44,9 +44,10 @@ export interface WrapTarget<V> {
   check(options: FillOptions): void;
 }
 
-const wrapNames: Known<WrapOptions<[], unknown>> = { ...fillNames, name: true, version: true, key: true };
+const wrapNames: Known<WrapOptions<[], unknown>> = { ...fillOptionNames, name: true, version: true, key: true };
 const maxNameLength = 1_000;
 
+/** Implements `Namespace.wrap`: returns a version of `load` that caches its results in `target`. */
 export function wrapFunction<A extends readonly unknown[], V>(
   target: WrapTarget<V>,
   load: (...args: A) => V | undefined | Promise<V | undefined>,
@@ -56,7 +57,7 @@ export function wrapFunction<A extends readonly unknown[], V>(
     throw new ArgumentError(
       `wrap requires a function, got ${showRedacted(load)}; for a single key, use getOrSet(key, function)`,
     );
-  checkKnown(options, wrapNames, 'wrap');
+  checkKnownOptions(options, wrapNames, 'wrap');
   const { name, version, key, ttl, tags, ...others } = options;
   const fill: FillOptions = {
     ...others,
@@ -66,6 +67,7 @@ export function wrapFunction<A extends readonly unknown[], V>(
   target.check(fill);
   const suffix = versionSuffix(version);
   const baseKeyOf = createKeyBuilder(target.wrapped, load, name, key);
+  // The version becomes a key prefix, without the suffix's leading `@`.
   const keyOf = suffix === '' ? baseKeyOf : (...args: A) => `${suffix.slice(1)}:${baseKeyOf(...args)}`;
   const isComputed = typeof ttl === 'function' || typeof tags === 'function';
   const fillerOf = (args: A): Filler<V> => {
@@ -97,7 +99,7 @@ function createKeyBuilder<A extends readonly unknown[]>(
     checkWellFormed('name', name);
   }
   if (key !== undefined) return name === undefined ? key : (...args) => `${name}:${key(...args)}`;
-  const identity = name ?? identityOf(load, wrapped);
+  const identity = name ?? registerFunction(load, wrapped);
   const classes: Classes = new Map();
-  return (...args) => `${identity}:${textOf(name ?? load.name, args, classes)}`;
+  return (...args) => `${identity}:${serializeArguments(name ?? load.name, args, classes)}`;
 }

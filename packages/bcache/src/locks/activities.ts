@@ -22,12 +22,12 @@ export class Activities {
     return this.#storage.run(flight, call);
   }
 
-  began(flight: Flight): void {
+  register(flight: Flight): void {
     this.#activeFlights.add(flight);
   }
 
   /** Records that a flight has ended. Returns false if that was already recorded. */
-  ended(flight: Flight): boolean {
+  unregister(flight: Flight): boolean {
     if (!this.#activeFlights.delete(flight)) return false;
     if (this.#activeFlights.size === 0 && !this.#isDisableScheduled) this.#scheduleDisable();
     return true;

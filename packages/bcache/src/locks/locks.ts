@@ -86,7 +86,7 @@ export class Locks<C extends Claim> {
   }
 
   /** The claims waiting for the lock, in order. */
-  waiting(space: string, key: string): C[] {
+  waitingClaims(space: string, key: string): C[] {
     return [...(this.#queues.get(fullKey(space, key))?.claims.values() ?? [])].slice(1);
   }
 

@@ -2,6 +2,9 @@ import { utf8 } from '@dcache/base';
 import { mix } from '../core/deletions/hashed-tombstones.js';
 import { fullKey } from '../core/memory/space.js';
 
+const fnvOffsetBasis = 0x811c9dc5;
+const fnvPrime = 0x01000193;
+
 /**
  * The member that coordinates the fills and updates of a key: the one with the highest hash of its name and the key.
  * All nodes that know the same members choose the same one. If a member joins or leaves, only its own keys move.
@@ -13,7 +16,7 @@ export function ownerOf(space: string, key: string, members: Iterable<string>): 
   let owner = '';
   let highestScore = -1;
   for (const member of members) {
-    const score = hash(utf8(member), hash(keyBytes, 0x811c9dc5));
+    const score = hash(utf8(member), hash(keyBytes, fnvOffsetBasis));
     if (score > highestScore || (score === highestScore && member > owner)) {
       owner = member;
       highestScore = score;
@@ -25,6 +28,6 @@ export function ownerOf(space: string, key: string, members: Iterable<string>): 
 /** FNV-1a, then `mix`: FNV alone does not scatter names that differ in one digit. */
 function hash(bytes: Uint8Array, seed: number): number {
   let value = seed;
-  for (const byte of bytes) value = Math.imul(value ^ byte, 0x01000193);
+  for (const byte of bytes) value = Math.imul(value ^ byte, fnvPrime);
   return mix(value) >>> 0;
 }

@@ -1,7 +1,7 @@
 import type { Flight } from './flight.js';
 import { type Probe, type WaitedLock, type Waiter, type WaitMessage, WaitType } from './wait-message.js';
 
-export interface WaitsOptions {
+export interface DeadlockDetectorOptions {
   readonly node: string;
   readonly send: (to: string, message: WaitMessage) => void;
   /** The node that holds a lock which this node coordinates. */
@@ -9,14 +9,14 @@ export interface WaitsOptions {
 }
 
 /** A pending lock request. */
-export interface Blocked extends WaitedLock {
+export interface LockRequest extends WaitedLock {
   /** The coordinator of the key. */
   readonly owner: string;
   /** Cancels the wait to break a deadlock. */
   readonly giveUp: () => void;
 }
 
-interface Request extends Blocked {
+interface Request extends LockRequest {
   readonly id: number;
   round: number;
 }
@@ -35,8 +35,8 @@ const maxForwardedProbes = 10_000;
  *
  * (Chandy, Misra, Haas: Distributed Deadlock Detection, ACM TOCS 1983)
  */
-export class Waits {
-  readonly #options: WaitsOptions;
+export class DeadlockDetector {
+  readonly #options: DeadlockDetectorOptions;
   readonly #requests = new Map<number, Request>();
   /** This node's flights that hold a lock, by lock name. */
   readonly #holders = new Map<string, Flight>();
@@ -44,17 +44,17 @@ export class Waits {
   readonly #forwardedProbes = new Set<string>();
   #nextId = 1;
 
-  constructor(options: WaitsOptions) {
+  constructor(options: DeadlockDetectorOptions) {
     this.#options = options;
   }
 
   /** Records that a flight is waiting for a lock. Call the returned function when the wait ends. */
-  begin(flight: Flight, lockRequest: Blocked): () => void {
+  beginWait(flight: Flight, lockRequest: LockRequest): () => void {
     const request = { ...lockRequest, id: this.#nextId++, round: 0 };
     this.#requests.set(request.id, request);
     const probe = (): void => this.#probe(request);
     flight.blocked = { id: request.id, probe };
-    if (flight.isNeeded) probe();
+    if (flight.hasDependents) probe();
     return () => {
       this.#requests.delete(request.id);
       flight.blocked = undefined;
@@ -62,7 +62,7 @@ export class Waits {
   }
 
   /** Records that a flight holds a lock. Call the returned function when it releases the lock. */
-  hold(flight: Flight, lock: WaitedLock): () => void {
+  beginHold(flight: Flight, lock: WaitedLock): () => void {
     const name = nameOf(lock);
     this.#holders.set(name, flight);
     return () => {
@@ -94,7 +94,7 @@ export class Waits {
   #passFromHolder(probe: Probe): void {
     const { node } = this.#options;
     const { from, victim } = probe;
-    const ids = [...(this.holder(probe)?.requests() ?? [])].map(({ id }) => id);
+    const ids = [...(this.holder(probe)?.pendingLockRequests() ?? [])].map(({ id }) => id);
     if (from.node === node && ids.includes(from.id)) {
       this.#send(victim.node, { type: WaitType.yield, id: victim.id });
       return;

@@ -10,6 +10,7 @@ export interface HostPort {
  * Parses `host:port` or `host`, with IPv6 addresses in brackets. Returns undefined if invalid. The host may be empty.
  */
 export function readHostPort(text: string): HostPort | undefined {
+  // The groups are a bracketed IPv6 address, any other host, and the port.
   const parts = /^(?:\[([^\]]*)\]|([^\s:[\]/]*))(?::(\d{1,5}))?$/.exec(text);
   if (parts === null) return undefined;
   const port = parts[3] === undefined ? undefined : Number(parts[3]);

@@ -5,13 +5,14 @@ import { CacheError } from '../errors.js';
 /** Maximum size of a message on a stream, and the maximum before the other side has authenticated. */
 export const maxMessageBytes: number = 40 * 1024 * 1024;
 export const maxHandshakeBytes: number = 4_096;
-const tagBytes = 16;
+const lengthPrefixBytes = 4;
+const authTagBytes = 16;
 
 /** Returns `u32 length, message`. All peers can share the buffer if the streams are not encrypted. */
 export function frame(message: Uint8Array): Buffer {
-  const framed = Buffer.allocUnsafe(4 + message.length);
+  const framed = Buffer.allocUnsafe(lengthPrefixBytes + message.length);
   framed.writeUInt32BE(message.length, 0);
-  framed.set(message, 4);
+  framed.set(message, lengthPrefixBytes);
   return framed;
 }
 
@@ -19,13 +20,16 @@ export function frame(message: Uint8Array): Buffer {
  * Creates a reader that delivers each message in its own buffer. Its `push` method throws a `CacheError` if a message
  * exceeds `maxBytes`.
  */
-export function messageReader(maxBytes: number, onMessage: (message: Uint8Array) => void): FrameReader {
+export function createMessageReader(maxBytes: number, onMessage: (message: Uint8Array) => void): FrameReader {
   return new FrameReader(
     maxBytes,
     (bytes, start, end) => {
       // A message that arrived in several parts already has its own memory.
-      const ownsBuffer = bytes.buffer.byteLength === bytes.length && start === 4 && end === bytes.length;
-      onMessage(ownsBuffer ? new Uint8Array(bytes.buffer, 4) : new Uint8Array(bytes.subarray(start, end)));
+      const ownsBuffer =
+        bytes.buffer.byteLength === bytes.length && start === lengthPrefixBytes && end === bytes.length;
+      onMessage(
+        ownsBuffer ? new Uint8Array(bytes.buffer, lengthPrefixBytes) : new Uint8Array(bytes.subarray(start, end)),
+      );
     },
     (message) => new CacheError('nonsense', message),
   );
@@ -35,7 +39,7 @@ export function messageReader(maxBytes: number, onMessage: (message: Uint8Array)
  * Encrypts and decrypts the frames of one stream with AES-256-GCM. The nonce is the number of the frame, so a lost,
  * repeated or reordered frame cannot be decrypted. Each stream has its own key, so no nonce is used twice.
  */
-export class FrameSeal {
+export class FrameCipher {
   readonly #key: Buffer;
   #frameNumber = 0;
 
@@ -44,16 +48,16 @@ export class FrameSeal {
   }
 
   seal(message: Uint8Array): Buffer {
-    const cipher: CipherGCM = createCipheriv('aes-256-gcm', this.#key, this.#nonce());
+    const cipher: CipherGCM = createCipheriv('aes-256-gcm', this.#key, this.#nextNonce());
     return Buffer.concat([cipher.update(message), cipher.final(), cipher.getAuthTag()]);
   }
 
   open(sealed: Uint8Array): Uint8Array {
-    if (sealed.length < tagBytes)
+    if (sealed.length < authTagBytes)
       throw new CacheError('nonsense', `encrypted frame is too short: ${sealed.length} bytes`);
-    const decipher: DecipherGCM = createDecipheriv('aes-256-gcm', this.#key, this.#nonce());
-    decipher.setAuthTag(sealed.subarray(sealed.length - tagBytes));
-    const body = decipher.update(sealed.subarray(0, sealed.length - tagBytes));
+    const decipher: DecipherGCM = createDecipheriv('aes-256-gcm', this.#key, this.#nextNonce());
+    decipher.setAuthTag(sealed.subarray(sealed.length - authTagBytes));
+    const body = decipher.update(sealed.subarray(0, sealed.length - authTagBytes));
     try {
       decipher.final();
     } catch (error) {
@@ -62,7 +66,7 @@ export class FrameSeal {
     return new Uint8Array(body);
   }
 
-  #nonce(): Buffer {
+  #nextNonce(): Buffer {
     const nonce = Buffer.alloc(12);
     nonce.writeUIntBE(this.#frameNumber++, 6, 6);
     return nonce;

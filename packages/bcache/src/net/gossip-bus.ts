@@ -6,15 +6,15 @@ import { withTimeout } from '../time/wait.js';
 import { endpointOf } from './endpoint.js';
 import { frame } from './frame.js';
 import type { Identity } from './handshake.js';
-import { joinFault, type PeerFault } from './join-fault.js';
+import { joinFailureMessage, type PeerFault } from './join-fault.js';
 import { Link } from './link.js';
 import { Listener } from './listener.js';
 import type { ResolvedNetwork } from './options.js';
 import { OwnPool } from './own-pool.js';
-import { onFirstFree, readListen, withPort } from './port-range.js';
-import { FormerMembers, searchOnce, slowMs } from './search.js';
+import { openFirstFreeAddress, parseListen, withPort } from './port-range.js';
+import { FormerMembers, searchOnce, slowPeerTimeoutMs } from './search.js';
 import { toListenError } from './start-fault.js';
-import { incarnationTag, portTag, protocolTag, startedMsOf, startOf } from './tags.js';
+import { incarnationTag, parseIncarnation, portTag, protocolTag, startedMsOf } from './tags.js';
 
 export interface GossipBusOptions extends ResolvedNetwork {
   readonly node: string;
@@ -66,10 +66,10 @@ export class GossipBus implements Bus {
     this.#options = options;
     this.#clock = options.clock;
     this.#formerMembers = new FormerMembers(options.clock);
-    this.#ports = readListen(options.listen).ports;
+    this.#ports = parseListen(options.listen).ports;
     this.#pool = new OwnPool(options.peers, this.#ports.length > 1, () => this.#serf);
     this.#listener = new Listener({
-      own: this.#identity,
+      identity: this.#identity,
       tls: options.tls,
       clock: this.#clock,
       onMessage: (from, message) => {
@@ -90,7 +90,7 @@ export class GossipBus implements Bus {
     handlers.searching?.(true);
     try {
       // A name such as localhost has several addresses. Gossip announces the first one.
-      const [host] = await listenAddresses(readListen(this.#options.listen).host);
+      const [host] = await listenAddresses(parseListen(this.#options.listen).host);
       const port = await this.#listener.listen(host!, this.#options.streamPort, this.#ports);
       this.#streamPort = port;
       this.#serf = await this.#startGossip(port);
@@ -114,7 +114,7 @@ export class GossipBus implements Bus {
   }
 
   #startGossip(port: number): Promise<Serf> {
-    return onFirstFree(this.#options.listen, (bind) => this.#startGossipOn(bind, port));
+    return openFirstFreeAddress(this.#options.listen, (bind) => this.#startGossipOn(bind, port));
   }
 
   async #startGossipOn(bind: string, port: number): Promise<Serf> {
@@ -135,7 +135,7 @@ export class GossipBus implements Bus {
       },
       poolRule: this.#pool,
       label: `bcache/${cluster}`,
-      startOf: (tags) => startOf(tags.get(incarnationTag)),
+      startOf: (tags) => parseIncarnation(tags.get(incarnationTag)),
       // Nodes of version 0.1.0 require this.
       labelsAnswers: true,
       ...(keyring && { keyring }),
@@ -209,11 +209,11 @@ export class GossipBus implements Bus {
     this.#handlers.searching?.(true);
     return () => {
       if (--this.#activeSearchCount === 0 && !this.#isStopped) this.#handlers.searching?.(false);
-      this.#checkAlone();
+      this.#reportIfAlone();
     };
   }
 
-  #checkAlone(): void {
+  #reportIfAlone(): void {
     if (this.#links.size === 0 && this.#activeSearchCount === 0 && !this.#isStopped) this.#handlers.alone();
   }
 
@@ -284,7 +284,7 @@ export class GossipBus implements Bus {
     this.#rejectedMembers.delete(member.name);
     this.#unlink(member.name);
     const link = new Link({
-      own: this.#identity,
+      identity: this.#identity,
       peer: member.name,
       peerIncarnation: member.tags.get(incarnationTag),
       host: member.address,
@@ -329,7 +329,7 @@ export class GossipBus implements Bus {
     this.#unlink(name);
     this.#handlers.member(type, existing.member);
     // This node may have been waiting for a state transfer from the departed member.
-    this.#checkAlone();
+    this.#reportIfAlone();
   }
 
   #unlink(name: string): void {
@@ -352,11 +352,11 @@ export class GossipBus implements Bus {
     const end = this.#beginSearch();
     this.#seeker = serf.seek(this.#configuredAddresses, {
       repeatMs,
-      slowMs,
+      slowMs: slowPeerTimeoutMs,
       onAllTried: () => {
         this.#pool.onResolved(peers.flatMap((peer) => this.#seeker!.endpointsOf(peer)));
         if (this.#links.size === 0 && faults.size > 0)
-          this.#report('join', new CacheError('join-failed', joinFault(faults)));
+          this.#report('join', new CacheError('join-failed', joinFailureMessage(faults)));
         end();
       },
       onFound: (address, found) => {
@@ -372,11 +372,8 @@ export class GossipBus implements Bus {
         logger.info({ address, fault }, 'failed to reach a peer; retrying');
       },
     });
-    if (
-      (await withTimeout(this.#clock, firstReplyTimeoutMs, this.#seeker.start())) !== undefined ||
-      this.#links.size > 0
-    )
-      return;
+    const searchResult = await withTimeout(this.#clock, firstReplyTimeoutMs, this.#seeker.start());
+    if (searchResult !== undefined || this.#links.size > 0) return;
     const unresponsivePeers = peers.filter((address) => !selfAddresses.has(address));
     const reasons = new Map<string, PeerFault>(
       unresponsivePeers.map((address) => [
@@ -387,7 +384,7 @@ export class GossipBus implements Bus {
         },
       ]),
     );
-    if (reasons.size > 0) this.#report('join', new CacheError('join-failed', joinFault(reasons)));
+    if (reasons.size > 0) this.#report('join', new CacheError('join-failed', joinFailureMessage(reasons)));
   }
 
   /** Reports an error, unless it repeats the previous error for the same subject. */

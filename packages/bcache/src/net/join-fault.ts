@@ -23,7 +23,7 @@ const firstNodeReasons: readonly (JoinReason | undefined)[] = ['not-listening', 
 const maxReasons = 8;
 
 /** Builds the `join-failed` error message. `faults` maps each peer address to the reason that it failed. */
-export function joinFault(faults: ReadonlyMap<string, PeerFault>): string {
+export function joinFailureMessage(faults: ReadonlyMap<string, PeerFault>): string {
   const advice = [...faults.values()].map(({ reason }) => remedies[reason ?? 'closed']);
   const reasons = [...faults].map(([address, { text }]) => (text.includes(address) ? text : `${address}: ${text}`));
   if (reasons.length > maxReasons) reasons.push(`and ${reasons.splice(maxReasons).length} more addresses`);

@@ -3,7 +3,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { createServer as createTlsServer } from 'node:tls';
 import { BytesError, type Clock } from '@dcache/base';
 import { CacheError } from '../errors.js';
-import { FrameSeal, frame, maxHandshakeBytes, maxMessageBytes, messageReader } from './frame.js';
+import { createMessageReader, FrameCipher, frame, maxHandshakeBytes, maxMessageBytes } from './frame.js';
 import { type Hello, type Identity, readHello, readProof, writeRejection, writeReply } from './handshake.js';
 
 /** Options for `node:tls`, in PEM format. Both sides must present a certificate signed by `ca` (mTLS). */
@@ -14,7 +14,7 @@ export interface TlsMaterial {
 }
 
 export interface ListenerOptions {
-  readonly own: Identity;
+  readonly identity: Identity;
   readonly tls: TlsMaterial | undefined;
   readonly clock: Clock;
   /** Called with each message. If it throws, the connection to the peer is closed. */
@@ -95,7 +95,7 @@ export class Listener {
     socket.setKeepAlive(true, 10_000);
     const stream: IncomingStream = new IncomingStream(
       socket,
-      this.#options.own,
+      this.#options.identity,
       () => {
         endHandshake();
         this.#peers.get(stream.peer)?.destroy();
@@ -132,7 +132,8 @@ export class Listener {
     if (!stream.isAuthenticated && isPeerError)
       socket.end(frame(writeRejection(error.message)), () => socket.destroy());
     else socket.destroy();
-    const code = error instanceof CacheError ? error.code : isPeerError ? 'nonsense' : undefined;
+    const fallbackCode = isPeerError ? 'nonsense' : undefined;
+    const code = error instanceof CacheError ? error.code : fallbackCode;
     const sender = stream.peer === '' ? `a peer at ${socket.remoteAddress}` : `peer '${stream.peer}'`;
     const message = `dropped the connection from ${sender}: ${error.message}`;
     this.#options.onError(code === undefined ? error : new CacheError(code, message, { cause: error }));
@@ -145,10 +146,10 @@ class IncomingStream {
   readonly #socket: Socket;
   readonly #onAuthenticated: () => void;
   readonly #onMessage: (message: Uint8Array) => void;
-  readonly #reader = messageReader(maxHandshakeBytes, (bytes) => this.#onFrame(bytes));
+  readonly #reader = createMessageReader(maxHandshakeBytes, (bytes) => this.#onFrame(bytes));
   readonly #nonce = randomBytes(16);
   #hello: Hello | undefined;
-  #seal: FrameSeal | undefined;
+  #seal: FrameCipher | undefined;
   isAuthenticated = false;
 
   constructor(
@@ -178,7 +179,7 @@ class IncomingStream {
       this.#socket.write(frame(writeReply(this.#identity, this.#hello, this.#nonce)));
     } else {
       const key = readProof(this.#identity, this.#hello, this.#nonce, bytes);
-      this.#seal = key === undefined ? undefined : new FrameSeal(key);
+      this.#seal = key === undefined ? undefined : new FrameCipher(key);
       this.isAuthenticated = true;
       this.#reader.maxBytes = maxMessageBytes;
       this.#onAuthenticated();

@@ -11,7 +11,7 @@ import { decodeMessage, encodeMessage, MessageType, readBatch } from '../core/re
 import { CacheError } from '../errors.js';
 import { decodeLease, encodeLease, LeaseType, LeaseWait } from '../fill/lease.js';
 import { ownerOf } from '../locks/owner.js';
-import { FrameSeal, frame, maxMessageBytes, messageReader } from './frame.js';
+import { createMessageReader, FrameCipher, frame, maxMessageBytes } from './frame.js';
 import { GossipBus } from './gossip-bus.js';
 import { type Identity, readHello, readProof, readReply, writeHello, writeReply } from './handshake.js';
 import { Link } from './link.js';
@@ -55,7 +55,7 @@ test('messages are the same, in whatever chunks the stream arrives', () => {
       (messages, sizes) => {
         const stream = Buffer.concat(messages.map((message) => frame(message)));
         const found: Uint8Array[] = [];
-        const reader = messageReader(maxMessageBytes, (message) => void found.push(message));
+        const reader = createMessageReader(maxMessageBytes, (message) => void found.push(message));
         for (let at = 0; at < stream.length; ) {
           const size = sizes.next().value;
           reader.push(stream.subarray(at, at + size));
@@ -70,26 +70,26 @@ test('messages are the same, in whatever chunks the stream arrives', () => {
 test('messages with equal lengths from one chunk do not share memory', () => {
   const sent = Array.from({ length: 5 }, (_, i) => Uint8Array.of(i, i));
   const found: Uint8Array[] = [];
-  const reader = messageReader(100, (message) => void found.push(message));
+  const reader = createMessageReader(100, (message) => void found.push(message));
   reader.push(new Uint8Array(sent.flatMap((message) => [...frame(message)])));
   assert.deepEqual(found, sent);
 });
 
 test('a frame that is too large is refused before it has arrived', () => {
-  const reader = messageReader(1000, () => assert.fail('no message is whole'));
+  const reader = createMessageReader(1000, () => assert.fail('no message is whole'));
   assert.throws(() => reader.push(Buffer.from([0x7f, 0xff, 0xff, 0xff])), CacheError);
 });
 
 test('encrypted frames can be decrypted only in order and unchanged', () => {
   const key = randomBytes(32);
-  const [sealer, opener] = [new FrameSeal(key), new FrameSeal(key)];
+  const [sealer, opener] = [new FrameCipher(key), new FrameCipher(key)];
   const sealed = ['one', 'two'].map((text) => sealer.seal(Buffer.from(text)));
   assert.equal(Buffer.from(opener.open(sealed[0]!)).toString(), 'one');
   assert.throws(() => opener.open(sealed[0]!), CacheError);
-  const changed = new FrameSeal(key);
+  const changed = new FrameCipher(key);
   sealed[0]![0]! ^= 1;
   assert.throws(() => changed.open(sealed[0]!), /failed to decrypt/);
-  assert.throws(() => new FrameSeal(key).open(new Uint8Array(3)), CacheError);
+  assert.throws(() => new FrameCipher(key).open(new Uint8Array(3)), CacheError);
 });
 
 const identity = (node: string, key?: Uint8Array, cluster = 'c'): Identity => ({
@@ -183,7 +183,7 @@ test('peers that send invalid messages are disconnected and counted, before and 
 }, async () => {
   const errors: Error[] = [];
   const listener = new Listener({
-    own: identity('b'),
+    identity: identity('b'),
     tls: undefined,
     clock: systemClock,
     onMessage: (_, message) => {
@@ -199,7 +199,7 @@ test('peers that send invalid messages are disconnected and counted, before and 
   let opened = 0;
   const random = new SeededRandom(1);
   const link = new Link({
-    own: identity('a'),
+    identity: identity('a'),
     peer: 'b',
     host: '127.0.0.1',
     port,
@@ -227,7 +227,7 @@ test('if a peer does not read, messages for it are dropped, and the queue stays 
 }, async () => {
   const a = await listen(gossipBus('a', []));
   const slow = new Listener({
-    own: identity('s'),
+    identity: identity('s'),
     tls: undefined,
     clock: systemClock,
     onMessage: () => {},
@@ -236,7 +236,7 @@ test('if a peer does not read, messages for it are dropped, and the queue stays 
   const port = await slow.listen('127.0.0.1', 0);
   let isOpen = false;
   const link = new Link({
-    own: identity('a'),
+    identity: identity('a'),
     peer: 's',
     host: '127.0.0.1',
     port,

@@ -1,10 +1,10 @@
 import { createSecureContext } from 'node:tls';
 import { ArgumentError, type Known, show } from '@dcache/base';
 import { Keyring } from '@dcache/serf';
-import { checkInteger, checkKnown, checkWellFormed } from '../arguments/argument.js';
+import { checkInteger, checkKnownOptions, checkWellFormed } from '../arguments/argument.js';
 import { readHostPort } from './endpoint.js';
 import type { TlsMaterial } from './listener.js';
-import { expandRange, readListen } from './port-range.js';
+import { expandRange, parseListen } from './port-range.js';
 
 export interface NetworkOptions {
   /**
@@ -36,7 +36,7 @@ export interface NetworkOptions {
   readonly tls?: TlsMaterial | undefined;
 }
 
-export const networkNames: Known<NetworkOptions> = {
+export const networkOptionNames: Known<NetworkOptions> = {
   listen: true,
   listenAddr: true,
   advertise: true,
@@ -81,7 +81,7 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
     throw new ArgumentError('listen and bus cannot be used together, because a bus makes its own connections');
   const listenAddress = listen === undefined ? undefined : checkListen(listen);
   if (!Array.isArray(peers)) throw new ArgumentError(`peers must be an array of host:port, got ${show(peers)}`);
-  const ports = listenAddress === undefined ? [] : readListen(listenAddress).ports;
+  const ports = listenAddress === undefined ? [] : parseListen(listenAddress).ports;
   const resolved = {
     listen: listenAddress,
     advertise: advertise === undefined ? undefined : checkAddress('advertise', advertise, true),
@@ -181,7 +181,7 @@ function kindOf(keyring: unknown): string {
 const tlsNames: Known<TlsMaterial> = { key: true, cert: true, ca: true };
 
 function checkTls(tls: TlsMaterial): TlsMaterial {
-  checkKnown(tls, tlsNames, 'tls');
+  checkKnownOptions(tls, tlsNames, 'tls');
   for (const name of ['key', 'cert', 'ca'] as const)
     if (!((typeof tls[name] === 'string' || Buffer.isBuffer(tls[name])) && tls[name].length > 0))
       throw new ArgumentError(

@@ -15,7 +15,7 @@ const isSeed = (tag: string | undefined): boolean => tag === emptySeed || tag ==
 
 /**
  * Decides whether a node at a former member's address belongs to this pool, or to another application with the same
- * cluster name. See "Reused addresses" in docs/design/bcache.md.
+ * cluster name. See "Reused addresses" in docs/design/bcache.md. A pool is a set of nodes that gossip with each other.
  */
 export class OwnPool implements PoolRule {
   /** Set when this node starts closing. */
@@ -24,6 +24,7 @@ export class OwnPool implements PoolRule {
   readonly #serf: () => Serf | undefined;
   #tag: string;
 
+  /** `hasRange` means that `listen` is a port range, whose other ports act as peers. */
   constructor(peers: readonly string[], hasRange: boolean, serf: () => Serf | undefined) {
     this.#peers = peers;
     this.#serf = serf;

@@ -21,7 +21,7 @@ test('the stream listener does not take a port that is reserved for gossip', asy
   const own = { cluster: 'c', node: 'a', incarnation: '1', keys: () => [] };
   const reserved = Array.from({ length: 21_846 }, (_, i) => i * 3);
   for (let i = 0; i < 20; i++) {
-    const listener = new Listener({ own, tls: undefined, clock: systemClock, onMessage() {}, onError() {} });
+    const listener = new Listener({ identity: own, tls: undefined, clock: systemClock, onMessage() {}, onError() {} });
     const port = await listener.listen('127.0.0.1', 0, reserved);
     await listener.close();
     assert.notEqual(port % 3, 0);

@@ -18,7 +18,7 @@ export function expandRange<T>(option: string, value: T): (T | string)[] {
 }
 
 /** Splits a valid `listen` option. */
-export function readListen(listen: string): { readonly host: string; readonly ports: readonly number[] } {
+export function parseListen(listen: string): { readonly host: string; readonly ports: readonly number[] } {
   const all = expandRange('listen', listen).map((address) => readHostPort(address)!);
   return { host: all[0]!.host, ports: all.map(({ port }) => port!) };
 }
@@ -29,7 +29,7 @@ export function withPort(address: string, port: number): string {
 }
 
 /** Calls `open` with each address of `listen` until one is free. */
-export async function onFirstFree<T>(listen: string, open: (address: string) => Promise<T>): Promise<T> {
+export async function openFirstFreeAddress<T>(listen: string, open: (address: string) => Promise<T>): Promise<T> {
   const addresses = expandRange('listen', listen);
   for (const address of addresses.slice(0, -1)) {
     try {

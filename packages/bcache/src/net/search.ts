@@ -2,7 +2,7 @@ import { type Clock, pause } from '@dcache/base';
 import type { Serf } from '@dcache/serf';
 
 /** How long a node waits for a peer that has accepted the connection: its process exists, but is busy or paused. */
-export const slowMs = 60_000;
+export const slowPeerTimeoutMs = 60_000;
 /** How long a former member may take to accept a connection, and to become a member after its reply. */
 const rejoinTimeoutMs = 1_000;
 const pollMs = 20;
@@ -37,7 +37,8 @@ export class FormerMembers {
 
 /**
  * Tries each address once. A node that gossip has declared dead must refute that before it becomes a member again, so
- * the search also waits briefly while `isMissing` is true for an address that replied.
+ * the search also waits briefly while `isMissing` is true for an address that replied. `checksPool` verifies that a
+ * node belongs to this application before joining it (`own-pool.ts`).
  */
 export async function searchOnce(
   serf: Serf,
@@ -49,7 +50,7 @@ export async function searchOnce(
   await new Promise<void>((resolve) => {
     const seeker = serf.seek(addresses, {
       tryMs: rejoinTimeoutMs,
-      slowMs,
+      slowMs: slowPeerTimeoutMs,
       checksPool,
       onFound: (address, who) => void (who === 'other' && respondingAddresses.push(address)),
       onAllTried: () => {

@@ -1,5 +1,5 @@
 import { CacheError } from '../errors.js';
-import { readListen } from './port-range.js';
+import { parseListen } from './port-range.js';
 
 /** Reasons why a node cannot listen, and what to do. */
 const remedies: Readonly<Record<string, string>> = {
@@ -20,16 +20,18 @@ export function toListenError(
   const { code, message } = error;
   if (typeof code !== 'string') return error;
   const isTaken = code === 'EADDRINUSE' || code === 'address-in-use';
-  if (isTaken && readListen(listen).ports.length > 1) {
+  if (isTaken && parseListen(listen).ports.length > 1) {
     const advice = 'Use a larger range: during a reload, both the old and the new processes need a port';
     return new CacheError('address-in-use', `cannot listen on ${listen}: all ports are in use. ${advice}`, {
       cause: error,
     });
   }
   const streams = streamPort === 0 ? '' : ` (streams on port ${streamPort})`;
+  // An `io` error wraps the system error in its `cause`.
   const remedy =
     remedies[code] ?? (code === 'io' ? remedies[(error.cause as NodeJS.ErrnoException)?.code ?? ''] : undefined);
-  const reason = code === 'EADDRNOTAVAIL' ? remedy : remedy === undefined ? message : `${message}; ${remedy}`;
+  const messageWithRemedy = remedy === undefined ? message : `${message}; ${remedy}`;
+  const reason = code === 'EADDRNOTAVAIL' ? remedy : messageWithRemedy;
   const text = `cannot listen on ${listen}${streams}: ${reason}${isTaken ? reloadAdvice : ''}`;
   return new CacheError(isTaken ? 'address-in-use' : 'cannot-listen', text, { cause: error });
 }

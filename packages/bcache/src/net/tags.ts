@@ -7,11 +7,11 @@ export const protocolTag = 'bcache_protocol';
  * Extracts the start time from an incarnation, which consists of that time in milliseconds followed by 8 random bits.
  */
 export function startedMsOf(incarnation: string | undefined): number {
-  return Math.floor((startOf(incarnation) ?? 0) / 256);
+  return Math.floor((parseIncarnation(incarnation) ?? 0) / 256);
 }
 
 /** Parses an announced incarnation, which increases each time the node starts. */
-export function startOf(incarnation: string | undefined): number | undefined {
+export function parseIncarnation(incarnation: string | undefined): number | undefined {
   const start = Number.parseInt(incarnation ?? '', 36);
   return Number.isNaN(start) ? undefined : start;
 }

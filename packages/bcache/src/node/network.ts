@@ -45,7 +45,7 @@ export class Network {
       });
     this.#contacts = new Contacts({
       clock: options.clock,
-      own: () => this.members()[0]!,
+      localMember: () => this.members()[0]!,
       onSilent: (error) => reporter.reportPersistent(error),
     });
   }
@@ -66,20 +66,20 @@ export class Network {
         handlers.peers(ids);
       },
       connected: (peer) => {
-        this.#contacts.reached(peer);
+        this.#contacts.recordConnected(peer);
         handlers.connected(peer);
       },
       searching: (isSearching) => handlers.searching(isSearching),
       alone: () => handlers.alone(),
       member: (type, member) => {
         if (type === 'member-join') {
-          this.#contacts.joined(member);
+          this.#contacts.watch(member);
           reporter.joined(member);
-        } else if (type === 'member-leave') this.#contacts.settled(member.id);
+        } else if (type === 'member-leave') this.#contacts.unwatch(member.id);
         events.emitNow(type, member);
       },
       error: (error, peer) => {
-        if (peer !== undefined) this.#contacts.failed(peer, error);
+        if (peer !== undefined) this.#contacts.recordFailure(peer, error);
         if (error instanceof CacheError && error.code === 'duplicate-id') handlers.duplicate(error);
         reporter.report(error);
       },
@@ -110,7 +110,7 @@ export class Network {
 
   /** Records that a member has replied with its positions. */
   answered(peer: string): void {
-    this.#contacts.settled(peer);
+    this.#contacts.unwatch(peer);
     this.#respondingPeers.add(peer);
   }
 

@@ -2,13 +2,13 @@ import { redactKey, show } from '@dcache/base';
 import { minProtocol, waitProtocol } from '../bus/bus.js';
 import { CacheError } from '../errors.js';
 import { FillLeases } from '../fill/fill-leases.js';
-import { decodeLease, storedMark } from '../fill/lease.js';
+import { decodeLease, tierLeasePrefix } from '../fill/lease.js';
 import { Loader } from '../fill/loader.js';
-import type { Expired } from '../fill/retries.js';
+import type { RefreshTarget } from '../fill/retries.js';
 import { Activities } from '../locks/activities.js';
 import { PeerWatch } from '../locks/peer-watch.js';
 import { decodeWait, encodeWait } from '../locks/wait-message.js';
-import { Waits } from '../locks/waits.js';
+import { DeadlockDetector } from '../locks/waits.js';
 import { Replica } from '../replica/replica.js';
 import { Tier } from '../tier/tier.js';
 import { inMicrotask } from '../time/turn.js';
@@ -33,7 +33,7 @@ export class Parts {
   readonly #host: Host;
   readonly #leases: FillLeases;
   readonly #activities = new Activities();
-  readonly #waits: Waits;
+  readonly #waits: DeadlockDetector;
 
   constructor(host: Host) {
     const { options, network, peerId: node } = host;
@@ -49,7 +49,7 @@ export class Parts {
       onSilent: (peer) => network.reportSilent(peer),
     });
     const send = (to: string, bytes: Uint8Array): void => network.send(to, bytes);
-    const expiredOf = (name: string, key: string): Expired => this.#expiredOf(name, key);
+    const expiredOf = (name: string, key: string): RefreshTarget => this.#refreshTargetOf(name, key);
     this.#leases = new FillLeases({
       node,
       clock,
@@ -58,10 +58,10 @@ export class Parts {
       expiredOf,
       // A node that is still syncing must not serve values to peers, because they may have been deleted.
       recordOf: (space, key) =>
-        replicator.isSyncing || space.startsWith(storedMark) ? undefined : store.recordOf(store.space(space), key),
+        replicator.isSyncing || space.startsWith(tierLeasePrefix) ? undefined : store.recordOf(store.space(space), key),
       mergeRecord: (record) => replicator.mergeOutOfSequence(record),
     });
-    this.#waits = new Waits({
+    this.#waits = new DeadlockDetector({
       node,
       send: (to, message) => {
         const member = network.members().find(({ id }) => id === to);
@@ -117,7 +117,7 @@ export class Parts {
       isShared: network.isShared,
       now: host.now,
       onSet: (namespace, key, change) => {
-        if (change !== undefined) this.#leases.stored(namespace, key);
+        if (change !== undefined) this.#leases.onValueStored(namespace, key);
         if (events.listenerCount('set') > 0) events.note('set', { namespace, key, isLocal: change === undefined });
       },
       onRemove: (namespace, key, reason, cause) => {
@@ -143,7 +143,7 @@ export class Parts {
     });
   }
 
-  #expiredOf(name: string, key: string): Expired {
+  #refreshTargetOf(name: string, key: string): RefreshTarget {
     const { store } = this.replica;
     const slot = store.entries.find(store.space(name), key);
     return slot < 0

@@ -1,9 +1,9 @@
 import { ArgumentError, type Clock, type Known, show, untilAborted } from '@dcache/base';
-import { checkInteger, checkKnown } from '../arguments/argument.js';
+import { checkInteger, checkKnownOptions } from '../arguments/argument.js';
 import { type Duration, toTimerMs } from '../arguments/duration.js';
 import { CacheError } from '../errors.js';
 import { checkSignal } from '../fill/options.js';
-import { type Changes, within } from '../time/wait.js';
+import { type ChangeNotifier, raceTimeout } from '../time/wait.js';
 import type { Network } from './network.js';
 
 export interface ReadyOptions {
@@ -23,15 +23,16 @@ export interface ReadySource {
   /** Number of members whose data this node has, itself included. */
   readonly joined: number;
   /** Notified when `joined` may have changed, and when the cache closes. */
-  readonly changes: Changes;
+  readonly changes: ChangeNotifier;
   readonly isClosed: boolean;
 }
 
 const optionNames: Known<ReadyOptions> = { members: true, timeout: true, signal: true };
 const maxMembers = 100_000;
 
+/** Implements `Cache.ready` with options: waits until this node has the data of enough members. */
 export async function waitUntilReady(source: ReadySource, options: ReadyOptions): Promise<void> {
-  checkKnown(options, optionNames, 'ready');
+  checkKnownOptions(options, optionNames, 'ready');
   const { members, timeout, signal } = options;
   const minMembers = members === undefined ? 1 : checkInteger('members', members, 1, maxMembers);
   const timeoutMs = toTimerMs(timeout ?? (members === undefined ? Infinity : 30_000), 'timeout', 0, true);
@@ -52,7 +53,7 @@ export async function waitUntilReady(source: ReadySource, options: ReadyOptions)
     }
   };
   try {
-    await untilAborted(within(source.options.clock, timeoutMs, waitForMembers(), onTimeout), signal);
+    await untilAborted(raceTimeout(source.options.clock, timeoutMs, waitForMembers(), onTimeout), signal);
   } finally {
     hasStoppedWaiting = true;
   }

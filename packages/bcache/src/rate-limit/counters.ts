@@ -31,6 +31,7 @@ export class RateCounters {
 
   /** Refunds one request. */
   async giveBack(key: string | number): Promise<Counted> {
+    // The window length is irrelevant, because a refund never creates a counter.
     return this.take(key, 1, Number.MAX_SAFE_INTEGER, -1);
   }
 

@@ -1,6 +1,6 @@
 import type { Known } from '@dcache/base';
 import type { Namespace } from '../api/namespace.js';
-import { checkInteger, checkKnown } from '../arguments/argument.js';
+import { checkInteger, checkKnownOptions } from '../arguments/argument.js';
 import { type Duration, toTimerMs } from '../arguments/duration.js';
 import { RateCounters } from './counters.js';
 
@@ -43,7 +43,7 @@ export class RateLimiter {
   readonly #counters: RateCounters;
 
   constructor(cache: Namespace<unknown>, options: RateLimiterOptions) {
-    checkKnown(options, names, 'RateLimiter');
+    checkKnownOptions(options, names, 'RateLimiter');
     this.limit = checkInteger('limit', options.limit, 0, Number.MAX_SAFE_INTEGER);
     this.windowMs = toTimerMs(options.window, 'window', 1, false);
     this.#counters = new RateCounters(cache, options.name);

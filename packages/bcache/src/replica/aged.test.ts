@@ -4,7 +4,7 @@ import { churn, forgetful, Pool } from '#test/pool.js';
 import { createCache } from '../cache.js';
 import { HashedTombstones } from '../core/deletions/hashed-tombstones.js';
 import type { Space } from '../core/memory/space.js';
-import { voucherOf } from '../core/replication/certainty.js';
+import { createVoucher } from '../core/replication/certainty.js';
 import { statusEntry } from '../core/replication/message.js';
 import { merge } from '../core/store/merge.js';
 import type { Replica } from './replica.js';
@@ -99,7 +99,7 @@ for (const [what, remove] of [
     remove(b, b.store.space('tenant'));
     pool.pass(3_000);
     churn(pool, 'b');
-    const voucher = voucherOf(b.replicator, [statusEntry({ ...a.replicator.status, vouchesSince: 1 })]);
+    const voucher = createVoucher(b.replicator, [statusEntry({ ...a.replicator.status, vouchesSince: 1 })]);
     assert.deepEqual(
       records.map((record) => merge(b.store, record, voucher)),
       [false, true],
@@ -143,7 +143,7 @@ test('a sender cannot vouch against a write that this node has received outside 
   replicator.mergeOutOfSequence(newer!);
   pool.pass(400);
   churn(pool, 'b');
-  const voucher = voucherOf(replicator, [statusEntry({ ...replicator.status, vouchesSince: 1 })]);
+  const voucher = createVoucher(replicator, [statusEntry({ ...replicator.status, vouchesSince: 1 })]);
   assert.deepEqual([merge(store, old!, voucher), store.uncertain], [false, 1]);
 });
 

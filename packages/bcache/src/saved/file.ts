@@ -15,6 +15,7 @@ import { CacheError } from '../errors.js';
  */
 
 const magic = Buffer.from('bcache\0\x01', 'latin1');
+const versionOffset = 7;
 const headerBytes = 8;
 const maxChunkBytes = 2 ** 28;
 
@@ -101,9 +102,12 @@ export async function* readChunks(path: string, file: FileHandle): AsyncGenerato
     return bytes;
   };
   const start = await readBytes(magic.length);
-  if (!start.subarray(0, 7).equals(magic.subarray(0, 7))) throw damagedError('not a saved cache file');
-  if (start[7] !== magic[7])
-    throw damagedError(`the file has format ${start[7]}, but this version supports format ${magic[7]}`);
+  if (!start.subarray(0, versionOffset).equals(magic.subarray(0, versionOffset)))
+    throw damagedError('not a saved cache file');
+  if (start[versionOffset] !== magic[versionOffset])
+    throw damagedError(
+      `the file has format ${start[versionOffset]}, but this version supports format ${magic[versionOffset]}`,
+    );
   for (let count = 0; ; count++) {
     const { length, check } = decodeHeader(await readBytes(headerBytes));
     if (length === 0) {

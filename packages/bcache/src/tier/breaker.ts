@@ -38,17 +38,17 @@ export class Breaker {
   }
 
   /**
-   * Whether a call is allowed, and whether it is a trial. The caller must report the end of a trial with `succeeded` or
-   * `failed`.
+   * Admits a normal call or starts the single trial call. Returns undefined if the call is rejected. The caller must
+   * report the end of a trial with `recordSuccess` or `recordFailure`.
    */
-  admits(): 'call' | 'trial' | undefined {
+  tryAdmit(): 'call' | 'trial' | undefined {
     if (!this.isOpen) return 'call';
     if (this.#isTrialInFlight || this.waitMs > 0) return undefined;
     this.#isTrialInFlight = true;
     return 'trial';
   }
 
-  succeeded(): void {
+  recordSuccess(): void {
     this.#consecutiveFailures = 0;
     this.#isTrialInFlight = false;
     if (!this.isOpen) return;
@@ -57,10 +57,10 @@ export class Breaker {
   }
 
   /**
-   * Records a failed call. `admission` is the result of `admits` for this call. `count` is the number of failures that
+   * Records a failed call. `admission` is the result of `tryAdmit` for this call. `count` is the number of failures that
    * it stands for.
    */
-  failed(cause: Error, admission: 'call' | 'trial', count = 1): void {
+  recordFailure(cause: Error, admission: 'call' | 'trial', count = 1): void {
     // A lost connection fails all pending calls. Ignore those failures once the breaker is open.
     if (admission === 'call' && this.isOpen) return;
     this.#isTrialInFlight = false;

@@ -30,8 +30,8 @@ export class Marks {
     this.#marks.delete(markKey);
     this.#marks.set(markKey, change);
     const prefix = prefixOf(change.key);
-    if (prefix !== undefined) this.#prefixesOf(change.space).add(prefix);
-    if (this.#marks.size > maxMarks) this.#forgetOldest();
+    if (prefix !== undefined) this.#ensurePrefixes(change.space).add(prefix);
+    if (this.#marks.size > maxMarks) this.#retireOldest();
     return true;
   }
 
@@ -49,11 +49,11 @@ export class Marks {
    * first record's stamp is the floor for versions that cannot read old marks.
    */
   toText(): string {
-    const stamp = Math.max(this.#floor, this.old.latest);
+    const stamp = Math.max(this.#floor, this.old.latestStamp);
     const rest = { expiresAtMs: 0, graceMs: 0, tags: noTags, value: noBytes };
     const first = { kind: ChangeKind.clear, space: '', key: '', origin: '', stamp, dot: stamp, ...rest };
     const records = [first, ...this.#marks.values()].map(writeRecord).join();
-    if (this.old.latest === 0) return records;
+    if (this.old.latestStamp === 0) return records;
     const writer = new ByteWriter().varint(this.#floor);
     this.old.write(writer);
     return `${records},${oldMarksPrefix}${Buffer.from(writer.finish()).toString('base64')}`;
@@ -63,7 +63,7 @@ export class Marks {
   merge(text: string): number {
     const parts = text.split(',');
     const [first, ...changes] = parts.map(readRecord);
-    this.raise(this.#mergeOld(parts.at(-1)!) ?? first?.stamp ?? 0);
+    this.raiseFloor(this.#mergeOld(parts.at(-1)!) ?? first?.stamp ?? 0);
     for (const change of changes) if (change) this.add(change);
     return changes.reduce((latest, change) => Math.max(latest, change?.stamp ?? 0), first?.stamp ?? 0);
   }
@@ -81,20 +81,20 @@ export class Marks {
     }
   }
 
-  raise(floor: number): void {
+  raiseFloor(floor: number): void {
     this.#floor = Math.max(this.#floor, floor);
   }
 
-  #forgetOldest(): void {
+  #retireOldest(): void {
     const [markKey, change] = this.#marks.fromOldest().next().value!;
     this.#marks.delete(markKey);
     const prefix = prefixOf(change.key);
-    if (prefix !== undefined) this.#prefixesOf(change.space).delete(prefix);
+    if (prefix !== undefined) this.#ensurePrefixes(change.space).delete(prefix);
     if (this.#prefixes.get(change.space)?.isEmpty) this.#prefixes.delete(change.space);
     this.old.add(change);
   }
 
-  #prefixesOf(space: string): Prefixes {
+  #ensurePrefixes(space: string): Prefixes {
     const prefixes = this.#prefixes.get(space) ?? new Prefixes();
     this.#prefixes.set(space, prefixes);
     return prefixes;

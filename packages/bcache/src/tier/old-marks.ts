@@ -4,8 +4,10 @@ import { type Change, ChangeKind, prefixOf, prefixTag } from '../core/record/cha
 import { isUserTag } from '../core/record/counter.js';
 
 const maxHashes = 16_384;
-const familiesOfKind = 1_024;
-const familyCount = 3 * familiesOfKind;
+/** Shrinking leaves room for this many hashes, so that not every addition needs a sort. */
+const shrinkHeadroom = 1_024;
+const familiesPerKind = 1_024;
+const familyCount = 3 * familiesPerKind;
 /** Append only: these numbers are persisted in the second tier. */
 const Kind = { tag: 0, prefix: 1, clear: 2 } as const;
 
@@ -15,7 +17,7 @@ const stemOf = (name: string): string => /^[^\d:]*/.exec(name)![0];
 /** Hashes a deletion. The hash modulo `familyCount` is its family. */
 function idOf(kind: number, space: string, tag: string): number {
   const stem = keyHash(kind === Kind.clear ? stemOf(space) : space, kind === Kind.tag ? stemOf(tag) : '');
-  return (tagHash(space, tag) % 2 ** 36) * familyCount + kind * familiesOfKind + (stem % familiesOfKind);
+  return (tagHash(space, tag) % 2 ** 36) * familyCount + kind * familiesPerKind + (stem % familiesPerKind);
 }
 
 function idOfMark({ kind, space, key }: Change): number {
@@ -30,7 +32,7 @@ function idOfMark({ kind, space, key }: Change): number {
  */
 export class OldMarks {
   /** The highest stamp of any mark. */
-  latest = 0;
+  latestStamp = 0;
   readonly #stamps = new Map<number, number>();
   readonly #familyStamps = new Map<number, number>();
   readonly #prefixLengths = new Set<number>();
@@ -41,7 +43,7 @@ export class OldMarks {
   }
 
   has(mark: Change): boolean {
-    return mark.stamp <= this.latest && mark.stamp <= this.#stampOf(idOfMark(mark));
+    return mark.stamp <= this.latestStamp && mark.stamp <= this.#stampOf(idOfMark(mark));
   }
 
   add(mark: Change): void {
@@ -51,8 +53,9 @@ export class OldMarks {
     this.#shrink();
   }
 
+  /** Whether a mark (the deletion of a tag, prefix or namespace) applies to this record. */
   covers({ space, key, stamp, tags }: Change): boolean {
-    if (stamp > this.latest) return false;
+    if (stamp > this.latestStamp) return false;
     const isMarked = (kind: number, tag: string): boolean => stamp <= this.#stampOf(idOf(kind, space, tag));
     if (isMarked(Kind.clear, '') || tags.some((tag) => isUserTag(tag) && isMarked(Kind.tag, tag))) return true;
     return [...this.#prefixLengths].some(
@@ -84,13 +87,13 @@ export class OldMarks {
 
   #raise(stamps: Map<number, number>, id: number, stamp: number): void {
     if (stamp > this.#stampOf(id)) stamps.set(id, stamp);
-    this.latest = Math.max(this.latest, stamp);
+    this.latestStamp = Math.max(this.latestStamp, stamp);
   }
 
   #shrink(): void {
     if (this.#stamps.size <= maxHashes) return;
     const newestFirst = [...this.#stamps].sort(([, a], [, b]) => b - a);
-    for (const [id, stamp] of newestFirst.slice(maxHashes - 1_024)) {
+    for (const [id, stamp] of newestFirst.slice(maxHashes - shrinkHeadroom)) {
       this.#stamps.delete(id);
       this.#raise(this.#familyStamps, id % familyCount, stamp);
     }

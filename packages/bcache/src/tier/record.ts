@@ -7,7 +7,7 @@ import { readChange, writeChange } from '../core/record/change-codec.js';
 const plainKey = /^[\x21-\x7e]{1,150}$/;
 
 /** Returns the store key for a cache key. It is unique across clusters and namespaces. */
-export function nameOf(cluster: string, space: string, key: string): string {
+export function storeKeyOf(cluster: string, space: string, key: string): string {
   const name = `${encodeURIComponent(cluster)}:${encodeURIComponent(space)}:${key}`;
   return plainKey.test(name) ? name : `#${createHash('sha256').update(name).digest('base64url')}`;
 }

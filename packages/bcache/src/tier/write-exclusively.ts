@@ -1,6 +1,6 @@
 import type { Change } from '../core/record/change.js';
 import type { FillLeases } from '../fill/fill-leases.js';
-import { LeaseWait, storedMark } from '../fill/lease.js';
+import { LeaseWait, tierLeasePrefix } from '../fill/lease.js';
 
 /**
  * Runs `write` under a cluster-wide lease, so that no other node writes the key to the second tier concurrently. This
@@ -12,10 +12,10 @@ export async function writeExclusively(
   leaseMs: number,
   write: () => Promise<void>,
 ): Promise<void> {
-  const response = await leases.ask(storedMark + space, key, leaseMs, LeaseWait.yes);
+  const response = await leases.acquire(tierLeasePrefix + space, key, leaseMs, LeaseWait.yes);
   try {
     await write();
   } finally {
-    if (response === 'granted') leases.passOn(storedMark + space, key);
+    if (response === 'granted') leases.releaseToNext(tierLeasePrefix + space, key);
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { systemClock } from '@dcache/base';
-import { readClock } from './clock.js';
+import { createCachedClock } from './clock.js';
 
 /** Simulates the fake timers of a test library: time and timers advance only when the test says so. */
 function withFakeTime(run: (pass: (ms: number) => void) => void): void {
@@ -19,7 +19,7 @@ function withFakeTime(run: (pass: (ms: number) => void) => void): void {
 }
 
 test('reads use fake time while a test has installed it, and the real time after that', () => {
-  const { now, set } = readClock(systemClock);
+  const { now, set } = createCachedClock(systemClock);
   for (let round = 0; round < 3; round++) {
     withFakeTime((pass) => {
       set(systemClock.monotonicMs());

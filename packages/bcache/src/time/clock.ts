@@ -21,7 +21,7 @@ export type ReadTime = (deadlineMs?: number) => number;
  * result is reused for up to a millisecond, or for a few reads if the event loop is blocked. Test clocks and fake
  * timers are never cached, because their time can advance within a turn.
  */
-export function readClock(clock: Clock): { now: ReadTime; set: (nowMs: number) => void } {
+export function createCachedClock(clock: Clock): { now: ReadTime; set: (nowMs: number) => void } {
   if (!isSystemClock(clock)) return { now: () => clock.monotonicMs(), set: () => {} };
   let nowMs = 0;
   /** Reads for which the cached time may still be used. */

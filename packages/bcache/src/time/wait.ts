@@ -5,7 +5,7 @@ import { isSystemClock } from './waking-clock.js';
  * Calls `run` once after `delayMs`. The returned function cancels it. Use it if a caller is waiting for `run`: unlike
  * the timers of `systemClock`, this one keeps the process alive.
  */
-export function afterWait(clock: Clock, delayMs: number, run: () => void): () => void {
+export function startKeepAliveTimer(clock: Clock, delayMs: number, run: () => void): () => void {
   if (!isSystemClock(clock)) return clock.after(delayMs, run);
   const timer = setTimeout(run, delayMs);
   return () => clearTimeout(timer);
@@ -15,7 +15,7 @@ export function afterWait(clock: Clock, delayMs: number, run: () => void): () =>
  * Settles like `promise`, or like `onTimeout` after `delayMs`. Keeps the process alive until then. Infinity for no
  * limit.
  */
-export function within<T>(
+export function raceTimeout<T>(
   clock: Clock,
   delayMs: number,
   promise: Promise<T>,
@@ -23,14 +23,14 @@ export function within<T>(
 ): Promise<T> {
   if (delayMs === Number.POSITIVE_INFINITY) return promise;
   return new Promise((resolve, reject) => {
-    const cancel = afterWait(clock, delayMs, () => resolve(onTimeout()));
+    const cancel = startKeepAliveTimer(clock, delayMs, () => resolve(onTimeout()));
     promise.then(resolve, reject).finally(cancel);
   });
 }
 
 /** Settles like `promise`, or resolves with undefined after `delayMs`. */
 export function withTimeout<T>(clock: Clock, delayMs: number, promise: Promise<T>): Promise<T | undefined> {
-  return within<T | undefined>(clock, delayMs, promise, () => undefined);
+  return raceTimeout<T | undefined>(clock, delayMs, promise, () => undefined);
 }
 
 /** Returns a function that calls `run`. Calls during a run share its result. */
@@ -46,7 +46,7 @@ export function singleFlight<T>(run: () => Promise<T>): () => Promise<T> {
 }
 
 /** Lets callers wait for the next `notify` call, like a condition variable. */
-export class Changes {
+export class ChangeNotifier {
   #waiters: (() => void)[] = [];
 
   next(): Promise<void> {

@@ -11,7 +11,7 @@ import type { RunningFill } from '../replica/replica.js';
 import type { Tier } from '../tier/tier.js';
 import { withTimeout } from '../time/wait.js';
 import { type Candidates, candidatesOf } from './candidates.js';
-import { type Count, type Counted, count, peekCount } from './count.js';
+import { type Count, type Counted, incrementWithinLimit, peekCount } from './count.js';
 import { encodeUpdate, type UpdateMessage, UpdateType } from './message.js';
 
 export interface CoordinatorOptions {
@@ -223,7 +223,7 @@ export class Coordinator {
     timeoutMs: number,
   ): Promise<Reply | undefined> {
     const isCount = message.type === UpdateType.count;
-    return this.#requests.ask({
+    return this.#requests.request({
       owner,
       id: message.id,
       send: () => this.#send(owner, message),
@@ -305,7 +305,7 @@ export class Coordinator {
     const { store } = replica;
     if (tier !== undefined && store.entries.findFresh(store.space(name), key) < 0)
       await withTimeout(clock, incrementTimeoutMs / 2, loader.recover(store.space(name), key));
-    const result = count(replica, store.space(name), key, change, clock.monotonicMs());
+    const result = incrementWithinLimit(replica, store.space(name), key, change, clock.monotonicMs());
     this.#host.changed();
     return result;
   }

@@ -23,14 +23,20 @@ export interface Counted {
  * Increments a counter locally if its limit allows, and replicates the change. Returns undefined if the value is not a
  * number.
  */
-export function count(replica: Replica, space: Space, key: string, change: Count, nowMs: number): Counted | undefined {
+export function incrementWithinLimit(
+  replica: Replica,
+  space: Space,
+  key: string,
+  change: Count,
+  nowMs: number,
+): Counted | undefined {
   const current = peekCount(replica, space, key, change, nowMs);
   if (current === undefined || !current.isCounted) return current;
   const total = replica.increment(space, key, change.by, change.ttlMs);
   return total === undefined ? undefined : { ...current, total };
 }
 
-/** Returns the current total, and whether a change would be counted. */
+/** Returns the current total and whether a change would be counted, or undefined if the value is not a number. */
 export function peekCount(
   { store }: Replica,
   space: Space,

@@ -2,11 +2,11 @@ import type { Change } from '../core/record/change.js';
 import {
   decimal,
   decodeFields,
+  duration,
   encodeFields,
   type Formats,
   flag,
   record,
-  span,
   stamp,
   text,
   varint,
@@ -60,12 +60,12 @@ export type UpdateMessage =
 
 const key = { id: varint, space: text, key: text };
 const formats: Formats<UpdateMessage> = {
-  [UpdateType.lock]: { ...key, known: stamp, leaseMs: span },
+  [UpdateType.lock]: { ...key, known: stamp, leaseMs: duration },
   [UpdateType.locked]: { ...key, stamp, floor: stamp, record },
   [UpdateType.write]: { ...key, record },
   [UpdateType.written]: { id: varint, isWritten: flag },
-  [UpdateType.count]: { ...key, by: decimal, ttlMs: span, max: varint },
-  [UpdateType.counted]: { id: varint, total: decimal, leftMs: span, isCounted: flag },
+  [UpdateType.count]: { ...key, by: decimal, ttlMs: duration, max: varint },
+  [UpdateType.counted]: { id: varint, total: decimal, leftMs: duration, isCounted: flag },
 };
 
 export function encodeUpdate(message: UpdateMessage): Uint8Array {

@@ -1,5 +1,5 @@
 import type { Known } from '@dcache/base';
-import { type FillOptions, setNames } from '../fill/options.js';
+import { type FillOptions, setOptionNames } from '../fill/options.js';
 
 /**
  * Options for `update`. If you omit `ttl`, `grace` or `tags`, an existing value keeps its setting and a new value uses
@@ -7,7 +7,7 @@ import { type FillOptions, setNames } from '../fill/options.js';
  */
 export type UpdateOptions = Pick<FillOptions, 'ttl' | 'grace' | 'tags' | 'hardTimeout' | 'signal'>;
 
-export const updateNames: Known<UpdateOptions> = { ...setNames, hardTimeout: true, signal: true };
+export const updateOptionNames: Known<UpdateOptions> = { ...setOptionNames, hardTimeout: true, signal: true };
 
 /** Returns a key's new value, or undefined to delete the key. `old` is a copy that you can modify. */
 export type Updater<V> = (old: V | undefined) => V | undefined | Promise<V | undefined>;

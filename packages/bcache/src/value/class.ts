@@ -29,7 +29,7 @@ export function builtInOf(value: object, prototype: object): BuiltIn | undefined
 }
 
 /** Length of the prototype chain of each built-in type. Any additional prototypes belong to application classes. */
-const builtInPrototypes = { object: 1, array: 2, date: 2, other: 2, view: 3 } as const;
+const builtInChainLengths = { object: 1, array: 2, date: 2, other: 2, view: 3 } as const;
 
 /**
  * Rows from the `mysql` package are instances of this class. Its methods are internal to the package, and programs use
@@ -41,8 +41,8 @@ const rowClass = 'RowDataPacket';
  * Returns the name of the class that copying an object would lose, if any. For objects, arrays and dates, classes
  * without methods are ignored, because libraries use them for rows, result sets and fake dates.
  */
-export function lostClass(value: object, type: keyof typeof builtInPrototypes): string | undefined {
-  const classes = classesOf(value, builtInPrototypes[type]);
+export function lostClassName(value: object, type: keyof typeof builtInChainLengths): string | undefined {
+  const classes = classesOf(value, builtInChainLengths[type]);
   if (classes.length === 0) return undefined;
   const { name = '' } = (value.constructor as { name?: string } | undefined) ?? {};
   const isStrict = type === 'other' || type === 'view';

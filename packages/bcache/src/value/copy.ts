@@ -45,6 +45,7 @@ export function createCopier(mode: CopyMode, codec?: Codec): Copier {
 }
 
 function plainCopier(mode: CopyMode): Omit<Copier, 'measure'> {
+  // In `freeze` mode, objects with mutable parts stay unfrozen, which tells `cloneValue` what it must copy.
   const freeze = mode === 'freeze' ? 'immutable' : mode === 'share';
   const withReferences = new WeakSet<object>();
   const rejectsClasses = mode !== 'none';

@@ -29,7 +29,7 @@ export function describeHiddenData(value: object): string | undefined {
 }
 
 function nameOf(value: object): string {
-  const tag = Object.prototype.toString.call(value).slice(8, -1);
+  const tag = Object.prototype.toString.call(value).slice('[object '.length, -1);
   if (tag !== 'Object') return tag;
   const type: unknown = value.constructor;
   return typeof type === 'function' && type.name !== '' ? type.name : 'object';

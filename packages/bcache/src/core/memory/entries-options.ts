@@ -15,7 +15,7 @@ export interface EntriesOptions extends Limits {
    */
   readonly now: (deadlineMs?: number) => number;
   readonly spaceOf: (id: number) => Space;
-  /** Called when an entry, or a part of it, has expired. Returns whether the rest is fresh. */
+  /** Called when an entry's deadline has passed. Drops a counter's expired parts, and returns whether any remain. */
   readonly renew: (slot: number) => boolean;
   /** Called before the first entry of a namespace is added. Throws if there are too many namespaces. */
   readonly onFirst: (space: Space) => void;

@@ -6,13 +6,14 @@
 
 import { noTags } from '../record/change.js';
 import type { Extra, Put } from '../record/entry.js';
-import { copyInto, lengthen, type Slots } from './slots.js';
+import { copyInto, resizedCopy, type Slots } from './slots.js';
 
 const noNumbers = new Float64Array(0);
 
 /** The `Extra` of entries by slot. An array is allocated when an entry first needs it. */
 export class Extras {
   readonly #slots: Slots;
+  /** The cluster time at which each record was issued (its dot), or 0 if that equals its stamp. */
   #dots: Float64Array = noNumbers;
   #gracePeriodsMs: Float64Array = noNumbers;
   #fillDurationsMs: Float64Array = noNumbers;
@@ -44,7 +45,7 @@ export class Extras {
   }
 
   /** Returns the stamp at which this process started its part of the counter, or 0. */
-  begunAt(slot: number): number {
+  partStartStampAt(slot: number): number {
     return this.#partStartStamps[slot] ?? 0;
   }
 
@@ -53,7 +54,7 @@ export class Extras {
     return this.#createdAtMs[slot] ?? 0;
   }
 
-  create(slot: number, nowMs: number): void {
+  setCreatedAt(slot: number, nowMs: number): void {
     this.#createdAtMs = this.#write(this.#createdAtMs, slot, nowMs);
   }
 
@@ -62,7 +63,7 @@ export class Extras {
     this.#gracePeriodsMs = this.#write(this.#gracePeriodsMs, slot, graceMs);
     this.#fillDurationsMs = this.#write(this.#fillDurationsMs, slot, fillMs);
     this.#partStartStamps = this.#write(this.#partStartStamps, slot, begun);
-    if (tags.length > 0 && slot >= this.#tags.length) this.#tags = lengthen(this.#tags, this.#slots.capacity);
+    if (tags.length > 0 && slot >= this.#tags.length) this.#tags = resizedCopy(this.#tags, this.#slots.capacity);
     if (slot < this.#tags.length) this.#tags[slot] = tags.length > 1 ? tags : tags[0];
   }
 
@@ -76,6 +77,7 @@ export class Extras {
     this.#tags = [];
   }
 
+  /** Stores a number and returns the array, which is replaced if it had to grow. A missing element counts as 0. */
   #write(numbers: Float64Array, slot: number, value: number): Float64Array {
     if (slot >= numbers.length) {
       if (value === 0) return numbers;

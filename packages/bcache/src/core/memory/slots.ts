@@ -88,7 +88,7 @@ export class Slots {
   }
 
   #resize(capacity: number): void {
-    this.pairs = lengthen(this.pairs, capacity * 2);
+    this.pairs = resizedCopy(this.pairs, capacity * 2);
     this.deadlines = copyInto(new Float64Array(capacity), this.deadlines);
     this.links = copyInto(new Int32Array(capacity * 2), this.links);
     this.marks = copyInto(new Uint8Array(capacity), this.marks);
@@ -101,7 +101,7 @@ export class Slots {
 }
 
 /** Returns a copy resized to `length`. Growing the array with `push` would leave a third of it unused. */
-export function lengthen<T>(source: readonly T[], length: number): T[] {
+export function resizedCopy<T>(source: readonly T[], length: number): T[] {
   const copy = new Array<T>(length);
   for (let i = 0; i < Math.min(source.length, length); i++) copy[i] = source[i]!;
   return copy;

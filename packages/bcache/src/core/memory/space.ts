@@ -62,8 +62,8 @@ export function fullKey(space: string, key: string): string {
   return `${space}\0${key}`;
 }
 
-/** Interns origin names as small numbers for entries to store. Unused numbers are recycled. */
-export class Names {
+/** Interns the names of origins (writing nodes) as small numbers for entries to store. Unused numbers are recycled. */
+export class OriginNames {
   readonly #names: (string | undefined)[] = [];
   readonly #ranks: number[] = [];
   readonly #ids = new Map<string, number>();
@@ -73,7 +73,8 @@ export class Names {
     return this.#ids.size;
   }
 
-  id(name: string): number {
+  /** Returns a name's number, assigning one if the name is new. */
+  intern(name: string): number {
     let id = this.#ids.get(name);
     if (id === undefined) {
       id = this.#free.pop() ?? this.#names.length;
@@ -88,6 +89,7 @@ export class Names {
     return this.#names[id]!;
   }
 
+  /** Returns the name's hash, which breaks ties between concurrent writes. */
   rank(id: number): number {
     return this.#ranks[id]!;
   }

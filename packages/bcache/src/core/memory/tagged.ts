@@ -7,7 +7,8 @@ export class Tagged {
 
   slots(tag: string): number[] {
     const slots = this.#byTag.get(tag);
-    return slots === undefined ? [] : typeof slots === 'number' ? [slots] : [...slots];
+    if (slots === undefined) return [];
+    return typeof slots === 'number' ? [slots] : [...slots];
   }
 
   add(tag: string, slot: number): void {

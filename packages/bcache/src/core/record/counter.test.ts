@@ -5,13 +5,13 @@ import fc from 'fast-check';
 import { stampOf } from './cluster-time.js';
 import {
   addToPart,
+  applyFloor,
   type Counter,
-  cutCounter,
+  decodeCounterTags,
+  encodeCounterTags,
   mergeCounters,
   noCounter,
-  readCounter,
   totalOf,
-  writeCounter,
 } from './counter.js';
 
 const startMs = Date.UTC(2026, 0, 1);
@@ -31,7 +31,7 @@ const histories = fc
     steps.forEach(({ node, from, by, dice }, index) => {
       const ms = index * 10;
       let state = mergeCounters(states[node]!, states[from]!);
-      if (dice === 0) state = cutCounter(state, { stamp: stampAt(ms), rank: node });
+      if (dice === 0) state = applyFloor(state, { stamp: stampAt(ms), rank: node });
       else if (dice > 8) {
         if (!state.parts.has(own[node]!)) own[node] = `${index}.${node}`;
         state = addToPart(state, own[node]!, by, stampAt(ms), startMs + (index % 3) * 100);
@@ -60,16 +60,16 @@ test('an encoded counter can be decoded, and other data is a BytesError', () => 
   fc.assert(
     fc.property(histories, (seen) => {
       const counter = seen.at(-1)!;
-      assert.deepEqual(plain(readCounter(writeCounter(counter, ['t']))), plain(counter));
-      assert.equal(totalOf(readCounter(writeCounter(counter, []))), totalOf(counter));
+      assert.deepEqual(plain(decodeCounterTags(encodeCounterTags(counter, ['t']))), plain(counter));
+      assert.equal(totalOf(decodeCounterTags(encodeCounterTags(counter, []))), totalOf(counter));
     }),
   );
   for (const tag of ['\0+', '\0+id', '\0+id:1:1:x:0', '\0+id:1:1:1:-1', '\0=', '\0+id:1::1:0'])
-    assert.throws(() => readCounter([tag]), BytesError, tag);
+    assert.throws(() => decodeCounterTags([tag]), BytesError, tag);
 });
 
 test('the tags of a counter have a fixed format', () => {
   const counter = addToPart({ ...noCounter, floor: { stamp: 35, rank: 0 } }, '1a.b', 3, 36, 1_600_000_000_000);
-  assert.deepEqual(writeCounter(counter, ['mine']), ['mine', '\0+1a.b:10:0:3:kf12ot8g', '\0=z']);
-  assert.deepEqual(writeCounter({ ...noCounter, floor: { stamp: 35, rank: 36 } }, []), ['\0-10', '\0=z']);
+  assert.deepEqual(encodeCounterTags(counter, ['mine']), ['mine', '\0+1a.b:10:0:3:kf12ot8g', '\0=z']);
+  assert.deepEqual(encodeCounterTags({ ...noCounter, floor: { stamp: 35, rank: 36 } }, []), ['\0-10', '\0=z']);
 });

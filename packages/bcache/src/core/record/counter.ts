@@ -56,7 +56,7 @@ export function higherFloor(a: Floor, b: Floor): Floor {
 }
 
 /** Applies a deletion to a counter, which removes the parts that started before it. */
-export function cutCounter(counter: Counter, floor: Floor): Counter {
+export function applyFloor(counter: Counter, floor: Floor): Counter {
   const higher = higherFloor(counter.floor, floor);
   return higher === counter.floor ? counter : withFloor(higher, counter.parts);
 }
@@ -75,7 +75,7 @@ export function totalOf(counter: Counter): number {
 }
 
 /** The counter without the parts that have expired. Each part expires independently. */
-export function freshCounter(counter: Counter, nowMs: number): Counter {
+export function withoutExpiredParts(counter: Counter, nowMs: number): Counter {
   const isExpired = ({ expiresAtMs }: Part): boolean => expiresAtMs !== 0 && expiresAtMs <= nowMs;
   if (![...counter.parts.values()].some(isExpired)) return counter;
   return { floor: counter.floor, parts: new Map([...counter.parts].filter(([, part]) => !isExpired(part))) };
@@ -141,7 +141,8 @@ export function isUserTag(tag: string): boolean {
   return !tag.startsWith(mark);
 }
 
-export function writeCounter({ floor, parts }: Counter, tags: readonly string[]): string[] {
+/** Returns the application's tags, followed by the tags that encode the counter. */
+export function encodeCounterTags({ floor, parts }: Counter, tags: readonly string[]): string[] {
   const partTags = Array.from(parts, ([id, { born, changed, amount, expiresAtMs }]) =>
     // `join` and `concat` return compact copies. Template literals and `push` would double the memory of a counter.
     [partMark + id, toBase36(born), toBase36(changed - born), amount, toBase36(expiresAtMs)].join(':'),
@@ -150,8 +151,8 @@ export function writeCounter({ floor, parts }: Counter, tags: readonly string[])
   return tags.filter(isUserTag).concat(partTags, floorTags, floorMark + toBase36(floor.stamp));
 }
 
-/** Reads what `writeCounter` wrote. Throws a `BytesError` for anything else. */
-export function readCounter(tags: readonly string[]): Counter {
+/** Reads what `encodeCounterTags` wrote. Throws a `BytesError` for anything else. */
+export function decodeCounterTags(tags: readonly string[]): Counter {
   let floor = 0;
   let rank = 0;
   const parts = new Map<string, Part>();

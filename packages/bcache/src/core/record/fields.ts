@@ -75,7 +75,7 @@ function checkedStamp(value: number): number {
 }
 
 /** A duration, rounded up to whole milliseconds and capped at the maximum delay of a Node.js timer. */
-export const span: Field<number> = {
+export const duration: Field<number> = {
   write: (writer, ms) => writer.varint(Math.min(2 ** 31 - 1, Math.max(0, Math.ceil(ms)))),
   read: varint.read,
 };

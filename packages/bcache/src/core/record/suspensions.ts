@@ -1,6 +1,6 @@
 import { type Change, maxTags } from './change.js';
 import { clockStepMs, msOf } from './cluster-time.js';
-import { isCounter, latestPartStart, readCounter, writeCounter } from './counter.js';
+import { decodeCounterTags, encodeCounterTags, isCounter, latestPartStart } from './counter.js';
 
 const maxSuspensions = 64;
 
@@ -18,9 +18,9 @@ export class Suspensions {
    * began.
    */
   add(stamp: number, offsetMs: number): void {
+    this.#periods.push({ stamp, offsetMs });
     // Merge the two oldest suspensions. Records written between them then expire early, which only causes a miss.
-    if (this.#periods.push({ stamp, offsetMs }) > maxSuspensions)
-      this.#periods[0]!.stamp = this.#periods.splice(1, 1)[0]!.stamp;
+    if (this.#periods.length > maxSuspensions) this.#periods[0]!.stamp = this.#periods.splice(1, 1)[0]!.stamp;
   }
 
   /**
@@ -29,7 +29,7 @@ export class Suspensions {
    */
   missedMs({ tags, dot }: Change, currentOffsetMs: number): number {
     if (this.#periods.length === 0) return 0;
-    const ttlStartStamp = isCounter(tags) ? latestPartStart(readCounter(tags)) || dot : dot;
+    const ttlStartStamp = isCounter(tags) ? latestPartStart(decodeCounterTags(tags)) || dot : dot;
     const missedMs =
       (this.#periods.find(({ stamp }) => ttlStartStamp <= stamp)?.offsetMs ?? currentOffsetMs) - currentOffsetMs;
     return missedMs > clockStepMs ? Math.round(missedMs) : 0;
@@ -45,6 +45,7 @@ export class Suspensions {
 
 const lagMark = '\0lag:';
 
+/** Adds a tag with the writer's lag, unless the record never expires, the lag is negligible, or no tag fits. */
 export function withLag(record: Change, lagMs: number): Change {
   if (record.expiresAtMs === 0 || lagMs <= clockStepMs || record.tags.length >= maxTags) return record;
   return { ...record, tags: [lagMark + Math.round(lagMs), ...record.tags] };
@@ -67,7 +68,7 @@ export function shiftExpiry(record: Change, shiftMs: number): Change {
   const shift = <Timed extends { readonly expiresAtMs: number }>(timed: Timed): Timed =>
     timed.expiresAtMs === 0 ? timed : { ...timed, expiresAtMs: Math.max(1, timed.expiresAtMs + shiftMs) };
   if (!isCounter(record.tags)) return shift(record);
-  const counter = readCounter(record.tags);
+  const counter = decodeCounterTags(record.tags);
   const parts = new Map(Array.from(counter.parts, ([id, part]) => [id, shift(part)]));
-  return { ...shift(record), tags: writeCounter({ ...counter, parts }, record.tags) };
+  return { ...shift(record), tags: encodeCounterTags({ ...counter, parts }, record.tags) };
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { churn, forgetful, Pool } from '#test/pool.js';
-import { dotSharedWith, voucherOf } from './certainty.js';
+import { computeSharedDot, createVoucher } from './certainty.js';
 import { statusEntry } from './message.js';
 
 /** An aged node, a record that it has not received, and the voucher of a sender that has seen none of its updates. */
@@ -13,7 +13,7 @@ function vouching(vouchesSince: number, logBytes = 2 ** 20) {
   pool.pass(200);
   const { store, replicator } = pool.get('a');
   const record = store.recordOf(store.space(''), 'k')!;
-  const voucher = voucherOf(pool.get('b').replicator, [statusEntry({ ...replicator.status, vouchesSince })])!;
+  const voucher = createVoucher(pool.get('b').replicator, [statusEntry({ ...replicator.status, vouchesSince })])!;
   return { pool, isConcerned: () => voucher(record.stamp)?.concerns(record) };
 }
 
@@ -45,7 +45,7 @@ test('two nodes share all updates before the first one that the peer has missed'
     return { ...replicator.own, reach: 0 };
   });
   assert.deepEqual(
-    [[], [first!], [second!]].map((entries) => dotSharedWith(replicator, entries)),
+    [[], [first!], [second!]].map((entries) => computeSharedDot(replicator, entries)),
     [first!.dot - 1, second!.dot - 1, Infinity],
   );
 });

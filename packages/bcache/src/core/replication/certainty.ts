@@ -5,14 +5,14 @@
 // positions. They show that a has seen all updates that b has seen, except for the last three. b finds these three in
 // its log, and none of them concerns k. So b knows of no version that a did not know, and keeps the result.
 
-import { freedHash, keyHash, tagHash } from '../deletions/hashed-tombstones.js';
+import { freedNamespaceHash, keyHash, tagHash } from '../deletions/hashed-tombstones.js';
 import { Prefixes } from '../memory/prefixes.js';
 import { type Change, ChangeKind, prefixOf, prefixTag, unwrapForwarded } from '../record/change.js';
 import type { Voucher } from '../store/merge.js';
 import type { ReplicatorContext } from './context.js';
 import { changesOf, type UpdateLog } from './log.js';
 import { type PositionEntry, statusOf } from './message.js';
-import type { LastPosition, Position } from './positions.js';
+import type { FinalPosition, Position } from './positions.js';
 import { flush } from './send.js';
 
 /** Maximum number of updates that one voucher reads from the log. Each takes about a microsecond. */
@@ -22,7 +22,7 @@ const maxUpdatesRead = 65_536;
  * Returns a voucher for the records that a peer accepted after reaching these positions, or undefined if the peer does
  * not vouch for them. The caller must check the updates from the origin `excludedOrigin` itself.
  */
-export function voucherOf(
+export function createVoucher(
   context: ReplicatorContext,
   entries: readonly PositionEntry[],
   excludedOrigin?: string,
@@ -54,7 +54,7 @@ class UnseenUpdates {
   /** The highest dot of any update that could not be read from the log, or 0. */
   unknownUpTo = 0;
   /** For each origin, the last update that the peer has seen, or that was read. */
-  readonly #readPositions: Map<string, LastPosition>;
+  readonly #readPositions: Map<string, FinalPosition>;
   readonly #excludedOrigin: string | undefined;
   #readCount = 0;
 
@@ -65,7 +65,7 @@ class UnseenUpdates {
 
   /** Whether one of the updates is for a record's key, its tags, its prefixes or its namespace. */
   concerns({ space, key, tags }: Change): boolean {
-    if (this.#hashes.has(keyHash(space, key)) || this.#hashes.has(freedHash(space))) return true;
+    if (this.#hashes.has(keyHash(space, key)) || this.#hashes.has(freedNamespaceHash(space))) return true;
     const isInvalidated = (tag: string): boolean => this.#hashes.has(tagHash(space, tag));
     return tags.some(isInvalidated) || this.#prefixes.some(key, (prefix) => isInvalidated(prefixTag(prefix)));
   }
@@ -114,14 +114,17 @@ class UnseenUpdates {
 }
 
 function hashOf({ kind, space, key }: Change): number {
-  if (kind === ChangeKind.clear) return freedHash(space);
+  if (kind === ChangeKind.clear) return freedNamespaceHash(space);
   return kind === ChangeKind.invalidate ? tagHash(space, key) : keyHash(space, key);
 }
 
-/** The highest dot up to which a peer with these positions has seen every update that this node has seen. */
-export function dotSharedWith(context: ReplicatorContext, entries: readonly PositionEntry[]): number {
+/**
+ * Returns the highest dot (issue time) up to which a peer with these positions has seen every update that this node has
+ * seen. Flushes this node's pending updates first.
+ */
+export function computeSharedDot(context: ReplicatorContext, entries: readonly PositionEntry[]): number {
   flush(context);
-  const peerPositions = new Map<string, LastPosition>(entries.map((entry) => [entry.origin, entry]));
+  const peerPositions = new Map<string, FinalPosition>(entries.map((entry) => [entry.origin, entry]));
   const { positions, log } = context;
   const livePositions = Array.from(positions.all(), ({ origin, latest }) => [origin, { seen: latest }] as const);
   let sharedDot = Infinity;

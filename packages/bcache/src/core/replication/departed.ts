@@ -4,7 +4,7 @@
 // forwards update 6 as one of its own updates.
 
 import type { Change } from '../record/change.js';
-import { recordsOf } from '../store/contents.js';
+import { recordsFromOrigin } from '../store/contents.js';
 import type { ReplicatorContext } from './context.js';
 import { changesOf } from './log.js';
 import type { Position } from './positions.js';
@@ -49,7 +49,7 @@ function forwardOutOfSequence(context: ReplicatorContext, position: Position): v
   // values.
   for (const batch of context.log.range(origin, seen + 1, latest, Infinity))
     for (const change of changesOf(batch)) add(change);
-  for (const change of recordsOf(context.store, origin)) add(change);
+  for (const change of recordsFromOrigin(context.store, origin)) add(change);
   for (const change of [...changesByDot.values()].sort((a, b) => a.dot - b.dot)) forward(context, change);
   context.positions.dropEarly(position);
   position.latest = seen;

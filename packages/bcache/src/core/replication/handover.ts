@@ -4,9 +4,10 @@
 // which fetches the missing data as it would after a partition. b leaves once a's positions have caught up.
 
 import type { PeerReport, ReplicatorContext } from './context.js';
-import { covers } from './positions.js';
+import { coversPositions } from './positions.js';
 import { requestAllPositions } from './send.js';
 
+/** Records the positions (updates seen from each node) that a peer must reach, and asks all peers for theirs. */
 export function beginHandover(context: ReplicatorContext): void {
   const livePositions = Array.from(context.positions.all(), ({ origin, seen, dot }) => ({
     origin,
@@ -29,7 +30,7 @@ export function isHandedOver(context: ReplicatorContext): boolean {
   if (context.store.entries.size === 0) return true;
   // A stale node sends no updates until it has received a full state.
   const hasData = (report: PeerReport | undefined): boolean =>
-    !context.isStale && report?.isSource === true && covers(report.entries, context.handover ?? []);
+    !context.isStale && report?.isSource === true && coversPositions(report.entries, context.handover ?? []);
   const remainingPeerReports = context.peers
     .map((peer) => context.peerReports.get(peer))
     .filter((report) => report?.status?.isClosing !== true);

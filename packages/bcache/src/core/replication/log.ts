@@ -62,6 +62,7 @@ export class UpdateLog {
       const { first, count } = batches.at(i)!;
       if (first + count < reach) break;
       reach = Math.min(reach, first);
+      // Skip the range that an earlier call found to have no gaps.
       if (reach > runFrom && reach <= runEnd) {
         reach = runFrom;
         i = indexFrom(batches, reach);
@@ -130,6 +131,9 @@ interface OriginLog {
   runEnd: number;
 }
 
+/** `BatchList` reclaims the space of removed items only once there are this many. */
+const minCompactedItems = 1024;
+
 /** An array whose first item is removed in constant time. `Array.shift` moves all items of a large array. */
 class BatchList {
   #items: (Batch | undefined)[] = [];
@@ -152,7 +156,7 @@ class BatchList {
   remove(index: number): void {
     for (let at = this.#head + index; at > this.#head; at--) this.#items[at] = this.#items[at - 1];
     this.#items[this.#head++] = undefined;
-    if (this.#head < 1024 || this.#head < this.length) return;
+    if (this.#head < minCompactedItems || this.#head < this.length) return;
     this.#items = this.#items.slice(this.#head);
     this.#head = 0;
   }

@@ -93,6 +93,8 @@ export type Message =
   | { readonly type: typeof MessageType.stateBusy; readonly id: number };
 
 const maxEntries = 100_000;
+/** An entry has five fields of at least one byte each. */
+const minEntryBytes = 5;
 
 /** A time or duration, rounded down to whole milliseconds. */
 const ms: Field<number> = {
@@ -126,7 +128,7 @@ const entries: Field<readonly PositionEntry[]> = {
   },
   read: (reader) => {
     const count = reader.varint();
-    if (count > maxEntries || count * 5 > reader.remaining)
+    if (count > maxEntries || count * minEntryBytes > reader.remaining)
       throw new BytesError(
         `invalid position count ${count} with ${reader.remaining} bytes remaining; the limit is ${maxEntries}`,
       );

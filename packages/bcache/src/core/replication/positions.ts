@@ -29,7 +29,7 @@ export interface Position {
 }
 
 /** The final position of a departed origin. */
-export interface LastPosition {
+export interface FinalPosition {
   readonly seen: number;
   readonly dot: number;
 }
@@ -43,10 +43,13 @@ export function nodeOf(origin: string): string {
   return origin.slice(0, origin.lastIndexOf('/'));
 }
 
-type NamedPosition = LastPosition & { readonly origin: string };
+type NamedPosition = FinalPosition & { readonly origin: string };
 
 /** Whether a node with these positions has seen all updates that `requiredPositions` covers. */
-export function covers(positions: readonly NamedPosition[], requiredPositions: readonly NamedPosition[]): boolean {
+export function coversPositions(
+  positions: readonly NamedPosition[],
+  requiredPositions: readonly NamedPosition[],
+): boolean {
   const dots = new Map(positions.map(({ origin, dot }) => [origin, dot]));
   return requiredPositions.every(({ origin, seen, dot }) => seen === 0 || (dots.get(origin) ?? 0) >= dot);
 }
@@ -57,7 +60,7 @@ export function covers(positions: readonly NamedPosition[], requiredPositions: r
  */
 export class Positions {
   readonly #table = new Map<string, Position>();
-  readonly #finalPositions = new Map<string, LastPosition>();
+  readonly #finalPositions = new Map<string, FinalPosition>();
   readonly #outOfSequenceDots = new Map<string, number>();
   readonly #maxFinalPositions: number;
   /** The highest dot among the final positions dropped from `#finalPositions`. */
@@ -76,7 +79,7 @@ export class Positions {
   }
 
   /** Returns the final positions of departed origins. */
-  last(): IterableIterator<[origin: string, last: LastPosition]> {
+  last(): IterableIterator<[origin: string, last: FinalPosition]> {
     return this.#finalPositions.entries();
   }
 
@@ -95,6 +98,7 @@ export class Positions {
     return seen > this.seen(origin) && dot > this.#droppedDot;
   }
 
+  /** Returns an origin's position. Creates it if necessary, resuming from its final position if it had departed. */
   get(origin: string): Position {
     let position = this.#table.get(origin);
     if (position === undefined) {
@@ -132,6 +136,7 @@ export class Positions {
     return this.#outOfSequenceDots;
   }
 
+  /** Forgets the out-of-sequence records that the positions have since caught up with. */
   pruneAhead(): void {
     for (const [origin, dot] of this.#outOfSequenceDots)
       if (this.hasSeen(origin, dot)) this.#outOfSequenceDots.delete(origin);
@@ -183,7 +188,7 @@ export class Positions {
     this.#storeFinalPosition(origin, { seen, dot });
   }
 
-  #find(origin: string): LastPosition | undefined {
+  #find(origin: string): FinalPosition | undefined {
     return this.#table.get(origin) ?? this.#finalPositions.get(origin);
   }
 
@@ -191,7 +196,7 @@ export class Positions {
    * Stores a departed origin's final position. If the list is full, drops the origin with the oldest write, so that all
    * nodes drop the same one.
    */
-  #storeFinalPosition(origin: string, last: LastPosition): void {
+  #storeFinalPosition(origin: string, last: FinalPosition): void {
     this.#finalPositions.set(origin, last);
     if (this.#finalPositions.size <= this.#maxFinalPositions) return;
     let oldest = '';

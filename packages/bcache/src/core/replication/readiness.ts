@@ -6,14 +6,15 @@
 import type { ReplicatorContext } from './context.js';
 import { Readiness } from './message.js';
 import { requestAllPositions, requestState } from './send.js';
-import { awaitsTopUp } from './top-up.js';
+import { isAwaitingTopUp } from './top-up.js';
 
 /** Moves a starting node towards readiness. Call it whenever the peers, their reports or the search status change. */
 export function advanceReadiness(context: ReplicatorContext): void {
   const { peers, peerReports } = context;
-  if (context.isReady) announce(context);
+  if (context.isReady) emitReadyIfComplete(context);
   if (context.isReady || peers.length === 0) return;
   const hadNoSource = context.hasNoSource;
+  // A source is a peer that is both ready and has data.
   context.hasNoSource = !context.isSearching && peers.every((peer) => peerReports.get(peer)?.isSource === false);
   if (!context.hasNoSource) return;
   if (!hadNoSource) requestAllPositions(context);
@@ -28,11 +29,12 @@ export function advanceReadiness(context: ReplicatorContext): void {
 /** Marks this node as having caught up with its peers. */
 export function becomeReady(context: ReplicatorContext): void {
   context.isReady = true;
-  announce(context);
+  emitReadyIfComplete(context);
 }
 
-function announce(context: ReplicatorContext): void {
-  if (context.isAnnounced || context.receiver?.isTopUp === true || awaitsTopUp(context)) return;
+/** Emits `ready` once, as soon as this node no longer expects missing keys from another peer (`top-up.ts`). */
+function emitReadyIfComplete(context: ReplicatorContext): void {
+  if (context.isAnnounced || context.receiver?.isTopUp === true || isAwaitingTopUp(context)) return;
   context.isAnnounced = true;
   context.emit({ type: 'ready' });
 }

@@ -3,7 +3,7 @@
 // Example: node a has seen 9 updates from c, but b has seen only 7. b can fetch 8 and 9 from a even if c has left.
 
 import { clockErrorMs } from '../record/cluster-time.js';
-import { voucherOf } from './certainty.js';
+import { createVoucher } from './certainty.js';
 import type { ReplicatorContext } from './context.js';
 import { type Message, type MessageType, type PositionEntry, Readiness, statusOf } from './message.js';
 import { nodeOf } from './positions.js';
@@ -22,9 +22,10 @@ export function receivePositions(context: ReplicatorContext, from: string, messa
   const isNewPeer = entries.every(({ dot }) => dot === 0);
   adjustTime(context, message, isNewPeer);
   if (echoMs > 0) context.emit({ type: 'answered', peer: from });
+  // The first entry describes the sender's own updates.
   const senderOrigin = entries[0]?.origin;
   if (senderOrigin !== undefined && nodeOf(senderOrigin) === from) context.peerOrigins.set(from, senderOrigin);
-  const voucher = voucherOf(context, entries, senderOrigin);
+  const voucher = createVoucher(context, entries, senderOrigin);
   if (voucher !== undefined) context.vouchers.set(from, { origin: entries[0]!.origin, dot: entries[0]!.dot, voucher });
   let needsState = context.isStale;
   for (const entry of entries) if (pullMissing(context, from, entry)) needsState = true;
@@ -50,10 +51,12 @@ function pullMissing(context: ReplicatorContext, from: string, entry: PositionEn
   const { positions } = context;
   const { origin, seen, dot, reach } = entry;
   if (origin === context.own.origin) return false;
+  // A departed origin is encoded with `seen` set to 0 and `reach` set to its last sequence number plus one.
   if (seen === 0) return reach > 1 && positions.hasMissed({ origin, seen: reach - 1, dot });
   if (seen <= positions.seen(origin)) return false;
   const position = positions.get(origin);
   position.latest = Math.max(position.latest, seen);
+  // The peer's log starts at `reach`, so it no longer has the first missing update.
   if (reach > position.seen + 1) return true;
   pull(context, from, position);
   return false;

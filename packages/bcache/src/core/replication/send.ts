@@ -6,7 +6,7 @@ import type { ReplicatorContext } from './context.js';
 import { MessageType, type PositionEntry, Readiness, statusEntry } from './message.js';
 import type { Position } from './positions.js';
 import { StateReceiver } from './state-transfer.js';
-import { isClearlyMore, mayNeed } from './top-up.js';
+import { isClearlyMore, mayNeedKeysFrom } from './top-up.js';
 
 /** Publishes a record that this node has written and already merged. Its dot must be the latest stamp. */
 export function publish(context: ReplicatorContext, change: Change): void {
@@ -73,7 +73,7 @@ export function sendPositions(
   // Before the first update, the dot shows that this node has issued stamps.
   const dot = context.own.seen === 0 ? time.last : context.own.dot;
   // Report `waiting` to a peer whose keys may be needed, so that it does not close before the top-up.
-  const readiness = mayNeed(context, to) ? Readiness.waiting : context.readiness;
+  const readiness = mayNeedKeysFrom(context, to) ? Readiness.waiting : context.readiness;
   entries[0] = { ...entries[0]!, dot, readiness };
   const status = includesVoucher ? { ...context.status, vouchesSince: context.receivedSince } : context.status;
   entries.push(...sampleLastPositions(context), statusEntry(status));
@@ -107,7 +107,10 @@ export function pull(context: ReplicatorContext, peer: string, position: Positio
   if (!context.isReady || context.monotonicMs < position.pullUntilMs) return;
   position.pullUntilMs = context.monotonicMs + pullTimeoutMs;
   const from = position.seen + 1;
-  position.pulledTo = Math.max(from, position.early.size > 0 ? lowestOf(position.early.keys()) - 1 : position.latest);
+  position.pulledTo = Math.max(
+    from,
+    position.early.size > 0 ? approximateMinimum(position.early.keys()) - 1 : position.latest,
+  );
   position.pulledBytes = 0;
   context.stats.pulls++;
   context.send(peer, { type: MessageType.pull, origin: position.origin, from, to: position.pulledTo });
@@ -116,7 +119,7 @@ export function pull(context: ReplicatorContext, peer: string, position: Positio
 /**
  * The lowest of the first 64 numbers. There may be a lower one, but then the next request fetches the missing updates.
  */
-function lowestOf(numbers: Iterable<number>): number {
+function approximateMinimum(numbers: Iterable<number>): number {
   let lowest = Infinity;
   let count = 0;
   for (const number of numbers) {
@@ -128,7 +131,7 @@ function lowestOf(numbers: Iterable<number>): number {
 
 /** Asks a peer for its full state, unless this node is already receiving one. */
 export function requestState(context: ReplicatorContext, peer: string, isTopUp = false): void {
-  if (context.receiver !== undefined || (!isTopUp && shouldPostpone(context, peer))) return;
+  if (context.receiver !== undefined || (!isTopUp && tryPostpone(context, peer))) return;
   const id = context.nextRequest++;
   context.receiver = new StateReceiver(id, peer, context.monotonicMs, isTopUp);
   context.store.deletions.hashedTombstones.keepOverflow();
@@ -139,16 +142,19 @@ export function requestState(context: ReplicatorContext, peer: string, isTopUp =
 
 /** How long a node looks for missing updates elsewhere before it requests a smaller peer's state. */
 const postponeMs = 5_000;
+/** The minimum time between the starts of two postponements. */
+const postponeCooldownMs = 60_000;
 
 /**
- * Whether to postpone a state request to a smaller peer. Its state is a last resort, because adopting it removes the
- * values that the peer has evicted.
+ * Postpones a state request to a smaller peer if possible, and returns whether it did. Its state is a last resort,
+ * because adopting it removes the values that the peer has evicted. A new postponement asks all peers for their
+ * positions.
  */
-function shouldPostpone(context: ReplicatorContext, peer: string): boolean {
+function tryPostpone(context: ReplicatorContext, peer: string): boolean {
   const status = context.peerReports.get(peer)?.status;
   const isSmaller = status?.isPartial === true && isClearlyMore(context.countLastingKeys(), status.keys);
   if (!isSmaller || !context.isReady || context.peers.length < 2) return false;
-  if (context.monotonicMs - context.postponedAtMs > postponeMs * 12) {
+  if (context.monotonicMs - context.postponedAtMs > postponeCooldownMs) {
     context.postponedAtMs = context.monotonicMs;
     requestAllPositions(context);
   }

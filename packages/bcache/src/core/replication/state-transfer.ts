@@ -7,7 +7,7 @@ import type { HashedTombstone } from '../deletions/hashed-tombstones.js';
 import type { Change } from '../record/change.js';
 import { readChange, writeChange } from '../record/change-codec.js';
 import { latestStamp } from '../record/cluster-time.js';
-import { allRecords, removeLocal, removeOutdated } from '../store/contents.js';
+import { allRecords, removeOutdated, removeUnreplicated } from '../store/contents.js';
 import type { Voucher } from '../store/merge.js';
 import type { LocalStore } from '../store/store.js';
 import { type Message, type MessageType, type PositionEntry, statusOf } from './message.js';
@@ -144,6 +144,7 @@ export class StateReceiver {
     }
   }
 
+  /** Starts a transfer. Unless it is a top-up, notes the existing entries, so that `end` can remove outdated ones. */
   begin(store: LocalStore, positions: readonly PositionEntry[], voucher: Voucher | undefined): void {
     const { entries, deletions } = store;
     this.positions = positions;
@@ -199,7 +200,7 @@ export class StateReceiver {
     const { entries, counters } = store;
     const senderDots = new Map(this.positions.map(({ origin, dot }) => [origin, dot]));
     this.#applyTombstones();
-    removeLocal(store);
+    removeUnreplicated(store);
     for (let slot = this.#unseenSlots.indexOf(1); slot >= 0; slot = this.#unseenSlots.indexOf(1, slot + 1)) {
       // For a counter, the deletions that the sender has sent determine what remains.
       if (entries.slots.keyAt(slot) === undefined || counters.has(slot)) continue;

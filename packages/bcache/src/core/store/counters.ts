@@ -10,21 +10,21 @@ import type { Space } from '../memory/space.js';
 import type { Change } from '../record/change.js';
 import { clockStepMs } from '../record/cluster-time.js';
 import {
+  applyFloor,
   type Counter,
-  cutCounter,
+  decodeCounterTags,
+  encodeCounterTags,
   expiryRange,
   type Floor,
-  freshCounter,
   higherFloor,
   isCounter,
   isUserTag,
   latestPartStart,
   mergeCounters,
   noCounter,
-  readCounter,
   setPartId,
   totalOf,
-  writeCounter,
+  withoutExpiredParts,
 } from '../record/counter.js';
 import { type Put, sizeOf, type ValueCodec } from '../record/entry.js';
 import { compareVersions, rankOf, type Version } from '../record/version.js';
@@ -98,9 +98,9 @@ export class Counters {
 
   /** The counter in a slot, without the parts that have expired during a suspension. */
   #stateAt(slot: number): Counter {
-    const counter = stateOf(this.#entryAt(slot));
+    const counter = toCounter(this.#entryAt(slot));
     const offsetMs = this.#offsetAt(slot, counter);
-    return offsetMs > this.#options.clusterOffset() ? freshCounter(counter, this.#nowMs(offsetMs)) : counter;
+    return offsetMs > this.#options.clusterOffset() ? withoutExpiredParts(counter, this.#nowMs(offsetMs)) : counter;
   }
 
   /**
@@ -115,20 +115,21 @@ export class Counters {
     if (slot < 0 || entries.deadlineAt(slot) >= deadlineMs - clockStepMs) return deadlineMs;
     // The deadline would be extended. That is correct for a new window, but not for a window that started before a
     // suspension.
-    const previousCounter = stateOf(this.#entryAt(slot));
+    const previousCounter = toCounter(this.#entryAt(slot));
     const isOld = [...counter.parts].some(
       ([id, { expiresAtMs }]) => expiresAtMs === firstMs && previousCounter.parts.has(id),
     );
     return isOld ? exactOrBefore(firstMs - this.#offsetAt(slot, previousCounter)) : deadlineMs;
   }
 
+  /** Whether the slot holds a counter. False for slot -1. */
   has(slot: number): boolean {
     return isCounter(this.#options.entries.extraAt(slot).tags);
   }
 
   /** Returns the latest deletion recorded in the slot's counter. */
   floorAt(slot: number): Floor {
-    return stateOf(this.#entryAt(slot)).floor;
+    return toCounter(this.#entryAt(slot)).floor;
   }
 
   /**
@@ -141,12 +142,12 @@ export class Counters {
     const current = slot < 0 ? undefined : this.#entryAt(slot);
     if (current?.value !== undefined && typeof current.value !== 'number') return undefined;
     const tags = (current?.tags ?? []).filter(isUserTag);
-    const state = current === undefined ? noCounter : stateOf(current);
+    const state = current === undefined ? noCounter : toCounter(current);
     const expiredSlot = slot < 0 ? entries.find(space, key) : -1;
     let floor = this.#options.deletions.floorOf(space, key, tags);
     // An expired entry that is still stored records the last deletion.
     if (expiredSlot >= 0) floor = higherFloor(floor, this.floorAt(expiredSlot));
-    const counter = freshCounter(cutCounter(state, floor), this.#nowMs());
+    const counter = withoutExpiredParts(applyFloor(state, floor), this.#nowMs());
     return { counter, stamp: current?.stamp ?? 0, tags, begun: entries.begunAt(slot) };
   }
 
@@ -162,7 +163,7 @@ export class Counters {
     const floor = deletions.floorOf(space, change.key, change.tags);
     const isPlain = !isCounter(change.tags);
     if (isPlain && isBelow(change, floor)) return 'late';
-    const state = cutCounter(stateOf(incoming), floor);
+    const state = applyFloor(toCounter(incoming), floor);
     if (slot < 0) {
       const liveCounter = this.#dropExpiredParts(space, change.key, state);
       if (liveCounter.parts.size === 0) {
@@ -194,7 +195,7 @@ export class Counters {
 
   /** The counter without the parts that have expired. */
   #dropExpiredParts(space: Space, key: string, counter: Counter): Counter {
-    const liveCounter = freshCounter(counter, this.#nowMs());
+    const liveCounter = withoutExpiredParts(counter, this.#nowMs());
     if (liveCounter !== counter) this.#addCounterTombstone(space, key, counter);
     return liveCounter;
   }
@@ -212,7 +213,7 @@ export class Counters {
     const { entries } = this.#options;
     const space = entries.spaceAt(slot);
     const key = entries.slots.keyAt(slot)!;
-    const counter = stateOf(this.#entryAt(slot));
+    const counter = toCounter(this.#entryAt(slot));
     this.#addFloorTombstone(space, key, counter.floor);
     this.#addCounterTombstone(space, key, counter);
   }
@@ -242,7 +243,7 @@ export class Counters {
   cut(space: Space, slot: number, floor: Floor): boolean {
     const { entries } = this.#options;
     const current = this.#entryAt(slot);
-    const counter = this.#dropExpiredParts(space, entries.slots.keyAt(slot)!, cutCounter(this.#stateAt(slot), floor));
+    const counter = this.#dropExpiredParts(space, entries.slots.keyAt(slot)!, applyFloor(this.#stateAt(slot), floor));
     if (counter.parts.size === 0) {
       // Remember the deletion that the counter recorded.
       this.#addFloorTombstone(space, entries.slots.keyAt(slot)!, this.floorAt(slot));
@@ -277,7 +278,7 @@ export class Counters {
     slot: number,
   ): Put {
     const value = totalOf(counter);
-    const encodedTags = writeCounter(counter, tags);
+    const encodedTags = encodeCounterTags(counter, tags);
     return {
       stamp,
       dot,
@@ -321,8 +322,8 @@ function exactOrBefore(ms: number): number {
  * Converts a record to a counter. A number stored with `set` becomes a counter with a single part, which has the same
  * name on every node. Any other value has no parts. Both invalidate all older counts.
  */
-export function stateOf({ stamp, origin, tags, expiresAtMs, value }: Mergeable): Counter {
-  if (isCounter(tags)) return readCounter(tags);
+export function toCounter({ stamp, origin, tags, expiresAtMs, value }: Mergeable): Counter {
+  if (isCounter(tags)) return decodeCounterTags(tags);
   const rank = rankOf(origin);
   if (typeof value !== 'number') return { floor: { stamp, rank }, parts: new Map() };
   // As with other records, the higher rank wins if the stamps are equal.

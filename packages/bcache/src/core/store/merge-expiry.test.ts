@@ -6,7 +6,7 @@ import { LruPolicy } from '../../eviction/lru.js';
 import { createCopier } from '../../value/copy.js';
 import { encodeValue } from '../../value/encode.js';
 import { type Change, ChangeKind } from '../record/change.js';
-import { addToPart, noCounter, partId, writeCounter } from '../record/counter.js';
+import { addToPart, encodeCounterTags, noCounter, partId } from '../record/counter.js';
 import { rankOf } from '../record/version.js';
 import { merge } from './merge.js';
 import { LocalStore } from './store.js';
@@ -31,7 +31,7 @@ const change: fc.Arbitrary<Change> = fc
       ...version,
       kind: ChangeKind.set,
       expiresAtMs,
-      tags: what === 'count' ? writeCounter(counter, []) : [],
+      tags: what === 'count' ? encodeCounterTags(counter, []) : [],
       value,
     };
   });

@@ -5,7 +5,7 @@ import { LruPolicy } from '../../eviction/lru.js';
 import { createCopier } from '../../value/copy.js';
 import { encodeValue } from '../../value/encode.js';
 import { type Change, ChangeKind } from '../record/change.js';
-import { addToPart, type Counter, noCounter, partId, writeCounter } from '../record/counter.js';
+import { addToPart, type Counter, encodeCounterTags, noCounter, partId } from '../record/counter.js';
 import { rankOf } from '../record/version.js';
 import { allRecords, removeOutdated } from './contents.js';
 import { merge as mergeOne } from './merge.js';
@@ -124,7 +124,7 @@ test('a set, a deletion and an increment with the same stamp have the same resul
     (kind: ChangeKind, rest: Partial<Change> = {}): Write =>
     (stamp, origin) => ({ ...write, kind, stamp, dot: stamp, origin, ...rest });
   const increment: Write = (stamp, origin) => {
-    const tags = writeCounter(addToPart(noCounter, partId(stamp, rankOf(origin)), 1, stamp, 0), []);
+    const tags = encodeCounterTags(addToPart(noCounter, partId(stamp, rankOf(origin)), 1, stamp, 0), []);
     return of(ChangeKind.set, { value: encodeValue(1), tags })(stamp, origin);
   };
   const writes = [
@@ -171,7 +171,7 @@ test('a deletion in an expired counter still removes the counts before it', () =
   const store = newStore(() => now);
   const counted = (stamp: number, expiresAtMs: number, floor: Counter['floor']): Change => {
     const counter = addToPart({ ...noCounter, floor }, partId(stamp, rankOf('b/1')), 1, stamp, expiresAtMs);
-    const rest = { dot: stamp, origin: 'b/1', graceMs: 0, value: encodeValue(1), tags: writeCounter(counter, []) };
+    const rest = { dot: stamp, origin: 'b/1', graceMs: 0, value: encodeValue(1), tags: encodeCounterTags(counter, []) };
     return { kind: ChangeKind.set, space: '', key: 'n', stamp, expiresAtMs, ...rest };
   };
   const floor = { stamp: 51, rank: rankOf('a/1') };

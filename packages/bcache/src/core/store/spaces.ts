@@ -4,7 +4,7 @@
 // too, although b's application never used it.
 
 import { ArgumentError } from '@dcache/base';
-import { freedHash, type HashedTombstones } from '../deletions/hashed-tombstones.js';
+import { freedNamespaceHash, type HashedTombstones } from '../deletions/hashed-tombstones.js';
 import type { KeyIndex } from '../memory/key-index.js';
 import { Space, type SpaceCounters } from '../memory/space.js';
 import { higherFloor } from '../record/counter.js';
@@ -40,11 +40,12 @@ export class Spaces {
     return this.#byName.values();
   }
 
+  /** Returns the namespace with this name, creating it if necessary. */
   get(name: string): Space {
     let space = this.#byName.get(name);
     if (space === undefined) {
       space = new Space(name, this.#createIndex());
-      space.floor = this.#hashedTombstones.versionOf(freedHash(name));
+      space.floor = this.#hashedTombstones.versionOf(freedNamespaceHash(name));
       this.#byName.set(name, space);
     }
     return space;
@@ -59,6 +60,7 @@ export class Spaces {
     return replacement;
   }
 
+  /** Returns the namespace to which `number` assigned this ID. */
   numbered(id: number): Space {
     return this.#byId[id]!;
   }
@@ -96,7 +98,7 @@ export class Spaces {
       floor = higherFloor(floor, { stamp, rank: rankOf(origin) });
     // This also rejects all writes older than the latest prefix deletion, even for other prefixes. Only very late
     // writes are affected.
-    if (floor.stamp > 0) this.#hashedTombstones.addGroup(freedHash(space.name), floor.stamp, floor.rank);
+    if (floor.stamp > 0) this.#hashedTombstones.addGroup(freedNamespaceHash(space.name), floor.stamp, floor.rank);
     this.#remove(space);
   }
 
@@ -125,7 +127,7 @@ export class Spaces {
   /** Updates each namespace's floor after hashed tombstones have arrived from a peer. */
   raiseFloors(): void {
     for (const space of this.all())
-      space.floor = higherFloor(space.floor, this.#hashedTombstones.versionOf(freedHash(space.name)));
+      space.floor = higherFloor(space.floor, this.#hashedTombstones.versionOf(freedNamespaceHash(space.name)));
   }
 
   /** Returns the statistics since startup, summed over all namespaces. */
