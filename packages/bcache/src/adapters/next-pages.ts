@@ -90,10 +90,10 @@ export class NextPages {
    * this build. The times can differ, because a deployment may reset file times.
    */
   #reconcileBuildTime(): number {
-    const { id, builtAtMs: builtMs } = this.#build;
+    const { id, builtAtMs } = this.#build;
     const recordedAtMs = this.#next.tags.markedAt(`build:${id}`) ?? Number.POSITIVE_INFINITY;
-    if (builtMs < recordedAtMs) this.#next.tags.mark(`build:${id}`, builtMs);
-    return Math.min(builtMs, recordedAtMs);
+    if (builtAtMs < recordedAtMs) this.#next.tags.mark(`build:${id}`, builtAtMs);
+    return Math.min(builtAtMs, recordedAtMs);
   }
 
   #keyOf(cacheKey: string): string {

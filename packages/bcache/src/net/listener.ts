@@ -149,7 +149,7 @@ class IncomingStream {
   readonly #reader = createMessageReader(maxHandshakeBytes, (bytes) => this.#onFrame(bytes));
   readonly #nonce = randomBytes(16);
   #hello: Hello | undefined;
-  #seal: FrameCipher | undefined;
+  #cipher: FrameCipher | undefined;
   isAuthenticated = false;
 
   constructor(
@@ -173,13 +173,13 @@ class IncomingStream {
   }
 
   #onFrame(bytes: Uint8Array): void {
-    if (this.isAuthenticated) this.#onMessage(this.#seal === undefined ? bytes : this.#seal.open(bytes));
+    if (this.isAuthenticated) this.#onMessage(this.#cipher === undefined ? bytes : this.#cipher.open(bytes));
     else if (this.#hello === undefined) {
       this.#hello = readHello(this.#identity, bytes);
       this.#socket.write(frame(writeReply(this.#identity, this.#hello, this.#nonce)));
     } else {
       const key = readProof(this.#identity, this.#hello, this.#nonce, bytes);
-      this.#seal = key === undefined ? undefined : new FrameCipher(key);
+      this.#cipher = key === undefined ? undefined : new FrameCipher(key);
       this.isAuthenticated = true;
       this.#reader.maxBytes = maxMessageBytes;
       this.#onAuthenticated();

@@ -57,8 +57,8 @@ export class Breaker {
   }
 
   /**
-   * Records a failed call. `admission` is the result of `tryAdmit` for this call. `count` is the number of failures that
-   * it stands for.
+   * Records a failed call. `admission` is the result of `tryAdmit` for this call. `count` is the number of failures
+   * that it stands for.
    */
   recordFailure(cause: Error, admission: 'call' | 'trial', count = 1): void {
     // A lost connection fails all pending calls. Ignore those failures once the breaker is open.

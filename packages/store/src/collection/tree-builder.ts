@@ -73,8 +73,8 @@ export class TreeBuilder extends PageCursor {
   }
 
   /**
-   * Appends an item to the last page of a level (0 for leaves), starting a new page if necessary. `itemCount` is the number
-   * of leaf items that the item represents.
+   * Appends an item to the last page of a level (0 for leaves), starting a new page if necessary. `itemCount` is the
+   * number of leaf items that the item represents.
    */
   #append(
     level: number,

@@ -35,7 +35,7 @@ export function openView(engine: Engine): EngineView {
     hand: engine.eviction.hand,
     entries: engine.entries.view(),
     segments: engine.arena.view(),
-    timeMs: engine.expiry.view(),
+    expiryTimeOf: engine.expiry.view(),
     ghostRange: engine.ghosts.range,
     ghostAt: engine.ghosts.view(),
     collections: engine.collections.view(),

@@ -29,8 +29,8 @@ export function placeRecord(
 }
 
 /**
- * Writes a record at the arena's current position. If `at` is `WHOLE_VALUE`, its value is `bytes`. Otherwise, it is the old
- * value from `source`, patched with `bytes` at offset `at`. Any gap is filled with zeros.
+ * Writes a record at the arena's current position. If `at` is `WHOLE_VALUE`, its value is `bytes`. Otherwise, it is the
+ * old value from `source`, patched with `bytes` at offset `at`. Any gap is filled with zeros.
  */
 export function overwrite(
   arena: Arena,

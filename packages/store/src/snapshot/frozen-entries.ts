@@ -32,7 +32,7 @@ export function frozenEntries(view: EngineView): FrozenEntries {
   };
 }
 
-function entryOf({ entries, segments, expiryTimeOf: timeMs, collections, nowMs }: EngineView, id: number): FrozenEntry {
+function entryOf({ entries, segments, expiryTimeOf, collections, nowMs }: EngineView, id: number): FrozenEntry {
   const record = new RecordView();
   const bytes = segments[entries.segment(id)]!;
   record.read(bytes, entries.offset(id));
@@ -43,7 +43,7 @@ function entryOf({ entries, segments, expiryTimeOf: timeMs, collections, nowMs }
     value: bytes.subarray(valueAt, collection ? valueAt : end),
     collection,
     revision: entries.revision(id),
-    expiresAtMs: (entries.bits(id) & Bit.expires) === 0 ? 0 : timeMs(id),
+    expiresAtMs: (entries.bits(id) & Bit.expires) === 0 ? 0 : expiryTimeOf(id),
     flags,
     valueBytes,
   };

@@ -133,7 +133,7 @@ export class SnapshotWriter implements StoreSnapshot {
 
   /** Writes an entry. Returns its value if that is too large for the payload and must follow in parts. */
   #writeEntry(id: number): Uint8Array | undefined {
-    const { entries, segments, hand, expiryTimeOf: timeMs, collections } = this.#view;
+    const { entries, segments, hand, expiryTimeOf, collections } = this.#view;
     const record = new RecordView();
     const bytes = segments[entries.segment(id)]!;
     record.read(bytes, entries.offset(id));
@@ -150,7 +150,7 @@ export class SnapshotWriter implements StoreSnapshot {
           (inParts ? EntryBit.parts : 0),
       )
       .varint(entries.revision(id));
-    if (hasExpiry) this.#writer.varint(timeMs(id));
+    if (hasExpiry) this.#writer.varint(expiryTimeOf(id));
     if (record.flags !== 0) this.#writer.varint(record.flags);
     const value = bytes.subarray(record.valueAt, record.end);
     this.#collection = hasTrees(record.flags) ? collections.open(id, record, bytes, 0) : undefined;
