@@ -7,7 +7,9 @@ export const LuaType = { nil: 0, boolean: 1, number: 3, string: 4, table: 5, use
 export const Status = { ok: 0, runtimeError: 2, outOfMemory: 4 } as const;
 /** Pseudo-indices. */
 export const Index = { registry: -10_000, globals: -10_002, firstUpvalue: -10_003 } as const;
+/** Operations of `lua_gc`. */
 export const Collector = { stop: 0, collect: 2 } as const;
+/** `LUA_MASKLINE`, the `lua_sethook` mask for line events. */
 export const lineHook = 4;
 
 /** The module's exports, mostly described in section 3 of the Lua 5.1 manual. Strings and functions are addresses. */

@@ -9,11 +9,14 @@ import { Kind, LuaWriter } from './writer.js';
 /** Limits for the arguments of one call. Each is copied, and thousands of them can be the same long string. */
 const maxArguments = 8_000;
 const maxArgumentBytes = hostLimits().request.luaCallBytes;
-/** Fuel per host call. A call can be slow, but checking the clock after every call would slow down short scripts. */
+/**
+ * The fuel (work budget between time checks) that a host call uses. A call can be slow, but checking the clock after
+ * every call would slow down short scripts.
+ */
 const callFuel = fullFuel / 4;
 
 /** Forwards a script's calls to the host, and returns the host's results to the script. */
-export class Calls {
+export class HostCalls {
   host: LuaHost | undefined;
   /** True while host code runs, so that its exceptions can be told apart from interpreter failures. */
   isInHost = false;
@@ -25,8 +28,8 @@ export class Calls {
 
   constructor(vm: Vm) {
     this.#vm = vm;
-    const tooDeep = vm.name('a reply is nested too deep');
-    this.#names = { ok: vm.name('ok'), err: vm.name('err'), null: vm.name('null'), tooDeep };
+    const tooDeep = vm.intern('a reply is nested too deep');
+    this.#names = { ok: vm.intern('ok'), err: vm.intern('err'), null: vm.intern('null'), tooDeep };
   }
 
   /** Calls the host, replacing the arguments on the stack with its result. Returns whether that is an error. */
@@ -41,7 +44,7 @@ export class Calls {
     let isError = false;
     this.isInHost = true;
     if (isCommand) isError = this.host!.call(args, result);
-    else this.host!.ask(textOf(args[0]!), args.slice(1), result);
+    else this.host!.callFunction(textOf(args[0]!), args.slice(1), result);
     this.isInHost = false;
     this.#at = vm.output.set(result.buffer, result.length);
     vm.spend(callFuel);
@@ -53,7 +56,7 @@ export class Calls {
   /** Copies the arguments from the Lua stack. Returns an error message if they are invalid. */
   #readArguments(L: State): Uint8Array[] | string {
     const vm = this.#vm;
-    const count = vm.count(L);
+    const count = vm.stackSize(L);
     if (count === 0) return 'ERR Please specify at least one argument for this redis lib call';
     if (count > maxArguments) return 'ERR too many arguments';
     const args = new Array<Uint8Array>(count);

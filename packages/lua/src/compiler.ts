@@ -3,6 +3,7 @@ import { LuaError } from './errors.js';
 import { bytesAt, textOf } from './strings.js';
 import type { Vm } from './vm.js';
 
+/** The first byte of precompiled Lua code. */
 const bytecodeMark = 0x1b;
 
 const compileError = (reason: string): LuaError =>
@@ -14,7 +15,7 @@ const compileError = (reason: string): LuaError =>
  */
 export class Compiler {
   readonly #vm: Vm;
-  readonly #write: number;
+  readonly #dumpWriterAddress: number;
 
   constructor(vm: Vm) {
     this.#vm = vm;
@@ -22,7 +23,7 @@ export class Compiler {
       vm.output.addRange(from, count);
       return 0;
     };
-    this.#write = vm.addressOf({ run, parameters: 4, hasResult: true });
+    this.#dumpWriterAddress = vm.registerCallback({ run, parameters: 4, hasResult: true });
   }
 
   compile(L: State, source: Uint8Array, name: string): Uint8Array {
@@ -30,22 +31,22 @@ export class Compiler {
     if (source[0] === bytecodeMark) throw compileError('bytecode is not allowed');
     this.load(L, source, name);
     const output = vm.output.clear();
-    vm.c.lua_dump(L, this.#write, 0);
+    vm.c.lua_dump(L, this.#dumpWriterAddress, 0);
     return vm.bytes.slice(output.start, output.end);
   }
 
   /** Loads source or bytecode, and pushes the resulting function. */
   load(L: State, code: Uint8Array, name: string): void {
     const vm = this.#vm;
-    this.check(L, vm.c.luaL_loadbuffer(L, vm.output.set(code), code.length, vm.name(name)));
+    this.checkStatus(L, vm.c.luaL_loadbuffer(L, vm.output.set(code), code.length, vm.intern(name)));
   }
 
-  check(L: State, status: number): void {
-    if (status !== Status.ok) throw compileError(this.message(L));
+  checkStatus(L: State, status: number): void {
+    if (status !== Status.ok) throw compileError(this.errorMessage(L));
   }
 
   /** The error on top of the stack. */
-  message(L: State): string {
+  errorMessage(L: State): string {
     const vm = this.#vm;
     return vm.c.lua_tolstring(L, -1, 0) ? textOf(bytesAt(vm, vm.slot(L, -1))) : '';
   }

@@ -2,6 +2,10 @@
 
 export const Section = { type: 1, import: 2, function: 3, export: 7, code: 10 } as const;
 export const i32 = 0x7f;
+const functionTypeTag = 0x60;
+/** Marks an import or export as a function. */
+const functionKind = 0;
+/** The magic number `\0asm`, followed by version 1. */
 export const header: readonly number[] = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
 
 /** An unsigned number in LEB128. */
@@ -35,11 +39,11 @@ export function wrapCallbacks(callbacks: readonly Callback[]): readonly unknown[
     id,
     ...withLengthPrefix(encodeVector(callbacks.map(encode))),
   ];
-  const functionEntry = (at: number): number[] => [...encodeName(String(at)), 0, ...encodeUnsigned(at)];
+  const functionEntry = (at: number): number[] => [...encodeName(String(at)), functionKind, ...encodeUnsigned(at)];
   const bytes = Uint8Array.from([
     ...header,
     ...section(Section.type, ({ parameters, hasResult }) => [
-      0x60,
+      functionTypeTag,
       ...withLengthPrefix(new Array(parameters).fill(i32)),
       ...withLengthPrefix(hasResult ? [i32] : []),
     ]),

@@ -12,9 +12,10 @@ const headroom = { bytes: 1_048_576, strings: 128, slots: 128 } as const;
 export function createState(vm: Vm, compiler: Compiler, libraries: readonly Library[], prelude: string): State {
   const { c } = vm;
   // Call through `vm`, so that the function table does not keep the first instance alive.
-  const openers = standardLibraries.map((name) => vm.addressOf((L) => vm.c[`luaopen_${name}`](L)));
+  const openers = standardLibraries.map((name) => vm.registerCallback((L) => vm.c[`luaopen_${name}`](L)));
   vm.link();
   vm.saveVariables();
+  // Compile in a temporary state, then roll the memory back, so that the compiler's garbage is not kept.
   const pristineMemory = vm.bytes.slice(Vm.imageStart, vm.heapEnd);
   const bytecode = compiler.compile(c.luaL_newstate(), Buffer.from(prelude), '=redis');
   vm.bytes.set(pristineMemory, Vm.imageStart);
@@ -24,19 +25,22 @@ export function createState(vm: Vm, compiler: Compiler, libraries: readonly Libr
     c.lua_pushcclosure(L, open, 0);
     c.lua_call(L, 0, 0);
   }
-  c.lua_getfield(L, Index.globals, vm.name('string'));
-  c.lua_getfield(L, -1, vm.name('format'));
+  c.lua_getfield(L, Index.globals, vm.intern('string'));
+  c.lua_getfield(L, -1, vm.intern('format'));
   vm.format = c.lua_tocfunction(L, -1);
   for (const open of libraries) open(L);
   c.lua_settop(L, 0);
   compiler.load(L, bytecode, '=redis');
-  compiler.check(L, c.lua_pcall(L, 0, 1, 0));
+  compiler.checkStatus(L, c.lua_pcall(L, 0, 1, 0));
   c.lua_gc(L, Collector.collect, 0);
   growStringTable(vm, L);
   return L;
 }
 
-/** Finalizes a state before it is saved as an image. */
+/**
+ * Prepares a state for the memory snapshot that scripts start from: reserves stack slots and delays the next
+ * collection.
+ */
 export function seal(vm: Vm, L: State): void {
   vm.output.release();
   vm.c.lua_checkstack(L, headroom.slots);

@@ -1,13 +1,14 @@
 import type { LuaWriter } from './writer.js';
 
 /**
- * The host functions available to a script. `call` and `ask` write one value to `result`, or throw to abort the script.
+ * The host functions available to a script. `call` and `callFunction` write one value to `result`, or throw to abort
+ * the script.
  */
 export interface LuaHost {
   /** Runs a command. Returns whether the result is an error, which `redis.call` then raises. */
   call(args: readonly Uint8Array[], result: LuaWriter): boolean;
   /** Runs a host function other than a command, such as `sha1` or `log`. */
-  ask(name: string, args: readonly Uint8Array[], result: LuaWriter): void;
+  callFunction(name: string, args: readonly Uint8Array[], result: LuaWriter): void;
   /** Returns how much stored data the script has accessed. Its memory limit grows by this amount, up to a maximum. */
   dataBytes?(): number;
   readonly debugger?: LuaDebugger;
@@ -15,8 +16,8 @@ export interface LuaHost {
 
 export interface LuaDebugger {
   /**
-   * Lua code that is called with `ask` and the table of loaded libraries, and returns a function that inspects the
-   * script.
+   * Lua code that is called with a function that invokes the host and the table of loaded libraries, and returns a
+   * function that inspects the script.
    */
   readonly source: Uint8Array;
   /** The seed of `math.random`. */
@@ -56,4 +57,6 @@ export interface LuaTypes<Typed> {
 }
 
 /** Converts each kind of typed table to a result. */
-export type LuaTyped<Typed> = { readonly [Field in keyof LuaTypes<Typed>]: (content: LuaTypes<Typed>[Field]) => Typed };
+export type LuaConverters<Typed> = {
+  readonly [Field in keyof LuaTypes<Typed>]: (content: LuaTypes<Typed>[Field]) => Typed;
+};

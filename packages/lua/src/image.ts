@@ -9,7 +9,7 @@ const maxMainBytes = hostLimits().buffers.luaImageBytes;
 const maxSeenIds = 10_000;
 
 /** A memory image taken after a script was compiled. */
-interface Compiled {
+interface CompiledImage {
   /** The whole image. Unchanged parts are views of the base image. */
   readonly parts: readonly { readonly at: number; readonly bytes: Uint8Array }[];
   /** The total size of the changed parts. */
@@ -18,7 +18,7 @@ interface Compiled {
 
 /** A size-limited cache of compiled scripts that evicts the oldest first. */
 class CompiledCache {
-  readonly kept: Map<string, Compiled> = new Map();
+  readonly images: Map<string, CompiledImage> = new Map();
   bytes = 0;
   /**
    * Scripts that have run once. Diffing the memory costs more than compiling, so scripts are cached on their second
@@ -31,7 +31,7 @@ class CompiledCache {
     this.#maxBytes = maxBytes;
   }
 
-  offer(id: string, create: () => Compiled): void {
+  offer(id: string, create: () => CompiledImage): void {
     if (!this.#seenIds.delete(id)) {
       if (this.#seenIds.size >= maxSeenIds) this.#seenIds.clear();
       this.#seenIds.add(id);
@@ -39,11 +39,11 @@ class CompiledCache {
     }
     const image = create();
     if (image.bytes > this.#maxBytes) return;
-    this.kept.set(id, image);
+    this.images.set(id, image);
     this.bytes += image.bytes;
-    for (const [oldest, { bytes }] of this.kept) {
+    for (const [oldest, { bytes }] of this.images) {
       if (this.bytes <= this.#maxBytes) break;
-      this.kept.delete(oldest);
+      this.images.delete(oldest);
       this.bytes -= bytes;
     }
   }
@@ -71,7 +71,7 @@ export class LuaImage {
 
   /** Restores the image with script `id` compiled. If that is not cached, restores the base image and returns false. */
   restore(memory: Uint8Array, id: string | undefined): boolean {
-    const cached = id === undefined ? undefined : (this.#mainCache.kept.get(id) ?? this.#guestCache.kept.get(id));
+    const cached = id === undefined ? undefined : (this.#mainCache.images.get(id) ?? this.#guestCache.images.get(id));
     if (!cached) memory.set(this.#base, this.#from);
     else for (const { at, bytes } of cached.parts) memory.set(bytes, at);
     return cached !== undefined;
@@ -81,11 +81,11 @@ export class LuaImage {
    * Offers the memory to the cache after script `id` was compiled. `to` is the end of the heap. Guest scripts evict
    * only other guest scripts.
    */
-  keep(memory: Uint8Array, id: string, to: number, isGuest: boolean): void {
+  offer(memory: Uint8Array, id: string, to: number, isGuest: boolean): void {
     (isGuest ? this.#guestCache : this.#mainCache).offer(id, () => this.#diffFromBase(memory, to));
   }
 
-  #diffFromBase(memory: Uint8Array, to: number): Compiled {
+  #diffFromBase(memory: Uint8Array, to: number): CompiledImage {
     const from = this.#from;
     const end = Math.max(to, from + this.#base.length);
     const baseOf = (start: number, stop: number): Uint8Array => this.#base.subarray(start - from, stop - from);

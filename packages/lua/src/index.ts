@@ -12,7 +12,7 @@
  * const machine = new LuaMachine({ version: '7.0.15', versionNumber: 0x07000f, typed });
  * const host = {
  *   call: (args, result) => (result.string(args[1]), false),
- *   ask: (_, __, result) => void result.boolean(false),
+ *   callFunction: (_, __, result) => void result.boolean(false),
  * };
  * const script = { source: Buffer.from("return redis.call('echo', ARGV[1])"), sha: 'echo', name: 'echo' };
  * machine.run(script, { keys: [], args: [Buffer.from('hello')] }, host, () => {});
@@ -22,6 +22,6 @@
  * which adds the time limit to the `wasmoon-lua5.1` module at build time.
  */
 export { LuaError, type LuaErrorCode } from './errors.js';
-export type { LuaDebugger, LuaHost, LuaInput, LuaResult, LuaSource, LuaTyped, LuaTypes } from './host.js';
+export type { LuaConverters, LuaDebugger, LuaHost, LuaInput, LuaResult, LuaSource, LuaTypes } from './host.js';
 export { LuaMachine, type LuaOptions } from './machine.js';
 export { LuaWriter } from './writer.js';

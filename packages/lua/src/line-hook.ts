@@ -1,5 +1,5 @@
 import { Index, lineHook, type State, Status } from './c-api.js';
-import type { Calls } from './calls.js';
+import type { HostCalls } from './calls.js';
 import { offsets } from './layout.js';
 import type { Vm } from './vm.js';
 
@@ -8,30 +8,31 @@ export const scriptName = '@user_script';
 /** Lets the debugger inspect a script before each line. The hook is installed only while debugging. */
 export class LineHook {
   readonly #vm: Vm;
-  readonly #calls: Calls;
+  readonly #calls: HostCalls;
   readonly #address: number;
   /** Prevents reentry. Lua disables hooks within a hook, but not in coroutines. */
   #isInspecting = false;
 
-  constructor(vm: Vm, calls: Calls) {
+  constructor(vm: Vm, calls: HostCalls) {
     this.#vm = vm;
     this.#calls = calls;
     const run = (L: State, event: number): void => this.#onLine(L, event);
-    this.#address = vm.addressOf({ run, parameters: 2, hasResult: false });
+    this.#address = vm.registerCallback({ run, parameters: 2, hasResult: false });
   }
 
   /**
-   * Runs the debugger code on top of the stack, passing it the function at `ask`, and sets the hook. Returns a status.
+   * Runs the debugger code on top of the stack, passing it the function at `hostFunctionAddress`, and sets the hook.
+   * Returns a status.
    */
-  attach(L: State, ask: number): number {
+  attach(L: State, hostFunctionAddress: number): number {
     const vm = this.#vm;
     const { c } = vm;
     this.#isInspecting = false;
-    c.lua_pushcclosure(L, ask, 0);
-    c.lua_getfield(L, Index.registry, vm.name('_LOADED'));
+    c.lua_pushcclosure(L, hostFunctionAddress, 0);
+    c.lua_getfield(L, Index.registry, vm.intern('_LOADED'));
     const status = c.lua_pcall(L, 2, 1, 0);
     if (status !== Status.ok) return status;
-    c.lua_setfield(L, Index.registry, vm.name('inspect'));
+    c.lua_setfield(L, Index.registry, vm.intern('inspect'));
     // Coroutines inherit the hook.
     c.lua_sethook(L, this.#address, lineHook, 0);
     return status;
@@ -40,7 +41,8 @@ export class LineHook {
   #onLine(L: State, event: number): void {
     const vm = this.#vm;
     const { c } = vm;
-    if (this.#isInspecting || !c.lua_getinfo(L, vm.name('S'), event)) return;
+    if (this.#isInspecting || !c.lua_getinfo(L, vm.intern('S'), event)) return;
+    // Stop only in the user's script, not in the prelude or the debugger's own code.
     if (vm.latin1(vm.word(event + offsets.debug.source), scriptName.length + 1) !== `${scriptName}\0`) return;
     const calls = this.#calls;
     calls.isInHost = true;
@@ -48,7 +50,7 @@ export class LineHook {
     calls.isInHost = false;
     if (!shouldInspect) return;
     this.#isInspecting = true;
-    c.lua_getfield(L, Index.registry, vm.name('inspect'));
+    c.lua_getfield(L, Index.registry, vm.intern('inspect'));
     if (c.lua_pcall(L, 0, 0, 0) !== Status.ok) vm.pop(L, 1);
     this.#isInspecting = false;
   }

@@ -1,13 +1,13 @@
 import { Index, type State, Status } from './c-api.js';
-import { Calls } from './calls.js';
+import { HostCalls } from './calls.js';
 import { Compiler } from './compiler.js';
 import { LuaError, outOfMemoryError } from './errors.js';
 import { createState, seal } from './first-state.js';
-import type { LuaHost, LuaInput, LuaResult, LuaSource, LuaTyped } from './host.js';
+import type { LuaConverters, LuaHost, LuaInput, LuaResult, LuaSource } from './host.js';
 import { LuaImage } from './image.js';
 import { bitLibrary } from './libraries/bit.js';
 import { jsonLibrary } from './libraries/json.js';
-import { library } from './libraries/library.js';
+import { defineLibrary } from './libraries/library.js';
 import { msgpackLibrary } from './libraries/msgpack.js';
 import { Rand48, randomLibrary } from './libraries/random.js';
 import { LineHook, scriptName } from './line-hook.js';
@@ -16,7 +16,7 @@ import { ResultReader } from './result.js';
 import { Vm } from './vm.js';
 
 export interface LuaOptions<Typed> extends RedisVersion {
-  readonly typed: LuaTyped<Typed>;
+  readonly typed: LuaConverters<Typed>;
   /**
    * Whether to cache a script separately, so that it cannot evict ordinary scripts. By default, no script is a guest.
    */
@@ -28,7 +28,7 @@ const silentHost: LuaHost = {
   call: () => {
     throw new Error('a library must not run commands while it is loading');
   },
-  ask: (_, __, result) => void result.boolean(false),
+  callFunction: (_, __, result) => void result.boolean(false),
 };
 
 /** The stack index of the error handler, which the prelude leaves on the stack. */
@@ -41,11 +41,11 @@ const errorHandlerIndex = 1;
 export class LuaMachine<Typed> {
   readonly #options: LuaOptions<Typed>;
   readonly #vm = new Vm();
-  readonly #calls = new Calls(this.#vm);
+  readonly #calls = new HostCalls(this.#vm);
   readonly #compiler = new Compiler(this.#vm);
   readonly #hook = new LineHook(this.#vm, this.#calls);
   readonly #random = new Rand48();
-  readonly #names = { keys: this.#vm.name('KEYS'), args: this.#vm.name('ARGV') };
+  readonly #names = { keys: this.#vm.intern('KEYS'), args: this.#vm.intern('ARGV') };
   readonly #reader: ResultReader<Typed>;
   readonly #image: LuaImage;
   readonly #state: State;
@@ -62,11 +62,11 @@ export class LuaMachine<Typed> {
       return 1;
     };
     const call = (L: State): number => (calls.callHost(L, true) ? vm.c.lua_error(L) : 1);
-    const host = library(vm, 'host', { call, pcall: hostCallback(true), ask: hostCallback(false) });
+    const host = defineLibrary(vm, 'host', { call, pcall: hostCallback(true), ask: hostCallback(false) });
     const libraries = [bitLibrary(vm), jsonLibrary(vm), msgpackLibrary(vm), randomLibrary(vm, this.#random), host];
-    const main = vm.addressOf((L) => this.#main(L));
+    const main = vm.registerCallback((L) => this.#main(L));
     this.#options = options;
-    this.#askAddress = vm.addressOf(hostCallback(false));
+    this.#askAddress = vm.registerCallback(hostCallback(false));
     this.#reader = new ResultReader(vm, options.typed);
     this.#state = createState(vm, this.#compiler, libraries, prelude(options));
     vm.c.lua_pushcclosure(this.#state, main, 0);
@@ -107,12 +107,12 @@ export class LuaMachine<Typed> {
       this.#random.seed(host.debugger?.seed);
       if (host.debugger) {
         this.#compiler.load(L, host.debugger.source, '=redis');
-        this.#compiler.check(L, this.#hook.attach(L, this.#askAddress));
+        this.#compiler.checkStatus(L, this.#hook.attach(L, this.#askAddress));
       }
       const status = vm.c.lua_pcall(L, 1, 0, errorHandlerIndex);
       if (status === Status.ok) return this.#result;
       if (status === Status.outOfMemory) throw outOfMemoryError();
-      const { text, place: location = `${scriptName}:1` } = this.#parseError(status);
+      const { text, location = `${scriptName}:1` } = this.#parseError(status);
       return this.#options.typed.err(`${text} script: ${script.name}, on ${location}.`);
     } catch (error) {
       throw this.#translateError(error);
@@ -153,7 +153,7 @@ export class LuaMachine<Typed> {
     if (isLibrary) {
       // An empty function name means that a client is running FUNCTION LOAD.
       this.#calls.host = args.at(-1)!.length === 0 ? host : silentHost;
-      vm.c.lua_getfield(L, Index.registry, vm.name('library'));
+      vm.c.lua_getfield(L, Index.registry, vm.intern('library'));
       vm.c.lua_pushlstring(L, vm.output.set(source), source.length);
       const status = vm.c.lua_pcall(L, 1, 1, errorHandlerIndex);
       if (status !== Status.ok) throw new LuaError('invalid', this.#parseError(status).text);
@@ -165,14 +165,14 @@ export class LuaMachine<Typed> {
     seal(vm, L);
     // The state must fit into the memory of a new instance.
     if (vm.heapEnd <= vm.initialBytes)
-      this.#image.keep(vm.bytes, id, vm.heapEnd, this.#options.isGuest?.(script) ?? false);
+      this.#image.offer(vm.bytes, id, vm.heapEnd, this.#options.isGuest?.(script) ?? false);
   }
 
   /** Parses the error handler's output: a source location, a newline and the message. */
-  #parseError(status: number): { readonly text: string; readonly place?: string } {
-    const text = this.#compiler.message(this.#state);
+  #parseError(status: number): { readonly text: string; readonly location?: string } {
+    const text = this.#compiler.errorMessage(this.#state);
     const end = status === Status.runtimeError ? text.indexOf('\n') : -1;
-    return end === -1 ? { text: `ERR ${text}` } : { text: text.slice(end + 1), place: text.slice(0, end) };
+    return end === -1 ? { text: `ERR ${text}` } : { text: text.slice(end + 1), location: text.slice(0, end) };
   }
 
   /** Sets KEYS and ARGV, calls the script passed as its argument, and reads the result. Runs in protected mode. */

@@ -31,7 +31,7 @@ export class Memory {
   }
 
   /** Returns the number of values on the stack, like `lua_gettop`. */
-  count(L: State): number {
+  stackSize(L: State): number {
     return (this.word(L + state.top) - this.word(L + state.base)) >> 4;
   }
 
@@ -76,7 +76,7 @@ export class Memory {
   }
 
   /** Whether a table may have entries in its hash part. False means that it uses only its array part. */
-  hasNodes(slot: number): boolean {
+  mayHaveHashEntries(slot: number): boolean {
     const address = this.word(slot);
     return this.bytes[address + table.logNodes] !== 0 || this.typeAt(this.word(address + table.nodes)) !== LuaType.nil;
   }

@@ -4,10 +4,12 @@ import type { Memory } from './memory.js';
 /*
  * Number conversions that the host performs for the C code. Each returns 1 if it handled the conversion. The C library
  * emulates 128-bit numbers, which takes microseconds, although most numbers in scripts are integers.
+ * The parameters `text`, `format`, `values` and `result` are addresses in the module's memory.
  */
 
 const minus = 0x2d;
 const zero = 0x30;
+const letterD = 0x64;
 const letterL = 0x6c;
 /** A double can exactly represent every integer with up to this many digits. */
 export const maxExactDigits = 15;
@@ -49,7 +51,9 @@ export function formatNumber(memory: Memory, text: number, format: number, value
 
 /** Whether `%g` with this precision gives the same text as `String`. */
 export function isWrittenInFull(number: number, digits: number): boolean {
-  const limit = digits >= 17 ? 2 ** 53 : digits >= 14 ? 1e14 : 1;
+  let limit = 1;
+  if (digits >= 17) limit = 2 ** 53;
+  else if (digits >= 14) limit = 1e14;
   return Number.isInteger(number) && Math.abs(number) < limit && !Object.is(number, -0);
 }
 
@@ -60,7 +64,7 @@ export function formatInteger(memory: Memory, text: number, format: number): num
   const { bytes } = memory;
   const end = bytes.indexOf(0, format);
   if (bytes[end - 2] !== letterL) return 0;
-  const isPlain = end - format === 3 && bytes[end - 1] === 0x64 && Number.isSafeInteger(number);
+  const isPlain = end - format === 3 && bytes[end - 1] === letterD && Number.isSafeInteger(number);
   const result = isPlain ? String(number) : integerText(memory.latin1(format, end - format), number);
   for (let i = 0; i < result.length; i++) bytes[text + i] = result.charCodeAt(i);
   bytes[text + result.length] = 0;
@@ -83,10 +87,17 @@ function integerText(format: string, number: number): string {
   const isSigned = letter === 'd' || letter === 'i';
   const isHex = letter === 'x' || letter === 'X';
   const value = isSigned ? toLong(number) : toUnsignedLong(number);
-  const magnitude = (value < 0n ? -value : value).toString(isHex ? 16 : letter === 'o' ? 8 : 10);
+  let radix = 10;
+  if (isHex) radix = 16;
+  else if (letter === 'o') radix = 8;
+  const magnitude = (value < 0n ? -value : value).toString(radix);
   let digits = (value === 0n ? '' : magnitude).padStart(Number(precision ?? 1), '0');
   let prefix = '';
-  if (isSigned) prefix = value < 0n ? '-' : flags.includes('+') ? '+' : flags.includes(' ') ? ' ' : '';
+  if (isSigned) {
+    if (value < 0n) prefix = '-';
+    else if (flags.includes('+')) prefix = '+';
+    else if (flags.includes(' ')) prefix = ' ';
+  }
   if (flags.includes('#') && isHex && value !== 0n) prefix = '0x';
   if (flags.includes('#') && letter === 'o' && !digits.startsWith('0')) digits = `0${digits}`;
   const isLeftAligned = flags.includes('-');

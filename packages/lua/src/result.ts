@@ -1,7 +1,7 @@
 import { spend } from '@dcache/base';
 import { LuaType, type State } from './c-api.js';
 import { outOfMemoryError } from './errors.js';
-import type { LuaResult, LuaTyped, LuaTypes } from './host.js';
+import type { LuaConverters, LuaResult, LuaTypes } from './host.js';
 import { toLong } from './number-text.js';
 import { bytesAt, setError, textOf } from './strings.js';
 import type { Vm } from './vm.js';
@@ -27,14 +27,14 @@ const replyBytesPerValue = 64;
 /** Converts the result of a script. It ignores metatables, as Redis does. */
 export class ResultReader<Typed> {
   readonly #vm: Vm;
-  readonly #converters: LuaTyped<Typed>;
+  readonly #converters: LuaConverters<Typed>;
   readonly #fieldNameAddresses: readonly number[];
   #bytes = 0;
 
-  constructor(vm: Vm, converters: LuaTyped<Typed>) {
+  constructor(vm: Vm, converters: LuaConverters<Typed>) {
     this.#vm = vm;
     this.#converters = converters;
-    this.#fieldNameAddresses = typedFields.map(([field]) => vm.name(field));
+    this.#fieldNameAddresses = typedFields.map(([field]) => vm.intern(field));
   }
 
   /** Converts the value on top of the stack, and removes it. */
@@ -49,8 +49,9 @@ export class ResultReader<Typed> {
     const type = vm.typeAt(slot);
     const bytes = type === LuaType.string ? vm.lengthAt(slot) : 0;
     this.#bytes += valueOverheadBytes + bytes;
-    if (this.#bytes > maxBytes && this.#bytes > maxBytes + vm.addedBytes) throw outOfMemoryError();
+    if (this.#bytes > maxBytes && this.#bytes > maxBytes + vm.extraAllowedBytes) throw outOfMemoryError();
     spend(replyBytesPerValue);
+    // Count the work towards the time limit: one unit per value, and one per 256 bytes.
     vm.spend(1 + (bytes >> 8));
     let result: LuaResult<Typed>;
     if (type === LuaType.string) result = bytesAt(vm, slot);
@@ -64,17 +65,18 @@ export class ResultReader<Typed> {
   #readTable(L: State, depth: number): LuaResult<Typed> {
     const vm = this.#vm;
     const { c } = vm;
-    const table = vm.count(L);
+    const table = vm.stackSize(L);
     if (depth > maxDepth || !c.lua_checkstack(L, 8)) {
       setError(vm, L, 'ERR reached lua stack limit');
       c.lua_error(L);
     }
-    const fieldCount = vm.hasNodes(vm.slot(L, table)) ? typedFields.length : 0;
+    // A table without a hash part has no named fields.
+    const fieldCount = vm.mayHaveHashEntries(vm.slot(L, table)) ? typedFields.length : 0;
     for (let at = 0; at < fieldCount; at++) {
       const field = typedFields[at]!;
       const hasField = this.#pushField(L, table, this.#fieldNameAddresses[at]!) === field[1];
       const result = hasField ? this.#readTypedValue(L, field[0], depth) : undefined;
-      vm.pop(L, vm.count(L) - table);
+      vm.pop(L, vm.stackSize(L) - table);
       if (result !== undefined) return result;
     }
     const items: LuaResult<Typed>[] = [];
@@ -112,7 +114,7 @@ export class ResultReader<Typed> {
           }),
         );
       case 'verbatim_string':
-        if (this.#pushField(L, vm.count(L), vm.name('string')) !== LuaType.string) return undefined;
+        if (this.#pushField(L, vm.stackSize(L), vm.intern('string')) !== LuaType.string) return undefined;
     }
     return converters[field](textOf(this.#readValue(L, depth) as Uint8Array));
   }
@@ -120,7 +122,7 @@ export class ResultReader<Typed> {
   /** Maps the entries of the table on top of the stack. `convert` receives each key and must pop its value. */
   #readEntries<Entry>(L: State, depth: number, convert: (key: LuaResult<Typed>) => Entry): Entry[] {
     const { c } = this.#vm;
-    const table = this.#vm.count(L);
+    const table = this.#vm.stackSize(L);
     const entries: Entry[] = [];
     for (c.lua_pushnil(L); c.lua_next(L, table); ) {
       c.lua_pushvalue(L, -2);

@@ -4,7 +4,7 @@ import type { Vm } from './vm.js';
 
 const copies = new Copies();
 
-/** A copy of the string in a slot. */
+/** Returns a copy of a Lua string. `slot` is the address of its value in the interpreter's memory. */
 export function bytesAt(vm: Vm, slot: number): Uint8Array {
   const from = vm.textAt(slot);
   return copies.take(vm.bytes, from, from + vm.lengthAt(slot));
@@ -26,5 +26,5 @@ export function setError(vm: Vm, L: State, text: string): void {
   vm.c.lua_settop(L, 0);
   vm.c.lua_createtable(L, 0, 1);
   vm.pushText(L, text);
-  vm.c.lua_setfield(L, -2, vm.name('err'));
+  vm.c.lua_setfield(L, -2, vm.intern('err'));
 }

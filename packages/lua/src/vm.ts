@@ -33,6 +33,7 @@ let wasmModule: WebAssembly.Module | undefined;
 export class Vm extends Memory {
   /** The first address of the memory that scripts can change, after `saveVariables`. */
   static readonly imageStart: number = savedVariablesStart;
+  /** The module's exports, which include Lua's C API. */
   c: CApi;
   readonly output: Output = new Output(this, internedStringsStart - outputBytes, outputBytes);
   /** Called when the fuel is used up. May throw to end the script. */
@@ -60,7 +61,7 @@ export class Vm extends Memory {
   }
 
   /** How far the running script may exceed the usual limits on its memory and result size. */
-  get addedBytes(): number {
+  get extraAllowedBytes(): number {
     return Math.min(maxAddedBytes, this.dataBytes());
   }
 
@@ -86,6 +87,7 @@ export class Vm extends Memory {
     this.refuel();
   }
 
+  /** Copies the module's C globals to just below the heap, so that a single memory range contains all state. */
   saveVariables(): void {
     this.bytes.copyWithin(savedVariablesStart, layout.variables, layout.variablesEnd);
   }
@@ -112,19 +114,19 @@ export class Vm extends Memory {
   }
 
   /** Registers a callback and returns its C function pointer, which is valid after `link`. */
-  addressOf(run: LuaFunction | Callback): number {
+  registerCallback(run: LuaFunction | Callback): number {
     const callback = typeof run === 'function' ? { run, parameters: 1, hasResult: true } : run;
     return this.#firstCallback + this.#callbacks.push(callback) - 1;
   }
 
-  /** Adds the registered callbacks to the module's function table. Call it once, after the last `addressOf`. */
+  /** Adds the registered callbacks to the module's function table. Call it once, after the last `registerCallback`. */
   link(): void {
     this.#wrappedCallbacks = wrapCallbacks(this.#callbacks);
     this.#fillTable();
   }
 
   /** Interns a constant C string and returns its address. Never pass script data, because the memory is not freed. */
-  name(text: string): number {
+  intern(text: string): number {
     let address = this.#internedAddresses.get(text);
     if (address === undefined) {
       address = this.#internedStringsEnd;
@@ -163,9 +165,9 @@ export class Vm extends Memory {
   numberText(L: State, number: number, digits: number): string {
     if (isWrittenInFull(number, digits)) return String(number);
     const { c } = this;
-    c.luaL_checkstack(L, 3, this.name('too many arguments'));
+    c.luaL_checkstack(L, 3, this.intern('too many arguments'));
     c.lua_pushcclosure(L, this.format, 0);
-    c.lua_pushstring(L, this.name(`%.${digits}g`));
+    c.lua_pushstring(L, this.intern(`%.${digits}g`));
     this.pushNumber(L, number);
     c.lua_call(L, 2, 1);
     const slot = this.slot(L, -1);
@@ -192,6 +194,7 @@ export class Vm extends Memory {
       _emscripten_throw_longjmp: () => {
         throw longJump;
       },
+      // Emscripten calls this to run a function that may `longjmp`, as in a protected Lua call.
       invoke_vii: (run, L, data) => {
         const top = c.stackSave();
         try {
@@ -230,15 +233,11 @@ export class Vm extends Memory {
 
   /** Grows the memory up to the script's limit. The module cannot grow it by itself, so this enforces the limit. */
   #grow(requestedBytes: number): boolean {
-    const maxBytes = layout.heap + maxHeapBytes + this.addedBytes;
+    const maxBytes = layout.heap + maxHeapBytes + this.extraAllowedBytes;
     if (requestedBytes > maxBytes) return false;
     const { memory } = this.c;
-    memory.grow(
-      Math.ceil(
-        (Math.min(maxBytes, requestedBytes + Math.max(growthBytes, requestedBytes / 8)) - this.bytes.length) /
-          pageBytes,
-      ),
-    );
+    const targetBytes = Math.min(maxBytes, requestedBytes + Math.max(growthBytes, requestedBytes / 8));
+    memory.grow(Math.ceil((targetBytes - this.bytes.length) / pageBytes));
     this.hasGrown = true;
     this.setViews(memory.buffer);
     return true;

@@ -11,7 +11,7 @@ const host: LuaHost = {
     else result.string(name!);
     return isError;
   },
-  ask: (_, __, result) => void result.boolean(false),
+  callFunction: (_, __, result) => void result.boolean(false),
 };
 
 export function newMachine(isGuest: (script: LuaSource) => boolean = () => false): LuaMachine<unknown> {

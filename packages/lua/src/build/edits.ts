@@ -51,21 +51,21 @@ const edit = (name: keyof typeof functions, instruction: Code, count: number, re
   replacement,
 });
 
+const fitsInt64 = [...code.get(3), op.f64Abs, ...code.f64(2 ** 63), op.f64Lt];
 /**
  * Emulates `lua_tointeger` for a number beyond 32 bits, held in local 3. Redis converts it to 64 bits, which gives
  * -2^63 on x86 if it does not fit. Most callers keep the low 32 bits. The rest need a clamped string position.
  */
-const fits = [...code.get(3), op.f64Abs, ...code.f64(2 ** 63), op.f64Lt];
 const wideInteger = [
   ...code.storeI32(
     layout.position,
     code.choose(
-      [...fits, ...code.get(3), ...code.f64(0), op.f64Gt, op.i32And],
+      [...fitsInt64, ...code.get(3), ...code.f64(0), op.f64Gt, op.i32And],
       code.i32(2 ** 30),
       code.i32(-(2 ** 30)),
     ),
   ),
-  ...code.choose(fits, [...code.get(3), op.i64TruncF64S, op.i32WrapI64], code.i32(0)),
+  ...code.choose(fitsInt64, [...code.get(3), op.i64TruncF64S, op.i32WrapI64], code.i32(0)),
 ];
 
 /** Patches calls that read an integer argument to use the clamped position from `wideInteger`, if it stored one. */
@@ -82,6 +82,7 @@ function clampPositions(name: keyof typeof functions, callee: keyof typeof funct
   ]);
 }
 
+/** Replaces a truncated integer with the full value that the patched `strtoul` has stored. */
 const wideResult = [op.drop, ...code.loadF64(layout.wideNumber)];
 
 export const edits: readonly Edit[] = [

@@ -31,6 +31,7 @@ export const op = {
   f64ConvertI64U: 0xba,
 } as const;
 
+/** Encoders for instructions with operands. Loads and stores end with their alignment (log 2) and an offset of 0. */
 export const code = {
   call: (index: number): Code => [0x10, ...encodeUnsigned(index)],
   get: (local: number): Code => [0x20, ...encodeUnsigned(local)],
@@ -78,6 +79,7 @@ export class Reader {
     return this.#bytes[this.#at++]!;
   }
 
+  /** Reads an unsigned LEB128 number. */
   number(): number {
     const byte = this.byte();
     return byte < 128 ? byte : byte - 128 + 128 * this.number();
@@ -113,6 +115,7 @@ export class Reader {
     // Blocks, branches, call, variables, memory.size and integer constants
     else if (within(0x02, 0x04) || within(0x0c, 0x0d) || within(0x20, 0x24) || [0x10, 0x3f, 0x41, 0x42].includes(first))
       this.#skip(1);
+    // Control, drop, select and numeric instructions have no operands.
     else if (![0x00, 0x01, 0x05, 0x0b, 0x0f, 0x1a, 0x1b].includes(first) && !within(0x45, 0xc4))
       throw new Error(`unknown instruction 0x${first.toString(16)}`);
     return this.#bytes.subarray(start, this.#at);

@@ -6,13 +6,20 @@ import { type Code, code, op, Reader } from './instructions.js';
 
 /** The SHA-256 of `liblua5.1.wasm` in wasmoon-lua5.1 1.18.10. */
 const digest = 'cba969b97e8a319eba8996b5df488aed5cdd22a56f2de53b42598e474014e610';
-/** Loop iterations per unit of fuel. Each function counts them in a local variable, which is faster than memory. */
+/**
+ * Loop iterations per unit of fuel, which is the work budget between checks of the time limit. Each function counts
+ * iterations in a local variable, which is faster than memory.
+ */
 const iterationsPerUnit = 16;
+/** The index of the global that holds the C stack pointer. */
 const stackPointer = 0;
 /** Headroom for leaf functions, which use the stack without moving the stack pointer. */
 const stackReserveBytes = 65_536;
 
-/** `if (!left) { if (!fuel) fuel = refuel(); fuel--; left = iterationsPerUnit; } left--;` */
+/**
+ * Builds the code that runs in each loop iteration. `left` is the index of the counter's local variable. In C: `if
+ * (!left) { if (!fuel) fuel = refuel(); fuel--; left = iterationsPerUnit; } left--;`
+ */
 function countIteration(left: number): Code {
   const fuel = code.loadI32(layout.fuel);
   const minusOne = [...code.i32(1), op.i32Sub];

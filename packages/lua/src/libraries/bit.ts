@@ -1,6 +1,6 @@
 import { type LuaFunction, LuaType, type State } from '../c-api.js';
 import type { Vm } from '../vm.js';
-import { type Library, library } from './library.js';
+import { defineLibrary, type Library } from './library.js';
 
 /** Redis's `bit` library of 32-bit integer operations. All results are signed. */
 export function bitLibrary(vm: Vm): Library {
@@ -18,7 +18,7 @@ export function bitLibrary(vm: Vm): Library {
   const variadicOperation =
     (combine: (a: number, b: number) => number): LuaFunction =>
     (L) => {
-      const count = vm.count(L);
+      const count = vm.stackSize(L);
       let bits = bitsOf(L, 1);
       vm.spend(count >> 2);
       for (let index = 2; index <= count; index++) bits = combine(bits, bitsOf(L, index));
@@ -28,7 +28,7 @@ export function bitLibrary(vm: Vm): Library {
     (shift: (bits: number, count: number) => number): LuaFunction =>
     (L) =>
       pushBits(L, shift(bitsOf(L, 1), bitsOf(L, 2) & 31));
-  return library(vm, 'bit', {
+  return defineLibrary(vm, 'bit', {
     tobit: (L) => pushBits(L, bitsOf(L, 1)),
     bnot: (L) => pushBits(L, ~bitsOf(L, 1)),
     band: variadicOperation((a, b) => a & b),

@@ -4,6 +4,11 @@ import type { Vm } from '../vm.js';
 import { Char, escapedCharacters, escapeLetters } from './json-characters.js';
 import { Setting, settingsOf } from './json-settings.js';
 
+const letterA = 0x61;
+const letterU = 0x75;
+const letterX = 0x78;
+const lowercaseBit = 0x20;
+
 /** The token names used in Redis's error messages. */
 const punctuation = '{}[]:,\0';
 const punctuationNames = ['T_OBJ_BEGIN', 'T_OBJ_END', 'T_ARR_BEGIN', 'T_ARR_END', 'T_COLON', 'T_COMMA', 'T_END'];
@@ -23,19 +28,19 @@ export class JsonDecoder {
 
   constructor(vm: Vm) {
     this.#vm = vm;
-    this.#nullName = vm.name('null');
+    this.#nullName = vm.intern('null');
   }
 
   decode(L: State): number {
     this.#settingsIndex = settingsOf(this.#vm, L);
     this.#start = this.#at = this.#vm.c.luaL_checklstring(L, 1, 0);
     this.#parseValue(L, 1);
-    if (this.#peek() !== 0) this.#failUnexpected(L, 'the end');
+    if (this.#skipSpaceAndPeek() !== 0) this.#failUnexpected(L, 'the end');
     return 1;
   }
 
   /** Skips white space, and returns the next byte. */
-  #peek(): number {
+  #skipSpaceAndPeek(): number {
     const { bytes } = this.#vm;
     let byte = bytes[this.#at]!;
     if (byte > 0x20) return byte;
@@ -46,7 +51,7 @@ export class JsonDecoder {
   }
 
   #parseValue(L: State, depth: number): void {
-    const first = this.#peek();
+    const first = this.#skipSpaceAndPeek();
     this.#vm.spend(2);
     if (first === Char.quote) this.#parseString(L, 'value');
     else if (isDigit(first)) this.#parseNumber(L, 'value');
@@ -63,13 +68,13 @@ export class JsonDecoder {
     if (depth > this.#setting(Setting.maxDecodedDepth) || !c.lua_checkstack(L, 4))
       vm.fail(L, `Found too many nested data structures (${depth}) at character ${this.#at - this.#start}`);
     c.lua_createtable(L, 0, 0);
-    if (this.#peek() !== closingByte)
+    if (this.#skipSpaceAndPeek() !== closingByte)
       for (let position = 1; ; position++, this.#at++) {
         if (isObject) this.#parseKey(L);
         this.#parseValue(L, depth + 1);
         if (isObject) c.lua_rawset(L, -3);
         else c.lua_rawseti(L, -2, position);
-        const next = this.#peek();
+        const next = this.#skipSpaceAndPeek();
         if (next === closingByte) break;
         if (next !== Char.comma) this.#failUnexpected(L, isObject ? 'comma or object end' : 'comma or array end');
       }
@@ -77,9 +82,9 @@ export class JsonDecoder {
   }
 
   #parseKey(L: State): void {
-    if (this.#peek() !== Char.quote) this.#failUnexpected(L, 'object key string');
+    if (this.#skipSpaceAndPeek() !== Char.quote) this.#failUnexpected(L, 'object key string');
     this.#parseString(L, 'object key string');
-    if (this.#peek() !== Char.colon) this.#failUnexpected(L, 'colon');
+    if (this.#skipSpaceAndPeek() !== Char.colon) this.#failUnexpected(L, 'colon');
     this.#at++;
   }
 
@@ -109,6 +114,7 @@ export class JsonDecoder {
     return true;
   }
 
+  /** Pushes a string and returns its token name. `expected` describes the expected token in error messages. */
   #parseString(L: State, expected: string): string {
     const vm = this.#vm;
     const first = ++this.#at;
@@ -146,12 +152,13 @@ export class JsonDecoder {
     }
     if (letter !== 'u') this.#fail(L, expected, 'invalid escape code');
     const unit = this.#unitAt(this.#at);
+    // A high surrogate must be followed by a low surrogate, and a low surrogate must not stand alone.
     const isPair = unit >> 10 === 0xd800 >> 10;
     const low = isPair ? this.#unitAt(this.#at + 6) : unit;
     if (unit < 0 || (low >> 10 === 0xdc00 >> 10) !== isPair) this.#fail(L, expected, 'invalid unicode escape code');
     this.#at += isPair ? 12 : 6;
     const code = isPair ? 0x1_0000 + (((unit & 0x3ff) << 10) | (low & 0x3ff)) : unit;
-    let continuationBytes = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x1_0000 ? 2 : 3;
+    let continuationBytes = Number(code >= 0x80) + Number(code >= 0x800) + Number(code >= 0x1_0000);
     output.addByte(continuationBytes === 0 ? code : (0xff80 >> continuationBytes) | (code >> (6 * continuationBytes)));
     while (continuationBytes-- > 0) output.addByte(0x80 | ((code >> (6 * continuationBytes)) & 0x3f));
   }
@@ -159,11 +166,11 @@ export class JsonDecoder {
   /** The value of `\uXXXX`, or -1. */
   #unitAt(at: number): number {
     const { bytes } = this.#vm;
-    if (bytes[at] !== Char.backslash || bytes[at + 1] !== 0x75) return -1;
+    if (bytes[at] !== Char.backslash || bytes[at + 1] !== letterU) return -1;
     let unit = 0;
     for (let i = 2; i < 6; i++) {
       const byte = bytes[at + i]!;
-      const letter = (byte | 0x20) - 0x61;
+      const letter = (byte | lowercaseBit) - letterA;
       if (!isDigit(byte) && (letter < 0 || letter > 5)) return -1;
       unit = 16 * unit + (isDigit(byte) ? byte - Char.zero : 10 + letter);
     }
@@ -182,7 +189,7 @@ export class JsonDecoder {
     const second = bytes[digitsStart + 1]!;
     const isInvalid =
       !isDigit(bytes[digitsStart]) ||
-      (bytes[digitsStart] === Char.zero && (isDigit(second) || (second | 0x20) === 0x78));
+      (bytes[digitsStart] === Char.zero && (isDigit(second) || (second | lowercaseBit) === letterX));
     if (isInvalid && !this.#setting(Setting.decodesInvalid)) this.#fail(L, expected, 'invalid number');
     let end = digitsStart;
     let integer = 0;
@@ -197,6 +204,7 @@ export class JsonDecoder {
     vm.spend(4 + ((end - start) >> 2));
     const [text] = numeral.exec(vm.latin1(start, end - start)) ?? this.#fail(L, expected, 'invalid number');
     this.#at += text.length;
+    // Leave hexadecimal numbers, infinity and NaN to C.
     vm.pushNumber(L, /[xn]/i.test(text) ? this.#convertInC(L, start, text.length) : Number(text));
     return 'T_NUMBER';
   }

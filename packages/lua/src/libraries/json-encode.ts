@@ -1,7 +1,7 @@
 import { LuaType, type State } from '../c-api.js';
 import type { Vm } from '../vm.js';
 import { Char, escapedCharacters, escapeLetters } from './json-characters.js';
-import { Invalid, Setting, settingsOf } from './json-settings.js';
+import { NonFinitePolicy, Setting, settingsOf } from './json-settings.js';
 import { positionOfKey } from './library.js';
 
 const typeNames = ['nil', 'boolean', 'userdata', 'number', 'string', 'table', 'function', 'userdata', 'thread'];
@@ -74,9 +74,11 @@ export class JsonEncoder {
 
   #writeNumber(L: State, number: number): void {
     const vm = this.#vm;
-    const policy = Number.isFinite(number) ? Invalid.written : this.#setting(Setting.invalidNumbers);
-    if (policy === Invalid.refused) this.#fail(L, LuaType.number, 'must not be NaN or Infinity');
-    vm.output.addText(policy === Invalid.null ? 'null' : vm.numberText(L, number, this.#setting(Setting.digits)));
+    const policy = Number.isFinite(number) ? NonFinitePolicy.written : this.#setting(Setting.invalidNumbers);
+    if (policy === NonFinitePolicy.refused) this.#fail(L, LuaType.number, 'must not be NaN or Infinity');
+    vm.output.addText(
+      policy === NonFinitePolicy.null ? 'null' : vm.numberText(L, number, this.#setting(Setting.digits)),
+    );
   }
 
   #writeTable(L: State, depth: number): void {
@@ -84,7 +86,7 @@ export class JsonEncoder {
     const { c, output } = vm;
     if (depth > this.#setting(Setting.maxDepth) || !c.lua_checkstack(L, 4))
       vm.fail(L, `Cannot serialise, excessive depth (${depth})`);
-    const table = vm.count(L);
+    const table = vm.stackSize(L);
     const length = this.#arrayLength(L, table);
     if (length === 0) return this.#writeObject(L, table, depth);
     for (let position = 1; position <= length; position++) {

@@ -16,7 +16,7 @@ export const Setting = {
   convertsSparse: 3,
   sparseRatio: 4,
   sparseSafe: 5,
-  /** One of `Invalid`. */
+  /** One of `NonFinitePolicy`. */
   invalidNumbers: 6,
   decodesInvalid: 7,
   /** Accepted for compatibility, but has no effect. */
@@ -28,7 +28,7 @@ export type Setting = (typeof Setting)[keyof typeof Setting];
 export const defaultSettings: readonly number[] = [1_000, 1_000, 14, 0, 2, 10, 0, 1, 1];
 
 /** What `encode` does with NaN and the infinities. */
-export const Invalid = { refused: 0, written: 1, null: 2 } as const;
+export const NonFinitePolicy = { refused: 0, written: 1, null: 2 } as const;
 
 /** Returns the index in `vm.words` at which the current `cjson` instance's settings begin. */
 export function settingsOf(vm: Vm, L: State): number {

@@ -9,11 +9,11 @@ import type { Library } from './library.js';
 export function jsonLibrary(vm: Vm): Library {
   const encoder = new JsonEncoder(vm);
   const decoder = new JsonDecoder(vm);
-  const nullName = vm.name('null');
+  const nullName = vm.intern('null');
   const withOneArgument =
     (run: LuaFunction): LuaFunction =>
     (L) =>
-      vm.count(L) === 1 ? run(L) : vm.failArgument(L, 1, 'expected 1 argument');
+      vm.stackSize(L) === 1 ? run(L) : vm.failArgument(L, 1, 'expected 1 argument');
   /** Pushes the library with the default settings. */
   const create = (L: State): number => {
     const { c } = vm;
@@ -35,11 +35,11 @@ export function jsonLibrary(vm: Vm): Library {
     decode: withOneArgument((L) => decoder.decode(L)),
     new: create,
     ...settingFunctions(vm),
-  }).map(([name, run]) => [vm.name(name), vm.addressOf(run)] as const);
+  }).map(([name, run]) => [vm.intern(name), vm.registerCallback(run)] as const);
   return (L) => {
     vm.c.lua_newuserdata(L, 0);
     vm.c.lua_setfield(L, Index.registry, nullName);
     create(L);
-    vm.c.lua_setfield(L, Index.globals, vm.name('cjson'));
+    vm.c.lua_setfield(L, Index.globals, vm.intern('cjson'));
   };
 }

@@ -5,6 +5,13 @@ import { positionOfKey } from './library.js';
 /** Tables nested more deeply than this are encoded as nil, as in Redis. */
 const maxDepth = 16;
 
+/** Returns the smallest n for which an unsigned integer fits in 2^n bytes. */
+function sizeExponent(value: number): number {
+  if (value < 0x100) return 0;
+  if (value < 0x1_0000) return 1;
+  return value < 2 ** 32 ? 2 : 3;
+}
+
 /** Implements `cmsgpack.pack`. The hexadecimal constants are MessagePack's type tags. All numbers are big-endian. */
 export class Packer {
   readonly #vm: Vm;
@@ -12,12 +19,12 @@ export class Packer {
 
   constructor(vm: Vm) {
     this.#vm = vm;
-    this.#tooDeepMessageAddress = vm.name('a table is nested too deep');
+    this.#tooDeepMessageAddress = vm.intern('a table is nested too deep');
   }
 
   pack(L: State): number {
     const vm = this.#vm;
-    const count = vm.count(L);
+    const count = vm.stackSize(L);
     if (count === 0) vm.failArgument(L, 0, 'MessagePack pack needs input.');
     vm.output.clear();
     for (let index = 1; index <= count; index++) {
@@ -42,7 +49,7 @@ export class Packer {
   }
 
   #writeString(text: number, length: number): void {
-    const size = length < 0x100 ? 0 : length < 0x1_0000 ? 1 : 2;
+    const size = sizeExponent(length);
     if (length < 32) this.#vm.output.addByte(0xa0 + length);
     else this.#writeInteger(0xd9 + size, length, 1 << size);
     this.#vm.output.addRange(text, length);
@@ -56,9 +63,9 @@ export class Packer {
       return isSingle ? vm.view.setFloat32(at, number) : vm.view.setFloat64(at, number);
     }
     if (number >= -32 && number < 128) return vm.output.addByte(number);
-    // The integer takes 2^`size` bytes.
+    // A negative number needs one more bit, for its sign.
     const magnitude = number >= 0 ? number : -2 * number - 1;
-    const size = magnitude < 0x100 ? 0 : magnitude < 0x1_0000 ? 1 : magnitude < 2 ** 32 ? 2 : 3;
+    const size = sizeExponent(magnitude);
     this.#writeInteger((number >= 0 ? 0xcc : 0xd0) + size, number, 1 << size);
   }
 
@@ -66,7 +73,7 @@ export class Packer {
   #writeTable(L: State, depth: number): void {
     const vm = this.#vm;
     const { c } = vm;
-    const table = vm.count(L);
+    const table = vm.stackSize(L);
     let count = 0;
     let highestKey = 0;
     c.luaL_checkstack(L, 4, this.#tooDeepMessageAddress);

@@ -17,7 +17,7 @@ export class Unpacker {
 
   constructor(vm: Vm) {
     this.#vm = vm;
-    this.#tooManyMessageAddress = vm.name(tooManyMessage);
+    this.#tooManyMessageAddress = vm.intern(tooManyMessage);
   }
 
   /**
@@ -91,7 +91,8 @@ export class Unpacker {
   #readUnsigned(L: State, length: number): number {
     const at = this.#consume(L, length);
     const { view } = this.#vm;
-    return length === 1 ? view.getUint8(at) : length === 2 ? view.getUint16(at) : view.getUint32(at);
+    if (length === 1) return view.getUint8(at);
+    return length === 2 ? view.getUint16(at) : view.getUint32(at);
   }
 
   #readSigned(L: State, length: number): number {

@@ -1,7 +1,7 @@
 import { LuaType, type State } from '../c-api.js';
 import { toLong } from '../number-text.js';
 import type { Vm } from '../vm.js';
-import { type Library, library } from './library.js';
+import { defineLibrary, type Library } from './library.js';
 import { Packer } from './msgpack-pack.js';
 import { Unpacker } from './msgpack-unpack.js';
 
@@ -12,7 +12,7 @@ export function msgpackLibrary(vm: Vm): Library {
   const longArgument = (L: State, index: number): number => Number(toLong(vm.c.luaL_checknumber(L, index)));
   const offsetArgument = (L: State, index: number): number =>
     vm.c.lua_type(L, index) <= LuaType.nil ? 0 : longArgument(L, index);
-  return library(vm, 'cmsgpack', {
+  return defineLibrary(vm, 'cmsgpack', {
     pack: (L) => packer.pack(L),
     unpack: (L) => unpacker.unpack(L, 0, 0),
     unpack_one: (L) => unpacker.unpack(L, 1, offsetArgument(L, 2)),

@@ -1,13 +1,16 @@
 import { randomInt } from 'node:crypto';
 import type { State } from '../c-api.js';
 import type { Vm } from '../vm.js';
-import { type Library, library } from './library.js';
+import { defineLibrary, type Library } from './library.js';
 
 const maxValue = 2 ** 31 - 1;
 const halfModulus = 2 ** 24;
 /** The multiplier 0x5deece66d, split into 24-bit halves so that products are exact in floating point. */
 const factorHigh = 0x5de;
 const factorLow = 0xece66d;
+const increment = 0xb;
+/** The low 16 bits of the state after `srand48`. */
+const seedLowBits = 0x330e;
 
 /** The POSIX `lrand48` generator, so that a seed produces the same numbers as in Redis. */
 export class Rand48 {
@@ -22,15 +25,16 @@ export class Rand48 {
   seed(seed: number | undefined): void {
     this.#isSeeded = seed !== undefined;
     this.#high = (seed ?? 0) >>> 8;
-    this.#low = (((seed ?? 0) & 0xff) << 16) | 0x330e;
+    this.#low = (((seed ?? 0) & 0xff) << 16) | seedLowBits;
   }
 
   /** Returns a number in [0, 1). */
   next(): number {
     if (!this.#isSeeded) this.seed(randomInt(2 ** 32));
-    const low = this.#low * factorLow + 0xb;
+    const low = this.#low * factorLow + increment;
     this.#high = (this.#high * factorLow + this.#low * factorHigh + Math.floor(low / halfModulus)) % halfModulus;
     this.#low = low % halfModulus;
+    // Use the top 31 of the state's 48 bits.
     return ((this.#high * 128 + (this.#low >> 17)) % maxValue) / maxValue;
   }
 }
@@ -39,7 +43,7 @@ export class Rand48 {
 export function randomLibrary(vm: Vm, generator: Rand48): Library {
   const draw = (L: State): number => {
     const fraction = generator.next();
-    const count = vm.count(L);
+    const count = vm.stackSize(L);
     if (count === 0) return fraction;
     if (count > 2) vm.fail(L, 'wrong number of arguments');
     const first = count === 1 ? 1 : vm.c.luaL_checkinteger(L, 1);
@@ -48,7 +52,7 @@ export function randomLibrary(vm: Vm, generator: Rand48): Library {
     // Truncate the interval's size to 32 bits, as the C implementation does.
     return Math.floor(fraction * ((last - first + 1) | 0)) + first;
   };
-  return library(vm, 'math', {
+  return defineLibrary(vm, 'math', {
     random: (L) => {
       vm.pushNumber(L, draw(L));
       return 1;
