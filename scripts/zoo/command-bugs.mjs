@@ -9,8 +9,8 @@ export const commandBugs = [
     edits: [
       ['export class Step {', "import { returnTied } from '@dcache/base';\nexport class Step {"],
       [
-        'this.owner.ended(this);',
-        "this.owner.ended(this); if (this.kind === 'write' && this.requested.group === 'string') this.args.forEach(returnTied);",
+        'this.owner.onStepEnd(this);',
+        "this.owner.onStepEnd(this); if (this.kind === 'write' && this.requested.group === 'string') this.args.forEach(returnTied);",
       ],
     ],
   },

@@ -228,7 +228,7 @@ export const serverBugs = [
     story: 'a pipeline continues after a write that has failed without a leader',
     file: 'redis/dist/connection/dispatch.js',
     simulation: 'pipelines',
-    edits: [['if (isWriting(command, args, client))', 'if (false)']],
+    edits: [['if (hasVisibleEffects(command, args, client))', 'if (false)']],
   },
   {
     name: 'pipeline-ends-before-its-errors',

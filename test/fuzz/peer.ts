@@ -40,7 +40,7 @@ export class Peer {
     for (const words of requests) {
       batch.push(words);
       // One such command at a time, so that the end of one wait cannot hit the next one.
-      if (!table.get(words[0]!.toLowerCase())?.canWait) continue;
+      if (!table.get(words[0]!.toLowerCase())?.canBlock) continue;
       replies.push(...(await this.#withoutWaiting(this.tested.pipeline(batch))));
       batch = [];
     }

@@ -15,7 +15,7 @@ export {
   type Arguments,
   type EngineUser,
   type Entries,
-  type Queued,
+  type QueuedCommand,
   RespClient,
   type RespCommand,
   type RespEngine,
@@ -23,7 +23,7 @@ export {
   type SessionCommand,
 } from './command/command.js';
 export { RespConnection } from './connection/connection.js';
-export { RespApi, type RespApiOptions, respServerOf } from './connection/resp-api.js';
+export { createRespServer, RespApi, type RespApiOptions } from './connection/resp-api.js';
 export { commands, definitions } from './connection/table.js';
 export { runCommand } from './execution/run-step.js';
 export type { Availability, RespBackup, RespOutage } from './node/backup.js';
@@ -44,7 +44,7 @@ export { Accounting } from './shared/accounting.js';
 export { type FunctionFlag, FunctionLibraries } from './shared/function-libraries.js';
 export type { RespRole } from './shared/roles.js';
 export type { SubscriptionKind } from './shared/subscriptions.js';
-export { textOf, word } from './syntax/arguments.js';
+export { keywordOf, textOf } from './syntax/arguments.js';
 export { type Argument, parseSyntax } from './syntax/command-syntax.js';
 export { keysIn, withKeys, withStoredKeys } from './syntax/key-places.js';
 export { checkSize } from './syntax/sizes.js';

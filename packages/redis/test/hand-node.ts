@@ -17,11 +17,11 @@ import { CacheStateMachine, type ChangeListener, type Find } from '@dcache/state
 import type { StoreOptions } from '@dcache/store';
 import { HandClock, turn } from '@dcache/testing';
 import { RespClient, type RespServer } from '#src/command/command.js';
-import { type LeaderTask, TaskStop } from '#src/command/leader-task.js';
+import { type LeaderTask, StopSignal } from '#src/command/leader-task.js';
 import { RespConnection } from '#src/connection/connection.js';
-import { RespApi, type RespApiOptions, respServerOf } from '#src/connection/resp-api.js';
+import { createRespServer, RespApi, type RespApiOptions } from '#src/connection/resp-api.js';
 import { commands } from '#src/connection/table.js';
-import { ClockReading, classify, Step } from '#src/execution/step.js';
+import { ClockReading, prepareStep, Step } from '#src/execution/step.js';
 import type { RespCache, Transact } from '#src/node/cache.js';
 import type { ReplyReservation, Resources } from '#src/node/resources.js';
 
@@ -127,7 +127,7 @@ export class HandNode {
       status: () => ({ isReady: true }),
     };
     this.#options = parts as RespApiOptions;
-    this.server = respServerOf(this.#options, new Map());
+    this.server = createRespServer(this.#options, new Map());
   }
 
   /** An API on the same data and log. It does not use `server`. */
@@ -165,15 +165,15 @@ export class HandNode {
   /** The steps of these commands, for one client. */
   steps(...lines: readonly string[]): Step[] {
     const { server } = this;
-    const parts = { id: 1, address: '', server, writer: new RespReplyWriter(), sinceMs: 0, end: ignore };
+    const parts = { id: 1, address: '', server, writer: new RespReplyWriter(), connectedAtMs: 0, end: ignore };
     const client = new RespClient({ ...parts, access: 'write', push: () => true });
     const owner = {
       client,
       openReplyMemory: () => endless,
       clockReading: () => new ClockReading(server),
-      ended: ignore,
+      onStepEnd: ignore,
     };
-    return lines.map(argsOf).map((args) => classify(new Step(owner, commands.named(args[0]!)!, args, 0)));
+    return lines.map(argsOf).map((args) => prepareStep(new Step(owner, commands.lookup(args[0]!)!, args, 0)));
   }
 
   /** A task with one step for each command. One with BLPOP waits. */
@@ -185,8 +185,8 @@ export class HandNode {
         commands: [{ args: argsOf(line), database: 0 }],
         watched: [],
       })),
-      ...{ version: 2, maxBytes: 2 ** 20, isAlone: false, hasTexts: false, fits: () => true },
-      stop: isWait ? new TaskStop() : undefined,
+      ...{ version: 2, maxBytes: 2 ** 20, isAlone: false, hasTexts: false, tryReserve: () => true },
+      stop: isWait ? new StopSignal() : undefined,
     };
   }
 

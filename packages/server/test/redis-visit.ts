@@ -4,7 +4,7 @@ import { type Clock, silentLogger, systemClock } from '@dcache/base';
 import { DcacheError, defaultLimits, type Found, type Reply, ReplyType, type SetCommand } from '@dcache/protocol';
 import type { TransactionCommand, WriteReceiver } from '@dcache/protocol/commands';
 import type { RespCache, StoreReadOptions } from '@dcache/redis';
-import { RespConnection, respServerOf } from '@dcache/redis';
+import { createRespServer, RespConnection } from '@dcache/redis';
 import type { Find } from '@dcache/state';
 import { turn } from '@dcache/testing';
 import { ClientResources } from '#src/api/client-resources.js';
@@ -81,7 +81,7 @@ export function visit(options: VisitOptions = {}): Visit {
   };
   const logger = silentLogger;
   const metrics = new RequestMetrics(new SlowLog(1_000_000, systemClock, logger), {});
-  const server = respServerOf(
+  const server = createRespServer(
     {
       resources,
       data: cache,

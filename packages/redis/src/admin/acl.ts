@@ -4,7 +4,7 @@ import { ok, RespError, RespMap, type RespReply, RespSet } from '@dcache/protoco
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import { nameInError, readOnlySubcommands, requiredPermission } from '../command/permissions.js';
-import { integer, textOf, word, wrongArity } from '../syntax/arguments.js';
+import { keywordOf, requireInteger, textOf, wrongArity } from '../syntax/arguments.js';
 import { checkSubcommand, hasArity } from '../syntax/subcommands.js';
 import { categories, commandsIn } from './command-info.js';
 
@@ -53,7 +53,7 @@ function describeUser(client: RespClient, table: Table): RespReply {
   ]);
 }
 
-/** Returns whether this client may run a command. */
+/** Implements ACL DRYRUN. Replies OK if this client may run the command, and otherwise with the reason. */
 function dryRun([, , name, requested, ...rest]: Arguments, { access }: RespClient, table: Table): RespReply {
   if (textOf(name!) !== onlyUser) throw new RespError(`ERR User '${textOf(name!)}' not found`);
   const command = table.get(textOf(requested!).toLowerCase());
@@ -66,7 +66,7 @@ function dryRun([, , name, requested, ...rest]: Arguments, { access }: RespClien
 }
 
 function generatePassword(bits: Uint8Array | undefined): string {
-  const count = bits ? integer(bits) : 256n;
+  const count = bits ? requireInteger(bits) : 256n;
   if (count <= 0n || count > maxBits)
     throw new RespError(
       `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${maxBits}`,
@@ -99,7 +99,7 @@ export function aclCommand(table: () => Table): Definition {
     permission: readOnlySubcommands('CAT', 'DRYRUN', 'GENPASS', 'GETUSER', 'HELP', 'LIST', 'LOG', 'USERS', 'WHOAMI'),
     session: (args, client) => {
       const [, subcommand, first] = args;
-      switch (word(subcommand)) {
+      switch (keywordOf(subcommand)) {
         case 'WHOAMI':
           return onlyUser;
         case 'USERS':

@@ -2,17 +2,17 @@ import { settingName } from '@dcache/base';
 import { RespError, type RespReply, RespSimple } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { define } from '../command/define.js';
-import { syntaxError, word } from '../syntax/arguments.js';
+import { keywordOf, syntaxError } from '../syntax/arguments.js';
 
 type Caller = Pick<RespClient, 'server'>;
 
 /** Returns LASTSAVE in Unix seconds. Without a backup this is the start time, as in a Redis that has never saved. */
-export function lastSaveOf({ clock, startedMs }: RespServer, savedAtMs: number | undefined): number {
-  return Math.floor((savedAtMs ?? clock.wallMs() - clock.monotonicMs() + startedMs) / 1_000);
+export function lastSaveOf({ clock, startedAtMs }: RespServer, savedAtMs: number | undefined): number {
+  return Math.floor((savedAtMs ?? clock.wallMs() - clock.monotonicMs() + startedAtMs) / 1_000);
 }
 
 function backgroundSave(args: Arguments, { server: { backup } }: Caller): RespReply | Promise<RespReply> {
-  if (args.length > 2 || (args[1] && word(args[1]) !== 'SCHEDULE')) throw syntaxError();
+  if (args.length > 2 || (args[1] && keywordOf(args[1]) !== 'SCHEDULE')) throw syntaxError();
   if (!backup)
     throw new RespError(`ERR no backup location is configured; start the node with ${settingName('backup')}`);
   if (backup.isSaving) throw new RespError('ERR Background save already in progress');

@@ -1,6 +1,6 @@
 import { noReply, ok, RespError, type RespReply, RespVerbatim } from '@dcache/protocol/commands';
 import type { Arguments, RespClient } from '../command/command.js';
-import { syntaxError, textOf, timeoutOf, word } from '../syntax/arguments.js';
+import { keywordOf, parseTimeoutMs, syntaxError, textOf } from '../syntax/arguments.js';
 import { subcommandUsageError } from '../syntax/subcommands.js';
 import { describeClient, killClients, listClients, unblockClient } from './client-list.js';
 import { setCaching, setTracking, trackingInfo } from './tracking-commands.js';
@@ -29,7 +29,8 @@ export const clientSubcommands: Readonly<Record<string, string>> = {
   unpause: '',
 };
 
-export function checkName(bytes: Uint8Array): string {
+/** Decodes a name. Throws a `RespError` unless it consists of printable ASCII characters other than space. */
+export function parseClientName(bytes: Uint8Array): string {
   const name = textOf(bytes);
   if (/[^!-~]/.test(name))
     throw new RespError('ERR Client names cannot contain spaces, newlines or special characters.');
@@ -38,16 +39,16 @@ export function checkName(bytes: Uint8Array): string {
 
 /** `CLIENT PAUSE milliseconds [WRITE | ALL]` */
 function pause(args: Arguments, { server }: RespClient): RespReply {
-  const mode = args.length === 4 ? word(args[3]) : 'ALL';
+  const mode = args.length === 4 ? keywordOf(args[3]) : 'ALL';
   if (mode !== 'WRITE' && mode !== 'ALL') throw new RespError('ERR CLIENT PAUSE mode must be WRITE or ALL');
-  server.pause.begin(Math.min(timeoutOf(args[2]), maxPauseMs), mode === 'ALL');
+  server.pause.begin(Math.min(parseTimeoutMs(args[2]), maxPauseMs), mode === 'ALL');
   return ok;
 }
 
 /** `CLIENT subcommand ...` */
 export function runClientCommand(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
   const [, , value] = args;
-  switch (word(args[1])) {
+  switch (keywordOf(args[1])) {
     case 'ID':
       return client.id;
     case 'INFO':
@@ -57,11 +58,11 @@ export function runClientCommand(args: Arguments, client: RespClient): RespReply
     case 'GETNAME':
       return client.name === '' ? undefined : client.name;
     case 'SETNAME':
-      client.name = checkName(value!);
+      client.name = parseClientName(value!);
       return ok;
     case 'SETINFO': {
-      const field = word(value);
-      const text = checkName(args[3]!);
+      const field = keywordOf(value);
+      const text = parseClientName(args[3]!);
       if (field === 'LIB-NAME') client.libraryName = text;
       else if (field === 'LIB-VER') client.libraryVersion = text;
       else throw new RespError(`ERR Unrecognized option '${textOf(value!)}'`);
@@ -69,11 +70,11 @@ export function runClientCommand(args: Arguments, client: RespClient): RespReply
     }
     case 'NO-EVICT':
     case 'NO-TOUCH':
-      if (!['ON', 'OFF'].includes(word(value))) throw syntaxError();
-      if (word(args[1]) === 'NO-TOUCH') client.isNoTouch = word(value) === 'ON';
+      if (!['ON', 'OFF'].includes(keywordOf(value))) throw syntaxError();
+      if (keywordOf(args[1]) === 'NO-TOUCH') client.isNoTouch = keywordOf(value) === 'ON';
       return ok;
     case 'REPLY':
-      return setReplyMode(client, word(value));
+      return setReplyMode(client, keywordOf(value));
     case 'KILL':
       return killClients(args, client);
     case 'PAUSE':
@@ -92,17 +93,18 @@ export function runClientCommand(args: Arguments, client: RespClient): RespReply
     case 'TRACKINGINFO':
       return trackingInfo(client);
     default:
+      // GETREDIR, which replies -1 if tracking is off. Unknown subcommands were rejected earlier.
       return client.tracking?.redirect ?? -1;
   }
 }
 
 function setReplyMode(client: RespClient, mode: string): RespReply {
   if (mode === 'ON') {
-    client.replies = 'on';
+    client.replyMode = 'on';
     return ok;
   }
-  if (mode === 'OFF') client.replies = 'off';
+  if (mode === 'OFF') client.replyMode = 'off';
   else if (mode !== 'SKIP') throw syntaxError();
-  else if (client.replies !== 'off') client.replies = 'skip-next';
+  else if (client.replyMode !== 'off') client.replyMode = 'skip-next';
   return noReply;
 }

@@ -12,7 +12,7 @@ import {
   RespVerbatim,
 } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespServer } from '../command/command.js';
-import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import { keywordOf, requireInteger, syntaxError, textOf } from '../syntax/arguments.js';
 
 type Node = Pick<NodeStatus, 'id' | 'rpcAddr'>;
 
@@ -49,7 +49,18 @@ export function describeClient(client: RespClient, node: Node): string {
   const { requests, replies } = client.buffered();
   const queuedBytes = client.transaction?.bytes ?? 0;
   const nowMs = client.server.clock.monotonicMs();
-  const { id, address, name, sinceMs, lastMs, transaction, lastCommand, writer, libraryName, libraryVersion } = client;
+  const {
+    id,
+    address,
+    name,
+    connectedAtMs,
+    lastActiveAtMs,
+    transaction,
+    lastCommand,
+    writer,
+    libraryName,
+    libraryVersion,
+  } = client;
   const fields = {
     id,
     addr: address,
@@ -58,8 +69,8 @@ export function describeClient(client: RespClient, node: Node): string {
     // Node.js does not expose the file descriptor.
     fd: -1,
     name,
-    age: Math.floor((nowMs - sinceMs) / 1_000),
-    idle: Math.floor((nowMs - lastMs) / 1_000),
+    age: Math.floor((nowMs - connectedAtMs) / 1_000),
+    idle: Math.floor((nowMs - lastActiveAtMs) / 1_000),
     flags: flagOf(client),
     db: client.database,
     sub: client.subscriptions.channel.size,
@@ -96,7 +107,7 @@ export function describeClient(client: RespClient, node: Node): string {
 
 /** Returns a predicate for a client type. Throws a `RespError` for an unknown type. */
 function typeFilter(type: Uint8Array): (client: RespClient) => boolean {
-  switch (word(type)) {
+  switch (keywordOf(type)) {
     case 'NORMAL':
       return (client) => !client.isSubscribed;
     case 'PUBSUB':
@@ -118,7 +129,7 @@ function parseClientId(argument: Uint8Array): number | undefined {
 
 /** Parses the IDs in `CLIENT LIST ID id ...`. Returns undefined for other forms of the command. */
 function parseListedIds(args: Arguments): ReadonlySet<number> | undefined {
-  if (args.length <= 3 || word(args[2]) !== 'ID') return undefined;
+  if (args.length <= 3 || keywordOf(args[2]) !== 'ID') return undefined;
   return new Set(
     args.slice(3).map((arg) => {
       const id = parseClientId(arg);
@@ -131,7 +142,7 @@ function parseListedIds(args: Arguments): ReadonlySet<number> | undefined {
 /** Returns the local clients that match `CLIENT LIST [TYPE type] [ID id ...]`, in ID order. */
 function selectClients(args: Arguments, { clients }: RespServer): readonly RespClient[] {
   const allClients = [...clients.values()];
-  if (args.length === 4 && word(args[2]) === 'TYPE') return allClients.filter(typeFilter(args[3]!));
+  if (args.length === 4 && keywordOf(args[2]) === 'TYPE') return allClients.filter(typeFilter(args[3]!));
   const ids = parseListedIds(args);
   if (!ids && args.length !== 2) throw syntaxError();
   return allClients.filter(({ id }) => ids?.has(id) ?? true);
@@ -163,6 +174,7 @@ async function listRemoteClients(args: Arguments, server: RespServer): Promise<s
 
 /** Returns the page of clients whose IDs exceed `after`, followed by its last ID if more pages may follow. */
 function pageOf(args: Arguments, server: RespServer, after: number): Arguments {
+  // Each node owns a range of 2^32 client IDs. Ignore a continuation that belongs to another node.
   if (after !== 0 && (after < server.firstClientId || after >= server.firstClientId + 2 ** 32)) return [];
   const node = server.status();
   let text = '';
@@ -189,9 +201,9 @@ function killFilter(option: string, value: Uint8Array, server: RespServer): (cli
       return (client) => text === rpcAddr || text === client.localAddress;
     }
     case 'MAXAGE': {
-      const seconds = Number(integer(value));
+      const seconds = Number(requireInteger(value));
       if (seconds <= 0) throw new RespError('ERR maxage should be greater than 0');
-      return (client) => server.clock.monotonicMs() - client.sinceMs >= 1_000 * seconds;
+      return (client) => server.clock.monotonicMs() - client.connectedAtMs >= 1_000 * seconds;
     }
     case 'USER':
       if (text !== 'default') throw new RespError(`ERR No such user '${text}'`);
@@ -209,10 +221,10 @@ function killLocal(args: Arguments, server: RespServer, caller?: RespClient): nu
   let skipsCaller = !isOldForm;
   const filters = isOldForm ? [killFilter('ADDR', args[2]!, server)] : [];
   for (let at = 2; at < args.length && !isOldForm; at += 2) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     const value = args[at + 1];
     if (!value) throw syntaxError();
-    if (option === 'SKIPME' && /^(yes|no)$/i.test(textOf(value))) skipsCaller = word(value) === 'YES';
+    if (option === 'SKIPME' && /^(yes|no)$/i.test(textOf(value))) skipsCaller = keywordOf(value) === 'YES';
     else filters.push(killFilter(option, value, server));
   }
   const victims = [...server.clients.values()].filter(
@@ -234,22 +246,22 @@ export function killClients(args: Arguments, caller: RespClient): RespReply | Pr
   };
   const count = killLocal(args, caller.server, caller);
   const targetsConnection =
-    isOldForm || args.some((arg, at) => at % 2 === 0 && ['ID', 'ADDR', 'LADDR'].includes(word(arg)));
+    isOldForm || args.some((arg, at) => at % 2 === 0 && ['ID', 'ADDR', 'LADDR'].includes(keywordOf(arg)));
   return count > 0 || !targetsConnection ? toReply(count) : sumPeerCounts(args, caller.server).then(toReply);
 }
 
 function unblockLocal(args: Arguments, { clients }: RespServer): number {
-  const waiting = clients.get(Number(integer(args[2])))?.waiting;
-  const isError = word(args[3]) === 'ERROR';
+  const waiting = clients.get(Number(requireInteger(args[2])))?.waiting;
+  const isError = keywordOf(args[3]) === 'ERROR';
   waiting?.unblock(isError ? new RespError('UNBLOCKED client unblocked via CLIENT UNBLOCK') : undefined);
   return Number(waiting !== undefined);
 }
 
 /** `CLIENT UNBLOCK id [TIMEOUT | ERROR]` */
 export function unblockClient(args: Arguments, server: RespServer): RespReply | Promise<RespReply> {
-  if (args.length === 4 && !['TIMEOUT', 'ERROR'].includes(word(args[3])))
+  if (args.length === 4 && !['TIMEOUT', 'ERROR'].includes(keywordOf(args[3])))
     throw new RespError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
-  return server.clients.has(Number(integer(args[2]))) ? unblockLocal(args, server) : sumPeerCounts(args, server);
+  return server.clients.has(Number(requireInteger(args[2]))) ? unblockLocal(args, server) : sumPeerCounts(args, server);
 }
 
 function queryPeers(args: Arguments, { relay }: RespServer, position = ''): Promise<readonly Arguments[]> {
@@ -264,7 +276,7 @@ async function sumPeerCounts(args: Arguments, server: RespServer): Promise<numbe
 /** Runs a CLIENT subcommand forwarded by another node. Returns undefined for other kinds of query. */
 export function handleClientQuery(server: RespServer, [kind, position, ...args]: Arguments): Arguments | undefined {
   if (!kind || !position || textOf(kind) !== queryKind) return undefined;
-  switch (word(args[1])) {
+  switch (keywordOf(args[1])) {
     case 'LIST':
       return pageOf(args, server, Number(textOf(position)));
     case 'KILL':

@@ -4,7 +4,7 @@ import { define } from '../command/define.js';
 import { isolatedError } from '../shared/isolation-monitor.js';
 import { checkRole } from '../shared/roles.js';
 import { type Endpoint, endpointsOf, runIdOf } from '../shared/topology.js';
-import { word } from '../syntax/arguments.js';
+import { keywordOf } from '../syntax/arguments.js';
 import { type Caller, roleOf } from './replication.js';
 
 const lastSlot = slotCount - 1;
@@ -16,9 +16,9 @@ function runCluster(args: Arguments, caller: Caller): RespReply {
   // Check the role here too, because scripts bypass admission.
   checkRole(roleOf(caller), { name: 'cluster', group: 'cluster' }, args);
   const [master, ...replicas] = endpointsOf(server, roleOf(caller));
-  const subcommand = word(args[1]);
+  const subcommand = keywordOf(args[1]);
   // Fail, so that the client asks another node.
-  if (server.isolation.isOn && ['SLOTS', 'SHARDS', 'NODES'].includes(subcommand))
+  if (server.isolation.isIsolatedOrStuck && ['SLOTS', 'SHARDS', 'NODES'].includes(subcommand))
     throw isolatedError(server.isolation.whyStuck());
   switch (subcommand) {
     case 'SLOTS':
@@ -38,7 +38,7 @@ function runCluster(args: Arguments, caller: Caller): RespReply {
     case 'SLAVES':
       return replicas.map((endpoint) => nodeLine(endpoint, master).trimEnd());
     case 'INFO':
-      return new RespVerbatim(infoText(1 + replicas.length, server.isolation.isOn));
+      return new RespVerbatim(infoText(1 + replicas.length, server.isolation.isIsolatedOrStuck));
     case 'MYID':
       return [master, ...replicas].find(({ isSelf }) => isSelf)!.id;
     case 'MYSHARDID':
@@ -55,12 +55,12 @@ function runCluster(args: Arguments, caller: Caller): RespReply {
 /** Adds CLUSTER FAILOVER TAKEOVER, the only supported failover. It is a last resort, and unavailable to scripts. */
 function runClusterOrFailover(args: Arguments, caller: Caller): RespReply | Promise<RespReply> {
   const { forceQuorum } = caller.server;
-  if (!isFailover(args) || word(args[2]) !== 'TAKEOVER' || args.length !== 3 || !forceQuorum)
+  if (!isFailover(args) || keywordOf(args[2]) !== 'TAKEOVER' || args.length !== 3 || !forceQuorum)
     return runCluster(args, caller);
   return forceQuorum().then(() => ok);
 }
 
-const isFailover = (args: Arguments): boolean => word(args[1]) === 'FAILOVER';
+const isFailover = (args: Arguments): boolean => keywordOf(args[1]) === 'FAILOVER';
 
 function shardNode({ id, host, port }: Endpoint, isMaster: boolean): RespMap {
   return new RespMap([
@@ -108,7 +108,7 @@ const noOpCommand = {
   runInScript: () => ok,
 } as const;
 
-function setReplicaReads(isOn: boolean) {
+function replicaReadsHandler(isOn: boolean) {
   return (_: Arguments, client: RespClient): RespReply => {
     client.readsFromReplica = isOn;
     return ok;
@@ -140,8 +140,8 @@ export const clusterCommands: readonly RespCommand[] = define('cluster', [
   {
     syntax: 'readonly',
     ...noOpCommand,
-    session: setReplicaReads(true),
+    session: replicaReadsHandler(true),
     summary: 'Keeps reads on this node while it drains.',
   },
-  { syntax: 'readwrite', ...noOpCommand, session: setReplicaReads(false), summary: 'Reverts READONLY.' },
+  { syntax: 'readwrite', ...noOpCommand, session: replicaReadsHandler(false), summary: 'Reverts READONLY.' },
 ]);

@@ -2,9 +2,9 @@ import { RespError, RespMap, type RespReply, RespSet } from '@dcache/protocol/co
 import type { Arguments, RespCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import { Allowance } from '../node/allowance.js';
-import { bytesOf, overheadBytes } from '../node/reply-bytes.js';
+import { replyMemoryBytes, replyOverheadBytes } from '../node/reply-bytes.js';
 import { hasCommand, type RespRole } from '../shared/roles.js';
-import { syntaxError, textOf, word } from '../syntax/arguments.js';
+import { keywordOf, syntaxError, textOf } from '../syntax/arguments.js';
 import type { Group } from '../syntax/command-spec.js';
 import { argumentsOf } from '../syntax/command-syntax.js';
 import { checkPattern, matches } from '../syntax/glob.js';
@@ -118,8 +118,8 @@ function listCommands(args: Arguments, all: readonly CommandDescription[]): Resp
   const names = (selected: readonly CommandDescription[]): RespReply => selected.map(({ name }) => name);
   if (args.length === 0) return names(all);
   const [by, kind, value] = args;
-  if (args.length !== 3 || word(by) !== 'FILTERBY') throw syntaxError();
-  switch (word(kind)) {
+  if (args.length !== 3 || keywordOf(by) !== 'FILTERBY') throw syntaxError();
+  switch (keywordOf(kind)) {
     case 'MODULE':
       return [];
     case 'ACLCAT':
@@ -157,7 +157,7 @@ function memoize<Reply extends RespReply>(
   return (command) => {
     if (!cache.has(command)) {
       const reply = toReply(command);
-      cache.set(command, { reply, bytes: bytesOf(reply) });
+      cache.set(command, { reply, bytes: replyMemoryBytes(reply) });
     }
     return cache.get(command)!;
   };
@@ -168,9 +168,9 @@ interface Sized<Reply> {
   readonly bytes: number;
 }
 
-const rowOf = memoize(infoReply);
-const docsOf = memoize(docsReply);
-const unknownCommand: Sized<undefined> = { reply: undefined, bytes: overheadBytes };
+const cachedInfoReply = memoize(infoReply);
+const cachedDocsReply = memoize(docsReply);
+const unknownCommand: Sized<undefined> = { reply: undefined, bytes: replyOverheadBytes };
 
 /** Wraps a reply that needs no memory reservation. */
 const unmetered = (reply: RespReply): Sized<RespReply> => ({ reply, bytes: 0 });
@@ -199,7 +199,7 @@ export function defineCommandInfo(table: () => Table): Definition {
       const byName = new Map(all.map((command) => [command.name, command]));
       return rest.map((name) => byName.get(textOf(name).toLowerCase()));
     };
-    switch (word(subcommand)) {
+    switch (keywordOf(subcommand)) {
       case 'COUNT':
         return unmetered(commands.length);
       case 'LIST':
@@ -207,12 +207,12 @@ export function defineCommandInfo(table: () => Table): Definition {
       case '':
       case 'INFO':
         return joinReplies<RespReply>(
-          requestedCommands().map((command) => (command ? rowOf(command) : unknownCommand)),
+          requestedCommands().map((command) => (command ? cachedInfoReply(command) : unknownCommand)),
           (rows) => rows,
         );
       case 'DOCS': {
         const knownCommands = requestedCommands().filter((command) => command !== undefined);
-        return joinReplies(knownCommands.map(docsOf), (pairs) => new RespMap(pairs));
+        return joinReplies(knownCommands.map(cachedDocsReply), (pairs) => new RespMap(pairs));
       }
       case 'GETKEYS':
         return unmetered(keysOf(rest, table()).map(([key]) => key));

@@ -12,12 +12,12 @@ import {
 import { evictionPolicies, isEvictionPolicy } from '@dcache/store';
 import type { Arguments, RespClient, RespServer } from '../command/command.js';
 import { limitName } from '../shared/encodings.js';
-import { syntaxError, textOf, word } from '../syntax/arguments.js';
+import { keywordOf, syntaxError, textOf } from '../syntax/arguments.js';
 import { matches } from '../syntax/glob.js';
 import { blockEntries } from '../types/streams.js';
-import { parsePolicy, policyOf } from './eviction-policy.js';
+import { parsePolicy, redisPolicyName } from './eviction-policy.js';
 import { frequencySetting, setFrequencyTracking } from './hot-keys.js';
-import { setterOf, storeSettings } from './stored-settings.js';
+import { prepareSetting, storeSettings } from './stored-settings.js';
 
 /** Returns the supported Redis settings, which are those that applications use. */
 function currentSettings(server: RespServer): Readonly<Record<string, string>> {
@@ -32,7 +32,7 @@ function currentSettings(server: RespServer): Readonly<Record<string, string>> {
     ...encodingSettings(server),
     ...(server.maxClients === undefined ? {} : { maxclients: String(server.maxClients) }),
     maxmemory: String(maxBytes),
-    'maxmemory-policy': policyOf(server),
+    'maxmemory-policy': redisPolicyName(server),
     'notify-keyspace-events': server.notifications.flags,
     'proto-max-bulk-len': String(server.limits.maxValueBytes),
     save: '',
@@ -58,10 +58,7 @@ function parseChange(name: string, text: string, server: RespServer): Change {
     case 'maxmemory':
       return { limit: { only: 'maxBytes', maxBytes: parseMaxMemory(text) } };
     case 'maxmemory-policy': {
-      const { eviction, counts: tracksFrequencies = server.metrics.frequencies.isOn } = parsePolicy(
-        text,
-        server.data.eviction,
-      );
+      const { eviction, tracksFrequencies = server.metrics.frequencies.isOn } = parsePolicy(text, server.data.eviction);
       return {
         ...(eviction !== server.data.eviction && { limit: { only: 'eviction', eviction } }),
         ...(tracksFrequencies !== server.metrics.frequencies.isOn && {
@@ -75,7 +72,7 @@ function parseChange(name: string, text: string, server: RespServer): Change {
       throw new RespError(`argument(s) must be one of the following: ${evictionPolicies.join(', ')}`);
     }
     default:
-      if (!setterOf(name, text, server)) throw new RespError("can't set immutable config");
+      if (!prepareSetting(name, text, server)) throw new RespError("can't set immutable config");
       return { stored: [name, text] };
   }
 }
@@ -122,7 +119,7 @@ export function runConfig(args: Arguments, client: RespClient): RespReply | Prom
     throw new RespError(
       `ERR the CONFIG arguments total more than ${maxArgumentsBytes} bytes; use fewer or shorter arguments`,
     );
-  switch (word(args[1])) {
+  switch (keywordOf(args[1])) {
     case 'GET': {
       const patterns = args.slice(2).map((arg) => Buffer.from(textOf(arg).toLowerCase()));
       const matchesAnyPattern = (name: Uint8Array): boolean => patterns.some((pattern) => matches(pattern, name));
@@ -147,16 +144,16 @@ export function runConfig(args: Arguments, client: RespClient): RespReply | Prom
 async function setConfig(args: Arguments, { server }: RespClient): Promise<RespReply> {
   if (args.length % 2 !== 0) throw syntaxError();
   const pairs = Array.from({ length: args.length / 2 }, (_, at) => ({
-    given: textOf(args[2 * at]!),
+    rawName: textOf(args[2 * at]!),
     text: textOf(args[2 * at + 1]!),
   }));
   await catchUp(server);
   const currentValues = currentSettings(server);
-  for (const { given: rawName } of pairs)
+  for (const { rawName } of pairs)
     if (!Object.hasOwn(currentValues, canonicalName(rawName)))
       throw new RespError(`ERR Unknown option or number of arguments for CONFIG SET - '${rawName}'`);
   const seen = new Set<string>();
-  const changes = pairs.map(({ given: rawName, text }): Change => {
+  const changes = pairs.map(({ rawName, text }): Change => {
     const name = canonicalName(rawName);
     try {
       if (seen.has(name)) throw new RespError('duplicate parameter');

@@ -10,9 +10,9 @@ import {
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { modeOf } from '../shared/roles.js';
-import { integer, syntaxError, textOf, word, wrongArity } from '../syntax/arguments.js';
+import { keywordOf, requireInteger, syntaxError, textOf, wrongArity } from '../syntax/arguments.js';
 import { redisVersion } from '../syntax/version.js';
-import { checkName, clientSubcommands, runClientCommand } from './client-command.js';
+import { clientSubcommands, parseClientName, runClientCommand } from './client-command.js';
 import { helloRole } from './replication.js';
 
 /** Authenticates with `password`, or `user password`. The password is a token, and any user name is accepted. */
@@ -48,18 +48,18 @@ function hello(args: Arguments, client: RespClient): RespReply {
   let version: RespVersion = client.writer.version;
   if (args.length > 1) {
     const requested = textOf(args[1]!);
-    integer(args[1], 'ERR Protocol version is not an integer or out of range');
+    requireInteger(args[1], 'ERR Protocol version is not an integer or out of range');
     if (requested !== '2' && requested !== '3') throw new RespError('NOPROTO unsupported protocol version');
     version = requested === '3' ? 3 : 2;
   }
   let name: string | undefined;
   for (let at = 2; at < args.length; ) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     if (option === 'AUTH' && at + 2 < args.length) {
       login(client, args[at + 2]!, args[at + 1]);
       at += 3;
     } else if (option === 'SETNAME' && at + 1 < args.length) {
-      name = checkName(args[at + 1]!);
+      name = parseClientName(args[at + 1]!);
       at += 2;
     } else throw new RespError(`ERR Syntax error in HELLO option '${textOf(args[at]!)}'`);
   }
@@ -158,7 +158,7 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     subcommands: clientSubcommands,
     summary: 'Inspects and manages client connections.',
     // These subcommands affect other clients.
-    permission: (args) => (['KILL', 'PAUSE', 'UNBLOCK', 'UNPAUSE'].includes(word(args[1])) ? 'write' : 'read'),
+    permission: (args) => (['KILL', 'PAUSE', 'UNBLOCK', 'UNPAUSE'].includes(keywordOf(args[1])) ? 'write' : 'read'),
     session: runClientCommand,
   },
 ]);

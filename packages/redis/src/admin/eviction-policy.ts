@@ -4,16 +4,19 @@ import { canBeFull, type EvictionPolicy } from '@dcache/store';
 import type { RespServer } from '../command/command.js';
 
 /** Returns the closest Redis eviction policy. Applications that must not lose keys check it. */
-export function policyOf({ data, metrics }: Pick<RespServer, 'data' | 'metrics'>): string {
+export function redisPolicyName({ data, metrics }: Pick<RespServer, 'data' | 'metrics'>): string {
   if (data.eviction === 'none') return 'noeviction';
   return `${data.eviction === 'volatile' ? 'volatile' : 'allkeys'}-${metrics.frequencies.isOn ? 'lfu' : 'lru'}`;
 }
 
-/** Parses `maxmemory-policy`. `counts` says whether to track key frequencies. Throws a `RespError`. */
+/**
+ * Parses `maxmemory-policy`. `tracksFrequencies` is set for LFU, and undefined if the policy does not affect frequency
+ * tracking. Throws a `RespError`.
+ */
 export function parsePolicy(
   text: string,
   current: EvictionPolicy,
-): { readonly eviction: EvictionPolicy; readonly counts?: boolean } {
+): { readonly eviction: EvictionPolicy; readonly tracksFrequencies?: boolean } {
   const name = text.toLowerCase();
   if (name === 'noeviction') return { eviction: 'none' };
   const [, keys, order] = /^(allkeys|volatile)-(lru|lfu)$/.exec(name) ?? [];
@@ -21,6 +24,7 @@ export function parsePolicy(
     throw new RespError(
       'argument(s) must be one of the following: volatile-lru, volatile-lfu, allkeys-lru, allkeys-lfu, noeviction',
     );
+  // Keep the current policy if it can already evict any key.
   const allKeysPolicy = canBeFull(current) ? 'sieve' : current;
-  return { eviction: keys === 'volatile' ? 'volatile' : allKeysPolicy, counts: order === 'lfu' };
+  return { eviction: keys === 'volatile' ? 'volatile' : allKeysPolicy, tracksFrequencies: order === 'lfu' };
 }

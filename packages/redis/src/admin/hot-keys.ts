@@ -1,7 +1,7 @@
 import { RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespServer } from '../command/command.js';
 
-/** The dcache-specific CONFIG setting that enables `KeyFrequencies`. */
+/** The dcache-specific CONFIG setting that enables counting key accesses for OBJECT FREQ. */
 export const frequencySetting = 'track-key-frequency';
 
 type FrequencyContext = Pick<RespServer, 'metrics' | 'clock'>;

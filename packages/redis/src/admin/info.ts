@@ -7,7 +7,7 @@ import { endpointsOf, runIdOf } from '../shared/topology.js';
 import { textOf } from '../syntax/arguments.js';
 import { redisVersion } from '../syntax/version.js';
 import { lastSaveOf } from './backup-commands.js';
-import { policyOf } from './eviction-policy.js';
+import { redisPolicyName } from './eviction-policy.js';
 import { absentFields } from './info-absent.js';
 import { percentiles } from './latency.js';
 import { type Caller, replicationFields, roleOf } from './replication.js';
@@ -63,6 +63,7 @@ function ratio(bytes: number, total: number): string {
   return (total === 0 ? 1 : bytes / total).toFixed(2);
 }
 
+/** Returns a function for each INFO section, so that only the requested sections are built. */
 function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
   const { server, database = 0 } = caller;
   const role = roleOf(caller);
@@ -70,7 +71,7 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
   const status = server.status();
   const { liveBytes, allocatedBytes, maxBytes, evictions, expirations, expiredFields } = data.usage.stats();
   const libraries = scripts.libraries(server.hasCache ? server.cache.store.get(librariesKey)?.value : undefined);
-  const uptime = Math.floor((clock.monotonicMs() - server.startedMs) / 1_000);
+  const uptime = Math.floor((clock.monotonicMs() - server.startedAtMs) / 1_000);
   const cpu = process.cpuUsage();
   const clients = [...server.clients.values()];
   const bufferSizes = clients.map((client) => client.buffered());
@@ -96,7 +97,7 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
       client_recent_max_input_buffer: largest(bufferSizes.map(({ requests }) => requests)),
       client_recent_max_output_buffer: largest(bufferSizes.map(({ replies }) => replies)),
       blocked_clients: clients.filter(({ isBlocked }) => isBlocked).length,
-      tracking_clients: tracking.clients,
+      tracking_clients: tracking.clientCount,
     }),
     Memory: () => ({
       used_memory: liveBytes,
@@ -123,7 +124,7 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
       total_system_memory_human: formatBytes(totalmem()),
       maxmemory: maxBytes,
       maxmemory_human: formatBytes(maxBytes),
-      maxmemory_policy: policyOf(server),
+      maxmemory_policy: redisPolicyName(server),
       number_of_cached_scripts: scripts.cache.count,
       number_of_functions: libraries.functionCount,
       number_of_libraries: libraries.all.length,
@@ -137,7 +138,7 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
       rdb_last_save_time: lastSaveOf(server, server.backup?.stats().savedAtMs),
     }),
     Stats: () => {
-      const { received, sent, perSecond } = server.traffic.read(
+      const { received, sent, perSecond } = server.traffic.takeSample(
         clients.map((client) => client.transferredBytes()),
         server.commands,
       );
@@ -155,8 +156,8 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
         pubsub_channels: subscriptions.names('channel').length,
         pubsub_patterns: subscriptions.names('pattern').length,
         pubsubshard_channels: subscriptions.names('shard').length,
-        tracking_total_keys: tracking.keys,
-        tracking_total_items: tracking.items,
+        tracking_total_keys: tracking.keyCount,
+        tracking_total_items: tracking.readerCount,
         tracking_total_prefixes: tracking.prefixes,
         total_net_input_bytes: received,
         total_net_output_bytes: sent,

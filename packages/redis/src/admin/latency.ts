@@ -2,7 +2,7 @@ import { RespError, RespMap, type RespReply, RespVerbatim } from '@dcache/protoc
 import type { Arguments, RespClient, RespServer } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import { readOnlySubcommands } from '../command/permissions.js';
-import { textOf, word } from '../syntax/arguments.js';
+import { keywordOf, textOf } from '../syntax/arguments.js';
 
 /** The only event that is measured: a request of any protocol that took at least `--slow-request`. */
 const slowRequestEvent = 'command';
@@ -74,7 +74,7 @@ function doctorReport({ metrics: { slow } }: RespServer, count: number): string 
 function runLatency(args: Arguments, { server }: RespClient): RespReply {
   const samples = history(server);
   const event = args[2] && textOf(args[2]).toLowerCase();
-  switch (word(args[1])) {
+  switch (keywordOf(args[1])) {
     case 'LATEST': {
       const [second, ms] = samples.at(-1) ?? [];
       return ms === undefined
@@ -94,6 +94,7 @@ function runLatency(args: Arguments, { server }: RespClient): RespReply {
     case 'DOCTOR':
       return new RespVerbatim(doctorReport(server, samples.length));
     default:
+      // GRAPH is the only remaining subcommand.
       throw new RespError('ERR latency graphs are not supported; use LATENCY HISTORY');
   }
 }

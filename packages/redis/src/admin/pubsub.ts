@@ -3,34 +3,34 @@ import { RespPush, RespReplies, type RespReply } from '@dcache/protocol/commands
 import { nameOf } from '@dcache/state';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
-import { overheadBytes } from '../node/reply-bytes.js';
+import { replyOverheadBytes } from '../node/reply-bytes.js';
 import { switchChannel } from '../shared/master-watch.js';
 import type { Message } from '../shared/message-batch.js';
 import { checkChannel, type SubscriptionKind, subscriptionKinds } from '../shared/subscriptions.js';
-import { textOf, word } from '../syntax/arguments.js';
+import { keywordOf, textOf } from '../syntax/arguments.js';
 import { checkPattern, limitedMatcher } from '../syntax/glob.js';
 import { subcommandUsageError } from '../syntax/subcommands.js';
 
 type SubscriptionSource = Pick<RespServer, 'subscriptions'> & Partial<Pick<RespServer, 'remoteSubscribers'>>;
 
-const bytesOf = (name: string): Uint8Array => Buffer.from(name, 'latin1');
-const switchBytes = bytesOf(switchChannel);
+const latin1Bytes = (name: string): Uint8Array => Buffer.from(name, 'latin1');
+const switchBytes = latin1Bytes(switchChannel);
 /** The prefix of a query that asks the leader for all nodes' subscriptions. */
-const allNodes = bytesOf('all-nodes');
+const allNodes = latin1Bytes('all-nodes');
 /** The number of confirmations to build per step. */
 const repliesPerStep = 5_000;
 /** The number of bytes of channel names that PUBSUB processes per step. */
 const stepBytes = 524_288;
 
 /** The number of subscriptions in a reply. Redis counts shard subscriptions separately. */
-function countOf({ subscriptions }: RespClient, kind: SubscriptionKind): number {
+function subscriptionCount({ subscriptions }: RespClient, kind: SubscriptionKind): number {
   return kind === 'shard' ? subscriptions.shard.size : subscriptions.channel.size + subscriptions.pattern.size;
 }
 
 const nameOfKind = { channel: 'channel', pattern: 'pattern', shard: 'shardchannel' } as const;
 
 function defineSubscribe(name: string, kind: SubscriptionKind): Definition {
-  const label = bytesOf(name);
+  const label = latin1Bytes(name);
   return {
     syntax: `${name} ${nameOfKind[kind]} ...`,
     flags: 'pubsub noscript loading stale',
@@ -48,15 +48,16 @@ function* subscribe(
   client: RespClient,
 ): Steps<RespReply | Promise<RespReply>> {
   const { masters, subscriptions } = client.server;
-  for (const name of names) kind === 'pattern' ? checkPattern(name) : checkChannel(name);
+  const checkName = kind === 'pattern' ? checkPattern : checkChannel;
+  for (const name of names) checkName(name);
   if (client.role === 'sentinel' || (client.role === 'mixed' && names.some((name) => equalBytes(name, switchBytes))))
     masters.start();
   const replies: RespPush[] = [];
   const newNames: Uint8Array[] = [];
   const confirmations: Promise<void>[] = [];
-  const countBefore = countOf(client, kind);
+  const countBefore = subscriptionCount(client, kind);
   yield* subscriptions.subscribeInSteps(kind, names, client, (name, confirmation) => {
-    const count = countOf(client, kind);
+    const count = subscriptionCount(client, kind);
     if (count > countBefore + newNames.length) newNames.push(name);
     replies.push(new RespPush([label, name, count]));
     if (!confirmation) return;
@@ -78,7 +79,7 @@ function* subscribe(
 }
 
 function defineUnsubscribe(name: string, kind: SubscriptionKind): Definition {
-  const label = bytesOf(name);
+  const label = latin1Bytes(name);
   return {
     syntax: `${name} [${nameOfKind[kind]} ...]`,
     flags: 'pubsub noscript loading stale',
@@ -96,16 +97,17 @@ function* unsubscribe(
   client: RespClient,
 ): Steps<RespReply> {
   const names = requestedNames.length > 0 ? requestedNames.map(nameOf) : [...client.subscriptions[kind]];
-  if (names.length === 0) return new RespPush([label, undefined, countOf(client, kind)]);
+  if (names.length === 0) return new RespPush([label, undefined, subscriptionCount(client, kind)]);
   // Unsubscribe from everything in one step. Otherwise a message could follow the confirmation.
   const counts = names.map((name) => {
     client.server.subscriptions.delete(kind, name, client);
-    return countOf(client, kind);
+    return subscriptionCount(client, kind);
   });
   const replies: RespPush[] = [];
-  for (const [at, name] of names.entries())
-    if (replies.push(new RespPush([label, requestedNames[at] ?? bytesOf(name), counts[at]])) % repliesPerStep === 0)
-      yield;
+  for (const [at, name] of names.entries()) {
+    replies.push(new RespPush([label, requestedNames[at] ?? latin1Bytes(name), counts[at]]));
+    if (replies.length % repliesPerStep === 0) yield;
+  }
   client.hasChangedSubscriptions = true;
   return new RespReplies(replies);
 }
@@ -150,9 +152,9 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
       return remoteSubscribers?.update()?.then(send) ?? send();
     },
     // A script may be retried, so its messages are sent only after the final run.
-    runInScript: (args, { server, later }) => {
-      const count = server.publisher.receivers(toMessage(args, 0));
-      later(() => server.publisher.publishAsEffect(toMessage(args, server.cache.revision)), true);
+    runInScript: (args, { server, defer }) => {
+      const count = server.publisher.countReceivers(toMessage(args, 0));
+      defer(() => server.publisher.publishAsEffect(toMessage(args, server.cache.revision)), true);
       return count;
     },
   };
@@ -176,7 +178,8 @@ function subscriptionsOf(server: SubscriptionSource, [kind, ...names]: Arguments
   if (!subscriptionKinds.includes(requestedKind)) return [];
   const local = server.subscriptions;
   const remote = isClusterWide ? server.remoteSubscribers : undefined;
-  if (names.length === 0) return [...local.names(requestedKind), ...(remote?.names(requestedKind) ?? [])].map(bytesOf);
+  if (names.length === 0)
+    return [...local.names(requestedKind), ...(remote?.names(requestedKind) ?? [])].map(latin1Bytes);
   return names
     .map(nameOf)
     .map((name) =>
@@ -198,7 +201,7 @@ function* namesIn(replies: readonly Arguments[], isMatch: (name: Uint8Array) => 
   for (const name of replies.flat()) {
     const { size } = seen;
     if (seen.add(nameOf(name)).size > size && isMatch(name)) names.push(name);
-    bytes += name.length + overheadBytes;
+    bytes += name.length + replyOverheadBytes;
     if (bytes < stepBytes) continue;
     bytes = 0;
     yield;
@@ -207,8 +210,8 @@ function* namesIn(replies: readonly Arguments[], isMatch: (name: Uint8Array) => 
 }
 
 function parseQuery(args: Arguments): PubsubQuery {
-  const subcommand = word(args[1]);
-  const kind = bytesOf(subcommand.startsWith('SHARD') ? 'shard' : 'channel');
+  const subcommand = keywordOf(args[1]);
+  const kind = latin1Bytes(subcommand.startsWith('SHARD') ? 'shard' : 'channel');
   switch (subcommand) {
     case 'CHANNELS':
     case 'SHARDCHANNELS': {
@@ -229,7 +232,7 @@ function parseQuery(args: Arguments): PubsubQuery {
     }
     default:
       return {
-        query: [bytesOf('pattern')],
+        query: [latin1Bytes('pattern')],
         *toReply(replies) {
           return (yield* namesIn(replies, () => true)).length;
         },

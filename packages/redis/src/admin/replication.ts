@@ -20,7 +20,7 @@ function replicationOf(caller: Caller, isAlwaysMaster: boolean): Replication {
   const { server } = caller;
   const role = roleOf(caller);
   const endpoints = endpointsOf(server, role);
-  if (server.isolation.isOn) return { isMaster: false, master: endpoints[0], isConnected: false };
+  if (server.isolation.isIsolatedOrStuck) return { isMaster: false, master: endpoints[0], isConnected: false };
   if (role === 'standalone') return { isMaster: true, replicas: [] };
   if (isAlwaysMaster || endpoints[0].isSelf)
     return { isMaster: true, replicas: endpoints.filter(({ isSelf }) => !isSelf) };
@@ -71,6 +71,7 @@ export function replicationFields(caller: Caller): Readonly<Record<string, strin
 /** Returns HELLO's `role`. Pools send HELLO on every connection, so only the cluster port consults the topology. */
 export function helloRole(caller: Caller): string {
   const isReplica =
-    caller.server.isolation.isOn || (roleOf(caller) === 'cluster' && !replicationOf(caller, false).isMaster);
+    caller.server.isolation.isIsolatedOrStuck ||
+    (roleOf(caller) === 'cluster' && !replicationOf(caller, false).isMaster);
   return isReplica ? 'replica' : 'master';
 }

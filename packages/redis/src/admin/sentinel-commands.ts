@@ -3,13 +3,13 @@ import type { Arguments, RespClient, RespCommand, RespServer } from '../command/
 import { define } from '../command/define.js';
 import { defaultMasterName } from '../shared/master-watch.js';
 import { type Endpoint, endpointsOf, sentinelEndpoints } from '../shared/topology.js';
-import { textOf, word } from '../syntax/arguments.js';
+import { keywordOf, textOf } from '../syntax/arguments.js';
 import { RefusedCallError } from '../syntax/errors.js';
 import { type Caller, roleOf, roleReply } from './replication.js';
 
 /** Whether clients should ask another Sentinel, because this node could only report itself as the master. */
 function isDown({ isolation, isLoading }: RespServer): boolean {
-  return isolation.isOn || isLoading;
+  return isolation.isIsolatedOrStuck || isLoading;
 }
 
 function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 'end'>>): RespReply {
@@ -19,7 +19,7 @@ function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 
   const [master, ...replicas] = sentinelEndpoints(server, role);
   const [, subcommand, nameArgument] = args;
   const name = nameArgument ? textOf(nameArgument) : defaultMasterName;
-  if (nameArgument && word(subcommand) !== 'RESET') server.masters.learn(name);
+  if (nameArgument && keywordOf(subcommand) !== 'RESET') server.masters.addAndShareName(name);
   const masterState = (masterName: string): RespMap =>
     stateOf({ ...master, name: masterName }, isDown(server) ? 's_down,o_down,master,disconnected' : 'master', {
       'config-epoch': 0,
@@ -29,7 +29,7 @@ function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 
       'failover-timeout': 180_000,
       'parallel-syncs': 1,
     });
-  switch (word(subcommand)) {
+  switch (keywordOf(subcommand)) {
     case 'GET-MASTER-ADDR-BY-NAME':
       if (!isDown(server)) return [master.host, String(master.port)];
       if (role === 'mixed') return nullArray;

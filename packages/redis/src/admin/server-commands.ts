@@ -4,7 +4,7 @@ import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { readOnlySubcommands } from '../command/permissions.js';
 import { encodingOf } from '../shared/encodings.js';
-import { count, integer, syntaxError, word } from '../syntax/arguments.js';
+import { keywordOf, parseCount, requireInteger, syntaxError } from '../syntax/arguments.js';
 import { runConfig } from './config.js';
 import { frequencyOf } from './hot-keys.js';
 import { info } from './info.js';
@@ -13,13 +13,15 @@ import { memoryStats } from './memory-stats.js';
 
 /** Redis's placeholder for an unknown client address. Clients parse this field, so it must be well-formed. */
 const unknownClient = '?:0';
+/** The memory that MEMORY USAGE adds to the size of a key and its value. */
+const entryOverheadBytes = 40;
 
 /** Implements SLOWLOG, which reports the slowest requests of the last ten minutes across all protocols. */
 function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
   const slowest = server.metrics.slow.slowest();
-  switch (word(args[1])) {
+  switch (keywordOf(args[1])) {
     case 'GET': {
-      const requestedCount = args[2] ? count(args[2]) : 10;
+      const requestedCount = args[2] ? parseCount(args[2]) : 10;
       if (requestedCount < -1) throw new RespError('ERR count should be greater than or equal to -1');
       return slowest.slice(0, requestedCount === -1 ? undefined : requestedCount).map(({ atMs, ms, verb, key }, at) => {
         const command = key === '' ? [verb] : [verb, key];
@@ -36,8 +38,9 @@ function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespR
 
 /** Implements WAIT. Every acknowledged write is already on a majority, and nothing is known about the other nodes. */
 function countReplicas([, requestedCount, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
-  if (integer(timeout) < 0n) throw new RespError('ERR timeout is negative');
-  count(requestedCount);
+  if (requireInteger(timeout) < 0n) throw new RespError('ERR timeout is negative');
+  // The requested number of replicas is validated, but otherwise ignored.
+  parseCount(requestedCount);
   if (client.server.engine) return client.server.engine.replicas;
   return Math.floor(client.server.status().servers.filter((node) => node.voteStatus === 'Voter').length / 2);
 }
@@ -46,8 +49,8 @@ function countReplicas([, requestedCount, timeout]: Arguments, client: Pick<Resp
 function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
   const currentCounts = countDisks(args, client);
   const disk = client.server.disk?.();
-  if (disk?.fsync !== 'everysec' || disk.isSynced || integer(args[1]) === 0n) return currentCounts;
-  const timeoutMs = Number(integer(args[3])) || Number.POSITIVE_INFINITY;
+  if (disk?.fsync !== 'everysec' || disk.isSynced || requireInteger(args[1]) === 0n) return currentCounts;
+  const timeoutMs = Number(requireInteger(args[3])) || Number.POSITIVE_INFINITY;
   return inTime(client.server.clock, timeoutMs, disk.sync(), () => new Error('the disk sync timed out')).then(
     () => [1, 0],
     () => currentCounts,
@@ -59,14 +62,14 @@ function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<
  * majority of disks, one of which is reported as local.
  */
 function countDisks([name, local, replicas, timeout]: Arguments, client: Pick<RespClient, 'server'>): RespReply {
-  if (integer(local) !== 0n && integer(local) !== 1n)
+  if (requireInteger(local) !== 0n && requireInteger(local) !== 1n)
     throw new RespError('ERR value is out of range, value must between 0 and 1');
   const negativeMessage = 'ERR value is out of range, must be positive';
-  if (integer(replicas, negativeMessage) < 0n) throw new RespError(negativeMessage);
+  if (requireInteger(replicas, negativeMessage) < 0n) throw new RespError(negativeMessage);
   const replicaCount = countReplicas([name!, replicas!, timeout!], client);
   const disk = client.server.disk?.();
   if (disk) return disk.isSynced ? [1, replicaCount] : [0, 0];
-  if (integer(local) === 0n) return [0, 0];
+  if (requireInteger(local) === 0n) return [0, 0];
   throw new RespError('ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.');
 }
 
@@ -117,8 +120,8 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     permission: readOnlySubcommands('GET', 'LEN', 'HELP'),
     session: slowLog,
     runInScript: (args, entries) => {
-      if (word(args[1]) !== 'RESET') return slowLog(args, entries);
-      entries.later(() => slowLog(args, entries));
+      if (keywordOf(args[1]) !== 'RESET') return slowLog(args, entries);
+      entries.defer(() => slowLog(args, entries));
       return ok;
     },
   },
@@ -129,7 +132,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     summary: 'Returns the loaded modules, of which there are none.',
     permission: readOnlySubcommands('LIST', 'HELP'),
     session: ([, subcommand]) => {
-      if (word(subcommand) === 'LIST') return [];
+      if (keywordOf(subcommand) === 'LIST') return [];
       throw new RespError('ERR this server cannot load modules; use FUNCTION LOAD to add Lua functions');
     },
   },
@@ -164,11 +167,12 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     permission: readOnlySubcommands('STATS', 'USAGE', 'HELP'),
     keys: [2, 2, 1],
     read: (args, { find, server }) => {
-      if (word(args[1]) === 'STATS') return memoryStats(server);
+      if (keywordOf(args[1]) === 'STATS') return memoryStats(server);
       for (let at = 3; at < args.length; at += 2)
-        if (word(args[at]) !== 'SAMPLES' || !args[at + 1] || integer(args[at + 1]) < 0n) throw syntaxError();
+        if (keywordOf(args[at]) !== 'SAMPLES' || !args[at + 1] || requireInteger(args[at + 1]) < 0n)
+          throw syntaxError();
       const found = find(args[2]!);
-      return found && args[2]!.length + (found.collection?.bytes ?? valueLength(found)) + 40;
+      return found && args[2]!.length + (found.collection?.bytes ?? valueLength(found)) + entryOverheadBytes;
     },
   },
   {
@@ -178,7 +182,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     group: 'generic',
     keys: [2, 2, 1],
     read: (args, { find, server }) => {
-      const subcommand = word(args[1]);
+      const subcommand = keywordOf(args[1]);
       const found = find(args[2]!);
       if (!found) return undefined;
       if (subcommand === 'ENCODING') return encodingOf(found, server.encodingLimits);

@@ -20,7 +20,7 @@ const maxAttempts = 100;
  * Validates a setting, and returns a function that applies it on this node. Returns undefined for an unknown name, and
  * throws a `RespError` for an invalid value.
  */
-export function setterOf(name: string, text: string, server: RespServer): (() => void) | undefined {
+export function prepareSetting(name: string, text: string, server: RespServer): (() => void) | undefined {
   const { notifications, tracking, metrics, encodingLimits } = server;
   switch (name) {
     case 'notify-keyspace-events':
@@ -60,7 +60,7 @@ export function followSettings(server: RespServer): void {
   if (!server.hasCache) return;
   const apply = (value: Uint8Array | undefined): void => {
     try {
-      for (const [name, text] of FunctionLibraries.decode(value).settings) setterOf(name, text, server)?.();
+      for (const [name, text] of FunctionLibraries.decode(value).settings) prepareSetting(name, text, server)?.();
     } catch (error) {
       server.logger.warn({ err: error }, 'failed to apply the settings stored by CONFIG SET; set them again');
     }
@@ -76,9 +76,10 @@ export function followSettings(server: RespServer): void {
 export async function storeSettings(settings: Settings, server: RespServer): Promise<void> {
   if (settings.length === 0) return;
   if (server.hasCache) await write(settings, server);
-  else for (const [name, text] of settings) setterOf(name, text, server)!();
+  else for (const [name, text] of settings) prepareSetting(name, text, server)!();
 }
 
+/** Merges settings into the entry that they share with the function libraries, retrying on a conflict. */
 async function write(settings: Settings, { cache }: RespServer): Promise<void> {
   const read = () => cache.readStore({ level: 'linearizable' }, () => cache.store.get(librariesKey));
   for (let attempt = 0; attempt < maxAttempts; attempt++) {

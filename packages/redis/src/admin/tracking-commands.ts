@@ -2,7 +2,7 @@ import { ok, RespError, RespMap, type RespReply, RespSet } from '@dcache/protoco
 import { nameOf } from '@dcache/state';
 import type { Arguments, RespClient } from '../command/command.js';
 import { mayRedirect, type TrackingOptions } from '../shared/tracking.js';
-import { count, syntaxError, word } from '../syntax/arguments.js';
+import { keywordOf, parseCount, syntaxError } from '../syntax/arguments.js';
 
 /** Maximum number of prefixes per client. Each has to be checked against all the others. */
 const maxPrefixes = 1_000;
@@ -15,9 +15,9 @@ export function setTracking(args: Arguments, client: RespClient): RespReply {
   const prefixes: string[] = [];
   let redirect = 0;
   for (let at = 3; at < args.length; at++) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     if (option === 'REDIRECT' && at + 1 < args.length) {
-      redirect = count(args[++at]);
+      redirect = parseCount(args[++at]);
       const target = server.clients.get(redirect);
       if (!target) throw new RespError('ERR The client ID you want redirect to does not exist');
       if (!mayRedirect(client, target))
@@ -28,14 +28,16 @@ export function setTracking(args: Arguments, client: RespClient): RespReply {
     else if (['BCAST', 'OPTIN', 'OPTOUT', 'NOLOOP'].includes(option)) flags.add(option);
     else throw syntaxError();
   }
-  if (word(args[2]) === 'OFF') {
+  if (keywordOf(args[2]) === 'OFF') {
     server.tracking.stop(client);
     return ok;
   }
-  if (word(args[2]) !== 'ON') throw syntaxError();
+  if (keywordOf(args[2]) !== 'ON') throw syntaxError();
   if (server.engine) throw new RespError('ERR CLIENT TRACKING is not supported with --engine');
   const isBroadcast = flags.has('BCAST');
-  const reads = flags.has('OPTIN') ? 'optin' : flags.has('OPTOUT') ? 'optout' : 'all';
+  let reads: TrackingOptions['reads'] = 'all';
+  if (flags.has('OPTIN')) reads = 'optin';
+  else if (flags.has('OPTOUT')) reads = 'optout';
   if (prefixes.length > 0 && !isBroadcast) throw new RespError('ERR PREFIX option requires BCAST mode to be enabled');
   if (tracking && tracking.isBroadcast !== isBroadcast)
     throw new RespError(
@@ -87,7 +89,7 @@ export function setCaching(args: Arguments, { tracking }: RespClient): RespReply
     throw new RespError(
       'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled',
     );
-  const choice = word(args[2]);
+  const choice = keywordOf(args[2]);
   if (choice !== 'YES' && choice !== 'NO') throw syntaxError();
   const mode = choice === 'YES' ? 'optin' : 'optout';
   if (tracking.reads !== mode)

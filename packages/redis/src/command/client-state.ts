@@ -4,7 +4,7 @@ import type { SubscriptionKind } from '../shared/subscriptions.js';
 import type { ClientTracking } from '../shared/tracking.js';
 
 /** A blocking command, such as BLPOP, that is waiting for data. */
-export interface Waiting {
+export interface BlockedCommand {
   /** The awaited keys, including their database prefix. */
   readonly keys?: readonly Uint8Array[] | undefined;
   /**
@@ -30,6 +30,7 @@ export class ClientState {
   /** The selected database. */
   database = 0;
   lastCommand = '';
+  /** The keys passed to WATCH, by name, each with the condition that EXEC checks. */
   readonly watched: TextMap<Check> = new TextMap();
   /** The CLIENT TRACKING state. Only `Tracking` may set it. */
   tracking: ClientTracking | undefined;
@@ -40,7 +41,7 @@ export class ClientState {
     shard: new TextSet(),
   };
   /** The command that is currently blocked. The client's later commands do not run until it finishes. */
-  waiting: Waiting | undefined;
+  waiting: BlockedCommand | undefined;
   /** Whether CLIENT PAUSE is delaying the client's next command. */
   isPaused = false;
   /** The cache revision after this client's last write. */
@@ -53,8 +54,10 @@ export class ClientState {
   isNoTouch = false;
   /** Whether the connection represents a single HTTP request, which never moves to another node. */
   isHttpRequest = false;
-  /** The reply mode, set by `CLIENT REPLY`. */
-  replies: 'on' | 'off' | 'skip' | 'skip-next' = 'on';
+  /**
+   * Set by `CLIENT REPLY`. SKIP sets `skip-next`, which becomes `skip` for one command.
+   */
+  replyMode: 'on' | 'off' | 'skip' | 'skip-next' = 'on';
 
   get isBlocked(): boolean {
     return this.isPaused || (this.waiting !== undefined && !this.waiting.isStarting);

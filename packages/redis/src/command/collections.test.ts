@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectionType, item, utf8 } from '@dcache/base';
 import { Store } from '@dcache/store';
-import { randomListing, replyOf } from '../execution/listing.js';
+import { buildListingReply, randomListing } from '../execution/listing.js';
 
 test('random items are different unless the count is negative, and their number is limited', () => {
   const store = new Store({ maxBytes: 1_000_000 });
@@ -12,7 +12,9 @@ test('random items are different unless the count is negative, and their number 
   });
   const { collection } = store.get(utf8('s'))!;
   const pick = (count: number): readonly string[] =>
-    (replyOf(randomListing(collection, count, 'array', ({ member }) => [member])) as readonly Uint8Array[]).map(String);
+    (
+      buildListingReply(randomListing(collection, count, 'array', ({ member }) => [member])) as readonly Uint8Array[]
+    ).map(String);
   for (const count of [0, 1, 10, 90, 100, 1_000]) {
     const found = pick(count);
     assert.equal(found.length, Math.min(count, 100));

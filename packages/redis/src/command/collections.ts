@@ -19,8 +19,12 @@ import {
   type UpdateCommand,
   UpdateType,
 } from '@dcache/protocol/commands';
-import { checkRefused, wrongType } from '../syntax/arguments.js';
+import { throwIfRejected, wrongType } from '../syntax/arguments.js';
 import type { Entries } from './command.js';
+
+/*
+ * Helpers that the collection commands share: looking up a collection, building its writes, and reading the replies.
+ */
 
 type Cut = Extract<ItemsOperation, { readonly type: typeof ItemsOperationType.cut }>;
 
@@ -31,7 +35,7 @@ export function typeName(flags: number): string {
 }
 
 /** Returns a key's collection, or undefined if the key is missing. Throws a `RespError` if it has the wrong type. */
-export function collectionOf(
+export function findCollection(
   { find }: Pick<Entries, 'find'>,
   key: Uint8Array,
   type: CollectionType,
@@ -41,11 +45,11 @@ export function collectionOf(
   return found?.collection;
 }
 
-/** Returns `collectionOf` bound to one collection type. */
+/** Returns `findCollection` bound to one collection type. */
 export function collectionFinder(
   type: CollectionType,
 ): (entries: Pick<Entries, 'find'>, key: Uint8Array | undefined) => Collection | undefined {
-  return (entries, key) => collectionOf(entries, key!, type);
+  return (entries, key) => findCollection(entries, key!, type);
 }
 
 /** Builds the log command that updates a collection. If `replaces` is set, the old value is deleted first. */
@@ -61,22 +65,27 @@ export function collectionUpdate(
 }
 
 /** Builds an operation that adds or updates items. `rules` is a bit set of `PutRule`. */
-export function put(items: readonly Item[], rules = 0): ItemsOperation {
+export function putOperation(items: readonly Item[], rules = 0): ItemsOperation {
   return { type: ItemsOperationType.put, items, rules };
 }
 
-export function remove(members: readonly Uint8Array[]): ItemsOperation {
+/** Builds an operation that removes the items with these members. */
+export function removeOperation(members: readonly Uint8Array[]): ItemsOperation {
   return { type: ItemsOperationType.remove, members };
 }
 
 type CutOptions = Partial<Pick<Cut, 'isReverse' | 'isOutside' | 'isReturned'>> & { readonly maxCount?: number };
 
-/** Builds an operation that removes a range of items. If `isReturned` is set, the reply includes them. */
-export function cut(range: ItemRange, options: CutOptions = {}): Cut {
+/**
+ * Builds an operation that removes up to `maxCount` items of a range, or the items outside it if `isOutside` is set. If
+ * `isReturned` is set, the reply includes them.
+ */
+export function cutOperation(range: ItemRange, options: CutOptions = {}): Cut {
   const { maxCount = Number.MAX_SAFE_INTEGER, isReverse = false, isOutside = false, isReturned = false } = options;
   return { type: ItemsOperationType.cut, range, most: maxCount, isReverse, isOutside, isReturned };
 }
 
+/** The range of all items. The rank -1 is the last item. */
 export const allRanks: ItemRange = { by: 'rank', from: 0, to: -1 };
 
 /** Selects distinct random items. The seed is logged, so all nodes select the same items. */
@@ -86,17 +95,17 @@ export function randomRange(count: number): ItemRange {
 
 /** Returns a write's reply, or throws if the write was rejected. */
 export function checkAccepted(reply: Reply | undefined): Reply {
-  checkRefused(reply!);
+  throwIfRejected(reply!);
   return reply!;
 }
 
 /** Returns the count in a write's reply. Throws a `RespError` if the write was rejected. */
-export function countOf(reply: Reply | undefined): number {
+export function unwrapCount(reply: Reply | undefined): number {
   return checkAccepted(reply).count ?? 0;
 }
 
 /** Decodes the items in a write's reply. Throws a `RespError` if the write was rejected. */
-export function itemsIn(reply: Reply | undefined, type: CollectionType): readonly Item[] {
+export function unwrapItems(reply: Reply | undefined, type: CollectionType): readonly Item[] {
   return readItems(checkAccepted(reply).value ?? noBytes, type);
 }
 

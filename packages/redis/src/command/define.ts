@@ -1,14 +1,14 @@
 import type { RespReply } from '@dcache/protocol/commands';
-import { word } from '../syntax/arguments.js';
+import { keywordOf } from '../syntax/arguments.js';
 import type { Arguments, CommandSpec, Subcommand } from '../syntax/command-spec.js';
 import { arityOf, keyRangeOf, keysAtOf, parseSyntax } from '../syntax/command-syntax.js';
 import { help } from '../syntax/help.js';
-import { countOf } from './collections.js';
+import { unwrapCount } from './collections.js';
 import type {
   ChangeCommand,
   PermissionResolver,
   ReadCommand,
-  Reading,
+  ReadHandlers,
   RespCommand,
   SessionCommand,
   WriteCommand,
@@ -27,7 +27,7 @@ type DerivedField =
   | 'flags'
   | 'isForScripts'
   | 'runsScript'
-  | 'canWait'
+  | 'canBlock'
   | 'subcommands';
 type Declared<Command extends CommandSpec> = Omit<Command, DerivedField> &
   Partial<Pick<CommandSpec, 'arity' | 'keys' | 'keysAt' | 'group' | 'flags'>> & {
@@ -43,7 +43,7 @@ type Declared<Command extends CommandSpec> = Omit<Command, DerivedField> &
  * `readonly` for reads and `write` for writes and changes. A write's default reply is its change count.
  */
 export type Definition =
-  | (Declared<ReadCommand> & Reading & { readonly permission?: PermissionResolver })
+  | (Declared<ReadCommand> & ReadHandlers & { readonly permission?: PermissionResolver })
   | (Omit<Declared<WriteCommand>, 'toReply'> & Partial<Pick<WriteCommand, 'toReply'>>)
   | (Declared<ChangeCommand> & { readonly change: ChangeCommand['run']; readonly permission?: PermissionResolver })
   | (Declared<SessionCommand> & { readonly session: SessionCommand['run'] } & Pick<SessionCommand, 'permission'>);
@@ -69,7 +69,7 @@ const allFields: Readonly<Record<Field, 0>> = {
   flags: 0,
   isForScripts: 0,
   runsScript: 0,
-  canWait: 0,
+  canBlock: 0,
   categories: 0,
   subcommands: 0,
   run: 0,
@@ -104,7 +104,7 @@ function withUniformShape(command: RespCommand): RespCommand {
   const derivedFields = {
     isForScripts: group !== 'scripting' && !flags.includes('noscript'),
     runsScript: group === 'scripting' && command.kind !== 'session' && !command.subcommands,
-    canWait: flags.includes('blocking'),
+    canBlock: flags.includes('blocking'),
   };
   const values: Partial<Record<string, unknown>> = { ...command, ...derivedFields };
   // Copy the object to get V8's fast properties, which `fromEntries` does not produce for this many fields.
@@ -121,11 +121,12 @@ function kindOf(definition: Definition): Pick<RespCommand, 'kind' | 'permission'
   if ('read' in definition) return { kind: 'read', run: definition.read, permission: 'read', flags: 'readonly' };
   if ('session' in definition) return { kind: 'session', run: definition.session, permission: 'write', flags: '' };
   if ('change' in definition) return { kind: 'change', run: definition.change, permission: 'write', flags: 'write' };
-  return { kind: 'write', toReply: countOf, permission: 'write', flags: 'write' };
+  return { kind: 'write', toReply: unwrapCount, permission: 'write', flags: 'write' };
 }
 
 function completeDefinition(group: CommandSpec['group'], definition: Definition): RespCommand {
   const { subcommands } = definition;
+  // Split the syntax at its first space.
   const [, name = '', argumentSyntax = ''] = /^(\S+)(?: (.*))?$/.exec(definition.syntax) ?? [];
   const syntax = subcommands && argumentSyntax === '' ? 'subcommand [argument ...]' : argumentSyntax;
   const parts = parseSyntax(syntax);
@@ -150,6 +151,7 @@ function withHelp(command: RespCommand, syntaxByName: Readonly<Record<string, st
   const subcommands = new Map<string, Subcommand>();
   for (const [name, syntax] of Object.entries({ ...syntaxByName, help: '' }).sort(([a], [b]) => (a < b ? -1 : 1))) {
     const arity = arityOf(parseSyntax(syntax));
+    // Count the subcommand's name too. A negative arity is a minimum, so it grows downwards.
     subcommands.set(name, { syntax, arity: arity < 0 ? arity - 1 : arity + 1 });
   }
   const { run } = command as unknown as { readonly run: (args: Arguments, ...rest: unknown[]) => RespReply };
@@ -157,6 +159,6 @@ function withHelp(command: RespCommand, syntaxByName: Readonly<Record<string, st
     ...command,
     subcommands,
     run: (args: Arguments, ...rest: unknown[]) =>
-      word(args[1]) === 'HELP' ? help(command.name, subcommands) : run(args, ...rest),
+      keywordOf(args[1]) === 'HELP' ? help(command.name, subcommands) : run(args, ...rest),
   } as unknown as RespCommand;
 }

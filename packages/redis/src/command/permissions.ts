@@ -1,9 +1,9 @@
-import { textOf, word } from '../syntax/arguments.js';
+import { keywordOf, textOf } from '../syntax/arguments.js';
 import type { Arguments, Permission, PermissionResolver, RespCommand } from './command.js';
 
 /** Returns a resolver that requires read permission for these subcommands, and write permission for any other. */
 export function readOnlySubcommands(...subcommands: readonly string[]): PermissionResolver {
-  return (args) => (subcommands.includes(word(args[1])) ? 'read' : 'write');
+  return (args) => (subcommands.includes(keywordOf(args[1])) ? 'read' : 'write');
 }
 
 /** The permission that a command needs with these arguments. */

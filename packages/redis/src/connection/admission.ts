@@ -17,11 +17,12 @@ import { checkRedirect } from './redirects.js';
  */
 const maxCount = 200_000;
 
+/** Throws a `RespError` if a command exceeds `maxCount`. Writes, scripts and incremental reads are exempt. */
 function checkCount(command: RespCommand, args: Arguments): void {
   if (command.kind === 'write' || command.group === 'scripting' || (command.kind === 'read' && command.runInSteps))
     return;
-  const [noun, items] =
-    command.kind === 'session' ? ['arguments', args.slice(1)] : ['keys', keysIn(command, args) ?? []];
+  const noun = command.kind === 'session' ? 'arguments' : 'keys';
+  const items = command.kind === 'session' ? args.slice(1) : (keysIn(command, args) ?? []);
   // XREAD takes two arguments per stream: the key and an ID.
   const limit = command.name === 'xread' ? maxCount / 2 : maxCount;
   if (items.length > limit)
@@ -93,7 +94,7 @@ export function admitCommand(command: RespCommand | undefined, args: Arguments, 
     throw new RespError(
       `LOADING dcache is starting: ${client.server.whyLoading() ?? 'the node has not joined its cluster yet, or is waiting for a leader'}`,
     );
-  if (client.server.isolation.isOn) checkAvailable(command, client);
+  if (client.server.isolation.isIsolatedOrStuck) checkAvailable(command, client);
   if (client.role !== 'mixed') checkRole(client.role, command, args);
   if (client.role === 'cluster') checkRedirect(command, args, client);
   // An engine may support more subcommands, so let it check them. In a transaction, its error would come too late.

@@ -29,12 +29,14 @@ const supportedCommands = new Set(
 export class ApplicationRead {
   readonly name: string;
   readonly hasOneKey: boolean;
+  /** Whether the command only inspects keys, which does not count as using them. */
   readonly isInspection: boolean;
   readonly #command: ReadCommand;
   readonly #nameBytes: Uint8Array;
 
   constructor(command: ReadCommand) {
     this.name = command.name;
+    // `keys[1]` is the argument index of the last key.
     this.hasOneKey = command.keys?.[1] === 1;
     this.isInspection = isInspection(command.name);
     this.#command = command;

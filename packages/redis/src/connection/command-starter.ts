@@ -17,10 +17,10 @@ import { needsCluster } from './admission.js';
 import type { ConnectionMemory } from './connection-memory.js';
 import { dispatch, mayFollow } from './dispatch.js';
 import type { FailedPipeline } from './failed-pipeline.js';
-import { KeyPrefixes, stepKeys } from './key-prefixes.js';
+import { KeyPrefixer, keysPerTurn } from './key-prefixes.js';
 import { waitsForService } from './outage-rules.js';
 import type { ReplyQueue, Slot } from './reply-queue.js';
-import { advanceReplyMode, isPaused, isRefusedAtStart } from './run-rules.js';
+import { advanceReplyMode, isPaused, isWriteRejectedWhileLoading } from './run-rules.js';
 import { commands } from './table.js';
 import { runWithFaults } from './with-faults.js';
 
@@ -31,10 +31,10 @@ export interface StarterHost {
   readonly replies: ReplyQueue;
   readonly reader: Pick<RespRequestReader, 'isStranger'>;
   readonly memory: ConnectionMemory;
-  /** Whether to skip a command because its client has disconnected. */
-  readonly isDropped: (command: RespCommand) => boolean;
-  /** See `SubscriptionSync.mayRun`. */
-  readonly maySubscribe: (command: RespCommand, args: Arguments) => boolean;
+  /** Returns true if the command must be skipped because its client has disconnected. May end the connection. */
+  readonly dropIfDisconnected: (command: RespCommand) => boolean;
+  /** See `SubscriptionSync.tryAdmit`. */
+  readonly trySyncSubscription: (command: RespCommand, args: Arguments) => boolean;
   /** This and the next two callbacks delegate to the connection's `FailedPipeline`. */
   readonly refusal: () => ReturnType<FailedPipeline['refusalAt']>;
   readonly extendFailure: () => void;
@@ -65,7 +65,7 @@ export class CommandStarter {
   /** When the previous group finished. */
   #previousGroupEndedAtMs = 0;
   /** Set while database prefixes are being added to a large command's keys. */
-  #prefixes: KeyPrefixes | undefined;
+  #prefixes: KeyPrefixer | undefined;
   /** The reply slot of the command that is running outside the step queue. */
   #runningSlot: Slot | undefined;
 
@@ -75,7 +75,7 @@ export class CommandStarter {
       client: host.client,
       openReplyMemory: () => host.memory.openReplyMemory(),
       clockReading: () => this.#clockReading ?? new ClockReading(host.client.server),
-      ended: (step) => this.#onStepEnd(step),
+      onStepEnd: (step) => this.#onStepEnd(step),
     };
   }
 
@@ -109,14 +109,14 @@ export class CommandStarter {
   #start(args: Arguments): boolean {
     const { client } = this.#host;
     const { server } = client;
-    const definition = commands.named(args[0]!);
+    const definition = commands.lookup(args[0]!);
     const requested = client.debugger ? client.debugger.replace(definition) : definition;
     // Definitions may assume a valid argument count, so only `dispatch` sees a command with the wrong arity.
     const command = requested && hasArity(requested.arity, args) ? requested : undefined;
     if (this.#host.steps.first && !mayFollow(command, client)) return false;
-    if (command && this.#host.isDropped(command)) return true;
+    if (command && this.#host.dropIfDisconnected(command)) return true;
     if (waitsForService(client) && command && needsCluster(command)) {
-      server.isolation.hold(this.#host.schedule);
+      server.isolation.retryLater(this.#host.schedule);
       return false;
     }
     client.isPaused = command !== undefined && isPaused(command, args, client);
@@ -124,8 +124,8 @@ export class CommandStarter {
       server.pause.runAfterEnd(this.#host.schedule);
       return false;
     }
-    if (command?.group === 'pubsub' && !this.#host.maySubscribe(command, args)) return false;
-    if (command && args.length > stepKeys && !this.#preparePrefixes(command, args)) return false;
+    if (command?.group === 'pubsub' && !this.#host.trySyncSubscription(command, args)) return false;
+    if (command && args.length > keysPerTurn && !this.#preparePrefixes(command, args)) return false;
     // Building a large write can outlast the election timeout. Reads are limited in size or run in steps.
     if (args.length >= manyItems && command?.kind !== 'read' && server.hasCache) server.cache.announceBusy?.();
     // Encode earlier replies first, because HELLO and RESET may switch the protocol version.
@@ -133,12 +133,12 @@ export class CommandStarter {
     server.commands++;
     client.lastCommand = requested ? fullName(requested, args) : '';
     if (!this.#clockReading || !this.#host.steps.first) this.#clockReading = new ClockReading(server);
-    client.lastMs = this.#clockReading.monotonicMs;
-    const placeholder = this.#host.replies.open();
+    client.lastActiveAtMs = this.#clockReading.monotonicMs;
+    const placeholder = this.#host.replies.reserveSlot();
     const slot = this.#run(requested, command, args, placeholder);
     if (slot !== placeholder) this.#host.replies.replace(placeholder, slot);
     // Check after running the command, so that CLIENT REPLY ON gets its reply.
-    slot.isSilent = client.replies === 'off' || client.replies === 'skip';
+    slot.isSilent = client.replyMode === 'off' || client.replyMode === 'skip';
     advanceReplyMode(client);
     // CLIENT CACHING applies to the next command, or to the next transaction.
     if (client.tracking && command?.name !== 'client' && !client.transaction) client.tracking.caching = undefined;
@@ -152,7 +152,7 @@ export class CommandStarter {
     const database = transaction?.database ?? this.#host.client.database;
     if (database === 0) return true;
     if (!this.#prefixes) {
-      this.#prefixes = new KeyPrefixes(command, args, database, () => server.resources.slices.next());
+      this.#prefixes = new KeyPrefixer(command, args, database, () => server.resources.slices.next());
       this.#prefixes.done.then(this.#host.schedule, this.#host.destroy);
     }
     return this.#prefixes.isDone;
@@ -178,18 +178,18 @@ export class CommandStarter {
               (owner) => dispatch(requested, args, owner, refusal),
               this.#host.destroy,
             )
-          : dispatch(requested, args, this.#owner, refusal, this.#prefixes?.stored);
+          : dispatch(requested, args, this.#owner, refusal, this.#prefixes?.prefixedArgs);
     } catch (error) {
       accounting.countRejection(error);
-      if (command && isRefusedAtStart(command, args, this.#host.client)) this.#host.failPipeline();
+      if (command && isWriteRejectedWhileLoading(command, args, this.#host.client)) this.#host.failPipeline();
       else if (refusal !== 'none' && isUnavailable(error)) this.#host.extendFailure();
       reply = toError(error);
     }
     if (reply instanceof Promise) {
       const end = (result: RespReply, error?: unknown): void => {
-        if (command) accounting.done(command, args, command.canWait ? performance.now() : startMs, error);
+        if (command) accounting.recordCommand(command, args, command.canBlock ? performance.now() : startMs, error);
         if (isUnavailable(error) && (command?.name === 'exec' || command?.name === 'watch')) this.#host.failPipeline();
-        if (result === noReply && command?.canWait) this.#host.client.end();
+        if (result === noReply && command?.canBlock) this.#host.client.end();
         slot.reply = result;
         slot.isDone = true;
         this.#runningSlot = undefined;
@@ -206,7 +206,7 @@ export class CommandStarter {
     }
     // Adding a command to a transaction takes less time than reading the clock.
     if (command && !(reply instanceof RespError))
-      accounting.done(command, args, startMs, undefined, reply === queued ? startMs : undefined);
+      accounting.recordCommand(command, args, startMs, undefined, reply === queued ? startMs : undefined);
     if (command?.name === 'multi' && reply === ok) slot.opensTransaction = true;
     slot.reply = reply;
     slot.isDone = true;
@@ -219,9 +219,10 @@ export class CommandStarter {
     const isCounted = requested.kind !== 'read' || !this.#host.client.isNoTouch;
     const { accounting, scripts } = this.#host.client.server;
     // A command must not count as slow because of earlier pipelined commands or the initial interpreter load.
-    const turnMs = Math.max(this.#previousGroupEndedAtMs, requested.runsScript ? scripts.loadedMs : 0);
+    const turnMs = Math.max(this.#previousGroupEndedAtMs, requested.runsScript ? scripts.loadedAtMs : 0);
     // Exclude blocking time, which does not reflect server latency.
-    if (isCounted) accounting.done(requested, args, requested.canWait ? endMs : startMs, error, endMs, turnMs);
+    if (isCounted)
+      accounting.recordCommand(requested, args, requested.canBlock ? endMs : startMs, error, endMs, turnMs);
     // If a blocking command ends without a reply, the commands after it must not run.
     if (reply === noReply) this.#host.client.end();
   }

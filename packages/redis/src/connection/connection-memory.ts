@@ -23,12 +23,12 @@ export class ConnectionMemory {
   readonly #requests: Share;
   readonly #replies: Share;
   readonly #onMemoryAvailable: () => void;
-  readonly unread: UnreadReplies;
+  readonly unreadReplies: UnreadReplies;
   /** Memory that is reserved for the rest of an incomplete command, in bytes. */
   #reservedBytes = 0;
   #waitsForReplyMemory = false;
   /** Whether reading is paused until memory for more input becomes available. */
-  waitsForRequests = false;
+  isWaitingForRequestMemory = false;
 
   /** Calls `onStalled` with an error reply if an incomplete command stalls while other clients need its memory. */
   constructor(
@@ -41,7 +41,7 @@ export class ConnectionMemory {
     this.#requests = resources.requests.open(() => onStalled(stalledError));
     this.#replies = resources.responseShareOf(socket);
     this.#onMemoryAvailable = onMemoryAvailable;
-    this.unread = new UnreadReplies(socket, resources);
+    this.unreadReplies = new UnreadReplies(socket, resources);
   }
 
   /** Call when data arrives, so that the connection is not considered stalled. */
@@ -54,18 +54,20 @@ export class ConnectionMemory {
   }
 
   /**
-   * Updates the memory charged for pending commands. `heldBytes` is buffered in the reader, and `missingBytes` is the
-   * rest of an incomplete command. Sets `waitsForRequests` if the client exceeds its share.
+   * Updates the memory charged for pending commands. `heldBytes` is buffered in the reader, `queuedBytes` is used by
+   * MULTI and WATCH, and `missingBytes` is the rest of an incomplete command. Sets `isWaitingForRequestMemory` if the
+   * client exceeds its share, unless the connection is ending.
    */
-  countRequests(heldBytes: number, queuedBytes: number, missingBytes: number, isEnding: boolean): void {
+  updateRequestCharge(heldBytes: number, queuedBytes: number, missingBytes: number, isEnding: boolean): void {
     if (heldBytes === 0) this.#reservedBytes = 0;
     const change = Math.max(heldBytes + queuedBytes, this.#reservedBytes) - this.#requests.bytes;
     if (change > 0) this.#requests.hold(change);
     else if (change < 0) this.#requests.give(-change);
-    if (this.waitsForRequests || isEnding || heldBytes <= this.#reservedBytes || this.#requests.fits(0)) return;
-    this.waitsForRequests = true;
+    if (this.isWaitingForRequestMemory || isEnding || heldBytes <= this.#reservedBytes || this.#requests.fits(0))
+      return;
+    this.isWaitingForRequestMemory = true;
     void this.#requests.wait(Math.max(missingBytes, minReservationBytes)).then((isReserved) => {
-      this.waitsForRequests = false;
+      this.isWaitingForRequestMemory = false;
       if (!isReserved) return;
       this.#reservedBytes = this.#requests.bytes;
       this.#onMemoryAvailable();
@@ -73,9 +75,9 @@ export class ConnectionMemory {
   }
 
   /** Whether there is memory for another reply of this size. If not, `onMemoryAvailable` will be called. */
-  fitsReply(bytes: number): boolean {
+  requestReplyCapacity(bytes: number): boolean {
     if (this.#waitsForReplyMemory) return false;
-    if (this.unread.fits(bytes)) return true;
+    if (this.unreadReplies.fits(bytes)) return true;
     this.#waitsForReplyMemory = true;
     void this.#replies.wait(bytes).then((isReserved) => {
       this.#waitsForReplyMemory = false;

@@ -50,23 +50,26 @@ export class ConnectionOutput {
     return this.unreadBytes < maxUnreadBytes;
   }
 
-  /** Whether another command's reply would fit, in addition to the replies still expected. */
-  get hasCapacity(): boolean {
+  /**
+   * Whether another command's reply would fit, in addition to the replies still expected. With an external engine, this
+   * also starts waiting for reply memory if there is too little.
+   */
+  checkCapacity(): boolean {
     const { expectedBytes, lastBytes } = this.replies;
     const fits = this.isKeepingUp && this.unreadBytes + expectedBytes <= maxUnreadBytes;
-    return fits && (!this.#server.engine || this.#memory.fitsReply(lastBytes));
+    return fits && (!this.#server.engine || this.#memory.requestReplyCapacity(lastBytes));
   }
 
   /**
    * Whether another message may be added. A publisher cannot wait for a slow client, so that client is disconnected
    * instead.
    */
-  admitsMessage(client: number, address: string): boolean {
+  admitMessageOrDisconnect(clientId: number, address: string): boolean {
     if (this.#socket.destroyed || this.replies.isAbandoned) return false;
     const unreadBytes = this.unreadBytes + this.replies.pushedBytes;
-    if (unreadBytes <= maxPushedBytes && !this.#memory.unread.isOverdrawn) return true;
+    if (unreadBytes <= maxPushedBytes && !this.#memory.unreadReplies.isOverdrawn) return true;
     this.#server.logger.warn(
-      { client, address, unreadBytes },
+      { client: clientId, address, unreadBytes },
       'disconnected a client that was not reading its messages',
     );
     this.#server.metrics.disconnectedSubscribers.slow++;
@@ -77,7 +80,7 @@ export class ConnectionOutput {
   /** Passes the encoded replies to the socket. */
   send(): void {
     if (this.writer.length > 0) this.sender.write(this.writer.take());
-    this.#memory.unread.count(this.sender.waitingBytes);
+    this.#memory.unreadReplies.updateCharge(this.sender.waitingBytes);
   }
 
   /** Closes the socket once no reply is pending. Drains further input, because a TCP reset would lose replies. */

@@ -1,8 +1,8 @@
 import { queued, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand, SessionCommand } from '../command/command.js';
-import { markForLeader, usesStream } from '../execution/publishing.js';
-import { classify, Step, type StepOwner } from '../execution/step.js';
-import { lacksLeader, pipelineFailedError } from '../execution/unavailable.js';
+import { markForLeader, publishesThroughLeader } from '../execution/publishing.js';
+import { prepareStep, Step, type StepOwner } from '../execution/step.js';
+import { mustWaitForLeader, pipelineFailedError } from '../execution/unavailable.js';
 import { sizeOfMessage } from '../shared/message-batch.js';
 import { withStoredKeys } from '../syntax/key-places.js';
 import { notifyMonitors } from '../types/databases.js';
@@ -10,7 +10,7 @@ import { admitCommand, isPublish } from './admission.js';
 import { runOnEngine } from './engine-replies.js';
 import type { Refusal } from './failed-pipeline.js';
 import { isEmbeddedStandby } from './outage-rules.js';
-import { isWriting } from './run-rules.js';
+import { hasVisibleEffects } from './run-rules.js';
 import { addToTransaction, failTransaction } from './transaction-queue.js';
 import { canQueueExec, transactionStep } from './transactions.js';
 
@@ -19,7 +19,7 @@ export function mayFollow(command: RespCommand | undefined, client: RespClient):
   const { transaction, server } = client;
   // Monitors see commands at admission, and injected faults target one command, so both need serial execution.
   if (server.monitors.isOn || server.faults?.isPlanned) return false;
-  if (command?.kind !== 'session' || command.name === 'multi' || usesStream(command, client)) return true;
+  if (command?.kind !== 'session' || command.name === 'multi' || publishesThroughLeader(command, client)) return true;
   return command.name === 'exec' ? canQueueExec(client) : transaction !== undefined && !command.isImmediate;
 }
 
@@ -33,9 +33,9 @@ function messageStep(command: SessionCommand, args: Arguments, owner: StepOwner)
 
 /** Whether to reject a command because an earlier command in its pipeline failed. */
 function isRefused(command: RespCommand, args: Arguments, client: RespClient, refusal: Refusal): boolean {
-  if (isWriting(command, args, client)) return true;
+  if (hasVisibleEffects(command, args, client)) return true;
   const readsData = command.kind !== 'session' || command.name === 'watch';
-  return readsData && (refusal === 'all' || lacksLeader(client.server));
+  return readsData && (refusal === 'all' || mustWaitForLeader(client.server));
 }
 
 /**
@@ -57,6 +57,7 @@ export function dispatch(
   let storedArgs: Arguments;
   try {
     definition = admitCommand(command, args, client);
+    // A standby cannot deliver messages, so report zero receivers.
     if (isEmbeddedStandby(server) && isPublish(definition)) return 0;
     storedArgs = prefixedArgs ?? withStoredKeys(definition, args, database);
     if (refusal !== 'none' && isRefused(definition, args, client, refusal)) throw pipelineFailedError();
@@ -65,26 +66,26 @@ export function dispatch(
   }
   if (!client.isNoTouch) server.accounting.countKeyAccesses(definition, storedArgs);
   if (transaction && !(definition.kind === 'session' && definition.isImmediate)) {
-    if (usesStream(definition, client)) storedArgs = markForLeader(storedArgs);
-    addToTransaction(transaction, { command: definition, args: storedArgs, given: args, database }, server);
+    if (publishesThroughLeader(definition, client)) storedArgs = markForLeader(storedArgs);
+    addToTransaction(transaction, { command: definition, args: storedArgs, rawArgs: args, database }, server);
     return queued;
   }
   if (definition.name !== 'exec') notifyMonitors(definition, args, client);
   else if (canQueueExec(client)) return transactionStep(definition, owner);
   const { engine } = server;
   if (engine?.handles(definition)) {
-    const isRead = definition.kind === 'read' && !definition.canWait;
+    const isRead = definition.kind === 'read' && !definition.canBlock;
     const send = (): Promise<RespReply> => engine.run(definition, storedArgs, client);
     if (definition.kind === 'session') return runOnEngine(client, client.openReplyMemory(), isRead, send);
     const step = new Step(owner, definition, storedArgs, database);
     step.run = () => runOnEngine(client, step.openReplyMemory(), isRead, send);
     // Pipelining preserves command order on a single engine connection, but not across shards.
-    if (!definition.canWait && !engine.isCluster) step.kind = 'engine';
+    if (!definition.canBlock && !engine.isCluster) step.kind = 'engine';
     return step;
   }
   if (definition.kind === 'session')
-    return usesStream(definition, client)
+    return publishesThroughLeader(definition, client)
       ? messageStep(definition, storedArgs, owner)
       : definition.run(storedArgs, client);
-  return classify(new Step(owner, definition, storedArgs, database, server.tracking.reader(client)));
+  return prepareStep(new Step(owner, definition, storedArgs, database, server.tracking.createKeyTracker(client)));
 }

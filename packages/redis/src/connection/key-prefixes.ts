@@ -4,31 +4,31 @@ import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
 import { forEachKey } from '../syntax/key-places.js';
 
 /** The number of keys to prefix per event loop turn. */
-export const stepKeys = 20_000;
+export const keysPerTurn = 20_000;
 
 /** Adds database prefixes like `withStoredKeys`, but spreads the work over several event loop turns. */
-export class KeyPrefixes {
+export class KeyPrefixer {
   isDone = false;
   /** The prefixed arguments, complete once `isDone`. Undefined for invalid key positions, which admission reports. */
-  readonly stored: Uint8Array[] | undefined;
+  readonly prefixedArgs: Uint8Array[] | undefined;
   /** Resolves when `isDone` is set. */
   readonly done: Promise<void>;
 
   constructor(command: CommandSpec, args: Arguments, database: number, nextTurn: () => Promise<void>) {
     const positions: number[] = [];
-    this.stored = ifValid(() => forEachKey(command, args, (at) => positions.push(at))) ? args.slice() : undefined;
-    this.done = this.#add(args, positions, database, nextTurn);
+    this.prefixedArgs = ifValid(() => forEachKey(command, args, (at) => positions.push(at))) ? args.slice() : undefined;
+    this.done = this.#addPrefixes(args, positions, database, nextTurn);
   }
 
-  async #add(
+  async #addPrefixes(
     args: Arguments,
     positions: readonly number[],
     database: number,
     nextTurn: () => Promise<void>,
   ): Promise<void> {
-    const { stored } = this;
-    for (let from = 0; stored && from < positions.length; from += stepKeys) {
-      for (const at of positions.slice(from, from + stepKeys)) stored[at] = keyIn(database, args[at]!);
+    const { prefixedArgs } = this;
+    for (let from = 0; prefixedArgs && from < positions.length; from += keysPerTurn) {
+      for (const at of positions.slice(from, from + keysPerTurn)) prefixedArgs[at] = keyIn(database, args[at]!);
       await nextTurn();
     }
     this.isDone = true;

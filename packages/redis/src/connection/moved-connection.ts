@@ -12,6 +12,7 @@ import type { TransactionGuard } from './transaction-guard.js';
 /** The unprocessed input and transaction guard that move with a connection. */
 export interface PendingInput {
   readonly reader: RespRequestReader;
+  /** A command that was parsed, but has not started. */
   readonly next: Arguments | undefined;
   readonly guard: TransactionGuard;
 }
@@ -28,13 +29,14 @@ export function endWaitForMove({ waiting, watched }: RespClient): void {
     waiting?.unblock(new RespError('CLUSTERDOWN a failover interrupted the blocking command; send the command again'));
 }
 
-export function saveConnection(socket: Socket, old: RespClient, input: PendingInput): void {
-  const { name, libraryName, libraryVersion, database, isNoTouch, replies, transaction } = old;
-  const { access, authorization, watched } = old;
-  const { version } = old.writer;
-  const scripts = old.server.scripts.cache;
+/** Saves a client's state until the next node calls `restoreConnection` with the same socket. */
+export function saveConnection(socket: Socket, oldClient: RespClient, input: PendingInput): void {
+  const { name, libraryName, libraryVersion, database, isNoTouch, replyMode, transaction } = oldClient;
+  const { access, authorization, watched } = oldClient;
+  const { version } = oldClient.writer;
+  const scripts = oldClient.server.scripts.cache;
   restorers.set(socket, (client) => {
-    Object.assign(client, { name, libraryName, libraryVersion, database, isNoTouch, replies, transaction });
+    Object.assign(client, { name, libraryName, libraryVersion, database, isNoTouch, replyMode, transaction });
     client.writer.version = version;
     client.grant(access, authorization);
     for (const { key } of watched.values()) client.watched.set(nameOf(key), { key, condition: alwaysChanged });

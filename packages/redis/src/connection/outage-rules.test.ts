@@ -90,7 +90,7 @@ test('a node that shuts down closes a connection with a WATCH only after its tra
   const node = embeddedNode();
   const [idle, watching] = [node.connect(), node.connect()];
   await watching.send('WATCH a');
-  for (const { connection } of [idle, watching]) connection.leave();
+  for (const { connection } of [idle, watching]) connection.dismiss();
   await turn(5);
   assert.deepEqual([idle.socket.writableEnded, watching.socket.writableEnded], [true, false]);
   await watching.send('MULTI', 'INCR a', 'EXEC');

@@ -3,7 +3,7 @@ import { hasExpired } from '@dcache/store';
 import type { RespClient } from '../command/command.js';
 import type { RespCache } from '../node/cache.js';
 import { beginsWithGet, replyBufferBytes } from '../shared/get-fast-path.js';
-import { maxAheadBytes } from './unread-replies.js';
+import { maxReadAheadBytes } from './unread-replies.js';
 
 /** What `QuickGets` needs from its connection. The "general path" is the connection's normal command processing. */
 export interface QuickConnection {
@@ -15,7 +15,7 @@ export interface QuickConnection {
   /** Sends replies immediately. The connection must be idle. */
   send(replies: Uint8Array): void;
   /** Hands received bytes back to the general path, which parses them in a later turn. */
-  giveBack(bytes: Uint8Array): void;
+  requeueInput(bytes: Uint8Array): void;
 }
 
 /** The fast path for GET on an idle connection. It bypasses the reply queue and allocates no argument objects. */
@@ -30,7 +30,7 @@ export class QuickGets {
   }
 
   /** Whether a GET is waiting for the read barrier. */
-  get isReading(): boolean {
+  get isAwaitingBarrier(): boolean {
     return this.#pendingBytes > 0;
   }
 
@@ -49,7 +49,7 @@ export class QuickGets {
 
   /** Returns held chunks to the general path. Call before adding anything to the reply queue. */
   release(): void {
-    while (this.isReading) this.#connection.giveBack(this.#shift());
+    while (this.isAwaitingBarrier) this.#connection.requeueInput(this.#shift());
   }
 
   #shift(): Uint8Array {
@@ -58,14 +58,15 @@ export class QuickGets {
     return chunk;
   }
 
+  /** Replies to the leading GETs, or queues the chunk behind a read barrier. Returns the number of bytes consumed. */
   #runGets(chunk: Uint8Array): number {
     const { client } = this.#connection;
     if (!client.server.hasCache) return 0;
     const views = client.server.cache.views();
     if (!(views instanceof Promise))
-      return views && !this.isReading ? this.#replyToGets(chunk, views, performance.now()) : 0;
+      return views && !this.isAwaitingBarrier ? this.#replyToGets(chunk, views, performance.now()) : 0;
     // Leave larger input to the general path, which accounts for its memory and reports barrier failures.
-    if (this.#pendingBytes + chunk.length > maxAheadBytes) {
+    if (this.#pendingBytes + chunk.length > maxReadAheadBytes) {
       views.catch(() => {});
       return 0;
     }
@@ -91,7 +92,7 @@ export class QuickGets {
       const at = find && this.#isAllowed() ? this.#replyToGets(chunk, deferExpired(find, cache), startedAtMs) : 0;
       if (at === chunk.length) continue;
       // Give back all later chunks too, because the next one may start in the middle of a command.
-      this.#connection.giveBack(chunk.subarray(at));
+      this.#connection.requeueInput(chunk.subarray(at));
       return this.release();
     }
   }
@@ -103,7 +104,7 @@ export class QuickGets {
     const at = gets.run(chunk, find, writer.version);
     if (gets.count === 0) return 0;
     client.lastCommand = 'get';
-    client.lastMs = server.clock.monotonicMs();
+    client.lastActiveAtMs = server.clock.monotonicMs();
     server.commands += gets.count;
     this.#connection.send(gets.take());
     accounting.countGets(gets, startedAtMs);
@@ -113,13 +114,13 @@ export class QuickGets {
 
 /** Whether the connection is free of any state that would affect simple commands. */
 export function isPlain(client: RespClient): boolean {
-  const { access, database, isSubscribed, replies, server, tracking, transaction, writer } = client;
+  const { access, database, isSubscribed, replyMode, server, tracking, transaction, writer } = client;
   return (
     access !== undefined &&
     database === 0 &&
     !server.isLoading &&
     server.isolation.availability.kind === 'normal' &&
-    !server.pause.holdsAll &&
+    !server.pause.pausesAllCommands &&
     !server.faults &&
     !server.monitors.isOn &&
     client.redirect === undefined &&
@@ -127,12 +128,15 @@ export function isPlain(client: RespClient): boolean {
     !tracking &&
     !client.debugger &&
     !client.isNoTouch &&
-    replies === 'on' &&
+    replyMode === 'on' &&
     !(writer.version === 2 && isSubscribed)
   );
 }
 
-/** Defers expired entries to the general path. After a barrier, a read must wait for the log to expire them. */
+/**
+ * Defers expired entries to the general path. After a barrier, a read must wait for the log to expire them. The result
+ * `ask` means that the general path must look up the key.
+ */
 function deferExpired(find: FindView, cache: Pick<RespCache, 'nowMs'>): FindView {
   return (key) => {
     const found = find(key);

@@ -13,7 +13,7 @@ export function updateSuccessor(server: RespServer): void {
   const [{ isSelf, host, port }] = endpointsOf(server, 'cluster');
   server.successor = isSelf ? undefined : `${host}:${port}`;
   for (const client of server.clients.values()) {
-    const target = client.waiting && targetOf(client);
+    const target = client.waiting && redirectTargetOf(client);
     if (target) client.waiting?.unblock(movedError(client.blockedSlot, target));
   }
 }
@@ -23,26 +23,26 @@ export function updateSuccessor(server: RespServer): void {
  * cannot retry a pipeline that has partly run.
  */
 export function updateRedirect(client: RespClient): void {
-  if (!client.transaction) client.redirect = targetOf(client);
+  if (!client.transaction) client.redirect = redirectTargetOf(client);
 }
 
 /** Throws `MOVED` if the client must send this command to another node. */
 export function checkRedirect(command: RespCommand, args: Arguments, client: RespClient): void {
   const { redirect } = client;
   if (command.name === 'info') client.hasSentInfo = true;
-  const key = redirect !== undefined || command.canWait ? firstKey(command, args) : undefined;
+  const key = redirect !== undefined || command.canBlock ? firstKey(command, args) : undefined;
   if (!key) return;
-  if (command.canWait) client.blockedSlot = slotOf(key);
+  if (command.canBlock) client.blockedSlot = slotOf(key);
   if (redirect === undefined || command.group === 'pubsub') return;
   // This node is still listed as a replica, so a client that reads from replicas would come back.
   if (client.readsFromReplica && command.kind === 'read') return;
   throw movedError(slotOf(key), redirect);
 }
 
-function targetOf(client: RespClient): string | undefined {
+function redirectTargetOf(client: RespClient): string | undefined {
   const { role, watched, server } = client;
   // On another node, the transaction would run without its WATCH.
-  return server.successor && role === 'cluster' && watched.size === 0 && needsRedirect(client)
+  return server.successor && role === 'cluster' && watched.size === 0 && followsRedirects(client)
     ? server.successor
     : undefined;
 }
@@ -52,7 +52,7 @@ function targetOf(client: RespClient): string | undefined {
  * known to follow `MOVED` for all requests. In ioredis and node-redis, `MOVED` fails transactions and pipelines. Older
  * ioredis versions send no name, but can be recognized because they start with INFO.
  */
-function needsRedirect({ libraryName, hasSentInfo }: RespClient): boolean {
+function followsRedirects({ libraryName, hasSentInfo }: RespClient): boolean {
   return libraryName ? libraryName.startsWith('go-redis') : !hasSentInfo;
 }
 

@@ -8,7 +8,7 @@ import {
   type RespReply,
   type RespReplyWriter,
 } from '@dcache/protocol/commands';
-import { bytesOf } from '../node/reply-bytes.js';
+import { replyMemoryBytes } from '../node/reply-bytes.js';
 import type { ReplyReservation } from '../node/resources.js';
 
 /** Holds a reply's position in command order. */
@@ -48,7 +48,7 @@ export class ReplyQueue {
    * The number of MULTI and QUEUED replies held back until the next reply. They are sent or dropped together with it,
    * because ioredis does not resend a transaction for which it has received some replies.
    */
-  withheld = 0;
+  withheldCount = 0;
 
   /** Calls `onError` before each error is written. If that returns false, the queue is abandoned. */
   constructor(writer: RespReplyWriter, onError: OnError) {
@@ -75,13 +75,13 @@ export class ReplyQueue {
   }
 
   /** Reserves a slot for a new command's reply. */
-  open(): Slot {
+  reserveSlot(): Slot {
     const slot: Slot = { reply: undefined, isDone: false, isSilent: false };
     this.#slots.push(slot);
     return slot;
   }
 
-  /** Replaces a slot returned by `open`, keeping its position. */
+  /** Replaces a slot returned by `reserveSlot`, keeping its position. */
   replace(placeholder: Slot, slot: Slot): void {
     let at = this.#slots.length - 1;
     while (this.#slots[at] !== placeholder) at--;
@@ -102,7 +102,7 @@ export class ReplyQueue {
       this.#writer.write(message);
       return;
     }
-    const pushedBytes = bytesOf(message);
+    const pushedBytes = replyMemoryBytes(message);
     this.pushedBytes += pushedBytes;
     this.#slots.push({ reply: message, isDone: true, isSilent: false, pushedBytes });
   }
@@ -115,8 +115,9 @@ export class ReplyQueue {
       this.pushedBytes -= pushedBytes;
       replyMemory?.release();
       if (this.isAbandoned || (isSilent && !isMessage(reply)) || reply === noReply) continue;
-      if (opensTransaction ? this.withheld === 0 : this.withheld > 0 && reply === queued) this.withheld++;
-      else if (reply instanceof RespError && !this.#admitsError(reply, count - 1)) this.isAbandoned = true;
+      if (opensTransaction ? this.withheldCount === 0 : this.withheldCount > 0 && reply === queued)
+        this.withheldCount++;
+      else if (reply instanceof RespError && !this.#reportError(reply, count - 1)) this.isAbandoned = true;
       else {
         this.releaseWithheld();
         this.#encode(reply);
@@ -127,12 +128,14 @@ export class ReplyQueue {
     else if (count > 0) this.#slots.splice(0, count);
   }
 
+  /** Writes the replies that were held back: OK for MULTI, then QUEUED for each command. */
   releaseWithheld(): void {
-    for (let at = 0; at < this.withheld; at++) this.#encode(at === 0 ? ok : queued);
-    this.withheld = 0;
+    for (let at = 0; at < this.withheldCount; at++) this.#encode(at === 0 ? ok : queued);
+    this.withheldCount = 0;
   }
 
-  #admitsError(error: RespError, at: number): boolean {
+  /** Passes the error in slot `at` to `onError`, and returns whether it may be written. */
+  #reportError(error: RespError, at: number): boolean {
     return this.#onError(error, () => this.#slots.slice(at));
   }
 
@@ -140,6 +143,7 @@ export class ReplyQueue {
     const lengthBefore = this.#writer.length;
     this.#writer.write(reply);
     const bytes = this.#writer.length - lengthBefore;
+    // The estimate rises immediately, but decays by only one eighth per reply.
     this.replyBytes = Math.max(bytes, this.replyBytes - (this.replyBytes >> 3));
     this.lastBytes = bytes;
   }

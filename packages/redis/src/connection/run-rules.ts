@@ -2,6 +2,8 @@ import type { Arguments, RespClient, RespCommand } from '../command/command.js';
 import { requiredPermission } from '../command/permissions.js';
 import { hasArity } from '../syntax/subcommands.js';
 
+/* Rules for whether a parsed command runs, waits or is dropped, and whether it gets a reply. */
+
 /** Whether a command should run even if its client has disconnected, because other clients can see its effects. */
 export function runsAfterDisconnect(command: RespCommand, { transaction }: RespClient): boolean {
   if (command.kind === 'session') return command.outlivesClient ?? false;
@@ -16,9 +18,9 @@ const scriptGracePeriodMs = 1_000;
  * minutes, and an item popped by a blocking command would be lost. All later commands are dropped too, because they may
  * depend on this one.
  */
-export function isTooLate(command: RespCommand, closedAtMs: number, { server }: RespClient): boolean {
+export function isTooLateAfterDisconnect(command: RespCommand, closedAtMs: number, { server }: RespClient): boolean {
   return (
-    command.canWait || (command.group === 'scripting' && server.clock.monotonicMs() - closedAtMs > scriptGracePeriodMs)
+    command.canBlock || (command.group === 'scripting' && server.clock.monotonicMs() - closedAtMs > scriptGracePeriodMs)
   );
 }
 
@@ -29,11 +31,11 @@ export function isPaused(command: RespCommand, args: Arguments, client: RespClie
   if (!pause.isOn || command.name === 'client') return false;
   // A command with the wrong arity only returns an error, so it need not wait.
   if (!hasArity(command.arity, args)) return false;
-  return pause.holdsAll || isWriting(command, args, client);
+  return pause.pausesAllCommands || hasVisibleEffects(command, args, client);
 }
 
 /** Whether a command has effects that other clients can see. */
-export function isWriting(command: RespCommand, args: Arguments, { server, transaction }: RespClient): boolean {
+export function hasVisibleEffects(command: RespCommand, args: Arguments, { server, transaction }: RespClient): boolean {
   const isWrite = (candidate: RespCommand, candidateArgs: Arguments): boolean =>
     candidate.kind === 'write' || (candidate.kind === 'change' && !candidate.declaresNoWrites?.(candidateArgs, server));
   if (command.name === 'exec' && transaction?.queue.some((queued) => isWrite(queued.command, queued.args))) return true;
@@ -44,14 +46,14 @@ export function isWriting(command: RespCommand, args: Arguments, { server, trans
  * Whether a write is rejected with `LOADING`. This must fail the pipeline, because the node may be ready for the next
  * write, and can publish a message without any data.
  */
-export function isRefusedAtStart(command: RespCommand, args: Arguments, client: RespClient): boolean {
+export function isWriteRejectedWhileLoading(command: RespCommand, args: Arguments, client: RespClient): boolean {
   const { isLoading, isolation } = client.server;
   const isRefused = isLoading || isolation.availability.reason !== undefined;
-  return isRefused && command.kind !== 'session' && isWriting(command, args, client);
+  return isRefused && command.kind !== 'session' && hasVisibleEffects(command, args, client);
 }
 
 /** Advances the CLIENT REPLY SKIP state after a command. */
 export function advanceReplyMode(client: RespClient): void {
-  if (client.replies === 'skip') client.replies = 'on';
-  else if (client.replies === 'skip-next') client.replies = 'skip';
+  if (client.replyMode === 'skip') client.replyMode = 'on';
+  else if (client.replyMode === 'skip-next') client.replyMode = 'skip';
 }

@@ -35,8 +35,11 @@ export class SubscriptionSync {
     this.#connection = connection;
   }
 
-  /** Whether a command may run. A subscription change waits until earlier messages reach the old subscriptions. */
-  mayRun({ name }: RespCommand, args: Arguments): boolean {
+  /**
+   * Returns whether a command may run now. A subscription change must wait until earlier messages have reached the old
+   * subscriptions. In that case, this starts a barrier, and calls `resume` when the caller should retry.
+   */
+  tryAdmit({ name }: RespCommand, args: Arguments): boolean {
     const { client, input, resume, destroy } = this.#connection;
     const { publisher } = client.server;
     if (!name.endsWith('subscribe') || !publisher.usesStream || !client.access || client.transaction) return true;

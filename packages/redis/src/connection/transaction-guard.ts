@@ -1,8 +1,8 @@
 import type { RespClient } from '../command/command.js';
 import type { ReplyQueue } from './reply-queue.js';
 
-/** A dismissed client has one to two stall-check intervals to finish its transaction. */
-const maxChecks = 2;
+/** A dismissed client must finish its transaction before this many calls to `tick`. */
+const maxTicks = 2;
 
 /**
  * Keeps a connection open while its client relies on a WATCH or MULTI. ioredis silently loses both when it reconnects,
@@ -10,26 +10,27 @@ const maxChecks = 2;
  */
 export class TransactionGuard {
   /** Whether the client relies on a WATCH or MULTI. Stays true until the reply to EXEC has been sent. */
-  isOn = false;
+  isInTransaction = false;
   /** Whether the connection should close as soon as it safely can. */
   isDismissed = false;
-  #checks = 0;
+  #ticksSinceDismissal = 0;
 
-  /** Recomputes `isOn`. Call before admitting commands and after sending replies. */
+  /** Recomputes `isInTransaction`. Call before admitting commands and after sending replies. */
   update({ watched, transaction }: RespClient, replies: ReplyQueue): void {
-    const isAnswered = replies.length === 0 && replies.withheld === 0;
-    this.isOn = watched.size > 0 || (isAnswered ? transaction !== undefined : this.isOn);
+    const isAnswered = replies.length === 0 && replies.withheldCount === 0;
+    this.isInTransaction = watched.size > 0 || (isAnswered ? transaction !== undefined : this.isInTransaction);
   }
 
   /**
    * Call periodically while serving, to time out the guard. Otherwise a forgotten WATCH would keep a subscriber from
    * ever learning that it lost messages.
    */
-  check(): void {
-    if (this.isDismissed) this.#checks++;
+  tick(): void {
+    if (this.isDismissed) this.#ticksSinceDismissal++;
   }
 
+  /** Whether to close now: the client is dismissed, and its transaction has finished or timed out. */
   get mustEnd(): boolean {
-    return this.isDismissed && (!this.isOn || this.#checks >= maxChecks);
+    return this.isDismissed && (!this.isInTransaction || this.#ticksSinceDismissal >= maxTicks);
   }
 }

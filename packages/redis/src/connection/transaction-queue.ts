@@ -1,8 +1,8 @@
 import { hostLimits } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
-import type { Queued, RespClient, RespCommand, RespServer, Transaction } from '../command/command.js';
+import type { QueuedCommand, RespClient, RespCommand, RespServer, Transaction } from '../command/command.js';
 import { toError } from '../syntax/errors.js';
-import { selectedBy } from '../types/databases.js';
+import { databaseSelectedBy } from '../types/databases.js';
 
 /** The maximum total size of the commands between MULTI and EXEC. */
 const maxQueuedBytes = hostLimits().request.transactionBytes;
@@ -12,7 +12,7 @@ const argumentOverheadBytes = 160;
 /** Queues a command for EXEC. If it is not allowed, marks the transaction as failed and throws a `RespError`. */
 export function addToTransaction(
   transaction: Transaction,
-  queuedCommand: Queued,
+  queuedCommand: QueuedCommand,
   server: Pick<RespServer, 'engine'>,
 ): void {
   const { name, group } = queuedCommand.command;
@@ -20,13 +20,14 @@ export function addToTransaction(
     transaction.isBroken = true;
     throw new RespError(`ERR ${name} is not allowed in a transaction`);
   }
-  transaction.bytes += queuedCommand.given.reduce((sum, arg) => sum + arg.length + argumentOverheadBytes, 0);
+  transaction.bytes += queuedCommand.rawArgs.reduce((sum, arg) => sum + arg.length + argumentOverheadBytes, 0);
   if (transaction.bytes > maxQueuedBytes) {
     transaction.isBroken = true;
     throw new RespError('ERR the commands queued since MULTI use too much memory');
   }
   transaction.queue.push(queuedCommand);
-  if (name === 'select') transaction.database = selectedBy(queuedCommand.given, server) ?? queuedCommand.database;
+  if (name === 'select')
+    transaction.database = databaseSelectedBy(queuedCommand.rawArgs, server) ?? queuedCommand.database;
 }
 
 /** Fails the client's transaction after a command was rejected. Returns the error to send. */

@@ -10,13 +10,20 @@ import {
   toDcacheError,
 } from '@dcache/protocol/commands';
 import { maxReadBytes, nameOf } from '@dcache/state';
-import type { Arguments, Queued, RespClient, RespCommand, RespEngine, SessionCommand } from '../command/command.js';
+import type {
+  Arguments,
+  QueuedCommand,
+  RespClient,
+  RespCommand,
+  RespEngine,
+  SessionCommand,
+} from '../command/command.js';
 import { define } from '../command/define.js';
-import { isForLeader } from '../execution/publishing.js';
+import { isMarkedForLeader } from '../execution/publishing.js';
 import { runStep } from '../execution/run-step.js';
-import { classifyTransaction, Step, type StepOwner } from '../execution/step.js';
-import { bytesOf } from '../node/reply-bytes.js';
-import { failureOf, toError } from '../syntax/errors.js';
+import { prepareTransaction, Step, type StepOwner } from '../execution/step.js';
+import { replyMemoryBytes } from '../node/reply-bytes.js';
+import { toError, toErrorOrRethrow } from '../syntax/errors.js';
 import { notifyMonitors } from '../types/databases.js';
 import { runOnEngine } from './engine-replies.js';
 
@@ -46,9 +53,9 @@ function sessionRunner(client: RespClient): (command: SessionCommand, args: Argu
       reply = await command.run(args, client);
     } catch (error) {
       // The other commands have already run, so the transaction as a whole can no longer fail.
-      return toDcacheError(error).code === 'too-large' ? toError(error) : failureOf(error);
+      return toDcacheError(error).code === 'too-large' ? toError(error) : toErrorOrRethrow(error);
     }
-    const bytes = bytesOf(reply);
+    const bytes = replyMemoryBytes(reply);
     if (bytes <= maxUnchargedReplyBytes) return reply;
     if (reservedBytes > smallBytes && !slices.checkTimeLeft()) await slices.next();
     if (reservedBytes + bytes > maxReadBytes || (reservedBytes > 0 && !memory.fits(reservedBytes + bytes)))
@@ -61,18 +68,18 @@ function sessionRunner(client: RespClient): (command: SessionCommand, args: Argu
 /** Whether EXEC can be queued as an ordinary step, because it has no work to do after that step. */
 export function canQueueExec({ transaction, server }: RespClient): boolean {
   if (!transaction || transaction.isBroken || server.engine || server.monitors.isOn) return false;
-  return transaction.queue.every(({ command, args }) => command.kind !== 'session' || isForLeader(command, args));
+  return transaction.queue.every(({ command, args }) => command.kind !== 'session' || isMarkedForLeader(command, args));
 }
 
 /** Takes the client's queued transaction, and returns a step that runs it. */
 export function transactionStep(command: RespCommand, owner: StepOwner): Step {
   const { client } = owner;
-  const step = new Step(owner, command, [], client.database, client.server.tracking.reader(client));
-  return classifyTransaction(step, ...takeTransaction(client));
+  const step = new Step(owner, command, [], client.database, client.server.tracking.createKeyTracker(client));
+  return prepareTransaction(step, ...takeTransaction(client));
 }
 
 /** Removes and returns the client's queued commands and watches. Throws a `RespError` if EXEC must fail. */
-function takeTransaction(client: RespClient): [queue: readonly Queued[], checks: readonly Check[]] {
+function takeTransaction(client: RespClient): [queue: readonly QueuedCommand[], checks: readonly Check[]] {
   const { transaction, watched } = client;
   if (!transaction) throw new RespError('ERR EXEC without MULTI');
   client.transaction = undefined;
@@ -94,14 +101,14 @@ async function exec(args: Arguments, client: RespClient): Promise<RespReply> {
   const replies: RespReply[] = [];
   for (const [at, { command, args }] of queue.entries())
     replies.push(
-      command.kind === 'session' && !isForLeader(command, args) ? await runSession(command, args) : results[at],
+      command.kind === 'session' && !isMarkedForLeader(command, args) ? await runSession(command, args) : results[at],
     );
   return replies;
 }
 
 async function execOnEngine(
   engine: RespEngine,
-  queue: readonly Queued[],
+  queue: readonly QueuedCommand[],
   checks: readonly Check[],
   client: RespClient,
 ): Promise<RespReply> {
@@ -130,7 +137,7 @@ async function execAndNotifyMonitors(args: Arguments, client: RespClient): Promi
   try {
     const replies = await exec(args, client);
     if (queue && replies !== nullArray)
-      for (const { command, given: rawArgs, database } of queue) notifyMonitors(command, rawArgs, client, database);
+      for (const { command, rawArgs, database } of queue) notifyMonitors(command, rawArgs, client, database);
     return replies;
   } finally {
     monitors.report({ name: 'exec' }, args, client);

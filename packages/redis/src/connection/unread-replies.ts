@@ -3,7 +3,7 @@ import { smallBytes } from '@dcache/protocol/commands';
 import type { Resources } from '../node/resources.js';
 
 /** Maximum input to read ahead while earlier commands are waiting. */
-export const maxAheadBytes = 16_384;
+export const maxReadAheadBytes = 16_384;
 
 /** Charges one client's unread replies to the shared client memory. Small amounts are not counted. */
 export class UnreadReplies {
@@ -17,7 +17,7 @@ export class UnreadReplies {
   }
 
   /** Updates the charge. `waitingBytes` is the output that the operating system has not yet accepted. */
-  count(waitingBytes: number): void {
+  updateCharge(waitingBytes: number): void {
     const bytes = waitingBytes > smallBytes ? waitingBytes : 0;
     if (bytes === this.#bytes) return;
     const share = this.#resources.responseShareOf(this.#socket);

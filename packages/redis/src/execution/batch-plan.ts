@@ -4,7 +4,7 @@ import { changedKeysOf, fewItems, movedItems, nameOf } from '@dcache/state';
 import { keysIn } from '../syntax/key-places.js';
 import { estimateReplyBytes } from './reads.js';
 import { mayNeedTask, type Step } from './step.js';
-import { canAlwaysEvict, maxReadBytes, writeCount } from './write-batch.js';
+import { canAlwaysEvict, maxBatchReadBytes, writeCount } from './write-batch.js';
 
 /** The maximum total argument size of the steps in one batch or task. */
 export const maxGroupBytes = 262_144;
@@ -78,11 +78,11 @@ export class BatchPlan {
         this.#isClosed = true;
       }
       if (members) {
-        for (const member of members) this.#add(member, true);
-        for (const member of members) this.#noteFilled(member);
+        for (const member of members) this.#accountForWrite(member, true);
+        for (const member of members) this.#recordFilledKey(member);
       } else {
-        this.#add(step, false);
-        this.#noteFilled(step);
+        this.#accountForWrite(step, false);
+        this.#recordFilledKey(step);
       }
       this.#needsOwnBatch ||= members ? !canAlwaysEvict(step) : mayNeedTask(step);
       this.#isClosed ||= this.#resultBytes > maxStoredReplyBytes;
@@ -92,16 +92,18 @@ export class BatchPlan {
     return true;
   }
 
+  /** Accepts a read if its reply fits. Earlier writes may enlarge the reply by the size of their arguments. */
   #tryAddRead(step: Step): boolean {
     if (this.#hasUnpredictableSize) return false;
     this.#readBytes += estimateReplyBytes(step) + this.#argumentBytes;
-    if (this.#readBytes > maxReadBytes) return false;
+    if (this.#readBytes > maxBatchReadBytes) return false;
     // Blocked clients must get their items before this read, and only the leader knows those clients.
     this.#isTask ||= this.#filledKeys.length > 0 && this.#hasFilled(keysIn(step.command, step.args) ?? []);
     return true;
   }
 
-  #add(step: Step, isMember: boolean): void {
+  /** Updates the plan for one write. `isMember` is true if the step is part of a MULTI transaction. */
+  #accountForWrite(step: Step, isMember: boolean): void {
     const { write } = step;
     if (!write) return;
     this.#resultBytes += writeCount(write) * resultOverheadBytes + this.#valueBytes;
@@ -119,7 +121,7 @@ export class BatchPlan {
     this.#isTask ||= this.#filledKeys.length > 0 && this.#removesAddedItems(write, step);
   }
 
-  #noteFilled({ write }: Step): void {
+  #recordFilledKey({ write }: Step): void {
     if (write?.type !== CommandType.update) return;
     const { update } = write;
     if (update.type === UpdateType.move) this.#filledKeys.push(update.to);
@@ -135,6 +137,7 @@ export class BatchPlan {
     return keys === 'all' || this.#hasFilled(keys);
   }
 
+  /** Whether an earlier step added items to any of these keys. Moves pending `#filledKeys` into `#filledNames`. */
   #hasFilled(keys: readonly Uint8Array[]): boolean {
     this.#filledNames ??= new TextSet();
     const names = this.#filledNames;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { Store } from '@dcache/store';
 import type { RespServer } from '../command/command.js';
-import { entriesOf } from './entries.js';
+import { createEntries } from './entries.js';
 
 test('a scan returns no entry that has expired, also before the log removes it', () => {
   const store = new Store();
@@ -12,7 +12,7 @@ test('a scan returns no entry that has expired, also before the log removes it',
   const server = { cache, limits: { maxValueBytes: 1 } } as unknown as RespServer;
   store.set(utf8('a'), utf8('1'), { revision: 1, expiresAtMs: 1_000 });
   store.set(utf8('b'), utf8('2'), { revision: 2 });
-  const entries = entriesOf(server, () => undefined);
+  const entries = createEntries(server, () => undefined);
   const count = (): number => entries.scan(0, 10, 0).entries.length;
   assert.equal(count(), 2);
   nowMs = 1_000;

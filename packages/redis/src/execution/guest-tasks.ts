@@ -8,7 +8,7 @@ import {
   type StepOutcome,
 } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
-import { type LeaderTask, TaskStop } from '../command/leader-task.js';
+import { type LeaderTask, StopSignal } from '../command/leader-task.js';
 import type { SendResults, TaskLink } from '../node/task-link.js';
 import { unreservedBytes } from './run-task.js';
 
@@ -19,11 +19,13 @@ import { unreservedBytes } from './run-task.js';
 const maxCancelledIds = 10_000;
 
 type Results = JobResults<2 | 3>['results'];
+/** Sends a request's results. `isEnd`, true by default, promises that nothing more will be appended for it. */
 type FinishRequest = (results: Results, isEnd?: boolean) => ReturnType<SendResults>;
 
 interface Request {
+  /** The ID of the sending node. */
   readonly from: number;
-  readonly stops: readonly TaskStop[];
+  readonly stops: readonly StopSignal[];
   /** Sends results on the connection that the sender used last, because earlier connections may be closed. */
   end: FinishRequest;
 }
@@ -49,12 +51,13 @@ export class GuestTasks {
       sendResults(encodeJobResults({ nonce, number, isEnd, results }));
     if (tasks.length === 0) return this.#cancel(id, end);
     if (this.#cancelledIds.has(id)) return;
+    // Results without outcomes tell the sender that nothing ran, so it can route the tasks again.
     if (this.#link.leader !== 'self' || this.#link.term !== term)
       return void end(tasks.map(({ version }, at) => [at, { outcomes: [] }, version]));
     const request = { nonce, number, term };
-    const stops = tasks.map(() => new TaskStop());
+    const stops = tasks.map(() => new StopSignal());
     const taskResults = tasks.map((task, at) =>
-      this.#run({ ...task, fits: (bytes) => bytes <= task.maxBytes, stop: stops[at], guest: { request, at } }),
+      this.#run({ ...task, tryReserve: (bytes) => bytes <= task.maxBytes, stop: stops[at], guest: { request, at } }),
     );
     // Omit tasks with an unknown outcome. Their sender then finds the real outcome from the receipts in the log.
     const finalResults = Promise.all(taskResults).then((results) =>
@@ -75,7 +78,7 @@ export class GuestTasks {
   }
 
   /** Stops a disconnected node's tasks, so that no items are popped for clients that can no longer receive them. */
-  leave(id: number): void {
+  stopTasksFrom(id: number): void {
     for (const { from, stops } of this.#requests.values()) if (from === id) for (const signal of stops) signal.stop();
   }
 
@@ -109,8 +112,9 @@ interface CompletedTask {
 }
 
 /**
- * Builds a transaction's receipts for tasks from other nodes. Receipts enlarge every node's log and are needed only
- * after a failure, so large replies are replaced with errors. The limit is lower for reads, which can be retried.
+ * Builds a transaction's receipts, which record the results of guest tasks in the log in case the leader fails before
+ * replying. Receipts enlarge every node's log, so large replies are replaced with errors. The limit is lower for reads,
+ * which can be retried.
  */
 export function receiptsOf(completedTasks: readonly CompletedTask[], server: RespServer): readonly Uint8Array[] {
   const requests = new Map<NonNullable<LeaderTask['guest']>['request'], Results[number][]>();

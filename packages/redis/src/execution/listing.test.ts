@@ -4,7 +4,7 @@ import { CollectionType, item, utf8 } from '@dcache/base';
 import { encodeRespReply, type RespVersion } from '@dcache/protocol/commands';
 import { Store } from '@dcache/store';
 import { scoredShape } from '../syntax/scores.js';
-import { createListing, encodeInSteps, isLarge, replyOf } from './listing.js';
+import { buildListingReply, createListing, encodeInSteps, isLargeListing } from './listing.js';
 
 test('a reply that is encoded in steps has the same bytes, although the collection changes meanwhile', async () => {
   const store = new Store({ maxBytes: 10_000_000 });
@@ -23,8 +23,8 @@ test('a reply that is encoded in steps has the same bytes, although the collecti
       const [shape, toElements] = scoredShape(true);
       const part = { at: step === 1 ? 5 : size - 6, count: size - 10, step };
       const listing = createListing(collection, shape, toElements, part);
-      assert.ok(isLarge(listing));
-      const right = encodeRespReply(replyOf(listing), version);
+      assert.ok(isLargeListing(listing));
+      const right = encodeRespReply(buildListingReply(listing), version);
       let turns = 0;
       const reply = await encodeInSteps(listing, collection!.keep(), version, async () => {
         add(10_000 + 10 * turns, 10_010 + 10 * turns);

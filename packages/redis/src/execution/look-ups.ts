@@ -1,7 +1,7 @@
 import type { Collection, CollectionType } from '@dcache/base';
 import type { RespReply } from '@dcache/protocol/commands';
-import { collectionOf } from '../command/collections.js';
-import type { Arguments, Entries, Reading } from '../command/command.js';
+import { findCollection } from '../command/collections.js';
+import type { Arguments, Entries, ReadHandlers } from '../command/command.js';
 import type { Steps } from '../command/item-replies.js';
 
 /** Commands with more members than this look them up in steps of this size. */
@@ -15,15 +15,15 @@ export function memberLookup(
   type: CollectionType,
   lookUp: LookUp,
   membersOf: (args: Arguments) => Arguments = (args) => args.slice(2),
-): Reading {
+): ReadHandlers {
   return {
     read: (args, entries) => {
-      const collection = collectionOf(entries, args[1]!, type);
+      const collection = findCollection(entries, args[1]!, type);
       return membersOf(args).map((member) => lookUp(collection, member, entries));
     },
     combine: (args, entries) => {
       if (args.length <= itemsPerStep) return undefined;
-      const collections = [collectionOf(entries, args[1]!, type)];
+      const collections = [findCollection(entries, args[1]!, type)];
       const members = membersOf(args);
       const time = { nowMs: entries.nowMs };
       return {
@@ -31,7 +31,10 @@ export function memberLookup(
         size: members.length,
         *toSteps([collection]): Steps {
           const replies: RespReply[] = [];
-          for (const member of members) if (replies.push(lookUp(collection, member, time)) % itemsPerStep === 0) yield;
+          for (const member of members) {
+            replies.push(lookUp(collection, member, time));
+            if (replies.length % itemsPerStep === 0) yield;
+          }
           return replies;
         },
       };

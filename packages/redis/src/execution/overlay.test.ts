@@ -6,11 +6,11 @@ import { CacheContent, Overlay } from '@dcache/state';
 import { Store } from '@dcache/store';
 import { seedCount } from '@dcache/testing';
 import fc from 'fast-check';
-import { collectionUpdate, put, remove } from '../command/collections.js';
+import { collectionUpdate, putOperation, removeOperation } from '../command/collections.js';
 import type { Entries } from '../command/command.js';
 import { commands } from '../connection/table.js';
 import { updateCommand } from '../types/strings.js';
-import { runOn } from './invoke.js';
+import { runCall } from './invoke.js';
 
 test('after a change of a part of a value, the log contains only this part', () => {
   const value = new Uint8Array(1_000_000);
@@ -54,7 +54,7 @@ function fresh(): { readonly overlay: Overlay; readonly log: () => readonly stri
 }
 
 const hset = (key: string, field: string): ReturnType<typeof collectionUpdate> =>
-  collectionUpdate(utf8(key), CollectionType.hash, 'hset', put([item(utf8(field), utf8('1'))]));
+  collectionUpdate(utf8(key), CollectionType.hash, 'hset', putOperation([item(utf8(field), utf8('1'))]));
 
 test('the log gets the changes of collections in their order, and not those that a later write replaces', () => {
   const { overlay, log } = fresh();
@@ -103,7 +103,7 @@ test('the joined writes of lists have the effect of the single commands', () => 
     content.store.attempt(() => {
       for (const one of all)
         if (one[0] !== 'copy' || one[1] !== one[2])
-          runOn({ command: commands.get(one[0]!)!, args: one.map(utf8), database: 0 }, entries);
+          runCall({ command: commands.get(one[0]!)!, args: one.map(utf8), database: 0 }, entries);
     });
     const { writes } = overlay;
     content.apply({ type: CommandType.transaction, checks: [], writes });
@@ -123,7 +123,7 @@ test('the joined writes of lists have the effect of the single commands', () => 
 test('items are not joined with those before another change of their key', () => {
   const { overlay, log } = fresh();
   for (const field of ['a', 'b']) overlay.apply(hset('h', field));
-  overlay.apply(collectionUpdate(utf8('h'), CollectionType.hash, 'hdel', remove([utf8('a')])));
+  overlay.apply(collectionUpdate(utf8('h'), CollectionType.hash, 'hdel', removeOperation([utf8('a')])));
   overlay.apply(hset('h', 'a'));
   overlay.apply(updateCommand(utf8('h'), { type: UpdateType.move, to: utf8('copy'), isCareful: false, keeps: true }));
   overlay.apply(hset('h', 'c'));
@@ -146,7 +146,10 @@ test('a moved collection keeps its items, and both keys can be written again', (
 test('a collection without items does not exist', () => {
   const { overlay } = fresh();
   overlay.apply(hset('h', 'a'));
-  overlay.apply(collectionUpdate(utf8('h'), CollectionType.hash, 'hdel', remove([utf8('a')])));
+  overlay.apply(collectionUpdate(utf8('h'), CollectionType.hash, 'hdel', removeOperation([utf8('a')])));
   assert.equal(overlay.find(utf8('h')), undefined);
-  assert.equal(overlay.apply(collectionUpdate(utf8('h'), CollectionType.set, 'sadd', put([item(utf8('m'))]))).count, 1);
+  assert.equal(
+    overlay.apply(collectionUpdate(utf8('h'), CollectionType.set, 'sadd', putOperation([item(utf8('m'))]))).count,
+    1,
+  );
 });

@@ -9,7 +9,7 @@ export interface QueuedTask {
   readonly task: LeaderTask;
   readonly settle: (result: JobResult | DcacheError) => void;
   /** When the task arrived, on the monotonic clock. */
-  readonly sinceMs: number;
+  readonly queuedAtMs: number;
   /** Set when a blocking command found no items and had to wait. */
   plan: WaitPlan | undefined;
   isParked: boolean;
@@ -37,6 +37,7 @@ export class ParkedTasks {
     return this.#tasksByKey.size === 0;
   }
 
+  /** Whether an awaited key has changed since the last call to `takeReady`. */
   get hasReady(): boolean {
     return this.#readyKeys.size > 0;
   }
@@ -45,7 +46,8 @@ export class ParkedTasks {
     return [...new Set([...this.#tasksByKey.values()].flatMap((tasks) => [...tasks]))];
   }
 
-  of(name: string): ReadonlySet<QueuedTask> | undefined {
+  /** Returns the tasks that are blocked on the key with this name, in arrival order. */
+  waitingFor(name: string): ReadonlySet<QueuedTask> | undefined {
     return this.#tasksByKey.get(name);
   }
 

@@ -4,6 +4,7 @@ import type { Step } from './step.js';
 /** Runs consecutive `message` steps in one round trip to the leader. Never rejects. */
 export function publishTogether(steps: readonly Step[]): Promise<void> {
   const { server, revision } = steps[0]!.owner.client;
+  // Use the client's current revision, so that subscribers see its earlier writes before they get the messages.
   const messages = steps.map(({ message }) => (message!.revision === revision ? message! : { ...message!, revision }));
   return server.publisher.publish(messages).then(
     (counts) => {

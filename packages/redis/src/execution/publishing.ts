@@ -6,11 +6,12 @@ import type { Arguments, RespClient, RespCommand } from '../command/command.js';
  */
 export const markForLeader = (args: Arguments): Arguments => [...args, new Uint8Array()];
 
-export function isForLeader(command: RespCommand, args: Arguments): boolean {
+/** Whether this is a publishing command with the extra argument from `markForLeader`. */
+export function isMarkedForLeader(command: RespCommand, args: Arguments): boolean {
   return command.kind === 'session' && command.toMessage !== undefined && args.length > command.arity;
 }
 
 /** Whether a command publishes a message that must go through the leader. */
-export function usesStream(command: RespCommand, { server }: RespClient): boolean {
+export function publishesThroughLeader(command: RespCommand, { server }: RespClient): boolean {
   return command.kind === 'session' && command.toMessage !== undefined && server.publisher.usesStream;
 }

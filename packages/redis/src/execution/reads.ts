@@ -4,13 +4,18 @@ import { type Find, foundOf, unlessExpired } from '@dcache/state';
 import type { Entries, ReadCommand } from '../command/command.js';
 import type { Combination, Listing, Steps } from '../command/item-replies.js';
 import { Allowance, metered } from '../node/allowance.js';
-import { bytesOf } from '../node/reply-bytes.js';
+import { replyMemoryBytes } from '../node/reply-bytes.js';
 import { keysIn } from '../syntax/key-places.js';
-import { entriesOf } from './entries.js';
+import { createEntries } from './entries.js';
 import { type Call, type ReadableEntries, type ReadStrategy, readWhole, runQueued, runRead } from './invoke.js';
-import { encodeIfLarge, encodeInSteps, isLarge, listingBytes, replyOf } from './listing.js';
+import { buildListingReply, encodeIfLarge, encodeInSteps, isLargeListing, listingBytes } from './listing.js';
 import { combineInSteps, isLargeCombination } from './set-algebra.js';
 import { maxGroupedArguments, type Step } from './step.js';
+
+/*
+ * Runs a connection's reads. Cheap reads run together after one read barrier, which waits until the local store is
+ * recent enough. A large or slow read runs alone, over several event loop turns if possible.
+ */
 
 /** A read with more arguments than this is not grouped with other reads. */
 export const maxInlineArguments = 128;
@@ -18,7 +23,7 @@ export const maxInlineArguments = 128;
 const maxEntriesPerTurn = 10_000;
 /** How long an incremental command may run per event loop turn. */
 const turnBudgetMs = 5;
-/** Maximum number of steps in one turn. */
+/** Maximum number of times that an incremental command's generator is resumed in one turn. */
 const maxStepsPerTurn = 50;
 /** A group of reads is cut off once its replies exceed this size. */
 const maxGroupReplyBytes = 524_288;
@@ -30,7 +35,7 @@ function isLong({ isLong = false, group }: ReadCommand): boolean {
   return isLong || group === 'scripting';
 }
 
-function needsSteps({ command, args, owner }: Step): boolean {
+function mustRunIncrementally({ command, args, owner }: Step): boolean {
   if (command.kind !== 'read' || !command.runInSteps) return false;
   return command.keys
     ? args.length > maxGroupedArguments
@@ -39,7 +44,7 @@ function needsSteps({ command, args, owner }: Step): boolean {
 
 /** Runs a read synchronously, with its own memory allowance. Command errors are thrown. */
 function readNow(step: Step, entries: ReadableEntries, call: Call = step): RespReply | typeof mustRunAlone {
-  if (step.args.length > maxInlineArguments || needsSteps(step)) return mustRunAlone;
+  if (step.args.length > maxInlineArguments || mustRunIncrementally(step)) return mustRunAlone;
   const result = runRead(call, entries, deferringStrategies[step.owner.client.writer.version], new Allowance());
   return result instanceof LargeRead ? mustRunAlone : result;
 }
@@ -56,7 +61,7 @@ class LargeRead {
 function deferringStrategy(version: RespVersion): ReadStrategy<RespReply | LargeRead> {
   return (command, call, entries) => {
     const listing = command.list?.(call.args, entries);
-    if (listing) return isLarge(listing) ? new LargeRead(listing) : replyOf(listing);
+    if (listing) return isLargeListing(listing) ? new LargeRead(listing) : buildListingReply(listing);
     const combination = command.combine?.(call.args, entries);
     if (!combination) return readWhole(command, call, entries);
     if (isLargeCombination(combination)) return new LargeRead(combination);
@@ -79,7 +84,7 @@ class FailedRead {
 /** Runs reads in order, stopping at the first that needs too much time or memory. */
 function readWithinLimits(steps: readonly Step[], find: Find): readonly (RespReply | FailedRead)[] {
   const { server } = steps[0]!.owner.client;
-  const entries = entriesOf(server, find);
+  const entries = createEntries(server, find);
   const results: (RespReply | FailedRead)[] = [];
   let totalBytes = 0;
   for (const step of steps) {
@@ -91,7 +96,7 @@ function readWithinLimits(steps: readonly Step[], find: Find): readonly (RespRep
     try {
       const reply = readNow(step, entries);
       if (reply === mustRunAlone) break;
-      const bytes = bytesOf(reply);
+      const bytes = replyMemoryBytes(reply);
       // A large reply may have to wait for memory, in which case the command is retried.
       if (bytes > smallBytes && !step.openReplyMemory().fits(bytes)) break;
       totalBytes += bytes;
@@ -118,7 +123,7 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
   const fail = (error: unknown): undefined => {
     for (const step of steps) step.fail(error);
   };
-  if (first.args.length > maxInlineArguments || needsSteps(first)) return end([]);
+  if (first.args.length > maxInlineArguments || mustRunIncrementally(first)) return end([]);
   let find: Find | undefined;
   try {
     find = cache.findNow();
@@ -126,7 +131,11 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
     return fail(error);
   }
   if (find) return end(readWithinLimits(steps, find));
-  const options = { barrier: first.early?.barrier, after: first.early?.order?.stamp, keys: () => keysOf(steps) };
+  const options = {
+    barrier: first.earlyBarrier?.barrier,
+    after: first.earlyBarrier?.order?.stamp,
+    keys: () => keysOf(steps),
+  };
   return cache.readStore(options, (lookup) => readWithinLimits(steps, lookup)).then(end, fail);
 }
 
@@ -161,9 +170,9 @@ export function estimateReplyBytes(step: Step): number {
   try {
     // This is only a trial, so nothing is tracked or counted.
     const { command, args, database } = step;
-    const entries = { ...entriesOf(server, metered(find)), countRead: undefined };
+    const entries = { ...createEntries(server, metered(find)), countRead: undefined };
     const reply = readNow(step, entries, { command, args, database });
-    return reply === mustRunAlone ? Number.POSITIVE_INFINITY : bytesOf(reply);
+    return reply === mustRunAlone ? Number.POSITIVE_INFINITY : replyMemoryBytes(reply);
   } catch {
     // The read may succeed once the preceding writes are applied.
     return smallBytes;
@@ -176,36 +185,36 @@ export async function readAlone(step: Step): Promise<RespReply> {
   const { server } = owner.client;
   const command = step.command as ReadCommand;
   if (command.list || command.combine) return readCollections(step);
-  if (needsSteps(step)) return readInSteps(step);
+  if (mustRunIncrementally(step)) return readInSteps(step);
   const memory = step.openReplyMemory();
   // A script must not be interrupted.
   const isUninterruptible = members !== undefined || command.runsScript;
   return memory.read((admit) =>
     server.cache.readStore(isUninterruptible ? {} : { admit }, (find) => {
       if (isLong(command)) memory.begin();
-      const entries = entriesOf(server, find);
+      const entries = createEntries(server, find);
       // The members are reads, so none of them needs `apply`.
       const reply = members
         ? members.map((member) => (member.isDone ? member.reply : runQueued(member, entries as Entries)))
         : runRead(step, entries, readWhole);
-      admit(bytesOf(reply));
+      admit(replyMemoryBytes(reply));
       return reply;
     }),
   );
 }
 
-/** Deferred work on collections. `kept` holds snapshots of them from the time of the read. */
+/** Deferred work on collections. It holds snapshots of them from the time of the read. */
 class DeferredRead {
-  readonly kept: readonly (KeptCollection | undefined)[];
-  readonly run: (kept: DeferredRead['kept']) => Promise<RespReply>;
+  readonly snapshots: readonly (KeptCollection | undefined)[];
+  readonly run: (snapshots: DeferredRead['snapshots']) => Promise<RespReply>;
 
   constructor(collections: Combination['collections'], run: DeferredRead['run']) {
-    this.kept = collections.map((collection) => collection?.keep());
+    this.snapshots = collections.map((collection) => collection?.keep());
     this.run = run;
   }
 
   release(): void {
-    for (const collection of this.kept) collection?.release();
+    for (const collection of this.snapshots) collection?.release();
   }
 }
 
@@ -220,9 +229,9 @@ function readCollections(step: Step): Promise<RespReply> {
   const nextTurn = (): Promise<void> => memory.nextTurn();
   const begin = (find: Find, admit: (bytes: number) => void): RespReply | DeferredRead => {
     const allowance = Allowance.current;
-    const result = runRead(step, entriesOf(server, find), deferringStrategies[version]);
+    const result = runRead(step, createEntries(server, find), deferringStrategies[version]);
     if (!(result instanceof LargeRead)) {
-      admit(bytesOf(result));
+      admit(replyMemoryBytes(result));
       return result;
     }
     const { work } = result;
@@ -233,8 +242,8 @@ function readCollections(step: Step): Promise<RespReply> {
       );
     }
     admit(listingBytes(work));
-    return new DeferredRead([work.collection], ([snapshots]) =>
-      encodeInSteps(work, snapshots!, version, nextTurn, allowance),
+    return new DeferredRead([work.collection], ([snapshot]) =>
+      encodeInSteps(work, snapshot!, version, nextTurn, allowance),
     );
   };
   return memory.read(async (admit) => {
@@ -247,8 +256,8 @@ function readCollections(step: Step): Promise<RespReply> {
         if (outcome instanceof DeferredRead) work = outcome;
         return outcome;
       });
-      const reply = found instanceof DeferredRead ? await found.run(found.kept) : found;
-      memory.hold(bytesOf(reply));
+      const reply = found instanceof DeferredRead ? await found.run(found.snapshots) : found;
+      memory.hold(replyMemoryBytes(reply));
       return reply;
     } finally {
       work?.release();
@@ -272,7 +281,7 @@ function readInSteps(step: Step): Promise<RespReply> {
     const nowMs = (): number => server.cache.nowMs();
     const find: Find = (key) => unlessExpired(currentFind(key), nowMs);
     // Suppress touches for each lookup, because the steps run after `runRead` has returned.
-    const entries = entriesOf(
+    const entries = createEntries(
       server,
       step.isNoTouch ? (key) => server.cache.store.withoutTouches(() => find(key)) : find,
     );
@@ -293,7 +302,7 @@ function readInSteps(step: Step): Promise<RespReply> {
         return allowance.run(runOneTurn);
       });
       if (done) {
-        memory.hold(bytesOf(value));
+        memory.hold(replyMemoryBytes(value));
         return value;
       }
       await memory.nextTurn();

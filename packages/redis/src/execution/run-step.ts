@@ -1,23 +1,23 @@
 import type { RespReply } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand } from '../command/command.js';
-import { ClockReading, classify, Step, type StepOwner } from './step.js';
+import { ClockReading, prepareStep, Step, type StepOwner } from './step.js';
 import { StepQueue } from './step-queue.js';
 
 /**
- * Runs the step that `make` returns, outside the connection's queue. `make` may return a reply instead. Rejects with a
- * `RespError` or a `DcacheError`.
+ * Runs the step that `createStep` returns, outside the connection's queue. `createStep` may return a reply instead.
+ * Rejects with a `RespError` or a `DcacheError`.
  */
 export function runStep(
   client: RespClient,
-  make: (owner: StepOwner) => Step | RespReply | Promise<RespReply>,
+  createStep: (owner: StepOwner) => Step | RespReply | Promise<RespReply>,
 ): Promise<RespReply> {
   return new Promise((resolve, reject) => {
-    const ended = ({ reply, error }: Step): void => (error === undefined ? resolve(reply) : reject(error));
-    const step = make({
+    const onStepEnd = ({ reply, error }: Step): void => (error === undefined ? resolve(reply) : reject(error));
+    const step = createStep({
       client,
       openReplyMemory: client.openReplyMemory,
       clockReading: () => new ClockReading(client.server),
-      ended,
+      onStepEnd,
     });
     if (!(step instanceof Step)) return resolve(step);
     if (step.isDone) return;
@@ -35,6 +35,6 @@ export function runCommand(command: RespCommand, args: Arguments, client: RespCl
   return runStep(client, (owner) =>
     command.kind === 'session'
       ? command.run(args, client)
-      : classify(new Step(owner, command, args, client.database, client.server.tracking.reader(client))),
+      : prepareStep(new Step(owner, command, args, client.database, client.server.tracking.createKeyTracker(client))),
   );
 }

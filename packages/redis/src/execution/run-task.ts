@@ -1,13 +1,16 @@
 import { DcacheError, type JobResult, RespError, type StepOutcome } from '@dcache/protocol/commands';
 import type { Arguments, RespServer } from '../command/command.js';
 import type { LeaderTask, TrackedStep } from '../command/leader-task.js';
-import { bytesOf } from '../node/reply-bytes.js';
+import { replyMemoryBytes } from '../node/reply-bytes.js';
 import { textOf } from '../syntax/arguments.js';
 import type { Step } from './step.js';
 import { roundResultOf } from './task-step.js';
 
 /** A task's replies need a memory reservation only if they exceed this size. */
 export const unreservedBytes = 65_536;
+
+/** The upper limit for `TaskHints.replyBytes`. */
+const maxHintBytes = 2 ** 26;
 
 /** Estimates based on a connection's recent tasks. */
 export interface TaskHints {
@@ -20,11 +23,13 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
   const first = steps[0]!;
   const { client } = first.owner;
   const { server } = client;
+  // Whether to send script sources instead of digests. Set once the leader reports an unknown digest.
   let hasTexts = false;
   let maxBytes =
     hints.replyBytes > unreservedBytes && first.openReplyMemory().fits(hints.replyBytes)
       ? hints.replyBytes
       : unreservedBytes;
+  // Halve the estimate for each task, so that one large reply stops affecting later reservations.
   hints.replyBytes >>= 1;
   while (!first.isDone) {
     const endTracking = server.tracking.beginWrite(client);
@@ -34,7 +39,7 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
       maxBytes,
       isAlone: endTracking !== undefined,
       hasTexts,
-      fits: (bytes) => bytes <= maxBytes || first.openReplyMemory().fits(bytes),
+      tryReserve: (bytes) => bytes <= maxBytes || first.openReplyMemory().fits(bytes),
     };
     let result: JobResult | undefined;
     try {
@@ -49,14 +54,14 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
           // Accumulate the count across rounds. An unfinished command is always the last one that ran.
           const step = steps[at]!;
           step.reply = Number(step.reply ?? 0) + round.count;
-          if (round.isOver) step.end(step.reply);
+          if (round.isFinished) step.end(step.reply);
         } else {
-          if (!(outcome instanceof DcacheError)) totalReplyBytes += bytesOf(outcome);
+          if (!(outcome instanceof DcacheError)) totalReplyBytes += replyMemoryBytes(outcome);
           endWithOutcome(steps[at]!, outcome);
         }
       }
       if (totalReplyBytes > unreservedBytes / 2)
-        hints.replyBytes = Math.max(hints.replyBytes, Math.min(2 * totalReplyBytes, 2 ** 26));
+        hints.replyBytes = Math.max(hints.replyBytes, Math.min(2 * totalReplyBytes, maxHintBytes));
     } finally {
       endTracking?.(result?.revisions ?? []);
     }
@@ -74,7 +79,7 @@ export function endWithOutcome(step: Step, outcome: StepOutcome): void {
 }
 
 function toTaskStep(
-  { requested, args, database, members, watched, remember, owner }: Step,
+  { requested, args, database, members, watched, trackKeys, owner }: Step,
   hasTexts: boolean,
 ): TrackedStep {
   const { server } = owner.client;
@@ -85,10 +90,11 @@ function toTaskStep(
         ? withScriptSource(step.requested.name, step.args, server)
         : step.args,
   });
-  if (members) return { kind: 'transaction', commands: members.map(toTaskCommand), watched, remember };
+  if (members) return { kind: 'transaction', commands: members.map(toTaskCommand), watched, trackKeys };
+  // A `part` step runs one round of a command that removes many items.
   const kind =
     requested.kind === 'change' && requested.runRound && (requested.hasRounds?.(args) ?? true) ? 'part' : 'single';
-  return { kind, commands: [toTaskCommand({ requested, args, database })], watched, remember };
+  return { kind, commands: [toTaskCommand({ requested, args, database })], watched, trackKeys };
 }
 
 /**

@@ -6,24 +6,24 @@ import { admitCommand } from '../connection/admission.js';
 import { commands } from '../connection/table.js';
 import { Monitors } from '../shared/monitors.js';
 import { Scripts, sha1 } from '../shared/scripts.js';
-import { receive } from './script-sharing.js';
+import { receiveScript } from './script-sharing.js';
 
 /** Clients of one node, and the scripts of this node and of another one. */
 function cluster() {
   const nodes = [new Scripts({ monotonicMs: () => 0 }), new Scripts({ monotonicMs: () => 0 })] as const;
   const send = ({ topic, parts }: RelayMessage): void =>
-    receive(parts[0]!, topic === RelayTopic.readerScript ? parts[1] : undefined, nodes[1]);
+    receiveScript(parts[0]!, topic === RelayTopic.readerScript ? parts[1] : undefined, nodes[1]);
   const server = {
     scripts: nodes[0],
     relay: { send, ask: async () => [] },
     monitors: new Monitors(),
-    isolation: { isOn: false },
+    isolation: { isIsolatedOrStuck: false },
   };
   const connect = (access: 'read' | 'write', authorization: string) => {
     const client = { access, authorization, writer: { version: 2 }, server } as unknown as RespClient;
     return (...words: readonly string[]): void => {
       const args = words.map((word) => Buffer.from(word));
-      const command = admitCommand(commands.named(args[0]!), args, client);
+      const command = admitCommand(commands.lookup(args[0]!), args, client);
       if (command.kind === 'session') void command.run(args, client);
     };
   };

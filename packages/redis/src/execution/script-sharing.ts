@@ -1,6 +1,6 @@
 import { type RelayMessage, RelayTopic } from '@dcache/protocol/commands';
 import type { RespClient, RespServer } from '../command/command.js';
-import { type Owner, writers } from '../shared/script-cache.js';
+import { type Owner, writersOwner } from '../shared/script-cache.js';
 import { type Script, type Scripts, sha1 } from '../shared/scripts.js';
 import { textOf } from '../syntax/arguments.js';
 
@@ -11,10 +11,13 @@ type Node = Pick<RespServer, 'scripts' | 'relay'>;
 /** Caches the owner ID of each client's read-only token, because hashing takes longer than a short script. */
 const ownerCache = new WeakMap<object, { readonly authorization: string; readonly owner: Owner }>();
 
-/** Returns the owner ID for the scripts that a client stores. The ID is the same on all nodes. */
+/**
+ * Returns the owner ID for the scripts that a client stores. Each read-only token has its own ID, and all other clients
+ * share one. The ID is the same on all nodes.
+ */
 export function ownerOf(client: Pick<RespClient, 'access' | 'authorization'>): Owner {
   const { access, authorization = '' } = client;
-  if (access !== 'read') return writers;
+  if (access !== 'read') return writersOwner;
   let state = ownerCache.get(client);
   if (state?.authorization !== authorization) {
     state = { authorization, owner: sha1(Buffer.from(authorization)).slice(0, 8) };
@@ -25,21 +28,21 @@ export function ownerOf(client: Pick<RespClient, 'access' | 'authorization'>): O
 
 /** Stores a script on all nodes, given its source. Throws a `RespError` if its shebang line is invalid. */
 export function storeScript(text: Uint8Array, owner: Owner, node: Node): Script {
-  return share(node.scripts.scriptOf(text), owner, node);
+  return shareScript(node.scripts.findOrParse(text), owner, node);
 }
 
 /** Stores a script for `owner` on all nodes, even if another owner has already stored it. */
-export function share(script: Script, owner: Owner, { scripts, relay }: Node): Script {
-  if (!scripts.cache.keep(script, owner)) return script;
+export function shareScript(script: Script, owner: Owner, { scripts, relay }: Node): Script {
+  if (!scripts.cache.store(script, owner)) return script;
   relay.send(messageOf(script, owner));
-  confirmationsOf(scripts).sent++;
+  ensureConfirmationState(scripts).sent++;
   return script;
 }
 
 /** Per node: the number of scripts sent, the latest confirmation request, and how many scripts that covers. */
 const confirmations = new WeakMap<Scripts, { sent: number; confirmed: number; confirmation: Promise<unknown> }>();
 
-function confirmationsOf(scripts: Scripts): NonNullable<ReturnType<typeof confirmations.get>> {
+function ensureConfirmationState(scripts: Scripts): NonNullable<ReturnType<typeof confirmations.get>> {
   const state = confirmations.get(scripts) ?? { sent: 0, confirmed: 0, confirmation: Promise.resolve() };
   confirmations.set(scripts, state);
   return state;
@@ -47,19 +50,19 @@ function confirmationsOf(scripts: Scripts): NonNullable<ReturnType<typeof confir
 
 /** Resolves once all responsive nodes have this node's scripts. An empty query suffices, as delivery is ordered. */
 export function waitUntilShared({ scripts, relay }: Node): Promise<unknown> {
-  const state = confirmationsOf(scripts);
+  const state = ensureConfirmationState(scripts);
   if (state.confirmed < state.sent) state.confirmation = relay.ask([]);
   state.confirmed = state.sent;
   return state.confirmation;
 }
 
-/** Stores a script that another node has sent. */
-export function receive(text: Uint8Array, reader: Uint8Array | undefined, scripts: Scripts): void {
-  scripts.cache.keep(scripts.scriptOf(text), reader ? textOf(reader) : writers);
+/** Stores a script that another node has sent. `ownerId` is set only if a read-only client stored it. */
+export function receiveScript(text: Uint8Array, ownerId: Uint8Array | undefined, scripts: Scripts): void {
+  scripts.cache.store(scripts.findOrParse(text), ownerId ? textOf(ownerId) : writersOwner);
 }
 
 function messageOf({ text }: Script, owner: Owner): RelayMessage {
-  return owner === writers
+  return owner === writersOwner
     ? { topic: RelayTopic.script, parts: [text] }
     : { topic: RelayTopic.readerScript, parts: [text, Buffer.from(owner)] };
 }

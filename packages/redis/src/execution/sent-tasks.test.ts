@@ -4,12 +4,12 @@ import { utf8 } from '@dcache/base';
 import { DcacheError, decodeJobRequest, type JobResult } from '@dcache/protocol/commands';
 import { HandClock, turn } from '@dcache/testing';
 import type { RespServer } from '../command/command.js';
-import { type LeaderTask, TaskStop } from '../command/leader-task.js';
+import { type LeaderTask, StopSignal } from '../command/leader-task.js';
 import { commands } from '../connection/table.js';
 import { GuestTasks, receiptsOf } from './guest-tasks.js';
 import { SentTasks } from './sent-tasks.js';
 
-const server = { commandNamed: (name: Uint8Array) => commands.named(name) } as RespServer;
+const server = { commandNamed: (name: Uint8Array) => commands.lookup(name) } as RespServer;
 
 /** A follower and its leader. The test delivers the requests, and ends the tasks. */
 function make() {
@@ -36,13 +36,13 @@ function make() {
   return {
     ...{ clock, state, requests, running, sent, guests, results },
     /** Sends one task for each text, which has the names of its commands. */
-    send: async (texts: readonly string[], stop?: TaskStop): Promise<void> => {
+    send: async (texts: readonly string[], stop?: StopSignal): Promise<void> => {
       for (const [at, text] of texts.entries()) {
         const steps = text
           .split(' ')
           .map((name) => ({ kind: 'single' as const, commands: [{ database: 0, args: [utf8(name)] }], watched: [] }));
         const flags = { isAlone: false, hasTexts: false };
-        void sent.run({ steps, version: 2, maxBytes: 1, fits: () => true, stop, ...flags }).then((result) => {
+        void sent.run({ steps, version: 2, maxBytes: 1, tryReserve: () => true, stop, ...flags }).then((result) => {
           const plain = (one: unknown): unknown => (one instanceof DcacheError ? one.code : one);
           results[at] = result instanceof DcacheError ? result.code : result.outcomes.map(plain);
         });
@@ -67,13 +67,13 @@ test('after the failure of the leader, a task with a receipt has its result, and
   const { state, sent, results, send, deliver, receipt } = make();
   await send(['incr', 'incr', 'incr', 'incr']);
   await deliver();
-  sent.confirm(receipt(0, [7]));
+  sent.onReceipt(receipt(0, [7]));
   state.term = 4;
   sent.onLinkBroken();
   // The receipt is in the log before the first entry of the next leader.
-  sent.confirm(receipt(2, [8]));
+  sent.onReceipt(receipt(2, [8]));
   // A client of an earlier version can write receipts, but does not know the nonce.
-  sent.confirm(receipt(3, [9]).fill(0, 0, 8));
+  sent.onReceipt(receipt(3, [9]).fill(0, 0, 8));
   await turn();
   assert.deepEqual(results, [[7], [], [8], []]);
 });
@@ -82,9 +82,9 @@ test('a receipt has small reads, but no large replies', async () => {
   const { state, sent, results, send, deliver, receipt } = make();
   await send(['get incr', 'eval incr', 'strlen incr']);
   await deliver();
-  sent.confirm(receipt(0, [new Uint8Array(10_000), 1], 10_000));
-  sent.confirm(receipt(1, [new Uint8Array(100_000), 2], 100_000));
-  sent.confirm(receipt(2, [5, 3]));
+  sent.onReceipt(receipt(0, [new Uint8Array(10_000), 1], 10_000));
+  sent.onReceipt(receipt(1, [new Uint8Array(100_000), 2], 100_000));
+  sent.onReceipt(receipt(2, [5, 3]));
   state.term = 4;
   sent.onLinkBroken();
   await turn();
@@ -144,21 +144,21 @@ test('tasks for another term do not run', async () => {
 
 test('the leader stops the tasks of a node whose connection has ended', async () => {
   const { running, guests, send, deliver } = make();
-  await send(['blpop'], new TaskStop());
+  await send(['blpop'], new StopSignal());
   await deliver();
-  guests.leave(3);
+  guests.stopTasksFrom(3);
   assert.equal(running[0]!.task.stop!.isStopped, false);
-  guests.leave(2);
+  guests.stopTasksFrom(2);
   assert.equal(running[0]!.task.stop!.isStopped, true);
 });
 
 test('a timeout does not lose a large item that is on its way', async () => {
   const { state, running, sent, results, send, deliver, pass, receipt } = make();
-  const [stop, item] = [new TaskStop(), new Uint8Array(100_000)];
+  const [stop, item] = [new StopSignal(), new Uint8Array(100_000)];
   state.sendMs = 200;
   await send(['blpop'], stop);
   await deliver();
-  sent.confirm(receipt(0, [item], item.length));
+  sent.onReceipt(receipt(0, [item], item.length));
   running[0]!.end({ outcomes: [item] });
   await turn();
   stop.stop();
@@ -172,7 +172,7 @@ test('a timeout does not lose a large item that is on its way', async () => {
 test('a task that its leader has given up is not given back while its entry can be applied', async () => {
   for (const ending of ['applied', 'not applied', 'never known']) {
     const { state, running, sent, results, send, deliver, pass, receipt } = make();
-    await send(['blpop'], new TaskStop());
+    await send(['blpop'], new StopSignal());
     await deliver();
     state.isCommitting = false;
     running[0]!.end(new DcacheError('unknown-outcome', 'index 7 was not applied in time'));
@@ -181,7 +181,7 @@ test('a task that its leader has given up is not given back while its entry can 
       await deliver();
     }
     assert.deepEqual(results, [], 'the leader has ended the request, and reads have their barrier');
-    if (ending === 'applied') sent.confirm(receipt(0, [7]));
+    if (ending === 'applied') sent.onReceipt(receipt(0, [7]));
     state.isCommitting = ending !== 'never known';
     await pass(ending === 'never known' ? 11_000 : 50);
     assert.deepEqual(results, [{ applied: [7], 'not applied': [], 'never known': 'unknown-outcome' }[ending]]);

@@ -15,7 +15,9 @@ import type { Arguments, ReadCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
 import { Allowance } from '../node/allowance.js';
-import { syntaxError, word } from '../syntax/arguments.js';
+import { keywordOf, syntaxError } from '../syntax/arguments.js';
+
+/* Union, intersection and difference of sets and sorted sets. */
 
 /** The number of items to process between time checks. */
 const itemsPerStep = 1_000;
@@ -94,7 +96,10 @@ const subtract: Combine = function* ([first, ...others]) {
   const excludedNames = new TextSet();
   for (const other of others)
     if (other.items && other.items.size * smallSetRatio <= size)
-      yield* forEach(other, ({ member }) => excludedNames.add(nameOf(member)).size > 0);
+      yield* forEach(other, ({ member }) => {
+        excludedNames.add(nameOf(member));
+        return true;
+      });
   yield* forEach(first!, (candidate) => {
     const isExcluded = excludedNames.size > 0 && excludedNames.has(nameOf(candidate.member));
     if (!isExcluded && largeOperands.every(({ items }) => !items!.has(candidate.member)))
@@ -122,13 +127,13 @@ export function unweighted(how: Combining['how']): Combining {
 }
 
 /** Removes duplicate keys, preserving order, so that a repeated key does not multiply the work. */
-export function distinct(keys: Arguments): Arguments {
+export function distinctKeys(keys: Arguments): Arguments {
   return [...new TextMap(keys.map((key) => [nameOf(key), key])).values()];
 }
 
 /** Removes redundant keys. A difference keeps a repeat of its first key, because that makes the result empty. */
 export function neededKeys(how: Combining['how'], keys: Arguments): Arguments {
-  return how === 'difference' ? [keys[0]!, ...distinct(keys.slice(1))] : distinct(keys);
+  return how === 'difference' ? [keys[0]!, ...distinctKeys(keys.slice(1))] : distinctKeys(keys);
 }
 
 /** Defines a command that reads several collections. */
@@ -151,7 +156,7 @@ export function countIntersection(
 ): Combination {
   let maxCount = 0;
   for (let at = from; at < args.length; at += 2) {
-    if (word(args[at]) !== 'LIMIT' || at + 1 >= args.length) throw syntaxError();
+    if (keywordOf(args[at]) !== 'LIMIT' || at + 1 >= args.length) throw syntaxError();
     maxCount = Number(parseInteger(args[at + 1]!) ?? -1n);
     if (maxCount < 0) throw new RespError("ERR LIMIT can't be negative");
   }

@@ -5,7 +5,7 @@
 import { DcacheError, isUnknownOutcome, RespError, type RespReply } from '@dcache/protocol/commands';
 import { maxReadBytes, tooManyBytes } from '@dcache/state';
 import type { Arguments, Division } from '../command/command.js';
-import { bytesOf } from '../node/reply-bytes.js';
+import { replyMemoryBytes } from '../node/reply-bytes.js';
 import { encodeIfLarge } from './listing.js';
 import { runTask } from './run-task.js';
 import { maxGroupedArguments, nestedOwner, Step } from './step.js';
@@ -14,17 +14,17 @@ import { writeAlone } from './write-batch.js';
 /** Runs the slices sequentially. Continues even if the client disconnects, so that the whole command is applied. */
 export async function runInSlices(step: Step, { from, to, isCounted, check }: Division): Promise<RespReply> {
   const { args, owner } = step;
-  const { slices } = owner.client.server.resources;
-  const listAt = (at: number): Arguments => args.slice(at, Math.min(to, at + maxGroupedArguments));
+  const { slices: timeSlices } = owner.client.server.resources;
+  const sliceAt = (at: number): Arguments => args.slice(at, Math.min(to, at + maxGroupedArguments));
   // Validate everything first, so that an invalid argument rejects the whole command.
   for (let at = from; check && at < to; at += maxGroupedArguments) {
-    for (const arg of listAt(at)) check(arg);
-    await slices.next();
+    for (const arg of sliceAt(at)) check(arg);
+    await timeSlices.next();
   }
   const replies: RespReply[] = [];
   let bytes = 0;
   for (let at = from; at < to; at += maxGroupedArguments) {
-    const list = listAt(at);
+    const list = sliceAt(at);
     const head = isCounted ? [...args.slice(0, from - 1), Buffer.from(`${list.length}`)] : args.slice(0, from);
     try {
       if (bytes > maxReadBytes) throw tooManyBytes();
@@ -33,16 +33,16 @@ export async function runInSlices(step: Step, { from, to, isCounted, check }: Di
       const isRefusal = error instanceof DcacheError || error instanceof RespError;
       throw at > from && isRefusal ? partialFailureError(at - from, error) : error;
     }
-    bytes += bytesOf(replies.at(-1));
+    bytes += replyMemoryBytes(replies.at(-1));
     step.openReplyMemory().hold(bytes);
-    await slices.next();
+    await timeSlices.next();
   }
   if (!Array.isArray(replies[0])) return replies.reduce((sum: number, reply) => sum + Number(reply), 0);
   return encodeIfLarge(replies.flat(), owner.client.writer.version, () => step.openReplyMemory().nextTurn());
 }
 
-async function runSlice({ owner, requested, database, remember }: Step, args: Arguments): Promise<RespReply> {
-  const slice = new Step(nestedOwner(owner), requested, args, database, remember);
+async function runSlice({ owner, requested, database, trackKeys }: Step, args: Arguments): Promise<RespReply> {
+  const slice = new Step(nestedOwner(owner), requested, args, database, trackKeys);
   for (const arg of args) slice.bytes += arg.length;
   try {
     if (requested.kind === 'write' && !requested.fallbackFor?.(args)) return await writeAlone(slice);
@@ -54,6 +54,7 @@ async function runSlice({ owner, requested, database, remember }: Step, args: Ar
   }
 }
 
+/** The error for a command that failed after its first `count` keys or items were applied. */
 function partialFailureError(count: number, cause: DcacheError | RespError): DcacheError {
   const message = `the command was applied to the first ${count} keys or items, and then failed: ${cause.message}`;
   const statesOutcome =

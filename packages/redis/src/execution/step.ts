@@ -6,13 +6,13 @@ import {
   type RespReply,
   type WriteOrder,
 } from '@dcache/protocol/commands';
-import type { Arguments, Division, Queued, RespClient, RespCommand, RespServer } from '../command/command.js';
+import type { Arguments, Division, QueuedCommand, RespClient, RespCommand, RespServer } from '../command/command.js';
 import type { ReplyReservation } from '../node/resources.js';
 import type { Message } from '../shared/message-batch.js';
-import { failureOf, toError } from '../syntax/errors.js';
+import { toError, toErrorOrRethrow } from '../syntax/errors.js';
 import { checkWrite } from '../syntax/sizes.js';
 import type { TrackKeys } from './invoke.js';
-import { isForLeader } from './publishing.js';
+import { isMarkedForLeader } from './publishing.js';
 import { isShareable } from './single-write.js';
 
 /** A write with more arguments than this is not grouped with other steps. */
@@ -53,7 +53,7 @@ export interface StepOwner {
   /** Returns the clock reading shared by the commands that are currently being admitted. */
   readonly clockReading: () => ClockReading;
   /** Called when a step has its reply. */
-  readonly ended: (step: Step) => void;
+  readonly onStepEnd: (step: Step) => void;
 }
 
 /** A read barrier started while earlier commands were running. `order` belongs to the last of their batches. */
@@ -75,7 +75,7 @@ export class Step {
   readonly args: Arguments;
   readonly database: number;
   /** Records the keys that this step reads. Set only if the client uses CLIENT TRACKING. */
-  readonly remember: TrackKeys | undefined;
+  readonly trackKeys: TrackKeys | undefined;
   readonly startMs: number;
   /**
    * How the step would run by itself. A `read` or `write` may still join an adjacent step's task.
@@ -89,6 +89,7 @@ export class Step {
   message: Message | undefined = undefined;
   /** Overrides how an `alone` or `engine` step runs. By default, the command's kind decides. */
   run: (() => RespReply | Promise<RespReply>) | undefined = undefined;
+  /** The log command, if it can be built without reading any data. */
   write: Command | undefined = undefined;
   /** The argument range to split, if the command runs in slices. */
   division: Division | undefined = undefined;
@@ -99,7 +100,7 @@ export class Step {
   bytes = 0;
   /** The number of writes that precede this step in its batch's transaction. */
   writeIndex = 0;
-  early: EarlyBarrier | undefined = undefined;
+  earlyBarrier: EarlyBarrier | undefined = undefined;
   reply: RespReply = undefined;
   /** The cause of an error reply. */
   error: unknown = undefined;
@@ -108,14 +109,14 @@ export class Step {
   isSilent = false;
   replyMemory: ReplyReservation | undefined = undefined;
 
-  constructor(owner: StepOwner, requested: RespCommand, args: Arguments, database: number, remember?: TrackKeys) {
+  constructor(owner: StepOwner, requested: RespCommand, args: Arguments, database: number, trackKeys?: TrackKeys) {
     this.owner = owner;
     this.startMs = owner.clockReading().startMs;
     this.requested = requested;
     this.command = requested;
     this.args = args;
     this.database = database;
-    this.remember = remember;
+    this.trackKeys = trackKeys;
   }
 
   /** Whether CLIENT NO-TOUCH applies. As in Redis, it does not apply to `TOUCH`. */
@@ -132,7 +133,7 @@ export class Step {
   end(reply: RespReply): void {
     this.reply = reply;
     this.isDone = true;
-    this.owner.ended(this);
+    this.owner.onStepEnd(this);
   }
 
   fail(error: unknown): void {
@@ -142,8 +143,11 @@ export class Step {
   }
 }
 
-/** Sets the `kind` of a data command's step, or finishes it if it has nothing to do. Throws a `RespError`. */
-export function classify(step: Step): Step {
+/**
+ * Decides how a data command's step runs, and sets its `kind` and related fields. An early return leaves the kind as
+ * `alone`. Finishes the step if it has nothing to do. Throws a `RespError`.
+ */
+export function prepareStep(step: Step): Step {
   const { requested, args, database, owner } = step;
   for (const arg of args) step.bytes += arg.length;
   const { server } = owner.client;
@@ -190,14 +194,14 @@ function plainForm(command: RespCommand & { kind: 'change' }, args: Arguments): 
 
 /** The owner of steps whose replies become part of another reply. */
 export function nestedOwner({ client, openReplyMemory, clockReading }: StepOwner): StepOwner {
-  return { client, openReplyMemory, clockReading, ended: ignore };
+  return { client, openReplyMemory, clockReading, onStepEnd: ignore };
 }
 
 /** Turns `step` into a transaction of the queued commands. The caller must run any session commands itself. */
-export function classifyTransaction(step: Step, queue: readonly Queued[], watched: readonly Check[]): Step {
-  const { owner, remember } = step;
+export function prepareTransaction(step: Step, queue: readonly QueuedCommand[], watched: readonly Check[]): Step {
+  const { owner, trackKeys } = step;
   const memberOwner = nestedOwner(owner);
-  const members = queue.map(({ command, args, database }) => new Step(memberOwner, command, args, database, remember));
+  const members = queue.map(({ command, args, database }) => new Step(memberOwner, command, args, database, trackKeys));
   step.members = members;
   step.watched = watched;
   const { limits } = owner.client.server;
@@ -206,11 +210,11 @@ export function classifyTransaction(step: Step, queue: readonly Queued[], watche
   let hasRead = false;
   for (const member of members) {
     try {
-      if (isForLeader(member.requested, member.args)) member.kind = 'task';
+      if (isMarkedForLeader(member.requested, member.args)) member.kind = 'task';
       else if (member.requested.kind === 'session') member.end(undefined);
-      else if (classify(member).write) checkWrite(member.write!, limits);
+      else if (prepareStep(member).write) checkWrite(member.write!, limits);
     } catch (error) {
-      member.end(failureOf(error));
+      member.end(toErrorOrRethrow(error));
     }
     step.bytes += member.bytes;
     hasWrite ||= member.kind === 'write';
@@ -218,6 +222,7 @@ export function classifyTransaction(step: Step, queue: readonly Queued[], watche
     isTask ||= (!member.isDone && member.kind !== 'write' && member.kind !== 'read') || mayNeedTask(member);
   }
   // Mixing reads and writes needs a task: a read in a batch can miss its position, but EXEC must return every reply.
-  step.kind = isTask || (hasWrite && hasRead) ? 'task' : hasWrite ? 'write' : 'alone';
+  if (isTask || (hasWrite && hasRead)) step.kind = 'task';
+  else step.kind = hasWrite ? 'write' : 'alone';
   return step;
 }

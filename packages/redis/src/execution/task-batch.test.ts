@@ -13,12 +13,12 @@ function compute(node: HandNode, tasks: readonly LeaderTask[], isSingle = false)
     () => node.server,
     () => {},
   );
-  const fresh = { settle: () => {}, sinceMs: 0, plan: undefined, isParked: false, isTaken: false, failures: 0 };
+  const fresh = { settle: () => {}, queuedAtMs: 0, plan: undefined, isParked: false, isTaken: false, failures: 0 };
   const queued = tasks.map((task) => ({ ...fresh, task }));
   const batch = new TaskBatch(node.server, parked, queued, isSingle);
   const write = batch.compute(node.find, 1);
   const outcomes = queued.map((one) =>
-    batch.taken
+    batch.takenTasks
       .find((run) => run.queued === one)
       ?.outcomes.map(shown)
       .join(' '),
@@ -56,7 +56,7 @@ test('a step that fails without a write has its error, and the batch goes on', (
 test('a step whose reply has no memory is undone with its messages, and the earlier steps stay', () => {
   const node = new HandNode();
   const script = "EVAL redis.call('SET','a','1')\tredis.call('PUBLISH','c','m')\treturn\tstring.rep('x',5000) 0";
-  const tight = { ...node.task(script), fits: (bytes: number) => bytes < 1_000 };
+  const tight = { ...node.task(script), tryReserve: (bytes: number) => bytes < 1_000 };
   const { batch, write, outcomes } = compute(node, [
     node.task('BLPOP q 0'),
     node.task('RPUSH q x'),
@@ -64,7 +64,7 @@ test('a step whose reply has no memory is undone with its messages, and the earl
     node.task('INCR n'),
   ]);
   assert.deepEqual(outcomes, ['*2 q x', ':1', '', undefined]);
-  assert.ok(batch.taken.at(-1)!.neededBytes! >= 5_000);
+  assert.ok(batch.takenTasks.at(-1)!.neededBytes! >= 5_000);
   node.apply(write as Command);
   assert.deepEqual([node.machine.keyCount, batch.effects.length], [0, 0]);
 });

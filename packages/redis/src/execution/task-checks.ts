@@ -6,7 +6,7 @@ import type { RespCache } from '../node/cache.js';
  * itself first evict keys from an overfull store or remove expired fields. Only keys that this can affect need a check
  * (docs/design/scripts.md#from-a-script-to-a-log-entry).
  */
-export function checksOfTasks({ store, usage, eviction }: RespCache, nowMs: number): NeedsCheck {
+export function createCheckFilter({ store, usage, eviction }: RespCache, nowMs: number): NeedsCheck {
   const stats = eviction === 'none' ? undefined : usage.stats();
   const mayEvict = stats !== undefined && stats.liveBytes > stats.maxBytes;
   const mayExpire = (store.nextExpiryMs() ?? Number.POSITIVE_INFINITY) <= nowMs;

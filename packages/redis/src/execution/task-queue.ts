@@ -12,7 +12,7 @@ import { isRefused, nameOf } from '@dcache/state';
 import type { RespServer } from '../command/command.js';
 import type { LeaderTask } from '../command/leader-task.js';
 import type { Transact } from '../node/cache.js';
-import { checkRefused } from '../syntax/arguments.js';
+import { throwIfRejected } from '../syntax/arguments.js';
 import { isCausedByContent } from '../syntax/errors.js';
 import { ParkedTasks, type QueuedTask } from './parked-tasks.js';
 import { type BatchedTask, TaskBatch } from './task-batch.js';
@@ -66,11 +66,11 @@ export class TaskQueue {
   /** Queues a task and resolves with its result. Never rejects. A returned error applies to all steps. */
   run(task: LeaderTask): Promise<JobResult | DcacheError> {
     return new Promise((settle) => {
-      const sinceMs = this.#server().clock.monotonicMs();
+      const queuedAtMs = this.#server().clock.monotonicMs();
       const queuedTask: QueuedTask = {
         task,
         settle,
-        sinceMs,
+        queuedAtMs,
         plan: undefined,
         isParked: false,
         isTaken: false,
@@ -105,7 +105,7 @@ export class TaskQueue {
     let batch: TaskBatch | undefined;
     const compute: Transact = (find, nowMs) => {
       batch ??= this.#nextBatch();
-      const taken = batch.taken;
+      const taken = batch.takenTasks;
       const write = batch.compute(find, nowMs);
       this.#requeueUnreached(batch, taken);
       return write;
@@ -132,8 +132,8 @@ export class TaskQueue {
    */
   #dropOverdue(): void {
     const cutoffAtMs = this.#server().clock.monotonicMs() - maxQueuedMs;
-    const isOverdue = ({ sinceMs, plan }: QueuedTask): boolean => sinceMs < cutoffAtMs && !plan;
-    if (!this.#tasks[0] || this.#tasks[0].sinceMs >= cutoffAtMs) return;
+    const isOverdue = ({ queuedAtMs, plan }: QueuedTask): boolean => queuedAtMs < cutoffAtMs && !plan;
+    if (!this.#tasks[0] || this.#tasks[0].queuedAtMs >= cutoffAtMs) return;
     const text = `the leader could not start the command within ${maxQueuedMs} ms; nothing was done`;
     for (const queuedTask of this.#tasks)
       if (isOverdue(queuedTask)) this.#settle(queuedTask, new DcacheError('busy', text));
@@ -150,7 +150,7 @@ export class TaskQueue {
     if (unreachedTasks.length > 0) this.#tasks = [...unreachedTasks, ...this.#tasks];
     for (const { queued: queuedTask } of previousTasks)
       if (queuedTask.task.stop?.isStopped) this.#stopWaiting(queuedTask);
-    this.#parked.markReady(batch.unserved);
+    this.#parked.markReady(batch.unservedKeys);
     if (this.#tasks.length > 0) this.#requestBatch();
   }
 
@@ -162,7 +162,7 @@ export class TaskQueue {
       const write = batch.writes[at]!;
       if (isRefused(results[at]!) && 'key' in write) rejections.set(nameOf(write.key), results[at]!);
     }
-    if (rejections.size > 0) this.#parked.markReady(batch.names);
+    if (rejections.size > 0) this.#parked.markReady(batch.awaitedKeys);
     const isFullyRejected = rejections.size > 0 && results.every(isRefused);
     // A full cache judges a transaction by its first write. Retry separately, since a later step may only delete.
     if (isFullyRejected && batch.stepCount > 1) return this.#requeue(batch, batch.stepCount);
@@ -173,7 +173,7 @@ export class TaskQueue {
     if (batch.usesStream) publisher.commit(runEffects);
     else runEffects();
     const revision = reply?.revision ?? cache.revision;
-    for (const { queued: queuedTask, outcomes, written, neededBytes, lacksScript, hasPublished } of batch.taken) {
+    for (const { queued: queuedTask, outcomes, written, neededBytes, lacksScript, hasPublished } of batch.takenTasks) {
       if (rejections.size > 0)
         for (const [at, names] of written.entries())
           outcomes[at] = rejectionErrorFor(names, rejections) ?? outcomes[at];
@@ -189,7 +189,7 @@ export class TaskQueue {
   #onChecksFailed(batch: TaskBatch, reply: Reply): void {
     if (reply.type !== ReplyType.preconditionFailed)
       return this.#onFailed(batch, new DcacheError('unknown-outcome', 'the response was lost'), false);
-    if (batch.taken.every(({ queued: queuedTask }) => ++queuedTask.failures < maxFailures))
+    if (batch.takenTasks.every(({ queued: queuedTask }) => ++queuedTask.failures < maxFailures))
       return this.#requeue(batch, 0);
     const message = `the command conflicted with other clients' writes ${maxFailures} times; nothing was done`;
     this.#onFailed(batch, new DcacheError('busy', message), false);
@@ -208,11 +208,11 @@ export class TaskQueue {
     const otherTasks = hasNotRun
       ? [...this.#tasks.splice(0), ...this.#parked.all.filter(({ isTaken }) => !isTaken)]
       : [];
-    for (const queuedTask of [...batch.tasks, ...batch.taken.map((batched) => batched.queued), ...otherTasks])
+    for (const queuedTask of [...batch.tasks, ...batch.takenTasks.map((batched) => batched.queued), ...otherTasks])
       this.#settle(queuedTask, result);
     // Items taken by the failed batch may still be available to other parked tasks. Skip this on a node that rejects
     // every batch, because `markReady` requests another batch and would loop forever.
-    if (!hasNotRun) this.#parked.markReady(batch.names);
+    if (!hasNotRun) this.#parked.markReady(batch.awaitedKeys);
   }
 
   /**
@@ -223,9 +223,9 @@ export class TaskQueue {
     batch.release();
     this.#individualRetries += individualRetries;
     this.#tasks = [...batch.tasks, ...this.#tasks];
-    for (const { queued: queuedTask } of batch.taken)
+    for (const { queued: queuedTask } of batch.takenTasks)
       if (queuedTask.task.stop?.isStopped) this.#stopWaiting(queuedTask);
-    this.#parked.markReady(batch.names);
+    this.#parked.markReady(batch.awaitedKeys);
     if (this.#tasks.length > 0) this.#requestBatch();
   }
 
@@ -238,7 +238,7 @@ export class TaskQueue {
 /** Returns the error for a step if the cache rejected a write to any of its keys. */
 function rejectionErrorFor(names: readonly string[], rejections: TextMap<Reply>): RespError | undefined {
   try {
-    for (const name of names) if (rejections.has(name)) checkRefused(rejections.get(name)!);
+    for (const name of names) if (rejections.has(name)) throwIfRejected(rejections.get(name)!);
   } catch (error) {
     if (error instanceof RespError) return error;
     throw error;

@@ -7,7 +7,7 @@ import { GuestTasks } from './guest-tasks.js';
 import { keyNamesOf } from './invoke.js';
 import { SentTasks } from './sent-tasks.js';
 import { notRun, TaskQueue } from './task-queue.js';
-import { commandOf } from './task-step.js';
+import { requireCommand } from './task-step.js';
 
 /**
  * A blocking command that comes back unserved after this long is assumed to have been parked, and its timeout for
@@ -40,9 +40,9 @@ export class TaskRouter {
     const sent = new SentTasks({ link, barrier, fence, clock });
     const guests = new GuestTasks(link, (task) => queue.run(task));
     link.onRequest = (...request) => guests.receive(...request);
-    link.onLeave = (id) => guests.leave(id);
+    link.onLeave = (id) => guests.stopTasksFrom(id);
     link.onResults = (payload) => sent.receive(payload);
-    link.onReceipt = (content) => sent.confirm(content);
+    link.onReceipt = (content) => sent.onReceipt(content);
     link.onGap = () => sent.onLogGap();
     link.onBreak = () => {
       sent.onLinkBroken();
@@ -83,10 +83,10 @@ export class TaskRouter {
 
   /** Sends a task to the leader. The leader cannot track keys for our clients, so track all keys that it may read. */
   #send(task: LeaderTask): Promise<JobResult | DcacheError> {
-    for (const { commands, remember } of task.steps)
-      for (const { args } of remember ? commands : []) {
-        const command = commandOf(args, this.#server());
-        if (command.kind === 'read' || command.runsScript) remember!(keyNamesOf(command, args));
+    for (const { commands, trackKeys } of task.steps)
+      for (const { args } of trackKeys ? commands : []) {
+        const command = requireCommand(args, this.#server());
+        if (command.kind === 'read' || command.runsScript) trackKeys!(keyNamesOf(command, args));
       }
     return this.#cluster!.sent.run(task);
   }

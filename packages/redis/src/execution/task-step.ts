@@ -2,17 +2,17 @@ import { RespError, type RespReply, type StepOutcome } from '@dcache/protocol/co
 import type { Arguments, Entries, RespCommand, RespServer, RoundResult } from '../command/command.js';
 import type { TrackedStep } from '../command/leader-task.js';
 import { textOf } from '../syntax/arguments.js';
-import { runOn, runQueued } from './invoke.js';
+import { runCall, runQueued } from './invoke.js';
 
 /** Looks up a task's command. Throws a `RespError` if it comes from a newer version and is unknown here. */
-export function commandOf(args: Arguments, server: RespServer): RespCommand {
+export function requireCommand(args: Arguments, server: RespServer): RespCommand {
   const command = server.commandNamed(args[0]!);
   if (command) return command;
   throw new RespError(`ERR the leader does not support the command '${textOf(args[0]!)}'; finish the upgrade`);
 }
 
 /** Whether a step refers to a script digest that this node does not recognize. */
-export function lacksScript({ commands }: TrackedStep, server: RespServer): boolean {
+export function usesUnknownScript({ commands }: TrackedStep, server: RespServer): boolean {
   return commands.some(
     ({ args }) => server.commandNamed(args[0]!)?.name.startsWith('evalsha') && !server.scripts.get(textOf(args[1]!)),
   );
@@ -32,28 +32,31 @@ export function waitsForMessages({ commands }: TrackedStep, previousStep: Tracke
 }
 
 /** Runs one step of a task. If this throws, the caller must undo the step. */
-export function runTaskStep({ kind, commands, remember }: TrackedStep, entries: Entries): RespReply {
+export function runTaskStep({ kind, commands, trackKeys }: TrackedStep, entries: Entries): RespReply {
   const calls = commands.map(({ args, database }) => ({
-    command: commandOf(args, entries.server),
+    command: requireCommand(args, entries.server),
     args,
     database,
-    remember,
+    trackKeys,
   }));
   if (kind === 'transaction') return calls.map((call) => runQueued(call, entries));
   const call = calls[0]!;
   const { command, args } = call;
   if (kind === 'part' && command.kind === 'change' && command.runRound)
     return toOutcome(command.runRound(args, entries));
-  return runOn(call, entries);
+  return runCall(call, entries);
 }
 
 /** Encodes a round's result as two integers, so that it can be sent between nodes. */
-function toOutcome({ count, isOver }: RoundResult): RespReply {
-  return [count, Number(isOver)];
+function toOutcome({ count, isFinished }: RoundResult): RespReply {
+  return [count, Number(isFinished)];
 }
 
-/** Decodes the result of a `part` step. Returns undefined if the step failed or is of another kind. */
+/**
+ * Decodes the result of a `part` step. Returns undefined if the step failed or is of another kind. A `part` step runs
+ * one round of a command that removes many items.
+ */
 export function roundResultOf({ kind }: TrackedStep, outcome: StepOutcome): RoundResult | undefined {
   if (kind !== 'part' || !Array.isArray(outcome)) return undefined;
-  return { count: Number(outcome[0]), isOver: outcome[1] === 1 };
+  return { count: Number(outcome[0]), isFinished: outcome[1] === 1 };
 }

@@ -3,7 +3,7 @@
 import { DcacheError } from '@dcache/protocol/commands';
 import type { RespServer } from '../command/command.js';
 import { isUnavailable } from '../syntax/errors.js';
-import { isForLeader } from './publishing.js';
+import { isMarkedForLeader } from './publishing.js';
 import type { Step } from './step.js';
 
 /** The error for commands after a failed one. A write would overtake it, and a read would wait for a leader again. */
@@ -15,12 +15,12 @@ export const pipelineFailedError = (): DcacheError =>
 
 /** Whether a step can change entries, or publishes through the leader. */
 export function mayWrite({ command, members, kind, args }: Step): boolean {
-  if (kind === 'message' || isForLeader(command, args)) return true;
+  if (kind === 'message' || isMarkedForLeader(command, args)) return true;
   return members?.some(mayWrite) ?? (command.kind === 'write' || command.kind === 'change');
 }
 
 /** Whether a read would have to wait for a leader now. */
-export function lacksLeader(server: RespServer): boolean {
+export function mustWaitForLeader(server: RespServer): boolean {
   try {
     return server.hasCache && server.cache.tasks?.leader === 'none' && !server.cache.findNow();
   } catch {
@@ -32,5 +32,5 @@ export function lacksLeader(server: RespServer): boolean {
 /** Whether a step has failed in such a way that the rest of its pipeline must fail, too. */
 export function failsPipeline(step: Step): boolean {
   const { error, owner } = step;
-  return error !== undefined && isUnavailable(error) && (mayWrite(step) || lacksLeader(owner.client.server));
+  return error !== undefined && isUnavailable(error) && (mayWrite(step) || mustWaitForLeader(owner.client.server));
 }

@@ -1,8 +1,8 @@
 import { CommandType, DcacheError, noReply, nullArray, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { WaitPlan } from '../command/command.js';
-import { type LeaderTask, TaskStop } from '../command/leader-task.js';
-import { bytesOf } from '../node/reply-bytes.js';
-import { entriesOf } from './entries.js';
+import { type LeaderTask, StopSignal } from '../command/leader-task.js';
+import { replyMemoryBytes } from '../node/reply-bytes.js';
+import { createEntries } from './entries.js';
 import { readWhole, runRead } from './invoke.js';
 import { unreservedBytes } from './run-task.js';
 import type { Step } from './step.js';
@@ -14,11 +14,11 @@ const halfCloseGraceMs = 100;
  * Runs a blocking command, which waits on the leader as a task (docs/design/commands.md#blocking-commands). This node
  * ends the wait on timeout or disconnect. Rejects with a `RespError` or a `DcacheError`.
  */
-export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
+export async function runBlocking(step: Step, plan: WaitPlan): Promise<RespReply> {
   const { client } = step.owner;
   const { cache, clock } = client.server;
   const startedAtMs = clock.monotonicMs();
-  const stop = new TaskStop();
+  const stop = new StopSignal();
   /** The reply if there are no items. */
   let emptyReply = nullArray as RespReply;
   /** Set once the client can no longer receive items. Any items in flight are then put back. */
@@ -39,30 +39,35 @@ export async function waitFor(step: Step, plan: WaitPlan): Promise<RespReply> {
       finish(noReply);
     },
   };
-  const cancel = plan.timeoutMs > 0 ? clock.after(plan.timeoutMs, () => finish(nullArray)) : undefined;
+  const cancelTimeout = plan.timeoutMs > 0 ? clock.after(plan.timeoutMs, () => finish(nullArray)) : undefined;
   try {
     const reply = await awaitItems(step, plan, stop, () => isClientGone);
     if (reply === nullArray) return emptyReply;
-    if (!isClientGone || !plan.giveBack) {
-      step.openReplyMemory().hold(bytesOf(reply));
+    if (!isClientGone || !plan.toRestoringWrite) {
+      step.openReplyMemory().hold(replyMemoryBytes(reply));
       return reply;
     }
     // An item is either put back or sent, never both. Allow exceeding the limit, since the cache may have filled up.
     const atomic = { mayExceed: true, receipts: [] };
-    await cache.write({ type: CommandType.transaction, checks: [], writes: [plan.giveBack(reply)], atomic });
+    await cache.write({ type: CommandType.transaction, checks: [], writes: [plan.toRestoringWrite(reply)], atomic });
     return noReply;
   } catch (error) {
     if (emptyReply === noReply) return noReply;
     throw error;
   } finally {
-    cancel?.();
+    cancelTimeout?.();
     client.waiting = undefined;
   }
 }
 
 /** Runs the command until it gets items. Returns `nullArray` if the wait ends first. */
-async function awaitItems(step: Step, plan: WaitPlan, stop: TaskStop, isClientGone: () => boolean): Promise<RespReply> {
-  const { command, database, remember, owner } = step;
+async function awaitItems(
+  step: Step,
+  plan: WaitPlan,
+  stop: StopSignal,
+  isClientGone: () => boolean,
+): Promise<RespReply> {
+  const { command, database, trackKeys, owner } = step;
   const { server, writer } = owner.client;
   let { args } = step;
   while (!isClientGone()) {
@@ -70,9 +75,9 @@ async function awaitItems(step: Step, plan: WaitPlan, stop: TaskStop, isClientGo
     if (command.kind === 'read') {
       const [reply, resolvedArgs] = await step.openReplyMemory().read((admit) =>
         server.cache.readStore({ admit }, (find) => {
-          const entries = entriesOf(server, find);
+          const entries = createEntries(server, find);
           return [
-            runRead({ command, args, database, remember }, entries, readWhole),
+            runRead({ command, args, database, trackKeys }, entries, readWhole),
             plan.resolveArguments?.(args, entries) ?? args,
           ] as const;
         }),
@@ -84,13 +89,13 @@ async function awaitItems(step: Step, plan: WaitPlan, stop: TaskStop, isClientGo
     // A popped item goes to one client, so the data size bounds its memory. A read is copied for every waiting client.
     const maxBytes = command.kind === 'read' ? unreservedBytes : Number.MAX_SAFE_INTEGER;
     const task: LeaderTask = {
-      steps: [{ kind: 'wait', commands: [{ args, database }], watched: [], remember }],
+      steps: [{ kind: 'wait', commands: [{ args, database }], watched: [], trackKeys }],
       version: writer.version,
       maxBytes,
       isAlone: false,
       hasTexts: false,
       stop,
-      fits: (bytes) => bytes <= maxBytes,
+      tryReserve: (bytes) => bytes <= maxBytes,
     };
     const { outcomes, revision = 0 } = await server.tasks.run(task);
     const [outcome] = outcomes;

@@ -22,17 +22,17 @@ import { hasNoRoom } from '@dcache/state';
 import { canBeFull } from '@dcache/store';
 import type { WriteCommand } from '../command/command.js';
 import { Allowance, metered } from '../node/allowance.js';
-import { bytesOf } from '../node/reply-bytes.js';
+import { replyMemoryBytes } from '../node/reply-bytes.js';
 import { revisionsOf } from '../shared/tracking.js';
-import { checkRefused } from '../syntax/arguments.js';
+import { throwIfRejected } from '../syntax/arguments.js';
 import { isCausedByContent } from '../syntax/errors.js';
-import { entriesOf } from './entries.js';
+import { createEntries } from './entries.js';
 import { type ReadableEntries, readWhole, runRead } from './invoke.js';
 import { encodeRemoval } from './listing.js';
 import { maxGroupedArguments, mayNeedTask, type Step } from './step.js';
 
 /** A batch's read replies need a memory reservation only if they exceed this size. */
-export const maxReadBytes = 2_097_152;
+export const maxBatchReadBytes = 2_097_152;
 
 const missedReadError = (): DcacheError =>
   new DcacheError('busy', 'this node could not read between the writes of the pipeline; send the read again');
@@ -73,7 +73,7 @@ export class WriteBatch implements WriteReceiver {
     this.#onEnd = onEnd;
     this.#isSingleWrite = steps.length === 1 && !first.members;
     this.#command = this.#isSingleWrite ? first.write! : this.#buildTransaction();
-    this.observe = this.#reads.length > 0 ? (...at) => this.#read(...at) : undefined;
+    this.observe = this.#reads.length > 0 ? (...at) => this.#runDueReads(...at) : undefined;
   }
 
   start(): void {
@@ -106,19 +106,22 @@ export class WriteBatch implements WriteReceiver {
   /**
    * Runs the reads due after `appliedCount` writes. Their results are held so that all replies are sent together.
    */
-  #read(...[appliedCount, find, stampMs]: Parameters<WriteObserver>): void {
+  #runDueReads(...[appliedCount, find, stampMs]: Parameters<WriteObserver>): void {
     for (
       let step = this.#reads[this.#readCount];
       step && step.writeIndex <= appliedCount;
       step = this.#reads[++this.#readCount]
     ) {
-      this.#entries ??= entriesOf(step.owner.client.server, metered(find), stampMs);
+      this.#entries ??= createEntries(step.owner.client.server, metered(find), stampMs);
       try {
         const reply = runRead(step, this.#entries, readWhole, new Allowance());
-        const bytes = bytesOf(reply);
+        const bytes = replyMemoryBytes(reply);
         this.#readBytes += bytes;
         // The replies exceed the planned size only if other clients have enlarged the values in the meantime.
-        if (this.#readBytes <= maxReadBytes + smallBytes || this.#steps.at(-1)!.openReplyMemory().fits(this.#readBytes))
+        if (
+          this.#readBytes <= maxBatchReadBytes + smallBytes ||
+          this.#steps.at(-1)!.openReplyMemory().fits(this.#readBytes)
+        )
           step.reply = reply;
         else step.error = missedReadError();
       } catch (error) {
@@ -127,6 +130,7 @@ export class WriteBatch implements WriteReceiver {
     }
   }
 
+  /** Finishes the steps with the log's reply. A SET that found a collection stays unfinished, and reruns as a task. */
   resolve(reply: Reply): void {
     const first = this.#steps[0]!;
     const { client } = first.owner;
@@ -136,10 +140,11 @@ export class WriteBatch implements WriteReceiver {
     else {
       const { results = [] } = reply;
       try {
-        checkRefused(reply);
+        throwIfRejected(reply);
         // A batch has no checks, so it succeeds unless it is rejected outright.
         assert(reply.type === ReplyType.ok, 'unexpected reply to a write batch');
-        if (this.#steps.length === 1 && !canAlwaysEvict(first) && results.every(hasNoRoom)) checkRefused(results[0]!);
+        if (this.#steps.length === 1 && !canAlwaysEvict(first) && results.every(hasNoRoom))
+          throwIfRejected(results[0]!);
       } catch (error) {
         return this.reject(error);
       }
@@ -174,6 +179,7 @@ function recycleValueBuffers({ write }: Step): void {
   else if (write?.type === CommandType.setMany) for (const { value } of write.sets) returnTied(value);
 }
 
+/** Finishes a step with its part of the transaction's results. */
 function endStep(step: Step, results: readonly Reply[]): void {
   const { members, write, writeIndex } = step;
   if (step.isDone) return;

@@ -3,7 +3,7 @@ import { DcacheError, type RespReply } from '@dcache/protocol/commands';
 import type { Find } from '@dcache/state';
 import { maxReadBytes, nameOf } from '@dcache/state';
 import type { RespCache } from './cache.js';
-import { bytesOf, overheadBytes } from './reply-bytes.js';
+import { replyMemoryBytes, replyOverheadBytes } from './reply-bytes.js';
 
 /** A request may copy this multiple of its memory limit in total, which bounds its running time. */
 const maxCopyFactor = 16;
@@ -55,12 +55,13 @@ export class Allowance implements Meter {
     return withMeter(this, work);
   }
 
+  /** Counts a copy that the request may keep referring to, and reserves client memory for it. */
   spend(bytes: number): void {
     this.#heldBytes += bytes;
     this.#check(this.#heldBytes);
     this.copy(bytes);
     // Include the reply overhead, so that a read does not have to wait a second time for those few bytes.
-    this.#reserve?.(this.#heldBytes + 2 * overheadBytes);
+    this.#reserve?.(this.#heldBytes + 2 * replyOverheadBytes);
   }
 
   /** Counts a temporary copy. */
@@ -150,7 +151,7 @@ export function chargeOnlyReply(run: () => RespReply): RespReply {
   const allowance = Allowance.current;
   if (!allowance) return run();
   const reply = allowance.withTemporaryMemory(run);
-  allowance.spend(bytesOf(reply));
+  allowance.spend(replyMemoryBytes(reply));
   return reply;
 }
 
@@ -203,6 +204,6 @@ export function withAllowances(cache: RespCache): RespCache {
 }
 
 /** Charges for arguments that a script retains until its transaction is applied, such as a published message. */
-export function keepArguments(args: readonly Uint8Array[]): void {
+export function chargeRetainedArguments(args: readonly Uint8Array[]): void {
   for (const { length } of args) Allowance.current?.keep(length);
 }

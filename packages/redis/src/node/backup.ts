@@ -27,8 +27,11 @@ export type Availability =
   /** Commands are rejected. During a failover, they are first held for a while (see `RespServer.holdsCommands`). */
   | { readonly kind: 'failing-over' | 'unavailable'; readonly reason: string };
 
-/** Reports on outages of an embedded node, whose clients cannot switch to another node. */
+/** Reports on outages of an embedded node, whose clients cannot switch to another node.  */
 export interface RespOutage {
-  /** Whether the outage is temporary: the node recently lost or changed its leader, and expects to serve again. */
+  /**
+   * Updates the outage state, and returns whether the outage is temporary: the node recently lost or changed its
+   * leader, and expects to serve again.
+   */
   checkTransient(): boolean;
 }

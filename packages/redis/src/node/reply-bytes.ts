@@ -12,26 +12,27 @@ import {
 } from '@dcache/protocol/commands';
 
 /** The estimated memory overhead of a reply, excluding its content. */
-export const overheadBytes = 64;
+export const replyOverheadBytes = 64;
 
 /** Estimates a reply's memory usage in bytes. */
-export function bytesOf(reply: RespReply): number {
-  if (reply instanceof Uint8Array) return reply.length + overheadBytes;
-  if (typeof reply === 'string') return reply.length + overheadBytes;
-  if (typeof reply !== 'object') return overheadBytes;
+export function replyMemoryBytes(reply: RespReply): number {
+  if (reply instanceof Uint8Array) return reply.length + replyOverheadBytes;
+  if (typeof reply === 'string') return reply.length + replyOverheadBytes;
+  if (typeof reply !== 'object') return replyOverheadBytes;
   if (Array.isArray(reply)) return sumOf(reply);
-  if (reply instanceof RespVerbatim || reply instanceof RespSimple) return reply.text.length + overheadBytes;
-  if (reply instanceof RespError) return reply.message.length + overheadBytes;
+  if (reply instanceof RespVerbatim || reply instanceof RespSimple) return reply.text.length + replyOverheadBytes;
+  if (reply instanceof RespError) return reply.message.length + replyOverheadBytes;
   if (reply instanceof RespPush || reply instanceof RespSet) return sumOf(reply.items);
-  if (reply instanceof RespEncoded) return reply.bytes + overheadBytes;
+  if (reply instanceof RespEncoded) return reply.bytes + replyOverheadBytes;
   if (reply instanceof RespReplies) return sumOf(reply.all);
+  // A pair is not a reply of its own, so subtract the overhead that `sumOf` adds for it.
   if (reply instanceof RespMap || reply instanceof RespPairs)
-    return sumOf(reply.pairs) - reply.pairs.length * overheadBytes;
-  return overheadBytes;
+    return sumOf(reply.pairs) - reply.pairs.length * replyOverheadBytes;
+  return replyOverheadBytes;
 }
 
 function sumOf(replies: readonly RespReply[]): number {
-  let bytes = overheadBytes;
-  for (const reply of replies) bytes += bytesOf(reply);
+  let bytes = replyOverheadBytes;
+  for (const reply of replies) bytes += replyMemoryBytes(reply);
   return bytes;
 }

@@ -8,6 +8,7 @@ export interface Resources {
   readonly requests: SharedBudget;
   /** The memory budget for replies that clients have not read yet. */
   readonly answers: SharedBudget;
+  /** Divides event loop time among large requests, so that they do not starve other clients. */
   readonly slices: {
     /** Whether a large request may run in this turn of the event loop. */
     checkTimeLeft(): boolean;
@@ -16,6 +17,7 @@ export interface Resources {
   };
   /** Returns a connection's share of the `answers` budget. */
   responseShareOf(socket: Socket): Share;
+  /** Creates an empty reservation for one reply, charged to a connection's share. */
   createReservation(share: Share): ReplyReservation;
 }
 

@@ -38,17 +38,17 @@ export interface PlainState {
 
 export interface RelayEvents {
   /** Called when the main thread can accept input again. */
-  readonly onRoom: () => void;
+  readonly onDrain: () => void;
   /** Called when the main thread has sent all replies and is closing the connection. */
   readonly onEnd: () => void;
   /** Called when the main thread has sent all replies and the connection is idle. */
-  readonly onPlain?: (state: PlainState) => void;
+  readonly onIdle?: (state: PlainState) => void;
 }
 
 /** The main thread's counterpart to an I/O thread's client connection. Its replies go to the client's socket. */
 export interface MainConnection {
   readonly id: number;
-  /** Whether the caller must wait for `onRoom` before sending more input. */
+  /** Whether the caller must wait for `onDrain` before sending more input. */
   readonly isFull: boolean;
   /**
    * Keeps the connection open while this thread has a write in flight. If the client disconnects during that time, the

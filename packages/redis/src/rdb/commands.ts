@@ -20,14 +20,14 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 import { hasExpired } from '@dcache/store';
-import { collectionUpdate, put } from '../command/collections.js';
+import { collectionUpdate, putOperation } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand, WriteCommand } from '../command/command.js';
 import { define } from '../command/define.js';
 import { largeChangeBytes } from '../execution/step.js';
 import { Allowance } from '../node/allowance.js';
 import { hasShortBacklen } from '../shared/encodings.js';
-import { checkRefused, ifValid, integer, syntaxError, word } from '../syntax/arguments.js';
-import { never } from '../syntax/expiry-arguments.js';
+import { ifValid, keywordOf, requireInteger, syntaxError, throwIfRejected } from '../syntax/arguments.js';
+import { noExpiry } from '../syntax/expiry-arguments.js';
 import { Stream } from '../types/stream-data.js';
 import { setCommand, updateCommand } from '../types/strings.js';
 import { dumpCollection, dumpString } from './payload.js';
@@ -46,19 +46,19 @@ const stringType = 0;
 function parseOptions(args: Arguments): RestoreOptions {
   const seenOptions = new Set<string>();
   for (let at = 4; at < args.length; at++) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     if (option === 'REPLACE' || option === 'ABSTTL') seenOptions.add(option);
     // IDLETIME and FREQ are mutually exclusive eviction hints. They are validated, but otherwise ignored.
     else if (option === 'IDLETIME' && at + 1 < args.length && !seenOptions.has('FREQ')) {
       seenOptions.add(option);
-      if (integer(args[++at]) < 0n) throw new RespError('ERR Invalid IDLETIME value, must be >= 0');
+      if (requireInteger(args[++at]) < 0n) throw new RespError('ERR Invalid IDLETIME value, must be >= 0');
     } else if (option === 'FREQ' && at + 1 < args.length && !seenOptions.has('IDLETIME')) {
       seenOptions.add(option);
-      const frequency = integer(args[++at]);
+      const frequency = requireInteger(args[++at]);
       if (frequency < 0n || frequency > 255n) throw new RespError('ERR Invalid FREQ value, must be >= 0 and <= 255');
     } else throw syntaxError();
   }
-  const ttl = integer(args[2]);
+  const ttl = requireInteger(args[2]);
   if (ttl < 0n) throw new RespError('ERR Invalid TTL value, must be >= 0');
   const ttlMs = Math.min(Number(ttl), Number.MAX_SAFE_INTEGER);
   return { replaces: seenOptions.has('REPLACE'), ttlMs, isAbsolute: seenOptions.has('ABSTTL') };
@@ -94,10 +94,10 @@ function write(entries: Entries, key: Uint8Array, dump: Dumped, expiresAtMs: num
   if ('value' in dump) {
     const expiry = expiresAtMs === 0 ? defaultExpiry(entries, key) : atTime(expiresAtMs);
     const update = { type: UpdateType.replace, value: dump.value, flags: 0, expiry, event: 'restore' } as const;
-    checkRefused(entries.apply(updateCommand(key, update)));
+    throwIfRejected(entries.apply(updateCommand(key, update)));
     return;
   }
-  checkRefused(entries.apply(restoreItemsCommand(key, dump)));
+  throwIfRejected(entries.apply(restoreItemsCommand(key, dump)));
   if (expiresAtMs !== 0) entries.apply(expiryCommand(key, atTime(expiresAtMs)));
 }
 
@@ -108,7 +108,7 @@ function restoreItemsCommand(key: Uint8Array, dump: Exclude<Dumped, { readonly v
     });
   const stream = new Stream(undefined);
   loadDumpedStream(stream, dump.stream);
-  return collectionUpdate(key, CollectionType.stream, 'restore', put(stream.newItems), { replaces: true });
+  return collectionUpdate(key, CollectionType.stream, 'restore', putOperation(stream.newItems), { replaces: true });
 }
 
 function expiryCommand(key: Uint8Array, expiry: Expiry): UpdateCommand {
@@ -141,7 +141,7 @@ function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
     }),
     toReply: (reply) => {
       if (reply!.type === ReplyType.preconditionFailed) throw busyKeyError();
-      checkRefused(reply!.results?.[0] ?? reply!);
+      throwIfRejected(reply!.results?.[0] ?? reply!);
       return ok;
     },
   };
@@ -150,7 +150,7 @@ function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> |
 /** Returns the expiry that SET would give the key under `--default-ttl`. */
 function defaultExpiry({ server }: Entries, key: Uint8Array): Expiry {
   const { ttlMs } = server.cache.withDefaults(setCommand(key, new Uint8Array())) as SetCommand;
-  return ttlMs === 0 ? never : { type: ExpiryType.after, ms: ttlMs };
+  return ttlMs === 0 ? noExpiry : { type: ExpiryType.after, ms: ttlMs };
 }
 
 export const dumpCommands: readonly RespCommand[] = define('generic', [

@@ -12,7 +12,7 @@ import {
 } from '@dcache/protocol/commands';
 import { type FrozenEntry, hasExpired } from '@dcache/store';
 import { redisVersion } from '../syntax/version.js';
-import { collectionParts, defaultRdbVersion, fieldsVersion, typeByte } from './payload.js';
+import { collectionParts, defaultRdbVersion, fieldExpiryRdbVersion, typeByte } from './payload.js';
 
 /*
  * Writes an RDB file in the format of Redis 7.0, or 7.4 if hash fields expire. Types and values are encoded as in DUMP,
@@ -51,7 +51,7 @@ export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
     return chunk;
   };
   for (const step of stepsOf(content)) {
-    // A step that produced no bytes still took time.
+    // A step that produced no bytes still took time, so end the chunk after at most 16 of them.
     if (step.length === 0) work += maxChunkParts / 16;
     for (const buffer of step)
       for (let at = 0; at < buffer.length; at += maxChunkBytes) {
@@ -72,7 +72,9 @@ function* stepsOf({
   nowMs,
   hasShortBacklen = false,
 }: FileContent): Generator<readonly Uint8Array[], void> {
-  yield [utf8(`REDIS${String(entries.hasExpiringFields ? fieldsVersion : defaultRdbVersion).padStart(4, '0')}`)];
+  yield [
+    utf8(`REDIS${String(entries.hasExpiringFields ? fieldExpiryRdbVersion : defaultRdbVersion).padStart(4, '0')}`),
+  ];
   yield [Uint8Array.of(FileMark.about), ...stringParts(utf8('redis-ver')), ...stringParts(utf8(redisVersion))];
   for (const code of libraries) yield [Uint8Array.of(FileMark.library), ...stringParts(code)];
   let currentDatabase: number | undefined;

@@ -19,7 +19,7 @@ import { dumpStream } from './streams.js';
 export const defaultRdbVersion = 10;
 
 /** The RDB version of Redis 7.4, which added field expiry. Used only when needed, because Valkey rejects it. */
-export const fieldsVersion = 12;
+export const fieldExpiryRdbVersion = 12;
 
 /** The RDB value type for each collection type. */
 const collectionTypes: Readonly<Record<CollectionType, number>> = {
@@ -47,7 +47,7 @@ export function* dumpCollection(collection: Collection, hasShortBacklen = false)
     for (const part of parts) all.push(part);
     yield;
   }
-  if (collection.expiring > 0) return sealed(all, fieldsVersion);
+  if (collection.expiring > 0) return sealed(all, fieldExpiryRdbVersion);
   return sealed(all, collection.type === CollectionType.stream ? defaultRdbVersion : undefined);
 }
 
@@ -76,10 +76,15 @@ export function* collectionParts(
   }
   const count = Math.ceil(Math.min(stepItems, (stepBytes * size) / collection.bytes));
   for (let at = 0; at < size; at += count) {
-    const parts = at > 0 ? [] : expiring > 0 ? [timeBytes(firstMs), lengthBytes(size)] : [lengthBytes(size)];
+    const parts: Uint8Array[] = [];
+    if (at === 0) {
+      if (expiring > 0) parts.push(timeBytes(firstMs));
+      parts.push(lengthBytes(size));
+    }
     for (const { member, value, score } of collection.range(at, count)) {
       if (expiring > 0) {
         const atMs = collection.expiryOf(member);
+        // A field's expiry is stored relative to the earliest expiry, plus one. 0 means no expiry.
         parts.push(lengthBytes(atMs === 0 ? 0 : atMs - firstMs + 1));
       }
       if (type !== CollectionType.list) parts.push(...stringParts(member));

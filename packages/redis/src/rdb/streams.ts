@@ -10,8 +10,8 @@ import {
 import { nameOf } from '@dcache/state';
 import { withTemporaryMemory } from '../node/allowance.js';
 import type { Stream } from '../types/stream-data.js';
-import { lastId, lastSequence, msOf, type StreamId, sequenceOf, writeId } from '../types/stream-ids.js';
-import type { Group, Pending, StreamEntry } from '../types/stream-items.js';
+import { lastSequence, maxStreamId, msOf, type StreamId, sequenceOf, writeId } from '../types/stream-ids.js';
+import type { Group, PendingEntry, StreamEntry } from '../types/stream-items.js';
 
 /*
  * Writes a stream in the format of Redis 7.0, which `protocol/src/rdb/stream-reader.ts` describes.
@@ -38,7 +38,7 @@ function rawId(id: StreamId): Uint8Array {
 export function* dumpStream(stream: Stream, hasShortBacklen: boolean): Generator<undefined, readonly Uint8Array[]> {
   const nodes: Uint8Array[] = [];
   const readPage = (from: StreamId): readonly StreamEntry[] =>
-    withTemporaryMemory(() => stream.entries(from, lastId, { maxCount: maxNodeEntries }));
+    withTemporaryMemory(() => stream.entries(from, maxStreamId, { maxCount: maxNodeEntries }));
   for (let read = readPage(0n); read.length > 0; read = nextPage(read, readPage))
     for (let at = 0; at < read.length; ) {
       const entries = leadingEntries(read.slice(at), maxNodeBytes);
@@ -49,8 +49,9 @@ export function* dumpStream(stream: Stream, hasShortBacklen: boolean): Generator
       yield;
     }
   const { metadata, length, groups } = stream;
-  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
+  const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
   const ids = [metadata.lastId, first?.id ?? 0n, metadata.highestDeletedId].flatMap(idParts);
+  // Each node has four parts: a length and the bytes, for both its first ID and its listpack.
   const parts = [lengthBytes(nodes.length / 4), ...nodes, lengthBytes(length), ...ids, lengthBytes(metadata.added)];
   const sections: (readonly Uint8Array[])[] = [parts, [lengthBytes(groups.length)]];
   for (const group of groups) sections.push(yield* groupParts(stream, group));
@@ -63,7 +64,7 @@ function nextPage<Element extends { readonly id: StreamId }>(
   read: (from: StreamId) => readonly Element[],
 ): readonly Element[] {
   const last = page.at(-1)!.id;
-  return last === lastId ? [] : read(last + 1n);
+  return last === maxStreamId ? [] : read(last + 1n);
 }
 
 /** Returns the leading entries that fit in `maxBytes`, but always at least one. */
@@ -76,6 +77,10 @@ function leadingEntries(entries: readonly StreamEntry[], maxBytes: number): read
   return end === -1 ? entries : entries.slice(0, end);
 }
 
+/**
+ * Encodes entries as a listpack. Its header has the entry count, the deleted count, the first entry's field names and a
+ * terminating 0. Each entry has its flags, its ID relative to the first, its fields, and its element count.
+ */
 function encodeNode(entries: readonly StreamEntry[], hasShortBacklen: boolean): Uint8Array {
   const { id: first, fields: firstFields } = entries[0]!;
   const names = firstFields.filter((_, at) => at % 2 === 0);
@@ -103,7 +108,8 @@ function* groupParts(stream: Stream, group: Group): Generator<undefined, readonl
   const idsByConsumer = new TextMap<Uint8Array[]>(consumers.map(({ name }) => [nameOf(name), []]));
   const parts = [...stringParts(group.name), ...idParts(group.lastId), lengthBytes(group.read ?? unknownEntriesRead)];
   parts.push(lengthBytes(stream.pendingCount(group)));
-  const readPage = (from: StreamId): readonly Pending[] => stream.pending(group, from, lastId, pendingPerStep);
+  const readPage = (from: StreamId): readonly PendingEntry[] =>
+    stream.pending(group, from, maxStreamId, pendingPerStep);
   for (let page = readPage(0n); page.length > 0; page = nextPage(page, readPage)) {
     for (const { id, consumer, deliveredMs, deliveries } of page) {
       const bytes = rawId(id);

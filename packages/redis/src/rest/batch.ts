@@ -45,7 +45,7 @@ function rejectionMessageFor(words: Words): string | undefined {
     `ERR '${displayName}' does not work over HTTP: ${reason}`;
   for (const fullName of [name, `${name}|${lowerCase(words[1])}`])
     if (rejectionReasons.has(fullName)) return formatRejection(fullName, rejectionReasons.get(fullName)!);
-  if (!commands.get(name)?.canWait) return undefined;
+  if (!commands.get(name)?.canBlock) return undefined;
   if (!name.startsWith('xread'))
     return formatRejection(name, 'it blocks; use the non-blocking variant, or a Redis client');
   return hasBlockOption(words) ? formatRejection(name, 'it blocks; omit BLOCK, or use a Redis client') : undefined;
@@ -71,12 +71,12 @@ export class RestBatch {
   /** The total number of commands, including rejected commands. */
   count = 0;
   /** The error for each rejected command, keyed by its position in the request. */
-  readonly refusals: Map<number, string> = new Map();
+  readonly rejections: Map<number, string> = new Map();
 
   /** Encodes a command or records its rejection. Yields so that other clients can be served. */
   *add(words: Words): Steps<void> {
     const rejection = rejectionMessageFor(words);
-    if (rejection !== undefined) this.refusals.set(this.count, rejection);
+    if (rejection !== undefined) this.rejections.set(this.count, rejection);
     else {
       this.text += `*${words.length}\r\n`;
       for (let at = 0; at < words.length; at += stepWords) {

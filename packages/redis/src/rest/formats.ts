@@ -13,6 +13,10 @@ export interface Format extends ReplyVisitor {
   readonly isDone: boolean;
 }
 
+const lineFeed = 0x0a;
+const carriageReturn = 0x0d;
+const space = 0x20;
+
 /** Errors are truncated to this size, because they can echo a huge argument and are encoded in one step. */
 const maxErrorBytes = 1_048_576;
 
@@ -28,7 +32,7 @@ export class JsonFormat implements Format {
   text = '';
   error: string | undefined;
   isDone = false;
-  readonly #batch: Pick<RestBatch, 'count' | 'refusals'>;
+  readonly #batch: Pick<RestBatch, 'count' | 'rejections'>;
   readonly #isBatch: boolean;
   readonly #isBase64: boolean;
   readonly #decoder: StringDecoder;
@@ -37,7 +41,7 @@ export class JsonFormat implements Format {
   #isFirst = true;
   #resultCount = 0;
 
-  constructor(batch: Pick<RestBatch, 'count' | 'refusals'>, isBatch: boolean, isBase64: boolean) {
+  constructor(batch: Pick<RestBatch, 'count' | 'rejections'>, isBatch: boolean, isBase64: boolean) {
     this.#batch = batch;
     this.#isBatch = isBatch;
     this.#isBase64 = isBase64;
@@ -91,12 +95,13 @@ export class JsonFormat implements Format {
     else this.text += JSON.stringify({ error });
   }
 
+  /** Writes the errors of the rejected commands that come next, and ends the body after the last result. */
   #writeRejections(): void {
-    const { refusals, count } = this.#batch;
-    for (; refusals.has(this.#resultCount); this.#resultCount++) {
+    const { rejections, count } = this.#batch;
+    for (; rejections.has(this.#resultCount); this.#resultCount++) {
       if (!this.#isFirst) this.text += ',';
       this.#isFirst = false;
-      this.#addError(refusals.get(this.#resultCount)!, 0);
+      this.#addError(rejections.get(this.#resultCount)!, 0);
     }
     this.isDone = this.#resultCount === count;
     if (this.isDone) this.text += this.#isBatch ? ']\n' : '\n';
@@ -109,7 +114,7 @@ export class TransactionFormat extends JsonFormat {
   /** The error from the first command that failed to queue. It is more informative than EXECABORT. */
   #cause: string | undefined;
 
-  constructor(batch: Pick<RestBatch, 'count' | 'refusals'>, isBase64: boolean) {
+  constructor(batch: Pick<RestBatch, 'count' | 'rejections'>, isBase64: boolean) {
     super(batch, true, isBase64);
     this.#repliesToSkip = batch.count;
   }
@@ -133,11 +138,11 @@ export class RespFormat implements Format {
   readonly contentType = 'application/octet-stream';
   readonly encoding = 'latin1';
   text = '';
-  readonly #batch: Pick<RestBatch, 'count' | 'refusals'>;
+  readonly #batch: Pick<RestBatch, 'count' | 'rejections'>;
   #isBulk = false;
   #replyCount = 0;
 
-  constructor(batch: Pick<RestBatch, 'count' | 'refusals'>) {
+  constructor(batch: Pick<RestBatch, 'count' | 'rejections'>) {
     this.#batch = batch;
     this.#writeRejections();
   }
@@ -164,8 +169,8 @@ export class RespFormat implements Format {
   }
 
   #writeRejections(): void {
-    const { refusals } = this.#batch;
-    while (refusals.has(this.#replyCount)) this.text += `-${refusals.get(this.#replyCount++)}\r\n`;
+    const { rejections } = this.#batch;
+    while (rejections.has(this.#replyCount)) this.text += `-${rejections.get(this.#replyCount++)}\r\n`;
   }
 }
 
@@ -201,7 +206,7 @@ export class EventFormat implements Format {
   part(bytes: Buffer): void {
     let last = this.#lastByte;
     this.#lastByte = bytes.at(-1) ?? last;
-    if (!isBreak(last) && !bytes.includes(0x0a) && !bytes.includes(0x0d)) {
+    if (!isBreak(last) && !bytes.includes(lineFeed) && !bytes.includes(carriageReturn)) {
       this.text += bytes.toString('latin1');
       return;
     }
@@ -210,9 +215,9 @@ export class EventFormat implements Format {
     for (let at = 0; at < bytes.length; last = bytes[at++]!) {
       const byte = bytes[at]!;
       if (!isBreak(byte)) {
-        if (byte === 0x20 && isBreak(last)) lines[end++] = byte;
+        if (byte === space && isBreak(last)) lines[end++] = byte;
         lines[end++] = byte;
-      } else if (byte === 0x0d || last !== 0x0d)
+      } else if (byte === carriageReturn || last !== carriageReturn)
         for (let i = 0; i < continuationPrefix.length; i++) lines[end++] = continuationPrefix[i]!;
     }
     this.text += lines.toString('latin1', 0, end);
@@ -228,5 +233,5 @@ export class EventFormat implements Format {
 const continuationPrefix = Buffer.from('\ndata:');
 
 function isBreak(byte: number): boolean {
-  return byte === 0x0a || byte === 0x0d;
+  return byte === lineFeed || byte === carriageReturn;
 }

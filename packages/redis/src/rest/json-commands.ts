@@ -8,7 +8,14 @@ const maxWords = hostLimits().request.jsonWords;
 /** The number of bytes to parse before yielding to other clients. */
 const stepBytes = 131_072;
 
+const backslash = 0x5c;
+const letterU = 0x75;
+const doubleQuote = 0x22;
+/** The top six bits of the two halves of a UTF-16 surrogate pair. */
+const highSurrogatePrefix = 0x36;
+const lowSurrogatePrefix = 0x37;
 const space = /[ \n\r\t]+/y;
+/** A JSON number or boolean. */
 const literal = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false/y;
 
 /**
@@ -54,7 +61,7 @@ const hexDigits = Int8Array.from({ length: 256 }, (_, code) =>
 
 /** Decodes an escape such as `\u00e9`. Returns a negative number if there is no valid escape at this position. */
 function codeUnitAt(bytes: Uint8Array, at: number): number {
-  let unit = bytes[at] === 0x5c && bytes[at + 1] === 0x75 ? 0 : -1;
+  let unit = bytes[at] === backslash && bytes[at + 1] === letterU ? 0 : -1;
   for (let i = 2; i < 6; i++) unit = (unit << 4) | hexDigits[bytes[at + i] ?? 0]!;
   return unit;
 }
@@ -62,7 +69,7 @@ function codeUnitAt(bytes: Uint8Array, at: number): number {
 /** Writes a character as UTF-8, and returns the end offset. A lone surrogate becomes U+FFFD. */
 function putCharacter(bytes: Uint8Array, at: number, code: number): number {
   if (code >= 0xd800 && code < 0xe000) code = 0xfffd;
-  const continuationBytes = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x1_0000 ? 2 : 3;
+  const continuationBytes = Number(code >= 0x80) + Number(code >= 0x800) + Number(code >= 0x1_0000);
   bytes[at++] = continuationBytes === 0 ? code : (0xff80 >> continuationBytes) | (code >> (6 * continuationBytes));
   for (let shift = 6 * (continuationBytes - 1); shift >= 0; shift -= 6) bytes[at++] = 0x80 | ((code >> shift) & 0x3f);
   return at;
@@ -73,15 +80,15 @@ function decodeEscapes(word: string): string | undefined {
   const bytes = Buffer.from(word, 'latin1');
   let end = 0;
   for (let at = 0; at < bytes.length; ) {
-    if (bytes[at] !== 0x5c) bytes[end++] = bytes[at++]!;
+    if (bytes[at] !== backslash) bytes[end++] = bytes[at++]!;
     else if (shortEscapes[bytes[at + 1]!] !== 0) {
       bytes[end++] = shortEscapes[bytes[at + 1]!]!;
       at += 2;
     } else {
       const unit = codeUnitAt(bytes, at);
       if (unit < 0) return undefined;
-      const low = unit >> 10 === 0x36 ? codeUnitAt(bytes, at + 6) : -1;
-      const isPair = low >> 10 === 0x37;
+      const low = unit >> 10 === highSurrogatePrefix ? codeUnitAt(bytes, at + 6) : -1;
+      const isPair = low >> 10 === lowSurrogatePrefix;
       end = putCharacter(bytes, end, isPair ? 0x1_0000 + ((unit & 0x3ff) << 10) + (low & 0x3ff) : unit);
       at += isPair ? 12 : 6;
     }
@@ -131,9 +138,9 @@ class JsonTokenizer {
     const text = this.#text;
     let isEscaped = false;
     let end = this.at;
-    for (; text.charCodeAt(end) !== 0x22; end++) {
+    for (; text.charCodeAt(end) !== doubleQuote; end++) {
       if (end >= text.length) throw this.#syntaxError('a terminated string');
-      if (text.charCodeAt(end) !== 0x5c) continue;
+      if (text.charCodeAt(end) !== backslash) continue;
       isEscaped = true;
       end++;
     }

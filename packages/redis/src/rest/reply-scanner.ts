@@ -10,6 +10,9 @@ export interface ReplyVisitor {
   close(depth: number): void;
 }
 
+const lineFeed = 0x0a;
+const carriageReturn = 0x0d;
+/** An incomplete status line longer than this is streamed, if the visitor accepts that. */
 const longLineBytes = 1_024;
 
 /** A streaming RESP2 parser. It buffers at most one incomplete line, so even huge replies need little memory. */
@@ -32,11 +35,13 @@ export class ReplyScanner {
       else at = this.#bulkBytes > 0 ? this.#scanBulk(chunk, at) : this.#scanLine(chunk, at);
   }
 
+  /** Streams part of a long status line. Like the other scan methods, returns the next position in the chunk. */
   #scanStatus(chunk: Buffer, at: number): number {
-    const end = chunk.indexOf(0x0d, at);
+    const end = chunk.indexOf(carriageReturn, at);
     this.#visitor.part(chunk.subarray(at, end === -1 ? chunk.length : end));
     if (end === -1) return chunk.length;
     this.#isInStatus = false;
+    // Only the CRLF remains, which is consumed like the end of a bulk string.
     this.#bulkBytes = 2;
     return end;
   }
@@ -51,7 +56,7 @@ export class ReplyScanner {
   }
 
   #scanLine(chunk: Buffer, at: number): number {
-    const end = chunk.indexOf(0x0a, at);
+    const end = chunk.indexOf(lineFeed, at);
     this.#line += chunk.toString('latin1', at, end === -1 ? chunk.length : end);
     if (end === -1) {
       if (this.#visitor.acceptsStatusParts && this.#line.length > longLineBytes && this.#line[0] === '+') {
@@ -73,6 +78,7 @@ export class ReplyScanner {
     return end + 1;
   }
 
+  /** Ends the current element, and every array that it completes. */
   #close(): void {
     const remaining = this.#remainingElements;
     this.#visitor.close(remaining.length);

@@ -9,7 +9,7 @@ import type { CommandTable } from '../syntax/command-table.js';
  */
 export function mayCall(args: Arguments, isReadOnly: boolean, commands: CommandTable<RespCommand>): RespReply {
   if (args.length === 0) return new RespError('ERR Please specify at least one argument for this redis lib call');
-  const command = commands.named(args[0]!);
+  const command = commands.lookup(args[0]!);
   if (!command) return new RespError('ERR Invalid command passed to redis.acl_check_cmd()');
   return !isReadOnly || requiredPermission(command, args) !== 'write';
 }

@@ -2,28 +2,30 @@ import { ok, RelayTopic, RespError, type RespReply } from '@dcache/protocol/comm
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { readOnlySubcommands } from '../command/permissions.js';
-import { ownerOf, share, storeScript, waitUntilShared } from '../execution/script-sharing.js';
-import { writers } from '../shared/script-cache.js';
+import { ownerOf, shareScript, storeScript, waitUntilShared } from '../execution/script-sharing.js';
+import { writersOwner } from '../shared/script-cache.js';
 import { parseShebang, type Script } from '../shared/scripts.js';
-import { textOf, word } from '../syntax/arguments.js';
+import { keywordOf, textOf } from '../syntax/arguments.js';
 import { setDebugMode } from './debug/mode.js';
-import { evaluate, parseKeyCount, permissionsFromFlags, type ScriptEntries, type Table } from './evaluate.js';
+import { evaluate, type GetCommandTable, parseKeyCount, permissionsFromFlags, type ScriptEntries } from './evaluate.js';
+
+const sha1HexLength = 40;
 
 /** Defines EVAL or EVALSHA, which differ only in how they identify the script. */
-function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: Table): Definition {
-  const find = (args: Arguments, { server }: ScriptEntries): Script => {
-    const script = name === 'eval' ? server.scripts.scriptOf(args[1]!) : server.scripts.get(textOf(args[1]!));
+function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: GetCommandTable): Definition {
+  const resolveAndShare = (args: Arguments, { server }: ScriptEntries): Script => {
+    const script = name === 'eval' ? server.scripts.findOrParse(args[1]!) : server.scripts.get(textOf(args[1]!));
     if (!script) throw new RespError('NOSCRIPT No matching script. Please use EVAL.');
     // Only clients with write access can send EVAL and EVALSHA.
-    return isReadOnly ? script : share(script, writers, server);
+    return isReadOnly ? script : shareScript(script, writersOwner, server);
   };
   // Record the owner at admission. The client is unknown later, since the leader runs other nodes' transactions.
   const onAdmit = ([, sourceOrDigest]: Arguments, client: RespClient): void => {
     const { server } = client;
     try {
       const script =
-        name === 'eval' ? server.scripts.scriptOf(sourceOrDigest!) : server.scripts.get(textOf(sourceOrDigest!));
-      if (script) share(script, ownerOf(client), server);
+        name === 'eval' ? server.scripts.findOrParse(sourceOrDigest!) : server.scripts.get(textOf(sourceOrDigest!));
+      if (script) shareScript(script, ownerOf(client), server);
     } catch (error) {
       // The command reports an invalid first line when it runs.
       if (!(error instanceof RespError)) throw error;
@@ -36,12 +38,12 @@ function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: Table)
   };
   const run = (args: Arguments, entries: ScriptEntries, database: number): RespReply => {
     // As in Redis, a digest of the wrong length is reported before an invalid key count.
-    const end = name === 'evalsha' && args[1]!.length !== 40 ? 3 : 3 + parseKeyCount(args);
-    const source = find(args, entries);
+    const keysEnd = name === 'evalsha' && args[1]!.length !== sha1HexLength ? 3 : 3 + parseKeyCount(args);
+    const source = resolveAndShare(args, entries);
     const { flags } = source;
     const permissions = flags ? permissionsFromFlags(flags, isReadOnly) : { isReadOnly, mayExceed: false };
     return evaluate(
-      { source, keys: args.slice(3, end), args: args.slice(end), allowed: permissions },
+      { source, keys: args.slice(3, keysEnd), args: args.slice(keysEnd), permissions },
       entries,
       database,
       table,
@@ -62,24 +64,24 @@ function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: Table)
 /** Implements SCRIPT LOAD. Throws a `RespError` for an invalid script. */
 function load([, , text]: Arguments, client: RespClient): Script {
   const { scripts } = client.server;
-  if (!scripts.cache.find(text!)) scripts.check(scripts.scriptOf(text!));
+  if (!scripts.cache.find(text!)) scripts.check(scripts.findOrParse(text!));
   return storeScript(text!, ownerOf(client), client.server);
 }
 
 /** Runs SCRIPT LOAD before its transaction, so that the other commands can use the script. */
 function beforeExec(args: Arguments, client: RespClient): void {
   try {
-    if (word(args[1]) === 'LOAD') load(args, client);
+    if (keywordOf(args[1]) === 'LOAD') load(args, client);
   } catch (error) {
     // The command reports this when it runs.
     if (!(error instanceof RespError)) throw error;
   }
 }
 
-function runScriptCommand(args: Arguments, client: RespClient, table: Table): RespReply | Promise<RespReply> {
+function runScriptCommand(args: Arguments, client: RespClient, table: GetCommandTable): RespReply | Promise<RespReply> {
   const { server } = client;
   const { scripts } = server;
-  const subcommand = word(args[1]);
+  const subcommand = keywordOf(args[1]);
   switch (subcommand) {
     case 'LOAD': {
       const { sha } = load(args, client);
@@ -89,23 +91,24 @@ function runScriptCommand(args: Arguments, client: RespClient, table: Table): Re
       return args.slice(2).map((digest) => {
         const found = scripts.get(textOf(digest));
         // Share the script, because the client will now assume that it exists.
-        if (found) share(found, ownerOf(client), server);
+        if (found) shareScript(found, ownerOf(client), server);
         return Number(found !== undefined);
       });
     case 'DEBUG':
       return setDebugMode(args, client, table);
     case 'FLUSH':
-      if (args.length > 3 || (args.length === 3 && !['SYNC', 'ASYNC'].includes(word(args[2]))))
+      if (args.length > 3 || (args.length === 3 && !['SYNC', 'ASYNC'].includes(keywordOf(args[2]))))
         throw new RespError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
       scripts.cache.clear();
       server.relay.send({ topic: RelayTopic.forgetScripts, parts: [] });
       return server.relay.ask([]).then(() => ok);
     default:
+      // KILL. No other command can run while a script is running, so there is never anything to kill.
       throw new RespError('NOTBUSY No scripts in execution right now.');
   }
 }
 
-export function scriptCommands(table: Table): readonly RespCommand[] {
+export function scriptCommands(table: GetCommandTable): readonly RespCommand[] {
   return define('scripting', [
     defineEval('eval', false, table),
     defineEval('evalsha', false, table),

@@ -22,14 +22,14 @@ import {
   FunctionLibraries,
   type FunctionLibrary,
   type LibraryFunction,
-  libraryName,
+  parseLibraryName,
   sourceOf,
 } from '../shared/function-libraries.js';
 import { sha1 } from '../shared/scripts.js';
-import { textOf, word } from '../syntax/arguments.js';
+import { keywordOf, textOf } from '../syntax/arguments.js';
 import { checkPattern, limitedMatcher } from '../syntax/glob.js';
 import { subcommandUsageError } from '../syntax/subcommands.js';
-import { evaluate, parseKeyCount, permissionsFromFlags, type ScriptEntries, type Table } from './evaluate.js';
+import { evaluate, type GetCommandTable, parseKeyCount, permissionsFromFlags, type ScriptEntries } from './evaluate.js';
 
 type LibrarySource = Pick<Entries, 'find' | 'server'>;
 
@@ -48,7 +48,7 @@ function sourceFor(library: FunctionLibrary): Omit<LuaSource, 'name'> {
   return source;
 }
 
-function defineFcall(isReadOnly: boolean, table: Table): Definition {
+function defineFcall(isReadOnly: boolean, table: GetCommandTable): Definition {
   const spec = {
     syntax: `fcall${isReadOnly ? '_ro' : ''} function numkeys [key ...] [arg ...]`,
     flags: `${isReadOnly ? 'readonly ' : ''}noscript stale skip_monitor no_mandatory_keys movablekeys`,
@@ -64,8 +64,9 @@ function defineFcall(isReadOnly: boolean, table: Table): Definition {
       {
         source: { ...sourceFor(library), name },
         keys: args.slice(3, end),
+        // The library's dispatcher takes the function name as its last argument.
         args: [...args.slice(end), Buffer.from(name.toLowerCase())],
-        allowed: permissions,
+        permissions,
       },
       entries,
       database,
@@ -82,13 +83,19 @@ function declaresNoWrites([, name]: Arguments, server: RespServer): boolean {
 }
 
 /** Runs a library's code to discover the functions that it registers. Throws a `RespError`. */
-function load(code: Uint8Array, name: string, entries: ScriptEntries, table: Table): FunctionLibrary {
+function discoverFunctions(
+  code: Uint8Array,
+  name: string,
+  entries: ScriptEntries,
+  table: GetCommandTable,
+): FunctionLibrary {
   const library = { name, code, functions: [] };
   let found: RespReply;
   try {
     const source = { ...sourceFor(library), name };
+    // An empty function name makes the library's dispatcher list its functions.
     found = evaluate(
-      { source, keys: [], args: [new Uint8Array()], allowed: { isReadOnly: true, mayExceed: false } },
+      { source, keys: [], args: [new Uint8Array()], permissions: { isReadOnly: true, mayExceed: false } },
       entries,
       0,
       table,
@@ -114,30 +121,30 @@ function parseFunction(reply: RespReply): LibraryFunction {
 }
 
 /** Writes the libraries, preserving the settings that share their entry. */
-function store({ all }: FunctionLibraries, entries: Entries): void {
+function storeLibraries({ all }: FunctionLibraries, entries: Entries): void {
   const { apply } = entries;
   const libraries = new FunctionLibraries(all, librariesOf(entries).settings);
   if (all.length + libraries.settings.size === 0) apply({ type: CommandType.delete, key: librariesKey });
   else apply({ type: CommandType.set, key: librariesKey, value: libraries.encode(), ttlMs: 0, flags: 0 });
 }
 
-function loadLibrary(args: Arguments, entries: Entries, table: Table): RespReply {
+function loadLibrary(args: Arguments, entries: Entries, table: GetCommandTable): RespReply {
   const options = args.slice(2, -1);
-  const unknownOption = options.find((option) => word(option) !== 'REPLACE');
+  const unknownOption = options.find((option) => keywordOf(option) !== 'REPLACE');
   if (unknownOption) throw new RespError(`ERR Unknown option given: ${textOf(unknownOption)}`);
   const code = new Uint8Array(args.at(-1)!);
-  const name = libraryName(code);
+  const name = parseLibraryName(code);
   const libraries = librariesOf(entries);
   const mayReplace = options.length > 0;
   if (!mayReplace && libraries.all.some((library) => library.name === name))
     throw new RespError(`ERR Library '${name}' already exists`);
-  store(libraries.with([load(code, name, entries, table)], mayReplace), entries);
+  storeLibraries(libraries.with([discoverFunctions(code, name, entries, table)], mayReplace), entries);
   return name;
 }
 
-function restore(args: Arguments, entries: Entries, table: Table): RespReply {
+function restore(args: Arguments, entries: Entries, table: GetCommandTable): RespReply {
   if (args.length > 4) throw subcommandUsageError(args);
-  const policy = args.length === 4 ? word(args[3]) : 'APPEND';
+  const policy = args.length === 4 ? keywordOf(args[3]) : 'APPEND';
   if (!['APPEND', 'REPLACE', 'FLUSH'].includes(policy))
     throw new RespError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
   const reader = opened(args[2]!);
@@ -147,22 +154,22 @@ function restore(args: Arguments, entries: Entries, table: Table): RespReply {
     while (!reader.isAtEnd) {
       if (reader.u8() !== FileMark.library) throw new RespError('ERR given type is not a function');
       const code = new Uint8Array(reader.string());
-      restored = restored.with([load(code, libraryName(code), entries, table)], false);
+      restored = restored.with([discoverFunctions(code, parseLibraryName(code), entries, table)], false);
     }
   } catch (error) {
     if (!(error instanceof PayloadError)) throw error;
     throw new RespError(`ERR failed loading the given functions payload: ${error.message}`);
   }
   const baseLibraries = policy === 'FLUSH' ? new FunctionLibraries([]) : librariesOf(entries);
-  store(baseLibraries.with(restored.all, policy === 'REPLACE'), entries);
+  storeLibraries(baseLibraries.with(restored.all, policy === 'REPLACE'), entries);
   return ok;
 }
 
 function flush(args: Arguments, entries: Entries): RespReply {
   if (args.length > 3) throw subcommandUsageError(args);
-  if (args.length === 3 && !['SYNC', 'ASYNC'].includes(word(args[2])))
+  if (args.length === 3 && !['SYNC', 'ASYNC'].includes(keywordOf(args[2])))
     throw new RespError('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
-  store(new FunctionLibraries([]), entries);
+  storeLibraries(new FunctionLibraries([]), entries);
   return ok;
 }
 
@@ -170,7 +177,7 @@ function list(args: Arguments, libraries: FunctionLibraries): RespReply {
   let pattern: Uint8Array | undefined;
   let includesCode = false;
   for (let at = 2; at < args.length; at++) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     if (option === 'WITHCODE' && !includesCode) includesCode = true;
     else if (option === 'LIBRARYNAME' && !pattern) {
       pattern = args[++at];
@@ -215,7 +222,7 @@ function stats({ all, functionCount }: FunctionLibraries): RespReply {
 const readSubcommands: ReadonlySet<string> = new Set(['LIST', 'STATS', 'DUMP', 'KILL']);
 
 function read(args: Arguments, entries: LibrarySource): RespReply {
-  switch (word(args[1])) {
+  switch (keywordOf(args[1])) {
     case 'LIST':
       return list(args, librariesOf(entries));
     case 'STATS':
@@ -228,7 +235,7 @@ function read(args: Arguments, entries: LibrarySource): RespReply {
   }
 }
 
-export function functionCommands(table: Table): readonly RespCommand[] {
+export function functionCommands(table: GetCommandTable): readonly RespCommand[] {
   return define('scripting', [
     defineFcall(false, table),
     defineFcall(true, table),
@@ -246,9 +253,9 @@ export function functionCommands(table: Table): readonly RespCommand[] {
       },
       summary: 'Manages the function libraries that FCALL uses.',
       permission: readOnlySubcommands('LIST', 'STATS', 'DUMP', 'HELP'),
-      asRead: (args) => (readSubcommands.has(word(args[1])) ? { read } : undefined),
+      asRead: (args) => (readSubcommands.has(keywordOf(args[1])) ? { read } : undefined),
       change: (args, entries) => {
-        switch (word(args[1])) {
+        switch (keywordOf(args[1])) {
           case 'LOAD':
             return loadLibrary(args, entries, table);
           case 'RESTORE':
@@ -259,8 +266,8 @@ export function functionCommands(table: Table): readonly RespCommand[] {
             const libraries = librariesOf(entries).without(textOf(args[2]!));
             if (!libraries) throw new RespError('ERR Library not found');
             // This frees memory, so a full cache must not reject it.
-            entries.exceed?.();
-            store(libraries, entries);
+            entries.allowOverLimit?.();
+            storeLibraries(libraries, entries);
             return ok;
           }
           default:

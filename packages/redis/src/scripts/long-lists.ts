@@ -2,7 +2,7 @@ import { spend } from '@dcache/base';
 import type { LuaWriter } from '@dcache/lua';
 import type { RespReply } from '@dcache/protocol/commands';
 import { type ReadStrategy, readWhole } from '../execution/invoke.js';
-import { itemsOf, replyOf } from '../execution/listing.js';
+import { buildListingReply, itemsOf } from '../execution/listing.js';
 import { withTemporaryMemory } from '../node/allowance.js';
 import { writeReply } from '../shared/lua-values.js';
 
@@ -17,7 +17,7 @@ export function longListStrategy(result: LuaWriter): ReadStrategy<RespReply> {
     const listing = command.list?.(call.args, entries);
     if (!listing) return readWhole(command, call, entries);
     const { count, rankOf, toElements } = listing;
-    if (count <= itemsPerSlice || rankOf) return replyOf(listing);
+    if (count <= itemsPerSlice || rankOf) return buildListingReply(listing);
     for (let offset = 0; offset < count; offset += itemsPerSlice) {
       const lengthBefore = result.length;
       const slice = withTemporaryMemory(() =>

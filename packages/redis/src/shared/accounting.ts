@@ -19,6 +19,7 @@ const codeByPrefix: Readonly<Record<string, ErrorCode>> = {
  * Clients trigger these errors deliberately to probe the server, so the metrics ignore them. INFO still counts them.
  */
 const probeReplies = /^(NOSCRIPT|BUSYGROUP|NOPROTO|MOVED) /i;
+/** Subcommands that client libraries try when they connect, and whose rejection they expect. */
 const probedSubcommands: ReadonlySet<string> = new Set(['maint_notifications', 'capa']);
 
 /** Maximum number of distinct error prefixes to count. */
@@ -75,7 +76,7 @@ export class Accounting {
    * Records a finished command and its error, if any. Times come from `performance.now()`, and `endMs` defaults to now.
    * The slow log measures from `turnMs` if that is later than `startMs`.
    */
-  done(
+  recordCommand(
     command: CommandSpec,
     args: Arguments,
     startMs: number,
@@ -111,6 +112,7 @@ export class Accounting {
   /** Counts an error reply by its prefix. The number of prefixes is capped, because scripts can invent them. */
   countErrorReply({ message }: RespError): void {
     this.#metrics.noteError('resp', message);
+    // The prefix ends before any character that INFO uses as a separator.
     const name = /^[^\s:=,]{1,32}/.exec(message)?.[0] ?? 'ERR';
     if (this.errors.has(name) || this.errors.size < maxErrorPrefixes)
       this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
@@ -130,6 +132,7 @@ function isProbeReply(thrown: unknown): boolean {
 
 function toMetricsError(thrown: unknown): DcacheError {
   if (!(thrown instanceof RespError)) return toDcacheError(thrown);
+  // Take the first word. For an aborted transaction, take the first word of the cause.
   const code = /^(?:EXECABORT [^:]*: )?(\w*)/.exec(thrown.message)![1]!;
   return new DcacheError(codeByPrefix[code] ?? 'bad-argument', thrown.message);
 }

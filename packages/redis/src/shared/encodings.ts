@@ -1,6 +1,7 @@
 import { type Collection, CollectionType } from '@dcache/base';
 import { type Found, parseInteger } from '@dcache/protocol/commands';
 
+/** The longest string that Redis stores with the `embstr` encoding. */
 const maxEmbeddedBytes = 44;
 
 /** The Redis 7.4 settings that select a collection's encoding. In dcache, they affect only `OBJECT ENCODING`. */
@@ -32,6 +33,7 @@ export function limitName(name: string): keyof EncodingLimits | undefined {
 export function encodingOf(found: Found, limits: EncodingLimits): string {
   if (found.collection) return encodingOfItems(found.collection, limits);
   const { value } = found;
+  // A 64-bit integer has at most 20 characters.
   if (value.length <= 20 && parseInteger(value) !== undefined) return 'int';
   return value.length <= maxEmbeddedBytes ? 'embstr' : 'raw';
 }
@@ -39,6 +41,13 @@ export function encodingOf(found: Found, limits: EncodingLimits): string {
 /** Whether dumped streams use the size encoding of Redis 8.8 and Valkey 9.1. */
 export function hasShortBacklen(limits: EncodingLimits): boolean {
   return limits['dump-stream-version'] >= 8;
+}
+
+/** The size of the two length fields around a listpack string of this length. */
+function listpackItemOverhead(length: number): number {
+  if (length < 64) return 2;
+  if (length < 126) return 3;
+  return length < 4_096 ? 4 : 7;
 }
 
 /** Whether a list fits in one listpack. A positive `limit` counts items, up to 8 KiB. -1 to -5 mean 4 to 64 KiB. */
@@ -49,7 +58,7 @@ function fitsOneListpack(list: Collection, limit: number): boolean {
   let bytes = 7;
   for (let at = 0; at < list.size && bytes <= maxBytes; at++) {
     const { length } = list.at(at)!.value;
-    bytes += length + (length < 64 ? 2 : length < 126 ? 3 : length < 4_096 ? 4 : 7);
+    bytes += length + listpackItemOverhead(length);
   }
   return bytes <= maxBytes;
 }
@@ -71,7 +80,8 @@ function encodingOfItems(collection: Collection, limits: EncodingLimits): string
       const fitsIntset = size <= limits['set-max-intset-entries'];
       const hasIntegers =
         fitsIntset && collection.range(0, size).every(({ member }) => parseInteger(member) !== undefined);
-      return hasIntegers ? 'intset' : isPacked('set') ? 'listpack' : 'hashtable';
+      if (hasIntegers) return 'intset';
+      return isPacked('set') ? 'listpack' : 'hashtable';
     }
     case CollectionType.list:
       return fitsOneListpack(collection, limits['list-max-listpack-size']) ? 'listpack' : 'quicklist';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import { boundaryTexts } from '@dcache/testing';
 import fc from 'fast-check';
-import { FunctionLibraries, type FunctionLibrary, functionFlags, libraryName } from './function-libraries.js';
+import { FunctionLibraries, type FunctionLibrary, functionFlags, parseLibraryName } from './function-libraries.js';
 
 const library = (name: string, ...functions: readonly string[]): FunctionLibrary => ({
   name,
@@ -21,8 +21,8 @@ test('the first line of a library has the errors of Redis 7.0.15', () => {
     ['#!lua name=x name=y\n', 'ERR Invalid metadata value, name argument was given multiple times'],
     ['#! name=x\n', "ERR Engine '' not found"],
   ] as const)
-    assert.throws(() => libraryName(utf8(line)), { message: error });
-  assert.equal(libraryName(utf8('#!LUA NAME="a_1"\nreturn')), 'a_1');
+    assert.throws(() => parseLibraryName(utf8(line)), { message: error });
+  assert.equal(parseLibraryName(utf8('#!LUA NAME="a_1"\nreturn')), 'a_1');
 });
 
 test('libraries are the same after storing them', () => {

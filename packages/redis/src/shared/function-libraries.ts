@@ -15,6 +15,7 @@ import { textOf } from '../syntax/arguments.js';
  */
 
 const formatVersion = 1;
+const lineFeed = 0x0a;
 /** Maximum number of libraries. Their total size is bounded by the value size limit. */
 const maxLibraries = 1_000;
 
@@ -48,16 +49,17 @@ const invalidNameMessage =
 /**
  * Reads the first line of a library, such as `#!lua name=tools`, and returns the name. Throws Redis-compatible errors.
  */
-export function libraryName(code: Uint8Array): string {
+export function parseLibraryName(code: Uint8Array): string {
+  // The code must start with `#!`.
   if (code[0] !== 0x23 || code[1] !== 0x21) throw new RespError('ERR Missing library metadata');
-  const end = code.indexOf(0x0a);
+  const end = code.indexOf(lineFeed);
   const [engine, ...options] = (end === -1 ? undefined : splitLine(code.subarray(0, end)))?.map(textOf) ?? [];
   if (engine === undefined) throw new RespError('ERR Invalid library metadata');
   let name: string | undefined;
   for (const option of options) {
     if (!/^name=/i.test(option)) throw new RespError(`ERR Invalid metadata value given: ${option}`);
     if (name !== undefined) throw new RespError('ERR Invalid metadata value, name argument was given multiple times');
-    name = option.slice(5);
+    name = option.slice('name='.length);
   }
   if (name === undefined) throw new RespError('ERR Library name was not given');
   if (!/^\w+$/.test(name)) throw new RespError(invalidNameMessage);
@@ -67,7 +69,7 @@ export function libraryName(code: Uint8Array): string {
 
 /** Returns the code without its shebang line. The line break is kept so that errors report the right line numbers. */
 export function sourceOf({ code }: Pick<FunctionLibrary, 'code'>): Uint8Array {
-  return code.subarray(code.indexOf(0x0a));
+  return code.subarray(code.indexOf(lineFeed));
 }
 
 /** An immutable snapshot of the cluster's function libraries. */

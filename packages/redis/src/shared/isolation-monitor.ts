@@ -15,6 +15,7 @@ export function isolatedError(reason = 'it cannot reach a leader or its engine')
 /** Detects when this node is cut off from its cluster or stuck, so that clients can be sent to another node. */
 export class IsolationMonitor {
   readonly #canServe: () => boolean;
+  /** Returns why the node cannot serve despite having a leader, or undefined if it is not stuck. */
   readonly whyStuck: () => string | undefined;
   readonly stop: () => void;
   #failedChecks = 0;
@@ -41,7 +42,7 @@ export class IsolationMonitor {
   }
 
   /** Whether the node is isolated or stuck. Becomes false as soon as it can serve again. */
-  get isOn(): boolean {
+  get isIsolatedOrStuck(): boolean {
     return this.#isIsolated || this.whyStuck() !== undefined;
   }
 
@@ -65,7 +66,7 @@ export class IsolationMonitor {
   }
 
   /** Calls `retry` once, when the availability changes or at the next check. */
-  hold(retry: () => void): void {
+  retryLater(retry: () => void): void {
     this.#retries.add(retry);
   }
 }

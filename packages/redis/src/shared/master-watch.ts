@@ -46,16 +46,16 @@ export class MasterWatch {
   }
 
   /** Records a master name that a local client asked for, and shares it with the other nodes. */
-  learn(name: string): void {
-    this.receive(name);
+  addAndShareName(name: string): void {
+    this.addName(name);
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - (this.#names.get(name) ?? nowMs) < broadcastIntervalMs) return;
     this.#names.set(name, nowMs);
     this.#server().relay.send({ topic: RelayTopic.masterName, parts: [Buffer.from(this.role), Buffer.from(name)] });
   }
 
-  /** Records a master name that a client of any node asked for. */
-  receive(name: string): void {
+  /** Records a master name that a client of any node asked for. Starts polling if necessary. */
+  addName(name: string): void {
     const fits = this.#names.size < maxNames && name.length <= maxNameLength;
     if (fits && !this.#names.has(name)) this.#names.set(name, Number.NEGATIVE_INFINITY);
     this.start();

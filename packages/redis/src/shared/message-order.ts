@@ -4,12 +4,13 @@ import type { RespCache } from '../node/cache.js';
 
 /** Waiting messages are dropped if the writes that precede them are not applied within this time. */
 const maxWaitMs = 10_000;
+/** The estimated memory overhead per waiting message. */
 const overheadBytes = 256;
 
-interface Waiting {
+interface WaitingMessage {
   readonly revision: number;
   readonly bytes: number;
-  readonly untilMs: number;
+  readonly deadlineMs: number;
   readonly deliver: () => void;
   /** Marks a callback from `drained`, which runs even if the messages before it are dropped. */
   readonly isBarrier: boolean;
@@ -32,7 +33,7 @@ export class MessageOrder {
   readonly #cache: Pick<RespCache, 'revision' | 'listen'> | undefined;
   readonly #clock: Pick<Clock, 'monotonicMs' | 'after'>;
   readonly #limit: MessageOrderLimit;
-  #queue: Waiting[] = [];
+  #queue: WaitingMessage[] = [];
   #bytes = 0;
   #barrierCount = 0;
   /** Set while listening for changes that make messages due. */
@@ -72,13 +73,13 @@ export class MessageOrder {
     return this.#queue.length === 0 && (revision === 0 || !this.#cache || this.#cache.revision >= revision);
   }
 
-  /** Calls `deliver` when the message is due. */
+  /** Calls `deliver` once `revision` is applied and earlier messages are delivered. Revision 0 waits for no write. */
   add(revision: number, bytes: number, deliver: () => void, isBarrier = false): void {
     if (!isBarrier && this.#bytes > this.#limit.maxBytes) this.#drop();
     if (this.isDue(revision)) return deliver();
-    const untilMs = this.#clock.monotonicMs() + maxWaitMs;
+    const deadlineMs = this.#clock.monotonicMs() + maxWaitMs;
     this.#bytes += bytes + overheadBytes;
-    this.#queue.push({ revision, bytes, untilMs, deliver, isBarrier });
+    this.#queue.push({ revision, bytes, deadlineMs, deliver, isBarrier });
     if (this.#stopListening) return;
     this.#stopListening = this.listen(() => this.#deliverAfterWrite());
     this.#clock.after(1, this.#poll);
@@ -129,7 +130,7 @@ export class MessageOrder {
   /** Enforces the timeout, and delivers messages if the revision advanced without a reported change. */
   readonly #poll = (): void => {
     this.#deliverUpTo(this.#cache!.revision);
-    if (this.#queue[0] && this.#queue[0].untilMs <= this.#clock.monotonicMs()) this.#drop();
+    if (this.#queue[0] && this.#queue[0].deadlineMs <= this.#clock.monotonicMs()) this.#drop();
     // A waiting SUBSCRIBE delays the PUBLISH commands of all clients, so it must not wait for a stuck node.
     if (this.#barrierCount > 0 && this.#limit.isStuck?.()) this.#drop();
     if (this.#queue.length > 0) return void this.#clock.after(1, this.#poll);

@@ -1,13 +1,13 @@
 import type { Clock } from '@dcache/base';
 import { RespEncoded, type RespReply } from '@dcache/protocol/commands';
-import { word } from '../syntax/arguments.js';
+import { keywordOf } from '../syntax/arguments.js';
 import { formatQuotedLine } from '../syntax/quoted.js';
 import { subcommandFlags } from '../syntax/subcommand-flags.js';
 
 type Arguments = readonly Uint8Array[];
 
 /** The parts of a client that monitors use. */
-interface Monitored {
+interface MonitorClient {
   readonly address: string;
   readonly database: number;
   readonly push: (reply: RespReply) => boolean;
@@ -20,7 +20,7 @@ const hiddenCommands: ReadonlySet<string> = new Set(['monitor', 'reset', 'sync',
 const redacted = Buffer.from('(redacted)');
 /** The clients that have sent MONITOR. They see the commands from every client on this node. */
 export class Monitors {
-  readonly #clients = new Set<Monitored>();
+  readonly #clients = new Set<MonitorClient>();
   /** Called when the first monitor is added or the last monitor is removed. */
   onChange: () => void = () => {};
 
@@ -28,16 +28,16 @@ export class Monitors {
     return this.#clients.size > 0;
   }
 
-  has(client: Monitored): boolean {
+  has(client: MonitorClient): boolean {
     return this.#clients.has(client);
   }
 
-  add(client: Monitored): void {
+  add(client: MonitorClient): void {
     this.#clients.add(client);
     if (this.#clients.size === 1) this.onChange();
   }
 
-  delete(client: Monitored): void {
+  delete(client: MonitorClient): void {
     if (this.#clients.delete(client) && !this.isOn) this.onChange();
   }
 
@@ -45,7 +45,7 @@ export class Monitors {
   report(
     { name }: { readonly name: string },
     args: Arguments,
-    client: Monitored,
+    client: MonitorClient,
     database: number = client.database,
   ): void {
     if (!this.isOn || isHidden(name, args)) return;
@@ -66,17 +66,18 @@ export class Monitors {
 }
 
 function isHidden(name: string, args: Arguments): boolean {
-  return hiddenCommands.has(name) || subcommandFlags(name, word(args[1]).toLowerCase()).includes('admin');
+  return hiddenCommands.has(name) || subcommandFlags(name, keywordOf(args[1]).toLowerCase()).includes('admin');
 }
 
 /** Redacts tokens in AUTH and HELLO. A malformed HELLO can have its token anywhere, so only safe words are kept. */
 function withoutSecrets(args: Arguments): Arguments {
-  const name = word(args[0]);
+  const name = keywordOf(args[0]);
   if (name === 'AUTH') return [args[0]!, redacted];
   if (name !== 'HELLO') return args;
+  // Keep the command name and the one-digit protocol version.
   const safeArgs = args.map((arg, at) => (at === 0 || (at === 1 && arg.length === 1) ? arg : redacted));
   for (let at = 2; at < args.length; ) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     if (option !== 'AUTH' && option !== 'SETNAME') break;
     safeArgs[at] = args[at]!;
     if (option === 'SETNAME' && at + 1 < args.length) safeArgs[at + 1] = args[at + 1]!;

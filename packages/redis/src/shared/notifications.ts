@@ -5,8 +5,8 @@ import { PacedQueue } from './paced-queue.js';
 import type { Subscriptions } from './subscriptions.js';
 
 /** The event classes that `A` stands for in `notify-keyspace-events`, then all valid letters, in Redis's order. */
-const classes = 'g$lshzxetd';
-const letters = `${classes}nKEm`;
+const allEventClasses = 'g$lshzxetd';
+const validLetters = `${allEventClasses}nKEm`;
 
 /** Maps each supported event to its class. Unlisted events belong to the generic class, `g`. */
 const classByEvent: ReadonlyMap<string, string> = new Map(
@@ -71,8 +71,8 @@ export class Notifications {
 
   /** The value of `notify-keyspace-events`, in Redis's order. */
   get flags(): string {
-    const enabledFlags = [...letters].filter((letter) => this.#flags.has(letter));
-    const hasAllClasses = [...classes].every((letter) => this.#flags.has(letter));
+    const enabledFlags = [...validLetters].filter((letter) => this.#flags.has(letter));
+    const hasAllClasses = [...allEventClasses].every((letter) => this.#flags.has(letter));
     if (!hasAllClasses) return enabledFlags.join('');
     return `A${enabledFlags.filter((letter) => 'KEm'.includes(letter)).join('')}`;
   }
@@ -85,6 +85,7 @@ export class Notifications {
     this.#stopListening = this.isOn ? this.#listen((change) => this.#onChange(change)) : () => {};
   }
 
+  /** Whether keyspace (`K`) or keyevent (`E`) notifications are enabled. */
   get isOn(): boolean {
     return this.#flags.has('K') || this.#flags.has('E');
   }
@@ -120,13 +121,16 @@ export class Notifications {
 
 /** Validates a `notify-keyspace-events` value and expands `A`. Throws a `RespError` for an unknown event class. */
 export function parseFlags(text: string): string {
-  const flags = text.replaceAll('A', classes);
-  if ([...flags].some((letter) => !letters.includes(letter)))
+  const flags = text.replaceAll('A', allEventClasses);
+  if ([...flags].some((letter) => !validLetters.includes(letter)))
     throw new RespError("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
   return flags;
 }
 
-/** Returns the Redis event names for a change. A write with a TTL produces two events. */
+/**
+ * Returns the Redis event names for a change. A write with a TTL produces two events. `by` overrides the default event
+ * name, and `quiet` suppresses the event.
+ */
 function eventsOf({ kind, by, isTimed }: Change): readonly string[] {
   switch (kind) {
     case 'set': {

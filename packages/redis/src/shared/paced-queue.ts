@@ -34,6 +34,7 @@ export class PacedQueue<Item> {
   #runOldest(): void {
     const { item, bytes } = this.#deferredItems[this.#head++]!;
     this.#bytes -= bytes;
+    // Compact only when half of the array is handled, so that removing an item takes amortized constant time.
     if (2 * this.#head >= this.#deferredItems.length) {
       this.#deferredItems = this.#deferredItems.slice(this.#head);
       this.#head = 0;

@@ -6,6 +6,7 @@ const maxAnchorBytes = 5;
 const maxLinearSearchPatterns = 16;
 /** The search cost per byte of text, in `MatchBudget` steps. */
 const stepsPerByte = 16;
+/** The number of hash bits that select a counter in `PatternIndex`'s filter. */
 const filterBits = 20;
 
 /** Adds a byte to the hash of an anchor. */
@@ -53,7 +54,10 @@ export class PatternIndex {
     this.#filter![filterIndexOf(anchor)]!--;
   }
 
-  /** Returns a superset of the matching patterns. Returns all patterns if the search would exceed `budget`. */
+  /**
+   * Returns a superset of the matching patterns, and charges the search to `budget`. Returns all patterns if the search
+   * would exceed the budget.
+   */
   candidates(text: string, budget: MatchBudget = { left: Number.POSITIVE_INFINITY }): readonly string[] {
     if (this.#anchors.size <= maxLinearSearchPatterns || stepsPerByte * text.length > budget.left)
       return [...this.#anchors.keys()];

@@ -23,7 +23,7 @@ export class PatternMatcher extends PatternIndex {
   /**
    * Finds the patterns that match a channel. If the budget runs out, retries once in the priority order from `rank`.
    */
-  match(name: string, channel: Uint8Array, rank: (candidates: readonly string[]) => readonly string[]): Matched {
+  match(name: string, channel: Uint8Array, rank: (candidates: readonly string[]) => readonly string[]): MatchResult {
     const baseBudget = baseSteps + baseStepsPerByte * channel.length;
     const steps = baseBudget + Math.max(0, Math.min(maxSharedStepsPerMessage, sharedStepsPerTurn - this.#usedSteps));
     const budget: MatchBudget = { left: steps };
@@ -34,7 +34,7 @@ export class PatternMatcher extends PatternIndex {
     return this.#matchWithinBudget(rank(candidates), channel, { left: steps });
   }
 
-  #matchWithinBudget(patterns: readonly string[], channel: Uint8Array, budget: MatchBudget): Matched {
+  #matchWithinBudget(patterns: readonly string[], channel: Uint8Array, budget: MatchBudget): MatchResult {
     const matching: string[] = [];
     for (const [at, pattern] of patterns.entries()) {
       budget.left -= stepsPerPattern + (pattern.length >> 2);
@@ -46,6 +46,7 @@ export class PatternMatcher extends PatternIndex {
     return { matching, untested: [] };
   }
 
+  /** Returns a pattern's Latin-1 bytes, and caches them. */
   bytesOf(pattern: string): Uint8Array {
     const cachedBytes = this.#recentBytes.get(pattern);
     if (cachedBytes) return cachedBytes;
@@ -55,6 +56,7 @@ export class PatternMatcher extends PatternIndex {
     return bytes;
   }
 
+  /** Spends steps from the shared budget, which is reset in the next event loop turn. */
   #charge(steps: number): void {
     if (steps <= 0) return;
     if (this.#usedSteps === 0) setImmediate(() => (this.#usedSteps = 0));
@@ -62,8 +64,9 @@ export class PatternMatcher extends PatternIndex {
   }
 }
 
-interface Matched {
+interface MatchResult {
   readonly matching: readonly string[];
+  /** The patterns that remained when the budget ran out. */
   readonly untested: readonly string[];
 }
 

@@ -11,9 +11,9 @@ test('after a pause, all waiting commands continue, whether it expires or is end
   pause.begin(10, false);
   pause.runAfterEnd(() => continued.push('one'));
   clock.pass(999);
-  assert.deepEqual([pause.isOn, pause.holdsAll, continued], [true, true, []]);
+  assert.deepEqual([pause.isOn, pause.pausesAllCommands, continued], [true, true, []]);
   clock.pass(1);
-  assert.deepEqual([pause.isOn, pause.holdsAll, continued], [false, false, ['one']]);
+  assert.deepEqual([pause.isOn, pause.pausesAllCommands, continued], [false, false, ['one']]);
   pause.begin(1_000, false);
   pause.runAfterEnd(() => continued.push('two'));
   pause.end();

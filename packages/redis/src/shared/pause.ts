@@ -7,7 +7,7 @@ export class Pause {
   #endsAtMs = 0;
   #stopTimer: () => void = () => {};
   /** Whether the pause applies to all commands. Otherwise it applies only to writes. */
-  holdsAll = false;
+  pausesAllCommands = false;
   isOn = false;
   /** Called when a pause begins or ends. */
   onChange: () => void = () => {};
@@ -17,9 +17,9 @@ export class Pause {
   }
 
   /** Starts or extends the pause. Never shortens an existing pause. */
-  begin(ms: number, holdsAll: boolean): void {
-    this.#endsAtMs = Math.max(this.#endsAtMs, this.#clock.monotonicMs() + ms);
-    this.holdsAll ||= holdsAll;
+  begin(durationMs: number, pausesAllCommands: boolean): void {
+    this.#endsAtMs = Math.max(this.#endsAtMs, this.#clock.monotonicMs() + durationMs);
+    this.pausesAllCommands ||= pausesAllCommands;
     this.isOn = true;
     this.onChange();
     this.#stopTimer();
@@ -29,7 +29,7 @@ export class Pause {
   end(): void {
     this.#stopTimer();
     this.#endsAtMs = 0;
-    this.holdsAll = false;
+    this.pausesAllCommands = false;
     this.isOn = false;
     this.onChange();
     const waiters = [...this.#waiters];

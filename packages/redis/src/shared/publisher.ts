@@ -76,9 +76,9 @@ export class Publisher {
   }
 
   /** The number of subscriptions that a message reaches on all nodes. It is exact on the leader. */
-  receivers({ kind, channel }: Pick<Message, 'kind' | 'channel'>): number {
+  countReceivers({ kind, channel }: Pick<Message, 'kind' | 'channel'>): number {
     const { subscriptions, remoteSubscribers } = this.#context;
-    return subscriptions.receivers(kind, channel) + (remoteSubscribers?.receivers(kind, channel) ?? 0);
+    return subscriptions.countReceivers(kind, channel) + (remoteSubscribers?.countReceivers(kind, channel) ?? 0);
   }
 
   /**
@@ -135,9 +135,9 @@ export class Publisher {
     const topic = kind === 'shard' ? RelayTopic.publishShard : RelayTopic.publish;
     relay.send({ topic, parts: revision === 0 ? parts : [...parts, new ByteWriter(8).varint(revision).copy()] });
     if (order.isDue(revision))
-      return this.#deliverNow(kind, ...parts) + (remoteSubscribers?.receivers(kind, channel) ?? 0);
+      return this.#deliverNow(kind, ...parts) + (remoteSubscribers?.countReceivers(kind, channel) ?? 0);
     this.deliver({ kind, revision, channel: parts[0], payload: parts[1] });
-    return this.receivers({ kind, channel });
+    return this.countReceivers({ kind, channel });
   }
 
   /**
@@ -210,12 +210,14 @@ export class Publisher {
     else this.#resolveInFlight((message) => this.publishDirectly(message));
   }
 
+  /** Encodes the receiver count of each message in a batch. Consecutive messages to one channel reuse the count. */
   #countAll(body: Uint8Array): Uint8Array {
     const counts = new ByteWriter(64);
     let last: Message | undefined;
     let count = 0;
     for (const message of decodeBatch(body)) {
-      if (last?.kind !== message.kind || !equalBytes(last.channel, message.channel)) count = this.receivers(message);
+      if (last?.kind !== message.kind || !equalBytes(last.channel, message.channel))
+        count = this.countReceivers(message);
       last = message;
       counts.varint(count);
     }
@@ -226,7 +228,7 @@ export class Publisher {
     for (const message of decodeBatch(body)) this.deliver(message);
     if (!ownCounts) return;
     const counts = new ByteReader(ownCounts);
-    this.#resolveInFlight((message) => (counts.remaining > 0 ? counts.varint() : this.receivers(message)));
+    this.#resolveInFlight((message) => (counts.remaining > 0 ? counts.varint() : this.countReceivers(message)));
   }
 
   #resolveInFlight(countOf: (message: Message) => number): void {
@@ -235,6 +237,7 @@ export class Publisher {
     this.#schedule();
   }
 
+  /** Requeues the in-flight publications that are safe to resend, and rejects the others. */
   #failInFlight(failure: StreamFailure): void {
     const error =
       failure === 'unknown'

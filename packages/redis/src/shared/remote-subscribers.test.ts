@@ -20,7 +20,7 @@ function twoNodes() {
         if (network.isUp) nodes[to]?.receive(bytes!, id);
         return network.isUp;
       },
-      ask: async (to, parts) => (network.isUp ? nodes[to]?.answer(parts, id) : undefined),
+      ask: async (to, parts) => (network.isUp ? nodes[to]?.handleQuery(parts, id) : undefined),
       onChange: () => {},
     }),
   );
@@ -30,7 +30,7 @@ function twoNodes() {
     network,
     links,
     publisher: nodes[0]!,
-    count: (name: string) => nodes[0]!.receivers('channel', utf8(name)),
+    count: (name: string) => nodes[0]!.countReceivers('channel', utf8(name)),
     /** Returns the function that disconnects the client. */
     subscribe(kind: SubscriptionKind, names: readonly string[]) {
       const held = { channel: new TextSet(), pattern: new TextSet(), shard: new TextSet() };

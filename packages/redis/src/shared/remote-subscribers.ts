@@ -17,8 +17,8 @@ interface Peer {
   readonly counts: Record<SubscriptionKind, TextMap<number>>;
   /** When to query the peer again. Infinite while it pushes its changes. */
   validUntilMs: number;
-  /** Whether the peer has disconnected or timed out. Publishers do not wait for silent peers. */
-  isSilent: boolean;
+  /** Whether the peer has disconnected or timed out. Publishers do not wait for such a peer. */
+  isUnresponsive: boolean;
   pendingQuery: Promise<void> | undefined;
 }
 
@@ -33,7 +33,7 @@ export class RemoteSubscribers {
   readonly #peers = new Map<number, Peer>();
   /** Invariant: contains exactly the patterns that have subscribers on some peer. */
   readonly #patterns = new PatternMatcher();
-  /** True if every member is either sending its changes or silent, so that `update` can skip checking the members. */
+  /** True if every member is sending its changes or is unresponsive, so that `update` can skip its checks. */
   #isSettled = false;
   #stopTimer: (() => void) | undefined;
 
@@ -43,7 +43,7 @@ export class RemoteSubscribers {
     this.#clock = clock;
     links.onChange = (id, isUp) => {
       const peer = this.#ensurePeer(id);
-      peer.isSilent = !isUp;
+      peer.isUnresponsive = !isUp;
       this.#isSettled = false;
       if (!hasFeed(peer)) peer.validUntilMs = 0;
       if (isUp) return this.feed.send();
@@ -65,7 +65,7 @@ export class RemoteSubscribers {
         }
         this.#replaceCounts(peer, [], 0);
         // A connected node may be about to join.
-        if (peer.isSilent) this.#peers.delete(id);
+        if (peer.isUnresponsive) this.#peers.delete(id);
       }
       this.feed.send();
     });
@@ -79,7 +79,7 @@ export class RemoteSubscribers {
    * The number of subscriptions that a message reaches on the other nodes. Patterns that cannot be tested in time do
    * not count.
    */
-  receivers(kind: 'channel' | 'shard', channel: Uint8Array): number {
+  countReceivers(kind: 'channel' | 'shard', channel: Uint8Array): number {
     if (this.#peers.size === 0) return 0;
     const name = nameOf(channel);
     const patterns = kind === 'shard' ? [] : this.#patterns.match(name, channel, shortestFirst).matching;
@@ -98,7 +98,7 @@ export class RemoteSubscribers {
     const queries: Promise<void>[] = [];
     for (const id of this.#links.others()) {
       const peer = this.#ensurePeer(id);
-      if (peer.isSilent || hasFeed(peer)) continue;
+      if (peer.isUnresponsive || hasFeed(peer)) continue;
       this.#isSettled = false;
       const pendingQuery = this.#refresh(id, peer);
       if (pendingQuery) queries.push(pendingQuery);
@@ -115,7 +115,7 @@ export class RemoteSubscribers {
   }
 
   /** Handles a peer's request for this node's feed. Returns undefined for other queries. */
-  answer([kind]: readonly Uint8Array[], from: number): readonly Uint8Array[] | undefined {
+  handleQuery([kind]: readonly Uint8Array[], from: number): readonly Uint8Array[] | undefined {
     if (!kind || !equalBytes(kind, feedQuery)) return undefined;
     this.feed.copyTo(from);
     return [feedQuery];
@@ -123,10 +123,10 @@ export class RemoteSubscribers {
 
   #refresh(id: number, peer: Peer): Promise<void> | undefined {
     if (peer.validUntilMs > this.#clock.monotonicMs()) return undefined;
-    const finishQuery = (isSilent: boolean) => (): void => {
-      peer.isSilent = isSilent;
+    const finishQuery = (isUnresponsive: boolean) => (): void => {
+      peer.isUnresponsive = isUnresponsive;
       peer.pendingQuery = undefined;
-      if (isSilent && !hasFeed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + retryAfterTimeoutMs;
+      if (isUnresponsive && !hasFeed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + retryAfterTimeoutMs;
     };
     peer.pendingQuery ??= this.#requestFeed(id, peer).then(finishQuery(false), finishQuery(true));
     return peer.pendingQuery;
@@ -142,7 +142,7 @@ export class RemoteSubscribers {
   #ensurePeer(id: number): Peer {
     let peer = this.#peers.get(id);
     if (!peer) {
-      peer = { counts: noCounts(), validUntilMs: 0, isSilent: false, pendingQuery: undefined };
+      peer = { counts: noCounts(), validUntilMs: 0, isUnresponsive: false, pendingQuery: undefined };
       this.#peers.set(id, peer);
     }
     return peer;

@@ -1,5 +1,5 @@
 import { RespError } from '@dcache/protocol/commands';
-import { integer, word } from '../syntax/arguments.js';
+import { keywordOf, requireInteger } from '../syntax/arguments.js';
 import type { Arguments, CommandSpec } from '../syntax/command-spec.js';
 
 /**
@@ -43,9 +43,9 @@ export function checkRole(role: RespRole, { name, group }: Pick<CommandSpec, 'na
   if (role === 'sentinel' && name === 'publish')
     throw new RespError('ERR Only HELLO messages are accepted by Sentinel instances.');
   if (role !== 'cluster') return;
-  if (name === 'move' || name === 'swapdb' || (name === 'select' && integer(args[1]) !== 0n))
+  if (name === 'move' || name === 'swapdb' || (name === 'select' && requireInteger(args[1]) !== 0n))
     throw new RespError(`ERR ${name.toUpperCase()} is not allowed in cluster mode`);
-  const at = name === 'copy' ? args.findIndex((arg, index) => index > 2 && word(arg) === 'DB') : -1;
-  if (at > 0 && args[at + 1] && integer(args[at + 1]) !== 0n)
+  const dbOptionAt = name === 'copy' ? args.findIndex((arg, index) => index > 2 && keywordOf(arg) === 'DB') : -1;
+  if (dbOptionAt > 0 && args[dbOptionAt + 1] && requireInteger(args[dbOptionAt + 1]) !== 0n)
     throw new RespError('ERR Copying to another database is not allowed in cluster mode');
 }

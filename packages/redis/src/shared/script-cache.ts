@@ -1,18 +1,18 @@
 import { hostLimits, TextMap } from '@dcache/base';
 import { nameOf } from '@dcache/state';
 
-/** The owner that a script's memory is charged to: `writers`, or the ID of a read-only token. */
+/** The owner that a script's memory is charged to: `writersOwner`, or the ID of a read-only token. */
 export type Owner = string;
 /** The shared owner for all clients with write access, which can already flush each other's scripts. */
-export const writers: Owner = '';
+export const writersOwner: Owner = '';
 
-/** The memory budgets for scripts: one for `writers`, and one shared by all other owners. */
+/** The memory budgets for scripts: one for `writersOwner`, and one shared by all other owners. */
 const maxWriterBytes = hostLimits().tables.writerScriptBytes;
 const maxReaderBytes = hostLimits().tables.readerScriptBytes;
 /** The estimated memory overhead per script. */
 const overheadBytes = 512;
 
-interface Cached {
+interface CachedScript {
   readonly sha: string;
   readonly text: Uint8Array;
 }
@@ -25,14 +25,14 @@ interface Share<Script> {
 }
 
 /** A script's memory. The text counts twice, because it is also a map key. */
-const bytesOf = ({ text }: Cached): number => 2 * text.length + overheadBytes;
+const bytesOf = ({ text }: CachedScript): number => 2 * text.length + overheadBytes;
 
 /**
  * Caches scripts by digest. A script stays cached while any owner holds it. Read-only tokens have a separate budget, so
  * they cannot evict writers' scripts. Among readers, eviction targets the token that uses the most memory. Each owner's
  * scripts are evicted in second-chance order.
  */
-export class ScriptCache<Script extends Cached> {
+export class ScriptCache<Script extends CachedScript> {
   readonly #byDigest = new Map<string, Script>();
   /** The same scripts by text, because hashing a short script takes longer than running it. */
   readonly #byText = new TextMap<Script>();
@@ -69,7 +69,7 @@ export class ScriptCache<Script extends Cached> {
   }
 
   /** Stores a script, or notes that its owner has used it. Returns whether it is new for this owner. */
-  keep(script: Script, owner: Owner): boolean {
+  store(script: Script, owner: Owner): boolean {
     let share = this.#shares.get(owner);
     const usage = share?.scripts.get(script);
     if (usage) {
@@ -91,7 +91,7 @@ export class ScriptCache<Script extends Cached> {
   moveFrom(other: ScriptCache<Script>): void {
     if (other === this) return;
     for (const [owner, { scripts }] of other.#shares)
-      for (const script of scripts.keys()) this.keep(this.get(script.sha) ?? script, owner);
+      for (const script of scripts.keys()) this.store(this.get(script.sha) ?? script, owner);
     other.clear();
   }
 
@@ -101,8 +101,8 @@ export class ScriptCache<Script extends Cached> {
 
   /** Evicts one script if the budget that applies to this owner is exceeded. Returns whether it did. */
   #evict(addingOwner: Owner): boolean {
-    const isWriter = addingOwner === writers;
-    const competingShares = [...this.#shares].filter(([owner]) => (owner === writers) === isWriter);
+    const isWriter = addingOwner === writersOwner;
+    const competingShares = [...this.#shares].filter(([owner]) => (owner === writersOwner) === isWriter);
     if (competingShares.reduce((sum, [, { bytes }]) => sum + bytes, 0) <= (isWriter ? maxWriterBytes : maxReaderBytes))
       return false;
     const [owner, share] = competingShares.reduce((largest, next) =>

@@ -28,12 +28,13 @@ export interface TimeLimitOptions {
  * Starts timing a script, and returns a function that throws once it has timed out
  * (docs/design/scripts.md#time-limits). `usedKeys` returns the number of distinct keys used so far. Work on new keys is
  * exempt, because their number is limited separately. A script that deletes a large queue thus gets the time it needs,
- * while an endless loop gets only `timeoutMs`.
+ * while an endless loop gets only `timeoutMs`. `largestCollectionSize` returns the item count of the largest collection
+ * used so far.
  */
 export function startTimeLimit(
   options: TimeLimitOptions,
   usedKeys: () => number,
-  largestSize: () => number = () => 0,
+  largestCollectionSize: () => number = () => 0,
 ): () => void {
   const { monotonicMs, cpuMs = monotonicMs, timeoutMs = defaultScriptTimeoutMs, announceBusy } = options;
   const startedAtMs = monotonicMs();
@@ -58,7 +59,7 @@ export function startTimeLimit(
       // Allow double the time: after its last key, a script may remove as many index members, or return what it read.
       exemptMs = Math.min(2 * usedMs, keyCount * extraMsPerKey);
     }
-    if (usedMs - exemptMs > timeoutMs + largestSize() * extraMsPerItem)
+    if (usedMs - exemptMs > timeoutMs + largestCollectionSize() * extraMsPerItem)
       throw new DcacheError(
         'timeout',
         `the script ran for more than ${timeoutMs} ms and was terminated; nothing was done. Split its work, or raise ` +

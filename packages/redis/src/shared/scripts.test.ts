@@ -5,8 +5,12 @@ import type { LuaHost } from '@dcache/lua';
 import { RespError, type RespReply } from '@dcache/protocol';
 import { Scripts } from './scripts.js';
 
-const host: LuaHost = { call: (_, result) => !result.number(1), ask: (_, __, result) => void result.boolean(false) };
-const run = (scripts: Scripts, source: string): RespReply => scripts.run(scripts.scriptOf(utf8(source)), [], [], host);
+const host: LuaHost = {
+  call: (_, result) => !result.number(1),
+  callFunction: (_, __, result) => void result.boolean(false),
+};
+const run = (scripts: Scripts, source: string): RespReply =>
+  scripts.run(scripts.findOrParse(utf8(source)), [], [], host);
 
 test('an endless script is ended, and the next one runs', () => {
   let nowMs = 0;

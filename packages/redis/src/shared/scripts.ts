@@ -4,7 +4,7 @@ import { DcacheError, RespError, type RespReply } from '@dcache/protocol/command
 import { redisVersion, redisVersionNumber } from '../syntax/version.js';
 import { type FunctionFlag, FunctionLibraries, functionFlags } from './function-libraries.js';
 import { typedReplies } from './lua-values.js';
-import { ScriptCache, writers } from './script-cache.js';
+import { ScriptCache, writersOwner } from './script-cache.js';
 
 import { startTimeLimit, type TimeLimitOptions } from './script-time-limit.js';
 
@@ -21,7 +21,7 @@ export interface Script extends LuaSource {
 export class Scripts {
   readonly cache: ScriptCache<Script> = new ScriptCache();
   /** The `performance.now()` time at which the interpreter finished loading, or 0 if it has not been loaded. */
-  loadedMs = 0;
+  loadedAtMs = 0;
   readonly #timeLimitOptions: TimeLimitOptions;
   #machine: LuaMachine<RespReply> | undefined;
   /** The most recently decoded libraries, cached with their encoded form. */
@@ -42,7 +42,7 @@ export class Scripts {
   }
 
   /** Returns the cached script with this text, or a new, uncached script. Throws a `RespError` for unknown flags. */
-  scriptOf(rawText: Uint8Array): Script {
+  findOrParse(rawText: Uint8Array): Script {
     const match = this.cache.find(rawText);
     if (match) return match;
     const text = new Uint8Array(rawText);
@@ -99,10 +99,10 @@ export class Scripts {
       // Readers' scripts must not displace writers' compiled scripts. Only writers can load a library.
       isGuest: ({ sha, isLibrary }) => {
         const script = this.cache.get(sha);
-        return !isLibrary && !(script && this.cache.ownersOf(script).includes(writers));
+        return !isLibrary && !(script && this.cache.ownersOf(script).includes(writersOwner));
       },
     });
-    this.loadedMs ||= performance.now();
+    this.loadedAtMs ||= performance.now();
     return this.#machine;
   }
 }
@@ -120,6 +120,7 @@ export function sha1(text: Uint8Array): string {
 
 /** Parses a first line such as `#!lua flags=no-writes`. Throws Redis-compatible errors if it is invalid. */
 export function parseShebang(text: Uint8Array): Pick<Script, 'source' | 'flags'> {
+  // A shebang line starts with `#!`, and ends at the first line feed.
   if (text[0] !== 0x23 || text[1] !== 0x21) return { source: text, flags: undefined };
   const end = text.indexOf(0x0a);
   const [engine, ...options] = Buffer.from(text.subarray(0, end === -1 ? text.length : end))
@@ -132,7 +133,7 @@ export function parseShebang(text: Uint8Array): Pick<Script, 'source' | 'flags'>
   for (const option of options) {
     if (!option.startsWith('flags=')) throw new RespError(`ERR Unknown lua shebang option: ${option}`);
     if (option === 'flags=') continue;
-    for (const flag of option.slice(6).split(',')) {
+    for (const flag of option.slice('flags='.length).split(',')) {
       const match = functionFlags.find((candidate) => candidate === flag);
       if (!match) throw new RespError(`ERR Unexpected flag in script shebang: ${flag}`);
       flags.push(match);

@@ -20,6 +20,7 @@ export class ServerTime {
     this.#clock = clock;
   }
 
+  /** Returns the next timestamp. `logMs` is the current log time, which is the replicated log's clock. */
   nextUs(logMs: number): number {
     const wallMs = this.#exactWallMs();
     const nowUs = Math.floor(1_000 * (Math.abs(wallMs - logMs) < toleranceMs ? wallMs : logMs));

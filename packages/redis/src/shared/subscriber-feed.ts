@@ -53,7 +53,7 @@ export class SubscriberFeed {
   constructor(subscriptions: Subscriptions, links: RelayLinks) {
     this.#subscriptions = subscriptions;
     this.#links = links;
-    subscriptions.onCount = (kind, name) => {
+    subscriptions.onCountChange = (kind, name) => {
       this.#hasHadSubscribers = true;
       if (this.#feeds.size > 0) this.#unsentChanges.push([kind, name]);
       this.#sendSoon();

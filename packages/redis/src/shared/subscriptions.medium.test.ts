@@ -59,7 +59,7 @@ test('a refused SUBSCRIBE has no effect, and no client can use up the memory for
 test('a client that subscribes to the same channel as another one waits for the engine, too', async () => {
   const subscriptions = new Subscriptions();
   let listens = (): void => {};
-  subscriptions.onInterest = (_kind, _name, isWanted) =>
+  subscriptions.onInterestChange = (_kind, _name, isWanted) =>
     isWanted ? new Promise((resolve) => (listens = resolve)) : Promise.resolve();
   const order: string[] = [];
   const first = add(subscriptions, 'channel', ['news'], client())[0]!.then(() => order.push('first'));

@@ -49,9 +49,9 @@ export class Subscriptions {
   readonly #subscribingClients = new Set<Subscriber>();
   readonly #limit = new FairLimit(maxTotalNameBytes);
   /** Called before a name's subscriber count changes. */
-  onCount: ((kind: SubscriptionKind, name: string) => void) | undefined;
+  onCountChange: ((kind: SubscriptionKind, name: string) => void) | undefined;
   /** Called when a name gets its first subscriber or loses its last one. Resolves when the change is in effect. */
-  onInterest: ((kind: SubscriptionKind, name: string, isWanted: boolean) => Promise<void>) | undefined;
+  onInterestChange: ((kind: SubscriptionKind, name: string, isWanted: boolean) => Promise<void>) | undefined;
 
   /**
    * Subscribes a client to names in steps, and calls `onAdded` after each name. The promise, if any, tells when that
@@ -109,7 +109,7 @@ export class Subscriptions {
     const clientNames = client.subscriptions[kind];
     if (clientNames.has(name)) return undefined;
     clientNames.add(name);
-    this.onCount?.(kind, name);
+    this.onCountChange?.(kind, name);
     const clients = this.#clients[kind].get(name);
     if (clients) {
       clients.add(client);
@@ -117,7 +117,7 @@ export class Subscriptions {
     }
     this.#clients[kind].set(name, new Set([client]));
     if (kind === 'pattern') this.#patterns.add(name);
-    const confirmation = this.onInterest?.(kind, name, true);
+    const confirmation = this.onInterestChange?.(kind, name, true);
     if (!confirmation) return undefined;
     const pendingKey = `${kind} ${name}`;
     const pendingConfirmation = confirmation.finally(() => {
@@ -144,13 +144,13 @@ export class Subscriptions {
   }
 
   #remove(kind: SubscriptionKind, name: string, client: Subscriber): void {
-    this.onCount?.(kind, name);
+    this.onCountChange?.(kind, name);
     const clients = this.#clients[kind].get(name)!;
     if (clients.size > 1) return void clients.delete(client);
     this.#clients[kind].delete(name);
     if (kind === 'pattern') this.#patterns.delete(name);
     // Ignore a failure: any messages that still arrive simply have no recipients.
-    this.onInterest?.(kind, name, false).catch(() => {});
+    this.onInterestChange?.(kind, name, false).catch(() => {});
   }
 
   /** Delivers a message to local subscribers, only on ports with `role` if given. Returns the receiver count. */
@@ -213,7 +213,7 @@ export class Subscriptions {
   }
 
   /** The number of subscriptions that `deliver` would reach. */
-  receivers(kind: 'channel' | 'shard', channel: Uint8Array): number {
+  countReceivers(kind: 'channel' | 'shard', channel: Uint8Array): number {
     const name = nameOf(channel);
     let count = this.count(kind, name);
     if (kind === 'channel')

@@ -3,7 +3,7 @@ import { openSync, readSync } from 'node:fs';
 const sumMs = ({ user, system }: NodeJS.CpuUsage): number => (user + system) / 1_000;
 
 /** Reads thread CPU time on Linux, and throws elsewhere. Keeps the file open in case clients exhaust descriptors. */
-function schedstatReader(): () => number {
+function openSchedstatReader(): () => number {
   const file = openSync('/proc/thread-self/schedstat', 'r');
   const text = Buffer.alloc(64);
   // The first field is the CPU time in nanoseconds.
@@ -15,7 +15,7 @@ function chooseReader(): () => number {
   const { threadCpuUsage } = process as { readonly threadCpuUsage?: () => NodeJS.CpuUsage };
   if (threadCpuUsage) return () => sumMs(threadCpuUsage.call(process));
   try {
-    const read = schedstatReader();
+    const read = openSchedstatReader();
     if (read() > 0) return read;
   } catch {
     // Fall back to process CPU time.

@@ -34,10 +34,14 @@ export function endpointsOf({ status, isAlive, portOf }: Topology, role: RespRol
   const { id: self, rpcAddr, leader, servers } = status();
   const liveServers = servers.filter(({ id }) => id === self || isAlive(id));
   const candidates = liveServers.some(({ id }) => id === self) ? liveServers : [{ id: self, rpcAddr }, ...liveServers];
-  const rankOf = (name: string): number => (name === leader ? 0 : name === self ? 1 : 2);
+  const rankOf = (name: string): number => {
+    if (name === leader) return 0;
+    return name === self ? 1 : 2;
+  };
   const [first, ...rest] = candidates
     .flatMap(({ id: name, rpcAddr: address }): Endpoint[] => {
       const colon = address.lastIndexOf(':');
+      // Remove the brackets around an IPv6 address.
       const host = address.slice(0, colon).replace(/^\[|\]$/g, '');
       const port = role === 'mixed' ? Number(address.slice(colon + 1)) : portOf(name, role);
       return port === undefined ? [] : [{ name, host, port, id: runIdOf(name), isSelf: name === self }];

@@ -16,6 +16,8 @@ import type { Subscriber } from './subscriptions.js';
 /** The memory limit for tracked keys. When it is exceeded, the oldest keys are invalidated. */
 const maxTableBytes = hostLimits().tables.trackingBytes;
 const keyOverheadBytes = 250;
+/** The estimated memory for each of a key's readers after the first. */
+const extraReaderBytes = 16;
 /** Maximum number of a client's own writes whose changes have not arrived here yet. */
 const maxOwnRevisions = 10_000;
 /** The channel on which RESP2 clients receive invalidations. */
@@ -35,7 +37,9 @@ export interface TrackingOptions {
 
 /** An invalidation, which NOLOOP may hold back until it is known whether the client itself caused it. */
 interface Invalidation {
+  /** The changed key, or undefined for all keys. */
   readonly name: string | undefined;
+  /** The revision of the write, or 0 if no client's write caused the invalidation. */
   readonly revision: number;
   /** The matching prefix, in BCAST mode. */
   readonly prefix?: string;
@@ -44,13 +48,12 @@ interface Invalidation {
 export interface ClientTracking extends TrackingOptions {
   /** The argument of CLIENT CACHING for the next command. */
   caching: 'yes' | 'no' | undefined;
-  /**
-   * NOLOOP state: the number of writes in flight (`writing`), the invalidations that arrived in the meantime (`held`),
-   * and the revisions of the client's own writes (`own`).
-   */
-  writing: number;
-  held: Invalidation[];
-  readonly own: QueueSet<number>;
+  /** For NOLOOP: the number of the client's writes that have no reply yet. */
+  writesInFlight: number;
+  /** For NOLOOP: the invalidations that arrived while writes were in flight. */
+  heldInvalidations: Invalidation[];
+  /** For NOLOOP: the revisions of the client's own writes, which must not cause invalidations. */
+  readonly ownRevisions: QueueSet<number>;
   /** Changed keys by their prefix. Each prefix gets a message at the end of this turn, as in Redis. */
   readonly batches: Map<string, TextSet>;
 }
@@ -94,25 +97,32 @@ export class Tracking {
     this.#trim();
   }
 
-  get clients(): number {
+  get clientCount(): number {
     return this.#trackers.size;
   }
 
-  get keys(): number {
+  get keyCount(): number {
     return this.#readers.size;
   }
 
   /** The total number of readers across all keys. */
-  get items(): number {
+  get readerCount(): number {
     return this.#readerCount;
   }
 
+  /** The number of distinct BCAST prefixes across all clients. */
   get prefixes(): number {
     return new Set([...this.#trackers].flatMap(({ tracking }) => tracking!.prefixes)).size;
   }
 
   start(client: TrackedClient, options: TrackingOptions): void {
-    const initialState = { caching: undefined, writing: 0, held: [], own: new QueueSet<number>(), batches: new Map() };
+    const initialState = {
+      caching: undefined,
+      writesInFlight: 0,
+      heldInvalidations: [],
+      ownRevisions: new QueueSet<number>(),
+      batches: new Map(),
+    };
     client.tracking = { ...initialState, ...client.tracking, ...options };
     this.#trackers.add(client);
     // Start listening only when the first client enables tracking, so that changes cost nothing until then.
@@ -138,7 +148,7 @@ export class Tracking {
    * Returns a function that records the keys that the client's next command reads. Call it at the moment of the read.
    * Undefined if they are not tracked.
    */
-  reader({ id, tracking }: TrackedClient): ((names: readonly string[]) => void) | undefined {
+  createKeyTracker({ id, tracking }: TrackedClient): ((names: readonly string[]) => void) | undefined {
     const isTracked =
       tracking &&
       !tracking.isBroadcast &&
@@ -153,14 +163,14 @@ export class Tracking {
   beginWrite(client: TrackedClient): ((revisions: readonly number[]) => void) | undefined {
     const { tracking } = client;
     if (!tracking?.isNoLoop) return undefined;
-    tracking.writing++;
+    tracking.writesInFlight++;
     return (revisions) => {
-      for (const revision of revisions) tracking.own.add(revision);
-      tracking.own.trim(maxOwnRevisions);
-      if (--tracking.writing > 0) return;
-      const { held } = tracking;
-      tracking.held = [];
-      for (const invalidation of held) this.#notify(client, invalidation);
+      for (const revision of revisions) tracking.ownRevisions.add(revision);
+      tracking.ownRevisions.trim(maxOwnRevisions);
+      if (--tracking.writesInFlight > 0) return;
+      const { heldInvalidations } = tracking;
+      tracking.heldInvalidations = [];
+      for (const invalidation of heldInvalidations) this.#notify(client, invalidation);
     };
   }
 
@@ -170,7 +180,7 @@ export class Tracking {
       if (readers) {
         if (readers.has(id)) continue;
         readers.add(id);
-        this.#bytes += 16;
+        this.#bytes += extraReaderBytes;
         this.#readerCount++;
         continue;
       }
@@ -214,7 +224,7 @@ export class Tracking {
     const readers = this.#readers.get(name);
     if (!readers) return;
     this.#readers.delete(name);
-    this.#bytes -= name.length + keyOverheadBytes + 16 * (readers.size - 1);
+    this.#bytes -= name.length + keyOverheadBytes + extraReaderBytes * (readers.size - 1);
     this.#readerCount -= readers.size;
     for (const id of readers) {
       const client = this.#clients.get(id);
@@ -224,8 +234,8 @@ export class Tracking {
 
   #notify(client: TrackedClient, change: Invalidation): void {
     const { tracking } = client;
-    if (!tracking || (change.revision > 0 && tracking.own.delete(change.revision))) return;
-    if (tracking.writing > 0) tracking.held.push(change);
+    if (!tracking || (change.revision > 0 && tracking.ownRevisions.delete(change.revision))) return;
+    if (tracking.writesInFlight > 0) tracking.heldInvalidations.push(change);
     else if (change.name === undefined) this.#send(client, undefined);
     else if (!tracking.isBroadcast) this.#send(client, [change.name]);
     else {

@@ -34,8 +34,11 @@ export class Traffic {
     this.#closedTotals = { received: this.#closedTotals.received + received, sent: this.#closedTotals.sent + sent };
   }
 
-  /** Returns the totals, and the per-second rates over the current window. */
-  read(
+  /**
+   * Returns the totals, and the per-second rates over the current window. Advances the window if it is due. `commands`
+   * is the total number of commands processed.
+   */
+  takeSample(
     openConnections: Iterable<TrafficBytes>,
     commands: number,
   ): TrafficBytes & { readonly perSecond: TrafficBytes & { readonly commands: number } } {

@@ -13,7 +13,7 @@ const notInteger = 'ERR value is not an integer or out of range';
 const maxWordBytes = 256;
 
 /** Returns an argument in uppercase, truncated to `maxWordBytes`, for matching option names. */
-export function word(argument: Uint8Array | undefined): string {
+export function keywordOf(argument: Uint8Array | undefined): string {
   if (argument === undefined) return '';
   return textOf(argument.length > maxWordBytes ? argument.subarray(0, maxWordBytes) : argument).toUpperCase();
 }
@@ -23,26 +23,26 @@ export function textOf(bytes: Uint8Array): string {
 }
 
 /** Decodes an argument up to its first NUL byte, as Redis does for cursors and stream IDs. */
-export function stringOf(bytes: Uint8Array): string {
+export function cStringOf(bytes: Uint8Array): string {
   const end = bytes.indexOf(0);
   return textOf(end === -1 ? bytes : bytes.subarray(0, end));
 }
 
 /** Parses a signed 64-bit integer. Throws a `RespError` with `message` if it is invalid. */
-export function integer(argument: Uint8Array | undefined, message: string = notInteger): bigint {
+export function requireInteger(argument: Uint8Array | undefined, message: string = notInteger): bigint {
   const value = argument && parseInteger(argument);
   if (value === undefined) throw new RespError(message);
   return value;
 }
 
 /** Parses a count or index, clamped to the safe integer range. No collection is large enough for this to matter. */
-export function count(argument: Uint8Array | undefined): number {
-  return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(integer(argument)), Number.MAX_SAFE_INTEGER));
+export function parseCount(argument: Uint8Array | undefined): number {
+  return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(requireInteger(argument)), Number.MAX_SAFE_INTEGER));
 }
 
 /** Parses a timeout in milliseconds. Throws a `RespError` unless it is a non-negative integer. */
-export function timeoutOf(argument: Uint8Array | undefined): number {
-  const ms = Number(integer(argument, 'ERR timeout is not an integer or out of range'));
+export function parseTimeoutMs(argument: Uint8Array | undefined): number {
+  const ms = Number(requireInteger(argument, 'ERR timeout is not an integer or out of range'));
   if (ms < 0) throw new RespError('ERR timeout is negative');
   return ms;
 }
@@ -53,7 +53,7 @@ export function notDouble(): RespError {
 }
 
 /** Throws the matching Redis error if a write was rejected. */
-export function checkRefused(reply: Reply): void {
+export function throwIfRejected(reply: Reply): void {
   if (reply.type === ReplyType.full) throw new RespError("OOM command not allowed when used memory > 'maxmemory'.");
   if (reply.type === ReplyType.tooLarge)
     throw new RespError('ERR string exceeds maximum allowed size (proto-max-bulk-len)');
@@ -61,6 +61,7 @@ export function checkRefused(reply: Reply): void {
     throw toError(new DcacheError('unknown-outcome', 'the response was lost'));
   if (reply.type === ReplyType.wrongType) throw wrongType();
   if (reply.type !== ReplyType.notInteger) return;
+  // In a `notInteger` reply, `count` gives the reason: 1 is an overflow, 2 a NaN score, and 3 an invalid SORT weight.
   if (reply.count === 3) throw notDouble();
   if (reply.count === 2) throw new RespError('ERR resulting score is not a number (NaN)');
   throw new RespError(reply.count === 1 ? 'ERR increment or decrement would overflow' : notInteger);

@@ -56,7 +56,7 @@ export interface CommandSpec {
   /** Whether the command runs a script or function. */
   readonly runsScript: boolean;
   /** Whether the command can block waiting for data. If so, nothing else runs on its connection in the meantime. */
-  readonly canWait: boolean;
+  readonly canBlock: boolean;
   /** ACL categories in addition to those implied by the flags and the group. */
   readonly categories?: readonly string[];
   /** The subcommands, keyed by lowercase name. */

@@ -6,6 +6,7 @@ import type { CommandSpec, KeyRange } from './command-spec.js';
 export interface Argument {
   readonly name: string;
   readonly type: string;
+  /** The keyword that precedes the value, such as COUNT. A `pure-token` argument has no value. */
   readonly token?: string | undefined;
   readonly flags: readonly string[];
   readonly parts?: readonly Argument[];
@@ -39,7 +40,8 @@ function readSequence(words: string[]): readonly Argument[] {
 }
 
 function typeOf(name: string): string {
-  return keyNames.test(name) ? 'key' : integerNames.test(name) ? 'integer' : 'string';
+  if (keyNames.test(name)) return 'key';
+  return integerNames.test(name) ? 'integer' : 'string';
 }
 
 function withFlag(argument: Argument, flag: string): Argument {
@@ -68,6 +70,7 @@ function toReply({ name, type, token, flags, parts }: Argument): RespReply {
 
 /** Parses a command's syntax. See `CommandSpec.syntax` for the notation. */
 export function parseSyntax(text: string): readonly Argument[] {
+  // A token is `...`, a bracket, `|`, or a word.
   return readSequence(text.match(/\.\.\.|[[\]()|]|[^\s[\]()|]+/g) ?? []);
 }
 
@@ -89,6 +92,7 @@ function minWordCount(argument: Argument): number {
   return size + Number(token !== undefined);
 }
 
+/** Whether an argument always takes the same number of words. */
 function isFixed(argument: Argument): boolean {
   const { type, parts } = argument;
   if (isOptional(argument) || isRepeated(argument) || !(parts?.every(isFixed) ?? true)) return false;

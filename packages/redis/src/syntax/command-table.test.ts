@@ -6,12 +6,12 @@ import { commands } from '../connection/table.js';
 test('every command is found by its name in any case', () => {
   for (const [name, command] of commands)
     for (const given of [name, name.toUpperCase(), name[0]!.toUpperCase() + name.slice(1)])
-      assert.equal(commands.named(utf8(given)), command, given);
+      assert.equal(commands.lookup(utf8(given)), command, given);
 });
 
 test('similar names are no commands', () => {
   // The last ones have the hash of GET, and the Kelvin sign is a capital k for Unicode.
   for (const given of ['', 'ge', 'gett', 'get\0', 'get'.repeat(100), 'gd\u0093', 'f\u0084t', '\u212Aeys'])
     for (const encoding of ['latin1', 'utf8'] as const)
-      assert.equal(commands.named(Buffer.from(given, encoding)), undefined, given);
+      assert.equal(commands.lookup(Buffer.from(given, encoding)), undefined, given);
 });

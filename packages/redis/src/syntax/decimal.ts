@@ -11,6 +11,7 @@ const maxExponent = 16_384;
 const minExponent = -16_445;
 /** Larger exponents are always outside the range of an 80-bit float, because the text has a limited length. */
 const maxPower = 20_000;
+/** The longest number that Redis parses. */
 const maxTextBytes = 5_119;
 
 /** The number `digits` * 2^`exponent`. In an 80-bit float, `digits` has at most 64 bits. */
@@ -55,6 +56,7 @@ function notNumber(): RespError {
 function parse(text: string): Float | 'infinite' {
   if (/^[+-]?inf(?:inity)?$/i.test(text)) return 'infinite';
   if (text.length > maxTextBytes) throw notNumber();
+  // Both patterns capture the sign, the whole part, the fraction and the exponent. The second is for hexadecimal.
   const decimal = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(text);
   const [, sign, whole = '', fraction = '', power = '0'] =
     decimal ?? /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(text) ?? [];

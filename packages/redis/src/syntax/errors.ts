@@ -11,7 +11,7 @@ import {
  * Converts a command's failure in a transaction or script to an error reply, so that execution can continue. Rethrows
  * errors that must abort the whole request, such as a timeout.
  */
-export function failureOf(thrown: unknown): RespError {
+export function toErrorOrRethrow(thrown: unknown): RespError {
   if (thrown instanceof RespError) return thrown;
   if (thrown instanceof DcacheError && (thrown.code === 'wrong-type' || thrown.code === 'bad-argument'))
     return toError(thrown);

@@ -1,7 +1,7 @@
 import { ExpireOnly, type Expiry, ExpiryType, isInteger64, RespError } from '@dcache/protocol/commands';
-import { integer } from './arguments.js';
+import { requireInteger } from './arguments.js';
 
-export const never: Expiry = { type: ExpiryType.never, ms: 0 };
+export const noExpiry: Expiry = { type: ExpiryType.never, ms: 0 };
 
 /** The unit of each expiry option, and whether its time is absolute. */
 const expiryOptions: Readonly<Record<string, { readonly unitMs: number; readonly isAbsolute: boolean }>> = {
@@ -25,7 +25,7 @@ export function isExpiryWord(word: string): boolean {
 
 /** Parses an expiry option such as `EX 10`. The amount must be positive. */
 export function parseExpiry(command: string, word: string, time: Uint8Array, nowMs: number): Expiry {
-  const amount = integer(time);
+  const amount = requireInteger(time);
   if (amount <= 0n) throw invalidTimeError(command);
   return expiryFromAmount(command, word, amount, nowMs);
 }

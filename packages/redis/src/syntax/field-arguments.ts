@@ -9,9 +9,9 @@ import {
   parseInteger,
   RespError,
 } from '@dcache/protocol/commands';
-import { integer, textOf, word } from './arguments.js';
+import { keywordOf, requireInteger, textOf } from './arguments.js';
 import type { Arguments } from './command-spec.js';
-import { expireConditions, expiryFromAmount, invalidTimeError, isExpiryWord, never } from './expiry-arguments.js';
+import { expireConditions, expiryFromAmount, invalidTimeError, isExpiryWord, noExpiry } from './expiry-arguments.js';
 
 /** The latest field expiry time that Redis allows, which is in the year 4199. */
 const maxTimeMs = 2n ** 46n - 1n;
@@ -25,23 +25,23 @@ const countMismatchMessage = 'ERR The `numfields` parameter must match the numbe
 interface ListForm {
   /** The number of arguments for each field. */
   readonly width: number;
-  readonly badCount: string;
-  readonly tooFew: string;
+  readonly badCountMessage: string;
+  readonly tooFewMessage: string;
   /** Builds the error for an unknown option. `isAfter` is true if it follows the field list. */
   readonly unknown: (text: string, isAfter: boolean) => RespError;
 }
 
 const namesForm: ListForm = {
   width: 1,
-  badCount: notPositiveMessage,
-  tooFew: countMismatchMessage,
+  badCountMessage: notPositiveMessage,
+  tooFewMessage: countMismatchMessage,
   unknown: (_, isAfter) => (isAfter ? new RespError(countMismatchMessage) : missingFieldsError()),
 };
 
 const pairsForm: ListForm = {
   width: 2,
-  badCount: 'ERR invalid number of fields',
-  tooFew: 'ERR wrong number of arguments',
+  badCountMessage: 'ERR invalid number of fields',
+  tooFewMessage: 'ERR wrong number of arguments',
   unknown: (text, isAfter) =>
     new RespError(`ERR ${isAfter ? 'wrong number of arguments; ' : ''}unknown argument: ${text}`),
 };
@@ -58,11 +58,11 @@ function parseFieldList(
 ): Arguments {
   let list: Arguments | undefined;
   for (let at = from; at < args.length; ) {
-    if (!list && word(args[at]) === 'FIELDS') {
+    if (!list && keywordOf(args[at]) === 'FIELDS') {
       const count = args[at + 1] && parseInteger(args[at + 1]!);
-      if (count === undefined || count < 1n) throw new RespError(form.badCount);
+      if (count === undefined || count < 1n) throw new RespError(form.badCountMessage);
       const end = at + 2 + form.width * Number(count);
-      if (end > args.length) throw new RespError(form.tooFew);
+      if (end > args.length) throw new RespError(form.tooFewMessage);
       list = args.slice(at + 2, end);
       at = end;
       continue;
@@ -83,7 +83,7 @@ export function parseFields(args: Arguments): Arguments {
 /** Parses a field expiry such as `EX 10`. The time may be in the past. */
 export function parseFieldExpiry(command: string, unit: string, time: Uint8Array | undefined, nowMs: number): Expiry {
   if (!time) throw new RespError('ERR missing expire time');
-  const amount = integer(time);
+  const amount = requireInteger(time);
   if (amount < 0n) throw new RespError('ERR invalid expire time, must be >= 0');
   const expiry = expiryFromAmount(command, unit, amount, nowMs);
   if (expiry.ms + (expiry.type === ExpiryType.after ? nowMs : 0) > maxTimeMs) throw invalidTimeError(command);
@@ -93,9 +93,9 @@ export function parseFieldExpiry(command: string, unit: string, time: Uint8Array
 /** Parses the arguments after the time in HEXPIRE and related commands. */
 export function parseExpireOptions(args: Arguments): { readonly fields: Arguments; readonly only: ExpireOnly } {
   let only: ExpireOnly = ExpireOnly.always;
-  const form = { ...namesForm, badCount: 'ERR Parameter `numFields` should be greater than 0' };
+  const form = { ...namesForm, badCountMessage: 'ERR Parameter `numFields` should be greater than 0' };
   const fields = parseFieldList(args, 3, form, (at) => {
-    const condition = expireConditions.get(word(args[at]));
+    const condition = expireConditions.get(keywordOf(args[at]));
     if (condition === undefined) return 0;
     if (only !== ExpireOnly.always && only !== condition) throw new RespError('ERR Multiple condition flags specified');
     only = condition;
@@ -120,7 +120,7 @@ export function parseFieldOptions(command: 'hgetex' | 'hsetex', args: Arguments,
   let expiry: Expiry | undefined;
   let rules = 0;
   const fields = parseFieldList(args, 2, isSet ? pairsForm : namesForm, (at) => {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     if (isSet && (option === 'FNX' || option === 'FXX')) {
       if (rules !== 0) throw new RespError('ERR Only one of FXX or FNX arguments can be specified');
       rules = option === 'FNX' ? PutRule.absent : PutRule.present;
@@ -129,8 +129,8 @@ export function parseFieldOptions(command: 'hgetex' | 'hsetex', args: Arguments,
     if (option !== noExpiryOption && !isExpiryWord(option)) return 0;
     if (expiry)
       throw new RespError(`ERR Only one of EX, PX, EXAT, PXAT or ${noExpiryOption} arguments can be specified`);
-    expiry =
-      option !== noExpiryOption ? parseFieldExpiry(command, option, args[at + 1], nowMs) : isSet ? keepExpiry : never;
+    if (option === noExpiryOption) expiry = isSet ? keepExpiry : noExpiry;
+    else expiry = parseFieldExpiry(command, option, args[at + 1], nowMs);
     return option === noExpiryOption ? 1 : 2;
   });
   return { fields, expiry, rules };

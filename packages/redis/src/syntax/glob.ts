@@ -52,6 +52,7 @@ export function matches(
   if (!automaton) {
     automaton = new Automaton(pattern);
     automata.set(pattern, automaton);
+    // Charge for building the automaton, which tests every byte value against each pattern element.
     budget.left -= 512 * pattern.length;
   }
   return automaton.matches(bytes, budget);
@@ -81,6 +82,7 @@ function matchesByBacktracking(pattern: Uint8Array, bytes: Uint8Array, budget: M
   let at = 0;
   let position = 0;
   let steps = 0;
+  // The pattern position after the last star, or -1, and the text position at which that star's match ends.
   let starAt = -1;
   let starPosition = 0;
   while (position < bytes.length && starAt !== pattern.length) {
@@ -189,6 +191,7 @@ function matchOne(pattern: Uint8Array, at: number, byte: number): number {
   return char === byte ? at + 1 : -at - 1;
 }
 
+/** Like `matchOne`, for a class such as `[a-c]`. `from` is the position after the opening bracket. */
 function matchClass(pattern: Uint8Array, from: number, byte: number): number {
   const isNegated = pattern[from] === caret;
   let isInClass = false;

@@ -3,8 +3,8 @@ const inspections: ReadonlySet<string> = new Set(
 );
 
 /**
- * Whether a command only inspects its keys. As in Redis, it neither protects them from eviction nor counts for `OBJECT
- * FREQ`.
+ * Whether a command only inspects its keys. As in Redis, such a command does not protect them from eviction, and does
+ * not count for OBJECT FREQ.
  */
 export function isInspection(name: string): boolean {
   return inspections.has(name);

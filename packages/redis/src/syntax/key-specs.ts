@@ -1,5 +1,5 @@
 import { RespMap, type RespReply, RespSet, RespSimple } from '@dcache/protocol/commands';
-import { textOf, word } from './arguments.js';
+import { keywordOf, textOf } from './arguments.js';
 import type { Arguments, CommandSpec } from './command-spec.js';
 
 /** Locates the first key: at a fixed position, or after a keyword that is searched for starting at `from`. */
@@ -142,7 +142,7 @@ function firstAt(first: FirstKey, args: Arguments): number | undefined {
   if (typeof first === 'number') return first;
   if (first === 'unknown') return undefined;
   const [keyword, from] = first;
-  const at = args.findIndex((arg, index) => index >= from && index < args.length - 1 && word(arg) === keyword);
+  const at = args.findIndex((arg, index) => index >= from && index < args.length - 1 && keywordOf(arg) === keyword);
   return at === -1 ? undefined : at + 1;
 }
 
@@ -157,23 +157,20 @@ function positionsOf({ first, find }: KeySpec, args: Arguments): readonly number
     return Array.from({ length: count }, (_, at) => start + 1 + step * at);
   }
   const { last, step, limit } = find;
-  const end =
-    last >= 0
-      ? start + last
-      : limit > 1
-        ? start + Math.floor((args.length - start) / limit) + last
-        : args.length + last;
+  let end = args.length + last;
+  if (last >= 0) end = start + last;
+  else if (limit > 1) end = start + Math.floor((args.length - start) / limit) + last;
   if (end >= args.length || end < start) return undefined;
   return Array.from({ length: Math.floor((end - start) / step) + 1 }, (_, at) => start + at * step);
 }
 
 /** Commands whose use of the key depends on the arguments. */
 const variableFlags: Readonly<Record<string, (args: Arguments) => string>> = {
-  set: (args) => (args.slice(3).some((arg) => word(arg) === 'GET') ? updateFlags : overwriteFlags),
+  set: (args) => (args.slice(3).some((arg) => keywordOf(arg) === 'GET') ? updateFlags : overwriteFlags),
   delex: (args) => (args.length > 2 ? deleteFlags : 'RM delete'),
   bitfield: (args) => {
     for (let at = 2; at < args.length; ) {
-      const size = { GET: 3, OVERFLOW: 2 }[word(args[at])];
+      const size = { GET: 3, OVERFLOW: 2 }[keywordOf(args[at])];
       if (size === undefined || at + size > args.length) return updateFlags;
       at += size;
     }

@@ -1,5 +1,5 @@
 import { parseInteger, RespError } from '@dcache/protocol/commands';
-import { count, integer, syntaxError, word } from './arguments.js';
+import { keywordOf, parseCount, requireInteger, syntaxError } from './arguments.js';
 import type { Arguments } from './command-spec.js';
 
 /** The arguments of LMPOP, ZMPOP, BLMPOP and BZMPOP. */
@@ -18,10 +18,10 @@ export function parsePopArguments(args: Arguments, at: number, sides: Readonly<R
   const keyCount = Number(parseInteger(args[at]!) ?? 0n);
   if (keyCount <= 0) throw new RespError('ERR numkeys should be greater than 0');
   const end = at + 1 + keyCount;
-  const side = word(args[end]);
+  const side = keywordOf(args[end]);
   if (!Object.hasOwn(sides, side)) throw syntaxError();
   const rest = args.slice(end + 1);
-  if (rest.length !== 0 && (rest.length !== 2 || word(rest[0]) !== 'COUNT')) throw syntaxError();
+  if (rest.length !== 0 && (rest.length !== 2 || keywordOf(rest[0]) !== 'COUNT')) throw syntaxError();
   const maxCount = rest[1] ? Number(parseInteger(rest[1]) ?? 0n) : 1;
   if (maxCount <= 0) throw new RespError('ERR count should be greater than 0');
   return {
@@ -41,6 +41,7 @@ export function parsePopCount(argument: Uint8Array): number {
 /** Parses a count that can be negative, such as HRANDFIELD's count or LPOS's rank. Throws a `RespError`. */
 export function parseSignedCount(argument: Uint8Array): number {
   const max = 2n ** 63n - 1n;
-  if (integer(argument) < -max) throw new RespError(`ERR value is out of range, value must between -${max} and ${max}`);
-  return count(argument);
+  if (requireInteger(argument) < -max)
+    throw new RespError(`ERR value is out of range, value must between -${max} and ${max}`);
+  return parseCount(argument);
 }

@@ -1,5 +1,8 @@
 // Arguments as MONITOR shows them: in quotes, with escapes for all bytes that are not printable ASCII characters.
 
+const space = 0x20;
+const doubleQuote = 0x22;
+
 const escapes: Readonly<Record<string, string>> = {
   '\n': '\\n',
   '\r': '\\r',
@@ -21,6 +24,7 @@ for (let byte = 0; byte < 256; byte++) {
 }
 
 export function quote(argument: Uint8Array): string {
+  // Remove the line's leading space and its CRLF.
   return formatQuotedLine('', [argument]).toString('latin1').slice(1, -2);
 }
 
@@ -32,10 +36,10 @@ export function formatQuotedLine(head: string, args: readonly Uint8Array[]): Buf
   const view = new DataView(line.buffer, line.byteOffset, size);
   let at = line.write(head);
   for (const arg of args) {
-    line[at++] = 0x20;
-    line[at++] = 0x22;
+    line[at++] = space;
+    line[at++] = doubleQuote;
     at = putEscaped(arg, view, at);
-    line[at++] = 0x22;
+    line[at++] = doubleQuote;
   }
   line.write('\r\n', at);
   return line;

@@ -1,6 +1,6 @@
 import { type Collection, CollectionType, type Item } from '@dcache/base';
 import { RespError, type RespReply } from '@dcache/protocol/commands';
-import { integer, stringOf, syntaxError, textOf, word } from './arguments.js';
+import { cStringOf, keywordOf, requireInteger, syntaxError, textOf } from './arguments.js';
 import type { Arguments } from './command-spec.js';
 import { checkPattern, limitedMatcher } from './glob.js';
 
@@ -18,7 +18,8 @@ export interface ScanOptions {
 
 /** Parses a scan cursor. Throws a `RespError` unless it is an unsigned 64-bit integer. */
 export function parseCursor(argument: Uint8Array): number {
-  const text = stringOf(argument);
+  const text = cStringOf(argument);
+  // Allow a plus sign and leading zeros, followed by at most 20 significant digits.
   const [, digits] = /^\+?0*([1-9]\d{0,19}|0)$/.exec(text) ?? [];
   if (digits === undefined || BigInt(digits) >= 2n ** 64n) throw new RespError('ERR invalid cursor');
   return Math.min(Number(digits), Number.MAX_SAFE_INTEGER);
@@ -31,7 +32,7 @@ export function parseScanOptions(args: Arguments, from: number, extraOption?: 'T
   let type: string | undefined;
   let omitsValues = false;
   for (let at = from; at < args.length; at++) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     if (option === 'NOVALUES') {
       if (extraOption !== option) throw new RespError('ERR NOVALUES option can only be used in HSCAN');
       omitsValues = true;
@@ -45,7 +46,7 @@ export function parseScanOptions(args: Arguments, from: number, extraOption?: 'T
     } else if (option === 'TYPE' && extraOption === option) type = textOf(value).toLowerCase();
     else if (option !== 'COUNT') throw syntaxError();
     else {
-      count = Number(integer(value));
+      count = Number(requireInteger(value));
       if (count < 1) throw syntaxError();
     }
   }

@@ -1,9 +1,9 @@
 /** Option parsing for the commands that set strings. */
 import { equalBytes } from '@dcache/base';
 import { type Condition, type Expiry, ifAbsent, ifPresent, keepExpiry } from '@dcache/protocol/commands';
-import { syntaxError, word } from './arguments.js';
+import { keywordOf, syntaxError } from './arguments.js';
 import type { Arguments } from './command-spec.js';
-import { isExpiryWord, never, parseExpiry } from './expiry-arguments.js';
+import { isExpiryWord, noExpiry, parseExpiry } from './expiry-arguments.js';
 
 /** An IFEQ or IFNE option. */
 export interface Comparison {
@@ -14,7 +14,7 @@ export interface Comparison {
 export interface SetOptions {
   readonly expiry: Expiry;
   readonly condition: Condition | undefined;
-  readonly compared: Comparison | undefined;
+  readonly comparison: Comparison | undefined;
   /** Set by the GET option, which returns the old value. */
   readonly wantsOld: boolean;
 }
@@ -27,29 +27,36 @@ export function matchesComparison({ value, isEqual }: Comparison, old: Uint8Arra
 /** Parses SET options, starting at `from`. If an option is repeated, the last one wins. Throws a `RespError`. */
 export function parseSetOptions(command: 'set' | 'msetex', args: Arguments, from: number, nowMs: number): SetOptions {
   let expiryOption = '';
-  let condition = '';
+  let conditionOption = '';
   let time: Uint8Array | undefined;
-  let compared: Comparison | undefined;
+  let comparison: Comparison | undefined;
   let wantsOld = false;
   const isSet = command === 'set';
   for (let at = from; at < args.length; at++) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     const hasValue = at + 1 < args.length;
     const isComparison = isSet && hasValue && (option === 'IFEQ' || option === 'IFNE');
     if (isSet && option === 'GET') wantsOld = true;
-    else if ((option === 'NX' || option === 'XX' || isComparison) && (condition === '' || condition === option)) {
-      condition = option;
-      if (isComparison) compared = { value: args[++at]!, isEqual: option === 'IFEQ' };
+    else if (
+      (option === 'NX' || option === 'XX' || isComparison) &&
+      (conditionOption === '' || conditionOption === option)
+    ) {
+      conditionOption = option;
+      if (isComparison) comparison = { value: args[++at]!, isEqual: option === 'IFEQ' };
     } else if (option === 'KEEPTTL' && (expiryOption === '' || expiryOption === option)) expiryOption = option;
     else if (isExpiryWord(option) && (expiryOption === '' || expiryOption === option) && hasValue) {
       expiryOption = option;
       time = args[++at];
     } else throw syntaxError();
   }
+  const untimedExpiry = expiryOption === 'KEEPTTL' ? keepExpiry : noExpiry;
+  let existenceCondition: Condition | undefined;
+  if (conditionOption === 'NX') existenceCondition = ifAbsent;
+  else if (conditionOption === 'XX') existenceCondition = ifPresent;
   return {
-    expiry: time ? parseExpiry(command, expiryOption, time, nowMs) : expiryOption === 'KEEPTTL' ? keepExpiry : never,
-    condition: condition === 'NX' ? ifAbsent : condition === 'XX' ? ifPresent : undefined,
-    compared,
+    expiry: time ? parseExpiry(command, expiryOption, time, nowMs) : untimedExpiry,
+    condition: existenceCondition,
+    comparison,
     wantsOld,
   };
 }

@@ -12,6 +12,7 @@ export class UnknownSubcommandError extends RespError {
   }
 }
 
+/** Whether the argument count, including the command name, is valid. A negative arity, -N, means at least N. */
 export function hasArity(arity: number, { length }: Arguments): boolean {
   return arity > 0 ? length === arity : length >= -arity;
 }

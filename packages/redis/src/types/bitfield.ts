@@ -1,7 +1,7 @@
 import { valueLength, valuePart } from '@dcache/base';
 import { type Found, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries } from '../command/command.js';
-import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import { keywordOf, requireInteger, syntaxError, textOf } from '../syntax/arguments.js';
 import { longestValueBytes, parseBitOffset, writePart } from './bits.js';
 
 type Overflow = 'WRAP' | 'SAT' | 'FAIL';
@@ -47,9 +47,9 @@ function parseOperations(args: Arguments, maxValueBytes: number): readonly Opera
   const operations: Operation[] = [];
   let overflow: Overflow = 'WRAP';
   for (let at = 2; at < args.length; ) {
-    const name = word(args[at]);
+    const name = keywordOf(args[at]);
     if (name === 'OVERFLOW' && at + 1 < args.length) {
-      const mode = word(args[at + 1]);
+      const mode = keywordOf(args[at + 1]);
       if (mode !== 'WRAP' && mode !== 'SAT' && mode !== 'FAIL')
         throw new RespError('ERR Invalid OVERFLOW type specified');
       overflow = mode;
@@ -60,7 +60,7 @@ function parseOperations(args: Arguments, maxValueBytes: number): readonly Opera
     if ((name !== 'GET' && name !== 'SET' && name !== 'INCRBY') || at + length > args.length) throw syntaxError();
     const type = parseType(args[at + 1]!);
     const offset = parseOffset(args[at + 2]!, type.bits, name === 'GET' ? longestValueBytes : maxValueBytes);
-    const amount = name === 'GET' ? 0n : integer(args[at + 3]);
+    const amount = name === 'GET' ? 0n : requireInteger(args[at + 3]);
     operations.push({ name, ...type, offset, amount, overflow });
     at += length;
   }
@@ -98,49 +98,54 @@ class PatchedValue {
   }
 }
 
-function numberIn(value: PatchedValue, from: number, to: number): bigint {
+function readBigEndian(value: PatchedValue, from: number, to: number): bigint {
   return value.bytes(from, to).reduce((number, byte) => (number << 8n) | BigInt(byte), 0n);
 }
 
-function read(value: PatchedValue, operation: Operation): bigint {
+function readField(value: PatchedValue, operation: Operation): bigint {
   const { from, to, trailingBits } = spanOf(operation);
-  const number = numberIn(value, from, to) >> trailingBits;
+  const number = readBigEndian(value, from, to) >> trailingBits;
   return operation.isSigned ? BigInt.asIntN(operation.bits, number) : BigInt.asUintN(operation.bits, number);
 }
 
 /** Applies the overflow mode to a number. Returns undefined if it does not fit and the mode is FAIL. */
 function applyOverflow(number: bigint, { isSigned, bits, overflow }: Operation): bigint | undefined {
   const width = BigInt(bits);
-  const [min, max] = isSigned ? [-(1n << (width - 1n)), (1n << (width - 1n)) - 1n] : [0n, (1n << width) - 1n];
+  const min = isSigned ? -(1n << (width - 1n)) : 0n;
+  const max = (1n << (isSigned ? width - 1n : width)) - 1n;
   if (number >= min && number <= max) return number;
   if (overflow === 'FAIL') return undefined;
   if (overflow === 'SAT') return number > max ? max : min;
   return isSigned ? BigInt.asIntN(bits, number) : BigInt.asUintN(bits, number);
 }
 
-function write(value: PatchedValue, operation: Operation, number: bigint): void {
+function writeField(value: PatchedValue, operation: Operation, number: bigint): void {
   const { from, to, trailingBits } = spanOf(operation);
   const mask = ((1n << BigInt(operation.bits)) - 1n) << trailingBits;
-  let spanBits = (numberIn(value, from, to) & ~mask) | ((number << trailingBits) & mask);
+  let spanBits = (readBigEndian(value, from, to) & ~mask) | ((number << trailingBits) & mask);
   for (let at = to - 1; at >= from; at--, spanBits >>= 8n) value.set(at, Number(spanBits & 0xffn));
 }
 
+/** Implements BITFIELD, which reads and changes integers of arbitrary width within a string. */
 export function bitfield(args: Arguments, entries: Entries): RespReply {
   const operations = parseOperations(args, entries.maxValueBytes);
   const key = args[1]!;
   const value = new PatchedValue(entries.find(key));
   const writes = operations.filter(({ name }) => name !== 'GET');
   const length = writes.reduce((max, operation) => Math.max(max, spanOf(operation).to), value.length);
+  // Writing the new last byte extends the value, even if no field changes.
   const changedSpans: Span[] = length > value.length ? [{ from: length - 1, to: length }] : [];
   const replies = operations.map((operation) => {
-    const oldValue = read(value, operation);
+    const oldValue = readField(value, operation);
     if (operation.name === 'GET') return oldValue;
     const { amount, isSigned, name } = operation;
-    const rawResult = name === 'INCRBY' ? oldValue + amount : isSigned ? amount : BigInt.asUintN(64, amount);
+    let rawResult = amount;
+    if (name === 'INCRBY') rawResult = oldValue + amount;
+    else if (!isSigned) rawResult = BigInt.asUintN(64, amount);
     const newValue = applyOverflow(rawResult, operation);
     if (newValue === undefined) return undefined;
     if (newValue !== oldValue) {
-      write(value, operation, newValue);
+      writeField(value, operation, newValue);
       changedSpans.push(spanOf(operation));
     }
     return name === 'SET' ? oldValue : newValue;
@@ -165,5 +170,5 @@ export function bitfieldReadOnly(args: Arguments, { find, maxValueBytes }: Omit<
   if (operations.some(({ name }) => name !== 'GET'))
     throw new RespError('ERR BITFIELD_RO only supports the GET subcommand');
   const value = new PatchedValue(find(args[1]!));
-  return operations.map((operation) => read(value, operation));
+  return operations.map((operation) => readField(value, operation));
 }

@@ -10,7 +10,14 @@ import {
   type RespReply,
   type UpdateCommand,
 } from '@dcache/protocol/commands';
-import { allRanks, collectionOf, collectionUpdate, cut, itemsIn, put } from '../command/collections.js';
+import {
+  allRanks,
+  collectionUpdate,
+  cutOperation,
+  findCollection,
+  putOperation,
+  unwrapItems,
+} from '../command/collections.js';
 import type { Arguments, Entries, RespCommand, WaitPlan } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { textOf } from '../syntax/arguments.js';
@@ -24,7 +31,10 @@ const maxTimeoutMs = Number(2n ** 63n - 1n);
 /** The longest delay that a timer supports: about 24 days. */
 const maxTimerMs = 2 ** 31 - 1;
 
-/** Parses a timeout in seconds and returns milliseconds. Throws a `RespError`. */
+/**
+ * Parses a timeout in seconds and returns milliseconds. Returns 0, which means no timeout, if it is too long for a
+ * timer. Throws a `RespError`.
+ */
 function parseTimeout(argument: Uint8Array | undefined): number {
   checkDecimal(argument!, 'ERR timeout is not a float or out of range');
   const ms = Math.ceil(parseAnyDouble(textOf(argument!))! * 1_000);
@@ -47,15 +57,15 @@ function planPop(
 ): PopPlanner {
   const events: readonly [ItemsEvent, ItemsEvent] = type === list ? ['lpop', 'rpop'] : ['zpopmin', 'zpopmax'];
   const serve: WaitPlan['serve'] = (entries, key) => {
-    const operation = cut(allRanks, { maxCount, isReverse, isReturned: true });
-    const items = itemsIn(entries.apply(collectionUpdate(key, type, events[isReverse ? 1 : 0], operation)), type);
+    const operation = cutOperation(allRanks, { maxCount, isReverse, isReturned: true });
+    const items = unwrapItems(entries.apply(collectionUpdate(key, type, events[isReverse ? 1 : 0], operation)), type);
     return items.length === 0 ? undefined : toReply(keyWithoutDatabase(key), items);
   };
   return (keys) => ({
     type,
     keys,
     serve,
-    giveBack: (reply) => {
+    toRestoringWrite: (reply) => {
       const [name, ...parts] = (reply as readonly unknown[]).flat(2) as [Uint8Array, ...(Uint8Array | RespDouble)[]];
       const key = keys.find((candidate) => Buffer.compare(keyWithoutDatabase(candidate), name) === 0)!;
       return undoPop(key, type, parts, isReverse);
@@ -63,6 +73,7 @@ function planPop(
   });
 }
 
+/** Builds the write that puts popped items back. `parts` holds elements, or alternating members and scores. */
 function undoPop(
   key: Uint8Array,
   type: typeof list | typeof sortedSet,
@@ -72,7 +83,7 @@ function undoPop(
   const elements = parts.filter((part) => part instanceof Uint8Array);
   const toItem = (member: Uint8Array, at: number): Item =>
     item(member, noBytes, (parts[2 * at + 1] as RespDouble).value);
-  if (type === sortedSet) return collectionUpdate(key, type, 'zadd', put(elements.map(toItem)));
+  if (type === sortedSet) return collectionUpdate(key, type, 'zadd', putOperation(elements.map(toItem)));
   const operation = {
     type: ItemsOperationType.insert,
     at: isReverse ? -1 : 0,
@@ -101,7 +112,7 @@ function popWithoutBlocking(
   entries: Entries,
   emptyReply: RespReply,
 ): RespReply {
-  const key = keys.find((candidate) => collectionOf(entries, candidate, type));
+  const key = keys.find((candidate) => findCollection(entries, candidate, type));
   return key ? serve(entries, key) : emptyReply;
 }
 
@@ -126,7 +137,7 @@ function definePop(
 
 /**
  * Defines LMPOP or ZMPOP (`numkeys key ... side [COUNT count]`). Their blocking variants, BLMPOP and BZMPOP, take a
- * timeout before these arguments.
+ * timeout before these arguments. `sides` maps each keyword to whether it pops from the far end.
  */
 function defineMultiPop(
   name: string,
@@ -137,7 +148,7 @@ function defineMultiPop(
   const isList = type === list;
   const group = isList ? 'list' : 'sorted-set';
   const syntax = `numkeys key ... (${Object.keys(sides).join(' | ')}) [COUNT count]`;
-  const planOf = (args: Arguments, at: number, timeoutMs: number): WaitPlan => {
+  const parsePlan = (args: Arguments, at: number, timeoutMs: number): WaitPlan => {
     const request = parsePopArguments(args, at, sides);
     const planner = planPop(type, request, (key, items) => [
       key,
@@ -157,13 +168,16 @@ function defineMultiPop(
       flags: 'write movablekeys',
       summary,
       group,
-      change: (args, entries) => popWithoutBlocking(planOf(args, 1, 0), entries, nullArray),
+      change: (args, entries) => popWithoutBlocking(parsePlan(args, 1, 0), entries, nullArray),
     },
-    defineBlocking(spec, nullArray, (args) => planOf(args, 2, parseTimeout(args[1]))),
+    defineBlocking(spec, nullArray, (args) => parsePlan(args, 2, parseTimeout(args[1]))),
   ];
 }
 
-/** Builds the wait plan for BLMOVE or BRPOPLPUSH. */
+/**
+ * Builds the wait plan for BLMOVE or BRPOPLPUSH. `sides` gives the source and destination ends: 0 is left, and -1 is
+ * right.
+ */
 function planMove(
   [, from, to]: Arguments,
   sides: Parameters<typeof moveCommand>[2],

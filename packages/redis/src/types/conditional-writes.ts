@@ -11,9 +11,9 @@ import {
 } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { ifValid, word, wrongArity, wrongType } from '../syntax/arguments.js';
+import { ifValid, keywordOf, wrongArity, wrongType } from '../syntax/arguments.js';
 import { matchesComparison, parseSetOptions, type SetOptions } from '../syntax/set-arguments.js';
-import { okIfWritten, replaceAny, setMany } from './strings.js';
+import { okIfWritten, overwriteWithString, setManyCommand } from './strings.js';
 
 function deleteIf(entries: Entries, key: Uint8Array, shouldDelete: boolean): RespReply {
   if (shouldDelete) entries.apply({ type: CommandType.delete, key });
@@ -26,9 +26,9 @@ function compareAndDelete(args: Arguments, entries: Entries): RespReply {
   const found = entries.find(key!);
   if (!found || !value) return deleteIf(entries, key!, found !== undefined);
   if (found.collection) throw new RespError('ERR Key should be of string type if conditions are specified');
-  if (word(option) !== 'IFEQ' && word(option) !== 'IFNE')
+  if (keywordOf(option) !== 'IFEQ' && keywordOf(option) !== 'IFNE')
     throw new RespError('ERR Invalid condition. Use IFEQ or IFNE');
-  return deleteIf(entries, key!, matchesComparison({ value, isEqual: word(option) === 'IFEQ' }, found.value));
+  return deleteIf(entries, key!, matchesComparison({ value, isEqual: keywordOf(option) === 'IFEQ' }, found.value));
 }
 
 /** Parses MSETEX. `pairs` has MSET's layout: one ignored argument, followed by keys and values. */
@@ -41,17 +41,18 @@ function parseMsetex(args: Arguments, nowMs: number): SetOptions & { readonly pa
 }
 
 /** Whether MSETEX fits in one log command, which requires a relative TTL or none. Huge TTLs become absolute times. */
-function isOneCommand(args: Arguments): boolean {
+function fitsOneLogCommand(args: Arguments): boolean {
+  // The current time is unknown here. Assume a very late time, so that a TTL that could overflow is not accepted.
   const type = ifValid(() => parseMsetex(args, Number.MAX_SAFE_INTEGER / 2))?.expiry.type;
   return type === ExpiryType.after || type === ExpiryType.never;
 }
 
-/** Runs MSETEX key by key, when `isOneCommand` is false. */
+/** Runs MSETEX key by key, when `fitsOneLogCommand` is false. */
 function setEach(args: Arguments, entries: Entries): RespReply {
   const { pairs, expiry, condition } = parseMsetex(args, entries.nowMs);
   for (let at = 1; condition && at < pairs.length; at += 2)
     if ((entries.find(pairs[at]!) === undefined) !== (condition === ifAbsent)) return 0;
-  for (let at = 1; at < pairs.length; at += 2) replaceAny(entries, pairs[at]!, pairs[at + 1]!, expiry);
+  for (let at = 1; at < pairs.length; at += 2) overwriteWithString(entries, pairs[at]!, pairs[at + 1]!, expiry);
   return 1;
 }
 
@@ -79,9 +80,9 @@ export const conditionalCommands: readonly RespCommand[] = define('string', [
     summary: 'Sets several keys atomically, with one expiry.',
     toCommand: (args, { nowMs }) => {
       const { pairs, expiry, condition } = parseMsetex(args, nowMs);
-      return setMany(pairs, condition, expiry.ms);
+      return setManyCommand(pairs, condition, expiry.ms);
     },
     toReply: (reply) => Number(okIfWritten(reply) === ok),
-    fallbackFor: (args) => (isOneCommand(args) ? undefined : setEach),
+    fallbackFor: (args) => (fitsOneLogCommand(args) ? undefined : setEach),
   },
 ]);

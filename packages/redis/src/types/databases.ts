@@ -11,14 +11,14 @@ import {
 import { describeKey, maxSwapped } from '@dcache/state';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { define } from '../command/define.js';
-import { checkRefused, ifValid, integer, syntaxError, word } from '../syntax/arguments.js';
+import { ifValid, keywordOf, requireInteger, syntaxError, throwIfRejected } from '../syntax/arguments.js';
 import { copyEntry, moveEntry } from './keys.js';
 
 const outOfRange = (): RespError => new RespError('ERR DB index is out of range');
 
 /** Parses a database index. Throws a `RespError` if it is out of range. */
 function parseDatabase(argument: Uint8Array | undefined): number {
-  const index = integer(argument);
+  const index = requireInteger(argument);
   if (index !== BigInt.asIntN(32, index))
     throw new RespError('ERR value is out of range, value must between -2147483648 and 2147483647');
   if (index < 0n || index >= BigInt(databaseCount)) throw outOfRange();
@@ -26,7 +26,7 @@ function parseDatabase(argument: Uint8Array | undefined): number {
 }
 
 /** Returns the database that a SELECT would switch to, or undefined if it would fail. */
-export function selectedBy(args: Arguments, server: Pick<RespServer, 'engine'>): number | undefined {
+export function databaseSelectedBy(args: Arguments, server: Pick<RespServer, 'engine'>): number | undefined {
   return ifValid(() => parseSelect(args, server));
 }
 
@@ -39,7 +39,7 @@ export function notifyMonitors(
 ): void {
   const { server } = client;
   if (!server.monitors.isOn) return;
-  const selected = command.name === 'select' ? selectedBy(args, server) : undefined;
+  const selected = command.name === 'select' ? databaseSelectedBy(args, server) : undefined;
   server.monitors.report(command, args, client, selected ?? database);
 }
 
@@ -51,20 +51,20 @@ function parseSelect([, index]: Arguments, { engine }: Pick<RespServer, 'engine'
 
 function parseSwapIndex(which: 'first' | 'second', argument: Uint8Array | undefined): bigint {
   const message = `ERR invalid ${which} DB index`;
-  const index = integer(argument, message);
+  const index = requireInteger(argument, message);
   if (index !== BigInt.asIntN(32, index)) throw new RespError(message);
   return index;
 }
 
 function checkFlushMode(args: Arguments): void {
-  if (args.length > 2 || (args.length === 2 && !['SYNC', 'ASYNC'].includes(word(args[1])))) throw syntaxError();
+  if (args.length > 2 || (args.length === 2 && !['SYNC', 'ASYNC'].includes(keywordOf(args[1])))) throw syntaxError();
 }
 
 function copy(args: Arguments, entries: Parameters<typeof copyEntry>[0], database: number): RespReply {
   let replacesTarget = false;
   let targetDatabase = database;
   for (let at = 3; at < args.length; at++) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     if (option === 'REPLACE') replacesTarget = true;
     else if (option !== 'DB' || at + 1 >= args.length) throw syntaxError();
     else targetDatabase = parseDatabase(args[++at]);
@@ -137,7 +137,7 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
         throw new RespError(
           `ERR ${describeKey(reply.value!)} would be too long in the other database, or would have a prefix that is reserved for databases 1 to 15; rename it first`,
         );
-      if (reply) checkRefused(reply);
+      if (reply) throwIfRejected(reply);
       return ok;
     },
   },

@@ -1,7 +1,7 @@
 import type { Collection } from '@dcache/base';
 import { RespError } from '@dcache/protocol/commands';
 import type { Arguments } from '../command/command.js';
-import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import { keywordOf, requireInteger, syntaxError, textOf } from '../syntax/arguments.js';
 import { parseScore } from '../syntax/scores.js';
 import { type Coordinates, decodeGeohash, distanceOf, isValidLocation, rangesAround } from './geohash.js';
 
@@ -9,7 +9,7 @@ const metersPerUnit: Readonly<Record<string, number>> = { M: 1, KM: 1_000, FT: 0
 
 /** Parses a distance unit and returns its length in meters. Throws a `RespError`. */
 export function parseUnit(argument: Uint8Array | undefined): number {
-  const meters = metersPerUnit[word(argument)];
+  const meters = metersPerUnit[keywordOf(argument)];
   if (meters === undefined) throw new RespError('ERR unsupported unit provided. please use M, KM, FT, MI');
   return meters;
 }
@@ -27,12 +27,16 @@ export interface Search {
   center: Coordinates | undefined;
   radius: number | undefined;
   box: readonly [width: number, height: number] | undefined;
+  /** The number of meters in the unit that the client used. */
   unit: number;
+  /** The maximum number of matches, or 0 for no limit. */
   count: number;
   /** Set by ANY: the search stops at the first `count` matches, which may not be the nearest. */
   isAny: boolean;
   order: 'ASC' | 'DESC' | undefined;
+  /** Any of WITHDIST, WITHHASH and WITHCOORD. */
   readonly replyOptions: Set<string>;
+  /** The key given with STORE or STOREDIST. */
   target: Uint8Array | undefined;
   storesDistance: boolean;
 }
@@ -73,12 +77,16 @@ export function coordinatesOfMember(collection: Collection | undefined, member: 
 interface OptionRules {
   /** Set for GEOSEARCH and GEOSEARCHSTORE. */
   readonly isSearch?: boolean;
+  /** Set for GEOSEARCHSTORE. */
   readonly isStoring?: boolean;
   /** Set for the GEORADIUS commands that accept STORE and STOREDIST. */
   readonly canStore?: boolean;
 }
 
-/** Parses the options of any search command into `search`. Throws a `RespError`. */
+/**
+ * Parses the options of any search command into `search`. Throws a `RespError`. `first` is the index of the first
+ * option.
+ */
 export function readOptions(
   search: Search,
   args: Arguments,
@@ -89,14 +97,14 @@ export function readOptions(
   /** The options seen so far. An option may be repeated, but not combined with its alternative. */
   const seen = new Set<string>();
   for (let at = first; at < args.length; at++) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     seen.add(option);
     const remaining = args.length - at - 1;
     if (option === 'WITHDIST' || option === 'WITHHASH' || option === 'WITHCOORD') search.replyOptions.add(option);
     else if (option === 'ANY') search.isAny = true;
     else if (option === 'ASC' || option === 'DESC') search.order = option;
     else if (option === 'COUNT' && remaining >= 1) {
-      search.count = Number(integer(args[++at]));
+      search.count = Number(requireInteger(args[++at]));
       if (search.count <= 0) throw new RespError('ERR COUNT must be > 0');
     } else if (canStore && (option === 'STORE' || option === 'STOREDIST') && remaining >= 1) {
       search.target = args[++at]!;

@@ -7,11 +7,11 @@ import {
   type RespReply,
   withoutZeros,
 } from '@dcache/protocol/commands';
-import { collectionOf, collectionUpdate, put } from '../command/collections.js';
-import type { Arguments, Entries, Reading, RespCommand } from '../command/command.js';
+import { collectionUpdate, findCollection, putOperation } from '../command/collections.js';
+import type { Arguments, Entries, ReadHandlers, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { memberLookup } from '../execution/look-ups.js';
-import { checkRefused, syntaxError, word } from '../syntax/arguments.js';
+import { keywordOf, syntaxError, throwIfRejected } from '../syntax/arguments.js';
 import {
   coordinatesOfMember,
   countCandidates,
@@ -39,11 +39,11 @@ const rulesByOption: Readonly<Record<string, number>> = {
   CH: PutRule.countsChanged,
 };
 
-function parseGeoadd(args: Arguments): ReturnType<typeof put> {
+function parseGeoadd(args: Arguments): ReturnType<typeof putOperation> {
   let ruleBits = 0;
   let at = 2;
-  for (; at < args.length && Object.hasOwn(rulesByOption, word(args[at])); at++)
-    ruleBits |= rulesByOption[word(args[at])]!;
+  for (; at < args.length && Object.hasOwn(rulesByOption, keywordOf(args[at])); at++)
+    ruleBits |= rulesByOption[keywordOf(args[at])]!;
   const conflictingRules = PutRule.absent | PutRule.present;
   if ((args.length - at) % 3 !== 0 || at === args.length || (ruleBits & conflictingRules) === conflictingRules)
     throw syntaxError();
@@ -51,7 +51,7 @@ function parseGeoadd(args: Arguments): ReturnType<typeof put> {
     const [longitude, latitude, member] = args.slice(at + 3 * i, at + 3 * i + 3);
     return item(member!, undefined, encodeGeohash(parseCoordinates(longitude!, latitude!)));
   });
-  return put(items, ruleBits);
+  return putOperation(items, ruleBits);
 }
 
 /** As in Redis, coordinates have up to 17 decimals. */
@@ -70,7 +70,7 @@ function searchReply(found: readonly GeoMatch[], { replyOptions, unit: metersPer
   });
 }
 
-function store(
+function storeMatches(
   entries: Entries,
   target: Uint8Array,
   found: readonly GeoMatch[],
@@ -80,9 +80,13 @@ function store(
   const items = found.map(({ member, hash, distance }) =>
     item(member, undefined, search.storesDistance ? distance / search.unit : hash),
   );
-  checkRefused(entries.apply(collectionUpdate(target, sortedSet, event, put(items), { replaces: true })));
+  throwIfRejected(entries.apply(collectionUpdate(target, sortedSet, event, putOperation(items), { replaces: true })));
   return items.length;
 }
+
+/** The argument index of the radius in GEORADIUS and in GEORADIUSBYMEMBER. */
+const radiusAfterCoordinates = 4;
+const radiusAfterMember = 3;
 
 type SearchRequest = readonly [collection: Collection | undefined, search: Search];
 
@@ -93,17 +97,20 @@ function parseRadiusSearch(
   at: number,
   canStore: boolean,
 ): SearchRequest {
-  const collection = collectionOf(entries, args[1]!, sortedSet);
+  const collection = findCollection(entries, args[1]!, sortedSet);
   const search = newSearch();
-  search.center = at === 4 ? parseCoordinates(args[2]!, args[3]!) : coordinatesOfMember(collection, args[2]!);
+  search.center =
+    at === radiusAfterCoordinates ? parseCoordinates(args[2]!, args[3]!) : coordinatesOfMember(collection, args[2]!);
   // As in Redis, GEORADIUSBYMEMBER does not validate the radius if the key is missing.
-  if (collection || at === 4) readRadius(search, args, at);
+  if (collection || at === radiusAfterCoordinates) readRadius(search, args, at);
   readOptions(search, args, at + 2, collection, { canStore });
   return [collection, search];
 }
 
 /** A search that stores nothing. If the area has many locations, it runs in steps. */
-function readOnlySearch(parseRequest: (args: Arguments, entries: Pick<Entries, 'find'>) => SearchRequest): Reading {
+function readOnlySearch(
+  parseRequest: (args: Arguments, entries: Pick<Entries, 'find'>) => SearchRequest,
+): ReadHandlers {
   return {
     read: (args, entries) => {
       const [collection, search] = parseRequest(args, entries);
@@ -125,10 +132,11 @@ function readOnlySearch(parseRequest: (args: Arguments, entries: Pick<Entries, '
 /** Returns the positions of GEORADIUS's source key and its STORE key, if any. */
 function keyPositions(args: Arguments): readonly number[] {
   const positions = [1];
-  for (let at = 5; at + 1 < args.length; at++) if (/^STORE(DIST)?$/.test(word(args[at]))) positions[1] = ++at;
+  for (let at = 5; at + 1 < args.length; at++) if (/^STORE(DIST)?$/.test(keywordOf(args[at]))) positions[1] = ++at;
   return positions;
 }
 
+/** Defines a radius search and its read-only variant. `at` is the index of the radius argument. */
 function defineSearch(name: string, syntax: string, summary: string, at: number): readonly Definition[] {
   return [
     {
@@ -140,7 +148,7 @@ function defineSearch(name: string, syntax: string, summary: string, at: number)
         const [collection, search] = parseRadiusSearch(args, entries, at, true);
         const found = finish(findMatches(collection, search));
         return search.target
-          ? store(entries, search.target, found, search, 'georadiusstore')
+          ? storeMatches(entries, search.target, found, search, 'georadiusstore')
           : searchReply(found, search);
       },
       asRead: (args) =>
@@ -185,7 +193,7 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
     read: ([, key, from, to, unit, ...extra], entries) => {
       const metersPerUnit = unit ? parseUnit(unit) : 1;
       if (extra.length > 0) throw syntaxError();
-      const collection = collectionOf(entries, key!, sortedSet);
+      const collection = findCollection(entries, key!, sortedSet);
       const start = collection?.find(from!);
       const end = collection?.find(to!);
       if (!start || !end) return undefined;
@@ -200,19 +208,19 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
     'georadius',
     `key longitude latitude radius ${unit}`,
     'Returns the locations within a radius of a point.',
-    4,
+    radiusAfterCoordinates,
   ),
   ...defineSearch(
     'georadiusbymember',
     `key member radius ${unit}`,
     'Returns the locations within a radius of a member.',
-    3,
+    radiusAfterMember,
   ),
   {
     syntax: `geosearch key ${areaSyntax} ${searchOptions}`,
     summary: 'Returns the locations in an area.',
     ...readOnlySearch((args, entries) => {
-      const collection = collectionOf(entries, args[1]!, sortedSet);
+      const collection = findCollection(entries, args[1]!, sortedSet);
       const search = newSearch();
       readOptions(search, args, 2, collection, { isSearch: true });
       return [collection, search];
@@ -223,10 +231,10 @@ export const geoCommands: readonly RespCommand[] = define('geo', [
     flags: 'write denyoom',
     summary: 'Stores the locations in an area.',
     change: (args, entries) => {
-      const collection = collectionOf(entries, args[2]!, sortedSet);
+      const collection = findCollection(entries, args[2]!, sortedSet);
       const search = newSearch();
       readOptions(search, args, 3, collection, { isSearch: true, isStoring: true });
-      return store(entries, args[1]!, finish(findMatches(collection, search)), search, 'geosearchstore');
+      return storeMatches(entries, args[1]!, finish(findMatches(collection, search)), search, 'geosearchstore');
     },
   },
 ]);

@@ -14,6 +14,7 @@ const earthRadiusMeters = 6_372_797.560856;
 const alphabet = '0123456789bcdefghjkmnpqrstuvwxyz';
 /** A search subdivides its grid cells for as long as their number stays within this limit. */
 const maxRanges = 24;
+const marginDegrees = 1e-6;
 
 export function isValidLocation({ longitude, latitude }: Coordinates): boolean {
   return Math.abs(longitude) <= 180 && Math.abs(latitude) <= maxLatitude;
@@ -47,10 +48,12 @@ function deinterleaveOutOfRange(score: number): readonly [odd: number, even: num
   return [low[0] + high[0] * cellsPerAxis, low[1] + high[1] * cellsPerAxis];
 }
 
+/** Maps a coordinate between `-max` and `max` to its cell index. */
 function quantize(value: number, max: number): number {
   return Math.min(cellsPerAxis - 1, Math.floor(((value + max) / (2 * max)) * cellsPerAxis));
 }
 
+/** Encodes coordinates as a sorted set score. `max` is the highest latitude that the grid covers. */
 export function encodeGeohash({ longitude, latitude }: Coordinates, max: number = maxLatitude): number {
   return interleave(quantize(longitude, 180), quantize(latitude, max));
 }
@@ -107,9 +110,10 @@ export function rangesAround(
   const width = isAtPole ? 180 : (Math.asin(Math.sin(angle) / Math.cos(radians(latitude))) * 180) / Math.PI;
   // Add a margin for rounding errors. If the area crosses the date line, search all longitudes.
   const spansAllLongitudes = isAtPole || Math.abs(longitude) + width >= 180;
-  const [left, right] = spansAllLongitudes ? [-180, 180] : [longitude - width - 1e-6, longitude + width + 1e-6];
-  const bottom = latitude - height - 1e-6;
-  const top = latitude + height + 1e-6;
+  const left = spansAllLongitudes ? -180 : longitude - width - marginDegrees;
+  const right = spansAllLongitudes ? 180 : longitude + width + marginDegrees;
+  const bottom = latitude - height - marginDegrees;
+  const top = latitude + height + marginDegrees;
   const isOutside = ({ x, y, depth }: Square): boolean => {
     const size = 2 ** -depth;
     const west = 360 * x * size - 180;

@@ -13,12 +13,12 @@ import {
   type RespReply,
 } from '@dcache/protocol/commands';
 import { nameOf } from '@dcache/state';
-import { checkAccepted, collectionFinder, collectionUpdate, itemsIn } from '../command/collections.js';
+import { checkAccepted, collectionFinder, collectionUpdate, unwrapItems } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { memberLookup } from '../execution/look-ups.js';
 import { ifValid } from '../syntax/arguments.js';
-import { never } from '../syntax/expiry-arguments.js';
+import { noExpiry } from '../syntax/expiry-arguments.js';
 import {
   type FieldOptions,
   parseExpireOptions,
@@ -28,7 +28,7 @@ import {
 } from '../syntax/field-arguments.js';
 
 const { hash } = CollectionType;
-const hashOf = collectionFinder(hash);
+const findHash = collectionFinder(hash);
 
 const fieldListSyntax = 'FIELDS (numfields field ...)';
 const timeOptions = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds';
@@ -49,9 +49,10 @@ function expireCommand(
 
 /** Converts per-field outcomes to Redis's codes. `unchangedCode` is the code for a field whose condition failed. */
 function outcomesOf(reply: Reply | undefined, unchangedCode: number): RespReply {
-  return Array.from(checkAccepted(reply).value!, (outcome) =>
-    outcome === FieldOutcome.missing ? missingFieldCode : outcome === FieldOutcome.unchanged ? unchangedCode : outcome,
-  );
+  return Array.from(checkAccepted(reply).value!, (outcome) => {
+    if (outcome === FieldOutcome.missing) return missingFieldCode;
+    return outcome === FieldOutcome.unchanged ? unchangedCode : outcome;
+  });
 }
 
 function defineExpire(name: string, unit: string, time: string, summary: string): Definition {
@@ -88,7 +89,7 @@ function defineTtl(name: string, unitMs: number, isAbsolute: boolean, summary: s
 
 /** Maps the returned items to the requested fields. A repeated field gets its value only the first time. */
 function valuesOf(reply: Reply | undefined, fields: Arguments): RespReply {
-  const found = itemsIn(reply, hash);
+  const found = unwrapItems(reply, hash);
   let next = 0;
   // The items are in the same order as the fields.
   return fields.map((field) =>
@@ -99,7 +100,7 @@ function valuesOf(reply: Reply | undefined, fields: Arguments): RespReply {
 /** Runs HGETEX as a read followed by a write, so that every copy of a value counts against the request's allowance. */
 function getEach(args: Arguments, entries: Entries): RespReply {
   const key = args[1]!;
-  const found = hashOf(entries, key);
+  const found = findHash(entries, key);
   const { fields, expiry } = parseFieldOptions('hgetex', args, entries.nowMs);
   const values = fields.map((field) => found?.find(field)?.value);
   if (!expiry) return values;
@@ -129,13 +130,14 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
     syntax: `hpersist key ${fieldListSyntax}`,
     flags: 'write fast',
     summary: 'Removes the TTL of fields.',
-    toCommand: (args) => expireCommand(args[1]!, parseFields(args), never, ExpireOnly.ifSome),
+    toCommand: (args) => expireCommand(args[1]!, parseFields(args), noExpiry, ExpireOnly.ifSome),
     toReply: (reply) => outcomesOf(reply, noExpiryCode),
   },
   {
     syntax: `hgetdel key ${fieldListSyntax}`,
     flags: 'write fast',
     summary: 'Returns the values of fields and deletes them.',
+    // An expiry time in the past deletes the fields.
     toCommand: (args) => expireCommand(args[1]!, parseFields(args), atTime(1), ExpireOnly.always, true),
     toReply: (reply, args) => valuesOf(reply, parseFields(args)),
   },
@@ -167,7 +169,7 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
     flags: 'write denyoom fast',
     summary: 'Sets fields with their expiry.',
     toCommand: (args, { nowMs }) => {
-      const { fields, expiry = never, rules } = parseFieldOptions('hsetex', args, nowMs);
+      const { fields, expiry = noExpiry, rules } = parseFieldOptions('hsetex', args, nowMs);
       const items = times(fields.length / 2, (at) => item(fields[2 * at]!, fields[2 * at + 1]!));
       return collectionUpdate(args[1]!, hash, 'hset', { type: ItemsOperationType.putTimed, items, rules, expiry });
     },

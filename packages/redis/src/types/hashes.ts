@@ -9,23 +9,29 @@ import {
   type RespShape,
   restoring,
 } from '@dcache/protocol/commands';
-import { checkAccepted, collectionFinder, collectionUpdate, countOf, put } from '../command/collections.js';
+import {
+  checkAccepted,
+  collectionFinder,
+  collectionUpdate,
+  putOperation,
+  unwrapCount,
+} from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
 import { createListing, defineListing } from '../execution/listing.js';
 import { memberLookup } from '../execution/look-ups.js';
-import { checkRefused, integer, textOf, wrongArity } from '../syntax/arguments.js';
+import { requireInteger, textOf, throwIfRejected, wrongArity } from '../syntax/arguments.js';
 import { addDecimals, checkDecimal } from '../syntax/decimal.js';
 import { defineCommonCommands } from './common-commands.js';
 
 const { hash } = CollectionType;
 
-const hashOf = collectionFinder(hash);
+const findHash = collectionFinder(hash);
 const withValue: Listing['toElements'] = ({ member, value }) => [member, value];
 
 /** Converts the field and value arguments to items. */
-function pairsOf(args: Arguments): ReturnType<typeof item>[] {
+function parsePairs(args: Arguments): ReturnType<typeof item>[] {
   if (args.length % 2 !== 0) throw wrongArity(textOf(args[0]!).toLowerCase());
   return times(args.length / 2 - 1, (at) => item(args[2 * at + 2]!, args[2 * at + 3]!));
 }
@@ -35,26 +41,27 @@ function defineSet(name: string, summary: string, toReply: (count: number) => Re
     syntax: `${name} key (field value) ...`,
     flags: 'write denyoom fast',
     summary,
-    toCommand: (args) => collectionUpdate(args[1]!, hash, 'hset', put(pairsOf(args))),
-    toReply: (reply) => toReply(countOf(reply)),
+    toCommand: (args) => collectionUpdate(args[1]!, hash, 'hset', putOperation(parsePairs(args))),
+    toReply: (reply) => toReply(unwrapCount(reply)),
   };
 }
 
 /** Defines a command that returns all fields, all values, or both. */
 function defineListAll(name: string, summary: string, shape: RespShape, toElements: Listing['toElements']): Definition {
   return defineListing({ syntax: `${name} key`, summary }, ([, key], entries) =>
-    createListing(hashOf(entries, key), shape, toElements),
+    createListing(findHash(entries, key), shape, toElements),
   );
 }
 
 function incrementByFloat([, key, field, amount]: Arguments, entries: Entries): RespReply {
   if (!checkDecimal(amount!, 'ERR value is not a valid float')) throw new RespError('ERR value is NaN or Infinity');
-  const found = hashOf(entries, key);
+  const found = findHash(entries, key);
   const old = found?.find(field!)?.value ?? utf8('0');
   checkDecimal(old, 'ERR hash value is not a float');
   const sum = utf8(addDecimals(textOf(old), textOf(amount!)));
+  // Write the field together with its current expiry time, so that it keeps its TTL.
   const operation = restoring(hash, [item(field!, sum, found?.expiryOf(field!))]);
-  checkRefused(entries.apply(collectionUpdate(key!, hash, 'hincrbyfloat', operation)));
+  throwIfRejected(entries.apply(collectionUpdate(key!, hash, 'hincrbyfloat', operation)));
   return sum;
 }
 
@@ -73,13 +80,13 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
     flags: 'write denyoom fast',
     summary: 'Sets a field if it does not exist.',
     toCommand: ([, key, field, value]) =>
-      collectionUpdate(key!, hash, 'hset', put([item(field!, value!)], PutRule.absent)),
+      collectionUpdate(key!, hash, 'hset', putOperation([item(field!, value!)], PutRule.absent)),
   },
   {
     syntax: 'hget key field',
     flags: 'readonly fast',
     summary: 'Returns the value of a field.',
-    read: ([, key, field], entries) => hashOf(entries, key)?.find(field!)?.value,
+    read: ([, key, field], entries) => findHash(entries, key)?.find(field!)?.value,
   },
   {
     syntax: 'hmget key field ...',
@@ -94,21 +101,27 @@ export const hashCommands: readonly RespCommand[] = define('hash', [
     syntax: 'hexists key field',
     flags: 'readonly fast',
     summary: 'Returns whether a field exists.',
-    read: ([, key, field], entries) => Number(hashOf(entries, key)?.has(field!) ?? false),
+    read: ([, key, field], entries) => Number(findHash(entries, key)?.has(field!) ?? false),
   },
   {
     syntax: 'hstrlen key field',
     flags: 'readonly fast',
     summary: 'Returns the length of the value of a field.',
-    read: ([, key, field], entries) => hashOf(entries, key)?.find(field!)?.value.length ?? 0,
+    read: ([, key, field], entries) => findHash(entries, key)?.find(field!)?.value.length ?? 0,
   },
   {
     syntax: 'hincrby key field increment',
     flags: 'write denyoom fast',
     summary: 'Adds an integer to the value of a field.',
     toCommand: ([, key, field, amount]) =>
-      collectionUpdate(key!, hash, 'hincrby', put([item(field!, utf8(String(integer(amount))))], PutRule.add)),
+      collectionUpdate(
+        key!,
+        hash,
+        'hincrby',
+        putOperation([item(field!, utf8(String(requireInteger(amount))))], PutRule.add),
+      ),
     toReply: (reply) => {
+      // A count of 1 signals an overflow, which `checkAccepted` reports.
       if (reply?.type === ReplyType.notInteger && reply.count !== 1)
         throw new RespError('ERR hash value is not an integer');
       return parseInteger(checkAccepted(reply).value!);

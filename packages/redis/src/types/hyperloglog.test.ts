@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
-import { countOf, HyperLogLog, hasCounted } from './hyperloglog.js';
+import { estimateCardinality, HyperLogLog, hasCounted } from './hyperloglog.js';
 
 test('the estimate is near the number of different elements, in both encodings', () => {
   const value = new HyperLogLog();
@@ -13,7 +13,7 @@ test('the estimate is near the number of different elements, in both encodings',
     const encoded = value.encode();
     assert.equal(encoded[4], count <= 1_000 ? 1 : 0);
     assert.deepEqual(HyperLogLog.read(encoded).registers, value.registers);
-    assert.equal(countOf(encoded), value.count);
+    assert.equal(estimateCardinality(encoded), value.count);
     for (let i = 0; i < 200; i++) {
       const element = utf8(`other ${i}`);
       const copy = HyperLogLog.read(encoded);

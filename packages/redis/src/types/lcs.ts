@@ -2,7 +2,7 @@ import { spend } from '@dcache/base';
 import { RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries } from '../command/command.js';
 import { Allowance } from '../node/allowance.js';
-import { count, syntaxError, word } from '../syntax/arguments.js';
+import { keywordOf, parseCount, syntaxError } from '../syntax/arguments.js';
 
 /**
  * Maximum size of the dynamic programming table: enough for two 4 KiB values. Each cell takes two bytes, and blocks the
@@ -10,6 +10,7 @@ import { count, syntaxError, word } from '../syntax/arguments.js';
  */
 const maxCells = 16_777_216;
 
+/** A run of matching bytes, as an inclusive index range in each value. */
 interface Match {
   readonly a: readonly [number, number];
   readonly b: readonly [number, number];
@@ -24,11 +25,11 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
   let withLength = false;
   let minLength = 0;
   for (let at = 3; at < args.length; at++) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     if (option === 'LEN') returnsLength = true;
     else if (option === 'IDX') returnsIndexes = true;
     else if (option === 'WITHMATCHLEN') withLength = true;
-    else if (option === 'MINMATCHLEN' && at + 1 < args.length) minLength = Math.max(0, count(args[++at]));
+    else if (option === 'MINMATCHLEN' && at + 1 < args.length) minLength = Math.max(0, parseCount(args[++at]));
     else throw syntaxError();
   }
   if (returnsLength && returnsIndexes)
@@ -43,6 +44,7 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
   spend(2 * (a.length + 1) * width);
   // Charge extra for CPU time, because computing a cell costs more than copying its bytes.
   Allowance.current?.copy(16 * (a.length + 1) * width);
+  // Cell (i, j) is the subsequence length for the first i bytes of `a` and the first j bytes of `b`.
   const lengths = new Uint16Array((a.length + 1) * width);
   for (let i = 1; i <= a.length; i++)
     for (let j = 1; j <= b.length; j++)
@@ -52,6 +54,7 @@ export function lcs(args: Arguments, { find }: Pick<Entries, 'find'>): RespReply
           : Math.max(lengths[(i - 1) * width + j]!, lengths[i * width + j - 1]!);
   const total = lengths[a.length * width + b.length]!;
   if (returnsLength) return total;
+  // Walk back from the last cell to recover the subsequence, merging adjacent bytes into one match.
   const subsequence = new Uint8Array(total);
   const matches: Match[] = [];
   let i = a.length;

@@ -1,7 +1,7 @@
 import type { Collection } from '@dcache/base';
 import { parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments } from '../command/command.js';
-import { syntaxError, word } from '../syntax/arguments.js';
+import { keywordOf, syntaxError } from '../syntax/arguments.js';
 import { parseSignedCount } from '../syntax/pop-arguments.js';
 
 interface Search {
@@ -36,12 +36,12 @@ function findPositions(
 }
 
 /** `LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]` */
-export function positionsOf(args: Arguments, find: () => Collection | undefined): RespReply {
+export function lpos(args: Arguments, find: () => Collection | undefined): RespReply {
   let rank = 1;
   let maxCount: number | undefined;
   let maxComparisons = 0;
   for (let at = 3; at < args.length; at += 2) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     const value = args[at + 1];
     if (!value || !['RANK', 'COUNT', 'MAXLEN'].includes(option)) throw syntaxError();
     if (option === 'RANK') {
@@ -58,6 +58,7 @@ export function positionsOf(args: Arguments, find: () => Collection | undefined)
     else maxComparisons = number;
   }
   const list = find();
+  // COUNT 0 and MAXLEN 0 mean no limit.
   const positions = list
     ? findPositions(list, args[2]!, {
         maxCount: maxCount === undefined ? 1 : maxCount || Number.POSITIVE_INFINITY,

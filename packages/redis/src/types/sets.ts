@@ -4,11 +4,11 @@ import {
   checkAccepted,
   collectionFinder,
   collectionUpdate,
-  cut,
-  itemsIn,
+  cutOperation,
   pluckItems,
-  put,
+  putOperation,
   randomRange,
+  unwrapItems,
 } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
@@ -19,7 +19,7 @@ import {
   combineCollections,
   countIntersection,
   defineCombination,
-  distinct,
+  distinctKeys,
   neededKeys,
   unweighted,
 } from '../execution/set-algebra.js';
@@ -29,19 +29,19 @@ import { defineCommonCommands } from './common-commands.js';
 
 const { set } = CollectionType;
 
-const setOf = collectionFinder(set);
+const findSet = collectionFinder(set);
 
 /** Defines a set operation, such as SINTER, and its STORE variant. */
 function defineSetOperation(
   name: 'sinter' | 'sunion' | 'sdiff',
-  how: Combining['how'],
+  setOperation: Combining['how'],
   summary: string,
 ): readonly Definition[] {
   return [
     defineCombination({ syntax: `${name} key ...`, summary }, ([, ...keys], entries) => ({
-      collections: neededKeys(how, keys).map((key) => setOf(entries, key)),
+      collections: neededKeys(setOperation, keys).map((key) => findSet(entries, key)),
       *toSteps(sets) {
-        return new RespSet(pluckItems(yield* combineCollections(sets, unweighted(how)), 'member'));
+        return new RespSet(pluckItems(yield* combineCollections(sets, unweighted(setOperation)), 'member'));
       },
     })),
     {
@@ -49,7 +49,11 @@ function defineSetOperation(
       flags: 'write denyoom',
       summary: `Stores the result of ${name.toUpperCase()}.`,
       toCommand: ([, target, ...keys]) => {
-        const operation = { type: ItemsOperationType.combine, keys: neededKeys(how, keys), combining: unweighted(how) };
+        const operation = {
+          type: ItemsOperationType.combine,
+          keys: neededKeys(setOperation, keys),
+          combining: unweighted(setOperation),
+        };
         return collectionUpdate(target!, set, `${name}store`, operation, { replaces: true });
       },
     },
@@ -62,7 +66,7 @@ function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combinati
   if (keyCount > BigInt(args.length - 2))
     throw new RespError("ERR Number of keys can't be greater than number of args");
   const end = 2 + Number(keyCount);
-  return countIntersection(args, end, () => distinct(args.slice(2, end)).map((key) => setOf(entries, key)));
+  return countIntersection(args, end, () => distinctKeys(args.slice(2, end)).map((key) => findSet(entries, key)));
 }
 
 export const setCommands: readonly RespCommand[] = define('set', [
@@ -75,7 +79,8 @@ export const setCommands: readonly RespCommand[] = define('set', [
     syntax: 'sadd key member ...',
     flags: 'write denyoom fast',
     summary: 'Adds members to a set.',
-    toCommand: ([, key, ...members]) => collectionUpdate(key!, set, 'sadd', put(members.map((member) => item(member)))),
+    toCommand: ([, key, ...members]) =>
+      collectionUpdate(key!, set, 'sadd', putOperation(members.map((member) => item(member)))),
   },
   {
     syntax: 'smove source destination member',
@@ -94,10 +99,10 @@ export const setCommands: readonly RespCommand[] = define('set', [
     toCommand: (args) => {
       if (args.length > 3) throw syntaxError();
       const count = args[2] ? parsePopCount(args[2]) : 1;
-      return collectionUpdate(args[1]!, set, 'spop', cut(randomRange(count), { isReturned: true }));
+      return collectionUpdate(args[1]!, set, 'spop', cutOperation(randomRange(count), { isReturned: true }));
     },
     toReply: (reply, args) => {
-      const items = itemsIn(reply, set);
+      const items = unwrapItems(reply, set);
       return args[2] ? new RespSet(pluckItems(items, 'member')) : items[0]?.member;
     },
     removal: (args) => (args[2] ? { type: set, shape: 'set', toElements: ({ member }) => [member] } : undefined),
@@ -106,7 +111,7 @@ export const setCommands: readonly RespCommand[] = define('set', [
     syntax: 'sismember key member',
     flags: 'readonly fast',
     summary: 'Returns whether a set contains a member.',
-    read: ([, key, member], entries) => Number(setOf(entries, key)?.has(member!) ?? false),
+    read: ([, key, member], entries) => Number(findSet(entries, key)?.has(member!) ?? false),
   },
   {
     syntax: 'smismember key member ...',
@@ -115,7 +120,7 @@ export const setCommands: readonly RespCommand[] = define('set', [
     ...memberLookup(CollectionType.set, (collection, member) => Number(collection?.has(member) ?? false)),
   },
   defineListing({ syntax: 'smembers key', summary: 'Returns all members.' }, ([, key], entries) =>
-    createListing(setOf(entries, key), 'set', ({ member }) => [member]),
+    createListing(findSet(entries, key), 'set', ({ member }) => [member]),
   ),
   ...defineSetOperation('sinter', 'intersection', 'Returns the intersection of the given sets.'),
   ...defineSetOperation('sunion', 'union', 'Returns the union of the given sets.'),

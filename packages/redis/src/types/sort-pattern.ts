@@ -4,7 +4,7 @@ import type { Entries } from '../command/command.js';
 import { Allowance } from '../node/allowance.js';
 
 const star = 0x2a;
-const hash = 0x23;
+const numberSign = 0x23;
 const dash = 0x2d;
 const greaterThan = 0x3e;
 
@@ -17,14 +17,15 @@ const freeBytes = 64;
 const costPerByte = { read: 8, write: 128, number: 128 };
 
 /** Charges the request's allowance for processing a key name or weight. Throws if the allowance is exceeded. */
-export function charge({ length }: Uint8Array, use: keyof typeof costPerByte): void {
+export function chargeSortWork({ length }: Uint8Array, use: keyof typeof costPerByte): void {
   if (length > freeBytes) Allowance.current?.copy(costPerByte[use] * (length - freeBytes));
 }
 
 /** The context in which patterns are resolved. */
-export interface Source {
+export interface PatternContext {
   readonly entries: Pick<Entries, 'find'>;
   readonly database: number;
+  /** `write` if the result is stored, which makes key names more expensive. */
   readonly use: 'read' | 'write';
 }
 
@@ -59,20 +60,20 @@ export class SortPattern {
   /**
    * Resolves the pattern for an element. Returns undefined if there is no value. Throws if the allowance is exceeded.
    */
-  lookUp(element: Uint8Array, source: Source): Uint8Array | undefined {
-    const { entries, database, use } = source;
+  lookUp(element: Uint8Array, context: PatternContext): Uint8Array | undefined {
+    const { entries, database, use } = context;
     const text = this.#text;
     const starAt = this.#starAt;
     const keyEnd = this.#keyEnd;
-    if (starAt === -1) return text.length === 1 && text[0] === hash ? element : undefined;
+    if (starAt === -1) return text.length === 1 && text[0] === numberSign ? element : undefined;
     if (keyEnd - 1 + element.length > maxLimits.maxKeyBytes) return undefined;
     const key = concatBytes([text.subarray(0, starAt), element, text.subarray(starAt + 1, keyEnd)]);
-    charge(key, use);
+    chargeSortWork(key, use);
     const found = isKeyOf(database, key) ? entries.find(keyIn(database, key)) : undefined;
     if (keyEnd === text.length) return found?.collection ? undefined : found?.value;
     if (found?.collection?.type !== CollectionType.hash) return undefined;
     const field = text.subarray(keyEnd + 2);
-    charge(field, use);
+    chargeSortWork(field, use);
     return found.collection.find(field)?.value;
   }
 }

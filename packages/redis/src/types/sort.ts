@@ -8,14 +8,22 @@ import {
   type RespReply,
 } from '@dcache/protocol/commands';
 import { type Sorting, type SortRules, sortableTypes, sortingElements } from '@dcache/state';
-import { collectionUpdate, countOf } from '../command/collections.js';
-import type { Arguments, Entries, Reading, WriteCommand } from '../command/command.js';
+import { collectionUpdate, unwrapCount } from '../command/collections.js';
+import type { Arguments, Entries, ReadHandlers, WriteCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Combination } from '../command/item-replies.js';
 import { Allowance, withTemporaryMemory } from '../node/allowance.js';
-import { overheadBytes } from '../node/reply-bytes.js';
-import { checkRefused, count, ifValid, notDouble, syntaxError, word, wrongType } from '../syntax/arguments.js';
-import { charge, SortPattern, type Source } from './sort-pattern.js';
+import { replyOverheadBytes } from '../node/reply-bytes.js';
+import {
+  ifValid,
+  keywordOf,
+  notDouble,
+  parseCount,
+  syntaxError,
+  throwIfRejected,
+  wrongType,
+} from '../syntax/arguments.js';
+import { chargeSortWork, type PatternContext, SortPattern } from './sort-pattern.js';
 
 type EntryLookup = Pick<Entries, 'find'>;
 
@@ -24,6 +32,7 @@ interface SortOptions {
   /** The GET patterns. `#` stands for the element itself. */
   readonly getPatterns: readonly SortPattern[];
   readonly offset: number;
+  /** The count of LIMIT. A negative count means no limit. */
   readonly maxCount: number;
   readonly isDescending: boolean;
   readonly isText: boolean;
@@ -34,7 +43,7 @@ interface SortOptions {
 function keyPositions(args: Arguments): readonly number[] {
   let positions = [1];
   for (let at = 2; at + 1 < args.length; at++) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     // If STORE is repeated, the last one wins.
     if (option === 'STORE') positions = [1, at + 1];
     if (option === 'STORE' || option === 'BY' || option === 'GET') at++;
@@ -52,14 +61,14 @@ function parseOptions(args: Arguments, canStore: boolean): SortOptions {
   let isText = false;
   const getPatterns: SortPattern[] = [];
   for (let at = 2; at < args.length; at++) {
-    const option = word(args[at]);
+    const option = keywordOf(args[at]);
     const value = args[at + 1];
     if (option === 'ASC') isDescending = false;
     else if (option === 'DESC') isDescending = true;
     else if (option === 'ALPHA') isText = true;
     else if (option === 'LIMIT' && at + 2 < args.length) {
-      offset = count(value);
-      maxCount = count(args[at + 2]);
+      offset = parseCount(value);
+      maxCount = parseCount(args[at + 2]);
       at += 2;
     } else if (!value) throw syntaxError();
     else if (option === 'STORE' && canStore) target = args[++at];
@@ -83,7 +92,8 @@ const stepCost = 400;
 
 /** Derives the sort order. A BY pattern without `*` gives all elements the same weight, so they keep their order. */
 function sortingOf({ by, isText, isDescending, offset, maxCount }: SortOptions): Sorting {
-  const order = by && !by.hasStar ? 'none' : isText ? 'text' : 'number';
+  const comparison = isText ? 'text' : 'number';
+  const order = by && !by.hasStar ? 'none' : comparison;
   return { order, isDescending, offset, most: maxCount };
 }
 
@@ -106,10 +116,10 @@ function* sort(
   database: number,
 ): Generator<undefined, readonly (Uint8Array | undefined)[]> {
   const { by, getPatterns, target } = options;
-  const source: Source = { entries, database, use: target ? 'write' : 'read' };
+  const source: PatternContext = { entries, database, use: target ? 'write' : 'read' };
   const weightOf = (element: Uint8Array): Uint8Array | undefined => {
     const weight = by!.lookUp(element, source);
-    if (weight) charge(weight, options.isText ? 'read' : 'number');
+    if (weight) chargeSortWork(weight, options.isText ? 'read' : 'number');
     return weight;
   };
   const weigh = by?.hasStar ? weightOf : undefined;
@@ -122,7 +132,7 @@ function* sort(
     for (const pattern of getPatterns) {
       const value = withTemporaryMemory(() => pattern.lookUp(element, source));
       // Charge even for missing values and for `#`, which involve no copy and would otherwise be free.
-      spend((value?.length ?? 0) + overheadBytes);
+      spend((value?.length ?? 0) + replyOverheadBytes);
       if (target) Allowance.current?.copy(chargePerStoredItem);
       found.push(value);
       cost += pattern.costOf(element.length);
@@ -153,7 +163,7 @@ function sortAndStore(args: Arguments, entries: Entries, database: number): Resp
   if (!target) return found;
   const elements = found.map((value) => value ?? noBytes);
   const operation = { type: ItemsOperationType.insert, at: -1, elements } as const;
-  checkRefused(
+  throwIfRejected(
     entries.apply(collectionUpdate(target, CollectionType.list, 'sortstore', operation, { replaces: true })),
   );
   return elements.length;
@@ -172,7 +182,7 @@ function storeAsWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toRepl
   const operation = { type: ItemsOperationType.sort, from: args[1]!, ...sortingOf(options) } as const;
   return {
     toCommand: () => collectionUpdate(target, CollectionType.list, 'sortstore', operation, { replaces: true }),
-    toReply: countOf,
+    toReply: unwrapCount,
   };
 }
 
@@ -198,7 +208,7 @@ function combine(args: Arguments, entries: EntryLookup): Combination {
   };
 }
 
-const readHandlers: Reading = {
+const readHandlers: ReadHandlers = {
   combine,
   read: (args, entries, database) => sortNow(args, entries, parseOptions(args, false), database),
 };

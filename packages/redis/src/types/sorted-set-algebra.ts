@@ -10,16 +10,16 @@ import {
   combineCollections,
   countIntersection,
   defineCombination,
-  distinct,
+  distinctKeys,
   neededKeys,
 } from '../execution/set-algebra.js';
-import { ifValid, integer, syntaxError, textOf, word, wrongType } from '../syntax/arguments.js';
+import { ifValid, keywordOf, requireInteger, syntaxError, textOf, wrongType } from '../syntax/arguments.js';
 import { parseScore, scoredReply } from '../syntax/scores.js';
 
 type AggregateName = Combining['aggregate'];
 
 function parseAggregate(argument: Uint8Array | undefined): AggregateName | undefined {
-  const name = word(argument).toLowerCase();
+  const name = keywordOf(argument).toLowerCase();
   return Object.hasOwn(aggregates, name) ? (name as AggregateName) : undefined;
 }
 
@@ -32,7 +32,7 @@ interface CombineRequest {
 
 /** Parses `numkeys` at position `at`, and returns the keys that follow. Throws a `RespError`. */
 function parseKeys(args: Arguments, at: number): Arguments {
-  const keyCount = Number(integer(args[at]));
+  const keyCount = Number(requireInteger(args[at]));
   const name = textOf(args[0]!).toLowerCase();
   if (keyCount < 1) throw new RespError(`ERR at least 1 input key is needed for '${name}' command`);
   if (keyCount > args.length - at - 1) throw syntaxError();
@@ -54,7 +54,7 @@ function checkRepetitions(keys: Arguments): Arguments {
   return keys;
 }
 
-function inputOf(entries: Pick<Entries, 'find'>, key: Uint8Array): Collection | undefined {
+function findSetOrSortedSet(entries: Pick<Entries, 'find'>, key: Uint8Array): Collection | undefined {
   const found = entries.find(key);
   const type = found?.collection?.type;
   if (found && type !== CollectionType.set && type !== CollectionType.sortedSet) throw wrongType();
@@ -64,7 +64,10 @@ function inputOf(entries: Pick<Entries, 'find'>, key: Uint8Array): Collection | 
 /** An empty keyspace, for parsing arguments without reading data. */
 const emptyKeyspace: Pick<Entries, 'find'> = { find: () => undefined };
 
-/** Parses `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. ZDIFF has no WEIGHTS or AGGREGATE. */
+/**
+ * Parses `numkeys key ... [WEIGHTS weight ...] [AGGREGATE ...] [WITHSCORES]`. ZDIFF has no WEIGHTS or AGGREGATE. `at`
+ * is the index of `numkeys`: 1, or 2 for the STORE variants, which do not accept WITHSCORES.
+ */
 function parseRequest(
   args: Arguments,
   at: number,
@@ -74,12 +77,12 @@ function parseRequest(
   const hasOptions = how !== 'difference';
   const keys = parseKeys(args, at);
   const inputKeys = hasOptions ? checkRepetitions(keys) : neededKeys(how, keys);
-  const found = inputKeys.map((key) => inputOf(entries, key));
+  const found = inputKeys.map((key) => findSetOrSortedSet(entries, key));
   let weights: readonly number[] = [];
   let aggregate: AggregateName = 'sum';
   let withScores = false;
   for (let i = at + 1 + keys.length; i < args.length; i++) {
-    const option = word(args[i]);
+    const option = keywordOf(args[i]);
     if (option === 'WEIGHTS' && hasOptions && i + keys.length < args.length) {
       weights = args
         .slice(i + 1, i + 1 + keys.length)
@@ -94,9 +97,10 @@ function parseRequest(
 }
 
 function sortByScore(items: readonly Item[]): readonly Item[] {
-  return [...items].sort((a, b) =>
-    a.score === b.score ? compareBytes(a.member, b.member) : a.score < b.score ? -1 : 1,
-  );
+  return [...items].sort((a, b) => {
+    if (a.score === b.score) return compareBytes(a.member, b.member);
+    return a.score < b.score ? -1 : 1;
+  });
 }
 
 /** Defines a sorted set operation, such as ZUNION, and its STORE variant. */
@@ -146,7 +150,7 @@ function defineSetOperation(
 
 function countCommon(args: Arguments, entries: Pick<Entries, 'find'>): Combination {
   const keys = parseKeys(args, 1);
-  const collections = distinct(keys).map((key) => inputOf(entries, key));
+  const collections = distinctKeys(keys).map((key) => findSetOrSortedSet(entries, key));
   return countIntersection(args, 2 + keys.length, () => collections);
 }
 

@@ -1,12 +1,12 @@
 import { CollectionType } from '@dcache/base';
 import { type ItemRange, ItemsOperationType, RespError } from '@dcache/protocol/commands';
 import { partOf, selectedRanks } from '@dcache/state';
-import { collectionOf, collectionUpdate } from '../command/collections.js';
+import { collectionUpdate, findCollection } from '../command/collections.js';
 import type { Arguments, Entries } from '../command/command.js';
 import type { Definition } from '../command/define.js';
 import type { Listing } from '../command/item-replies.js';
 import { createListing, defineListing } from '../execution/listing.js';
-import { count, syntaxError, word } from '../syntax/arguments.js';
+import { keywordOf, parseCount, syntaxError } from '../syntax/arguments.js';
 import { parseMemberRange, parseScoreRange, scoredShape } from '../syntax/scores.js';
 
 const { sortedSet } = CollectionType;
@@ -22,6 +22,7 @@ interface RangeVariant {
 interface Selection {
   readonly range: Exclude<ItemRange, { readonly by: 'random' }>;
   readonly offset: number;
+  /** The count of LIMIT. A negative count means no limit. */
   readonly maxCount: number;
   readonly isReverse: boolean;
   readonly withScores: boolean;
@@ -29,7 +30,7 @@ interface Selection {
 
 /** Parses an inclusive range of ranks. */
 export function parseRankRange(from: Uint8Array, to: Uint8Array): ItemRange {
-  return { by: 'rank', from: count(from), to: count(to) };
+  return { by: 'rank', from: parseCount(from), to: parseCount(to) };
 }
 
 const rangeParsers = { rank: parseRankRange, score: parseScoreRange, member: parseMemberRange };
@@ -41,11 +42,11 @@ function parseSelection(args: Arguments, at: number, variant: RangeVariant): Sel
   let maxCount = -1;
   let withScores = false;
   for (let i = at + 2; i < args.length; i++) {
-    const option = word(args[i]);
+    const option = keywordOf(args[i]);
     if (option === 'WITHSCORES' && variant.allowsScores) withScores = true;
     else if (option === 'LIMIT' && i + 2 < args.length) {
-      offset = count(args[i + 1]);
-      maxCount = count(args[i + 2]);
+      offset = parseCount(args[i + 1]);
+      maxCount = parseCount(args[i + 2]);
       i += 2;
     } else if (option === 'REV' && variant.by === undefined && !isReverse) isReverse = true;
     else if (option === 'BYLEX' && by === undefined) by = 'member';
@@ -59,13 +60,15 @@ function parseSelection(args: Arguments, at: number, variant: RangeVariant): Sel
     throw new RespError('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX');
   if (withScores && by === 'member')
     throw new RespError('ERR syntax error, WITHSCORES not supported in combination with BYLEX');
+  // Reversed score and member ranges give their maximum first.
   const isSwapped = isReverse && by !== 'rank';
-  const [min, max] = isSwapped ? [args[at + 1]!, args[at]!] : [args[at]!, args[at + 1]!];
+  const min = args[isSwapped ? at + 1 : at]!;
+  const max = args[isSwapped ? at : at + 1]!;
   return { range: rangeParsers[by](min, max) as Selection['range'], offset, maxCount, isReverse, withScores };
 }
 
 function select(entries: Pick<Entries, 'find'>, key: Uint8Array, selection: Selection): Listing {
-  const collection = collectionOf(entries, key, sortedSet);
+  const collection = findCollection(entries, key, sortedSet);
   const [shape, toElements] = scoredShape(selection.withScores);
   if (!collection) return createListing(collection, shape, toElements);
   const { offset, maxCount, isReverse } = selection;

@@ -4,37 +4,41 @@ import { RespError, type RespReply } from '@dcache/protocol/commands';
 import { canBeFull } from '@dcache/store';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import { keywordOf, requireInteger, syntaxError, textOf } from '../syntax/arguments.js';
 import type { Stream } from './stream-data.js';
 import { requireGroup } from './stream-groups.js';
-import { IdMap, idText, lastId, parseId, parseIdRange, type StreamId } from './stream-ids.js';
-import type { Group, Pending } from './stream-items.js';
+import { IdMap, idText, maxStreamId, parseId, parseIdRange, type StreamId } from './stream-ids.js';
+import type { Group, PendingEntry } from './stream-items.js';
 import { entryReply } from './streams.js';
 
-interface Claim {
+interface ClaimOptions {
   readonly deliveredMs: number;
+  /** The delivery count from RETRYCOUNT. If undefined, the count is incremented, except with JUSTID. */
   readonly deliveries: number | undefined;
   readonly isForced: boolean;
   readonly isJustId: boolean;
 }
 
-function afterClaim(old: Pending, consumer: Uint8Array, claim: Claim): Pending {
+function afterClaim(old: PendingEntry, consumer: Uint8Array, claim: ClaimOptions): PendingEntry {
   const deliveries = claim.deliveries ?? old.deliveries + (claim.isJustId ? 0 : 1);
   return { id: old.id, consumer, deliveredMs: claim.deliveredMs, deliveries };
 }
 
 /** Whether a pending entry was delivered too recently to be claimed. Always false for a deleted entry. */
-function isTooRecent(stream: Stream, { id, deliveredMs }: Pending, cutoffAtMs: number): boolean {
+function isTooRecent(stream: Stream, { id, deliveredMs }: PendingEntry, cutoffAtMs: number): boolean {
   return deliveredMs > cutoffAtMs && stream.hasEntry(id);
 }
 
-/** Assigns a pending entry to a consumer. Returns its reply, or undefined if the entry was deleted. */
+/**
+ * Assigns a pending entry to a consumer, and returns its reply. If the stream entry was deleted, removes the pending
+ * entry and returns undefined. `isNew` means that FORCE created `old`, so it is not stored yet.
+ */
 function claimOne(
   stream: Stream,
   group: Group,
-  old: Pending,
+  old: PendingEntry,
   consumer: Uint8Array,
-  claim: Claim,
+  claim: ClaimOptions,
   isNew = false,
 ): RespReply | undefined {
   const entry = stream.entry(old.id);
@@ -48,6 +52,7 @@ function claimOne(
 
 /** Whether an XCLAIM argument is an option, meaning that it does not start like an ID. */
 function isOption(arg: Uint8Array): boolean {
+  // Test for a leading digit first, which avoids decoding. White space and a plus sign may also precede an ID.
   return !(arg[0]! >= 0x30 && arg[0]! <= 0x39) && !/^[\t-\r ]*\+?\d/.test(textOf(arg));
 }
 
@@ -58,10 +63,10 @@ function claim(args: Arguments, entries: Entries): RespReply {
   const firstOptionAt = rest.findIndex(isOption);
   const ids = (firstOptionAt < 0 ? rest : rest.slice(0, firstOptionAt)).map((id) => parseId(id));
   const { nowMs } = entries;
-  let claimOptions: Claim = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isJustId: false };
+  let claimOptions: ClaimOptions = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isJustId: false };
   let last: StreamId | undefined;
   for (let at = firstOptionAt < 0 ? rest.length : firstOptionAt; at < rest.length; at++) {
-    const option = word(rest[at]);
+    const option = keywordOf(rest[at]);
     const value = rest[at + 1];
     if (option === 'FORCE') claimOptions = { ...claimOptions, isForced: true };
     else if (option === 'JUSTID') claimOptions = { ...claimOptions, isJustId: true };
@@ -84,7 +89,7 @@ function claim(args: Arguments, entries: Entries): RespReply {
   if (last !== undefined && last > group.lastId) stream.putGroup({ ...group, lastId: last });
   const replies: RespReply[] = [];
   // Track claims here, because an ID may be repeated and the stream does not reflect changes until it is saved.
-  const claimsById = new IdMap<Pending>();
+  const claimsById = new IdMap<PendingEntry>();
   for (const id of ids) {
     const old = claimsById.get(id) ?? stream.pendingEntry(group, id);
     if (!old && !claimOptions.isForced) continue;
@@ -118,7 +123,7 @@ export function saveConsumer(
   outcome: 'served' | 'history' | 'empty',
 ): void {
   const { nowMs } = entries;
-  if (entries.exceed && entries.written.bytes === 0 && isAlmostFull(entries)) entries.exceed();
+  if (entries.allowOverLimit && entries.written.bytes === 0 && isAlmostFull(entries)) entries.allowOverLimit();
   const old = stream.consumer(group, name);
   const shouldRecordActivity = outcome !== 'empty' || old === undefined || nowMs - old.seenMs >= seenIntervalMs;
   if (shouldRecordActivity)
@@ -142,12 +147,12 @@ function isAlmostFull({ server }: Entries): boolean {
  * Returns how many entries one command may deliver. Each is logged with the consumer's name and an estimated 140 bytes
  * of overhead, and the total should stay within about 2 MB.
  */
-export function maxDelivered(consumer: Uint8Array): number {
+export function maxEntriesPerDelivery(consumer: Uint8Array): number {
   return Math.min(10_000, Math.ceil(1_900_000 / (consumer.length + 140)));
 }
 
 function parseNumber(argument: Uint8Array | undefined, description: string): number {
-  return Number(integer(argument, `ERR Invalid ${description}`));
+  return Number(requireInteger(argument, `ERR Invalid ${description}`));
 }
 
 function autoClaim(args: Arguments, entries: Entries): RespReply {
@@ -157,10 +162,10 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
   let maxCount = 100;
   let isJustId = false;
   for (let at = 0; at < options.length; at++) {
-    const option = word(options[at]);
+    const option = keywordOf(options[at]);
     if (option === 'JUSTID') isJustId = true;
     else if (option === 'COUNT' && at + 1 < options.length) {
-      maxCount = Number(integer(options[++at], 'ERR COUNT must be > 0'));
+      maxCount = Number(requireInteger(options[++at], 'ERR COUNT must be > 0'));
       if (maxCount < 1 || maxCount >= 2 ** 59) throw new RespError('ERR COUNT must be > 0');
     } else throw syntaxError();
   }
@@ -169,11 +174,11 @@ function autoClaim(args: Arguments, entries: Entries): RespReply {
   const claimOptions = { deliveredMs: nowMs, deliveries: undefined, isForced: false, isJustId };
   const replies: RespReply[] = [];
   const deleted: RespReply[] = [];
-  maxCount = Math.min(maxCount, maxDelivered(consumer!));
+  maxCount = Math.min(maxCount, maxEntriesPerDelivery(consumer!));
   // As in Redis, scan at most ten times as many entries as were requested.
   let scannedCount = 0;
   let next = 0n;
-  for (const old of stream.searchPending(group, { from, to: lastId })) {
+  for (const old of stream.searchPending(group, { from, to: maxStreamId })) {
     if (replies.length + deleted.length === maxCount || scannedCount++ === 10 * maxCount) {
       next = old.id;
       break;

@@ -5,7 +5,7 @@ import { Store } from '@dcache/store';
 import { boundaryIntegers } from '@dcache/testing';
 import fc from 'fast-check';
 import { Stream } from './stream-data.js';
-import { idOf, lastId, lastSequence } from './stream-ids.js';
+import { idOf, lastSequence, maxStreamId } from './stream-ids.js';
 
 const integer = fc.oneof(fc.constantFrom(...boundaryIntegers), fc.maxSafeNat());
 const plain = { noNullPrototype: true } as const;
@@ -40,7 +40,13 @@ test('all parts of a stream are decoded as they were encoded', () => {
       for (const one of written.newItems) draft.put(one);
       const read = new Stream(draft);
       assert.deepEqual(
-        [read.metadata, read.entries(0n, lastId), read.groups, read.consumers(group), read.pending(group, 0n, lastId)],
+        [
+          read.metadata,
+          read.entries(0n, maxStreamId),
+          read.groups,
+          read.consumers(group),
+          read.pending(group, 0n, maxStreamId),
+        ],
         [about, [entry], [group], [consumer], [pending]],
       );
     }),

@@ -2,24 +2,24 @@
 import { parseInteger, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Divide, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { ifValid, syntaxError, word } from '../syntax/arguments.js';
+import { ifValid, keywordOf, syntaxError } from '../syntax/arguments.js';
 import { Stream } from './stream-data.js';
 import { IdMap, parseId, type StreamId } from './stream-ids.js';
-import type { Group, Pending } from './stream-items.js';
-import { modeSyntax, modes } from './stream-references.js';
+import type { Group, PendingEntry } from './stream-items.js';
+import { modeSyntax, referenceModes } from './stream-references.js';
 import { removeEntries } from './streams.js';
 
 /** The reply codes, one of which is returned for each ID. */
 const Outcome = { missing: -1, deleted: 1, stillReferenced: 2 } as const;
 
 /** Parses `[KEEPREF | DELREF | ACKED] IDS numids id ...`. Throws a `RespError`. */
-function parse(options: Arguments): { readonly mode: string; readonly ids: Arguments; readonly idsAt: number } {
+function parseOptions(options: Arguments): { readonly mode: string; readonly ids: Arguments; readonly idsAt: number } {
   let mode: string | undefined;
   let ids: Arguments | undefined;
   let idsAt = 0;
   for (let at = 0; at < options.length; at++) {
-    const option = word(options[at]);
-    if (modes.has(option) && mode === undefined) mode = option;
+    const option = keywordOf(options[at]);
+    if (referenceModes.has(option) && mode === undefined) mode = option;
     else if (option === 'IDS' && at + 1 < options.length) {
       const count = Number(parseInteger(options[++at]!) ?? 0);
       if (count < 1) throw new RespError('ERR Number of IDs must be a positive integer');
@@ -37,22 +37,27 @@ function parse(options: Arguments): { readonly mode: string; readonly ids: Argum
 /** Returns a function that locates the ID list, so that a large command can be split. */
 function divideIds(firstOption: number): Divide {
   return (args) => {
-    const parsed = ifValid(() => parse(args.slice(firstOption)));
+    const parsed = ifValid(() => parseOptions(args.slice(firstOption)));
     if (!parsed) return undefined;
     const from = firstOption + parsed.idsAt;
     return { from, to: from + parsed.ids.length, isCounted: true, check: parseId };
   };
 }
 
-/** Deletes entries. If a group `groupName` is given (XACKDEL), acknowledges and deletes only its pending entries. */
-function remove(key: Uint8Array, groupName: Uint8Array | undefined, options: Arguments, entries: Entries): RespReply {
+/** Deletes entries. If `groupName` is given (XACKDEL), acknowledges and deletes only its pending entries. */
+function deleteEntries(
+  key: Uint8Array,
+  groupName: Uint8Array | undefined,
+  options: Arguments,
+  entries: Entries,
+): RespReply {
   const stream = Stream.find(entries, key);
-  const { mode, ids } = parse(options);
+  const { mode, ids } = parseOptions(options);
   const ackGroup = groupName && stream?.group(groupName);
   if (!stream || (groupName && !ackGroup)) return ids.map(() => Outcome.missing);
   const groups = mode === 'KEEPREF' ? [] : stream.groups;
   const otherGroups = groups.filter(({ number }) => number !== ackGroup?.number);
-  const pendingIn = (id: StreamId): readonly (readonly [Group, Pending])[] =>
+  const pendingIn = (id: StreamId): readonly (readonly [Group, PendingEntry])[] =>
     otherGroups.flatMap((group) => {
       const pending = stream.pendingEntry(group, id);
       return pending ? [[group, pending] as const] : [];
@@ -93,14 +98,14 @@ export const streamDeleteCommands: readonly RespCommand[] = define('stream', [
     syntax: `xdelex key ${idsSyntax}`,
     flags: 'write fast',
     summary: 'Deletes entries, with control over consumer group references.',
-    change: ([, key, ...options], entries) => remove(key!, undefined, options, entries),
+    change: ([, key, ...options], entries) => deleteEntries(key!, undefined, options, entries),
     divide: divideIds(2),
   },
   {
     syntax: `xackdel key group ${idsSyntax}`,
     flags: 'write fast',
     summary: 'Acknowledges entries for a consumer group, and deletes them.',
-    change: ([, key, group, ...options], entries) => remove(key!, group, options, entries),
+    change: ([, key, group, ...options], entries) => deleteEntries(key!, group, options, entries),
     divide: divideIds(3),
   },
 ]);

@@ -4,7 +4,7 @@ import { type Collection, CollectionType, fromUtf8, SeededRandom, utf8 } from '@
 import { nullArray, RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
 import { Overlay } from '@dcache/state';
 import { Store } from '@dcache/store';
-import { collectionUpdate, cut } from '../command/collections.js';
+import { collectionUpdate, cutOperation } from '../command/collections.js';
 import type { Entries } from '../command/command.js';
 import { commands } from '../connection/table.js';
 import { Key } from './stream-items.js';
@@ -46,7 +46,7 @@ class Bench {
   #removeIndex(): void {
     const [min, max] = [Key.owned, Key.owned + 1].map((kind) => ({ value: Uint8Array.of(kind), isOpen: true }));
     this.#overlay.apply(
-      collectionUpdate(utf8('s'), CollectionType.stream, 'quiet', cut({ by: 'member', min: min!, max: max! })),
+      collectionUpdate(utf8('s'), CollectionType.stream, 'quiet', cutOperation({ by: 'member', min: min!, max: max! })),
     );
   }
 

@@ -2,10 +2,10 @@ import { utf8 } from '@dcache/base';
 import { keyWithoutDatabase, nullArray, ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { integer, syntaxError, textOf, word } from '../syntax/arguments.js';
+import { keywordOf, requireInteger, syntaxError, textOf } from '../syntax/arguments.js';
 import { type PendingFilter, Stream } from './stream-data.js';
-import { distinctIds, idText, lastId, parseId, parseIdRange, type StreamId } from './stream-ids.js';
-import type { Group, Pending } from './stream-items.js';
+import { distinctIds, idText, maxStreamId, parseId, parseIdRange, type StreamId } from './stream-ids.js';
+import type { Group, PendingEntry } from './stream-items.js';
 
 const missingKeyError = (): RespError =>
   new RespError(
@@ -25,7 +25,10 @@ export function missingGroupError(key: Uint8Array, group: Uint8Array): RespError
   return new RespError(`NOGROUP No such consumer group '${textOf(group)}' for key name '${formatKey(key)}'`);
 }
 
-/** Looks up a stream and a consumer group. Throws a `RespError` if either is missing. */
+/**
+ * Looks up a stream and a consumer group. Throws a `RespError` if either is missing. `suffix` is appended to its
+ * message.
+ */
 export function requireGroup(
   entries: Pick<Entries, 'find'>,
   key: Uint8Array,
@@ -46,7 +49,7 @@ export function entriesReadAt(stream: Stream, id: StreamId): number | undefined 
   if (length === 0 && id < last) return added;
   if (id === last) return added;
   if (id > last) return undefined;
-  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
+  const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
   if (highestDeletedId === 0n || (first && highestDeletedId < first.id)) {
     if (first && id < first.id) return added - length;
     if (first && id === first.id) return added - length + 1;
@@ -57,22 +60,22 @@ export function entriesReadAt(stream: Stream, id: StreamId): number | undefined 
 /** Whether the stream may have a gap from a deleted entry at or after `id`. */
 export function hasGapAfter(stream: Stream, id: StreamId): boolean {
   const { highestDeletedId } = stream.metadata;
-  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
+  const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
   return first !== undefined && highestDeletedId >= first.id && highestDeletedId >= id;
 }
 
 function runXgroup(args: Arguments, entries: Entries): RespReply {
   const [, , key, name, argument, ...options] = args as [Uint8Array, ...Uint8Array[]];
-  const subcommand = word(args[1]);
+  const subcommand = keywordOf(args[1]);
   const isCreating = subcommand === 'CREATE';
   let createsStream = false;
   let entriesRead: number | undefined;
   if (isCreating || subcommand === 'SETID')
     for (let at = 0; at < options.length; at++) {
-      const option = word(options[at]);
+      const option = keywordOf(options[at]);
       if (option === 'MKSTREAM' && isCreating) createsStream = true;
       else if (option === 'ENTRIESREAD' && at + 1 < options.length) {
-        entriesRead = Number(integer(options[++at]));
+        entriesRead = Number(requireInteger(options[++at]));
         if (entriesRead < -1) throw new RespError('ERR value for ENTRIESREAD must be positive or -1');
       } else throw syntaxError();
     }
@@ -111,7 +114,7 @@ function runXgroup(args: Arguments, entries: Entries): RespReply {
 }
 
 /** Looks up the stream and group that an XGROUP subcommand refers to. Throws a `RespError`. */
-function existingGroup([, , key, name]: Arguments, entries: Entries): readonly [Stream, Group] {
+function requireXgroupTarget([, , key, name]: Arguments, entries: Entries): readonly [Stream, Group] {
   const stream = Stream.find(entries, key!);
   if (!stream) throw missingKeyError();
   const group = stream.group(name!);
@@ -127,27 +130,33 @@ function deleteConsumer(
   args: Arguments,
   entries: Entries,
   maxCount: number,
-): { readonly count: number; readonly isOver: boolean } {
+): { readonly count: number; readonly isFinished: boolean } {
   const [, , key, , consumer] = args;
-  const [stream, group] = existingGroup(args, entries);
-  if (!stream.consumer(group, consumer!)) return { count: 0, isOver: true };
-  const pending = pendingOf(stream, group, { from: 0n, to: lastId, consumer }, maxCount);
+  const [stream, group] = requireXgroupTarget(args, entries);
+  if (!stream.consumer(group, consumer!)) return { count: 0, isFinished: true };
+  const pending = findPendingEntries(stream, group, { from: 0n, to: maxStreamId, consumer }, maxCount);
   for (const entry of pending) stream.removePending(group, entry);
-  const isOver = pending.length < maxCount;
-  if (isOver) stream.removeConsumer(group, consumer!);
-  stream.save(entries, key!, isOver ? 'xgroup-delconsumer' : 'quiet');
-  return { count: pending.length, isOver };
+  const isFinished = pending.length < maxCount;
+  if (isFinished) stream.removeConsumer(group, consumer!);
+  stream.save(entries, key!, isFinished ? 'xgroup-delconsumer' : 'quiet');
+  return { count: pending.length, isFinished };
 }
 
 /** Parses a group's last-delivered ID, which may also be `-` or `+`. Throws a `RespError`. */
 function parseGroupPosition(argument: Uint8Array): StreamId {
   const text = textOf(argument);
-  return text === '-' ? 0n : text === '+' ? lastId : parseId(argument);
+  if (text === '-') return 0n;
+  return text === '+' ? maxStreamId : parseId(argument);
 }
 
 /** Returns the first `maxCount` pending entries that match a filter. */
-export function pendingOf(stream: Stream, group: Group, filter: PendingFilter, maxCount: number): readonly Pending[] {
-  const found: Pending[] = [];
+export function findPendingEntries(
+  stream: Stream,
+  group: Group,
+  filter: PendingFilter,
+  maxCount: number,
+): readonly PendingEntry[] {
+  const found: PendingEntry[] = [];
   if (maxCount > 0) for (const entry of stream.searchPending(group, filter)) if (found.push(entry) >= maxCount) break;
   return found;
 }
@@ -165,19 +174,19 @@ function acknowledge([, key, name, ...ids]: Arguments, entries: Entries): RespRe
 function listPending([, key, name, ...options]: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): RespReply {
   let minIdleMs = 0;
   let rest = options;
-  if (word(options[0]) === 'IDLE') {
+  if (keywordOf(options[0]) === 'IDLE') {
     if (options.length < 5) throw syntaxError();
-    minIdleMs = Number(integer(options[1]));
+    minIdleMs = Number(requireInteger(options[1]));
     rest = options.slice(2);
   }
   if (options.length > 6 || (rest.length > 0 && rest.length < 3)) throw syntaxError();
   const [start, end, maxCount, consumer] = rest;
-  const [from, to] = start ? parseIdRange(start, end!) : [0n, lastId];
-  const count = maxCount ? Math.max(0, Number(integer(maxCount))) : 0;
+  const [from, to] = start ? parseIdRange(start, end!) : [0n, maxStreamId];
+  const count = maxCount ? Math.max(0, Number(requireInteger(maxCount))) : 0;
   const [stream, group] = requireGroup(entries, key!, name!);
   if (!start) return summarizePending(stream, group);
   const untilMs = minIdleMs > 0 ? entries.nowMs - minIdleMs : undefined;
-  return pendingOf(stream, group, { from, to, consumer, untilMs }, count).map((entry) => [
+  return findPendingEntries(stream, group, { from, to, consumer, untilMs }, count).map((entry) => [
     utf8(idText(entry.id)),
     entry.consumer,
     Math.max(0, entries.nowMs - entry.deliveredMs),
@@ -186,9 +195,9 @@ function listPending([, key, name, ...options]: Arguments, entries: Pick<Entries
 }
 
 function summarizePending(stream: Stream, group: Group): RespReply {
-  const [first] = stream.pending(group, 0n, lastId, 1);
+  const [first] = stream.pending(group, 0n, maxStreamId, 1);
   if (!first) return [0, undefined, undefined, nullArray];
-  const consumers = stream.owners(group).map(([name, count]) => [name, utf8(`${count}`)]);
+  const consumers = stream.pendingCountsByConsumer(group).map(([name, count]) => [name, utf8(`${count}`)]);
   return [stream.pendingCount(group), utf8(idText(first.id)), utf8(idText(stream.lastPendingId(group)!)), consumers];
 }
 
@@ -205,7 +214,7 @@ export const streamGroupCommands: readonly RespCommand[] = define('stream', [
       setid: 'key group (id | $) [ENTRIESREAD entries-read]',
     },
     change: runXgroup,
-    hasRounds: (args) => word(args[1]) === 'DELCONSUMER',
+    hasRounds: (args) => keywordOf(args[1]) === 'DELCONSUMER',
     runRound: (args, entries) => deleteConsumer(args, entries, entriesPerRound),
   },
   {

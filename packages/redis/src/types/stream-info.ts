@@ -2,12 +2,12 @@ import { utf8 } from '@dcache/base';
 import { RespError, RespMap, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { define } from '../command/define.js';
-import { integer, word } from '../syntax/arguments.js';
+import { keywordOf, requireInteger } from '../syntax/arguments.js';
 import { subcommandUsageError } from '../syntax/subcommands.js';
 import { Stream } from './stream-data.js';
-import { entriesReadAt, hasGapAfter, missingGroupError, pendingOf } from './stream-groups.js';
-import { idText, lastId, type StreamId } from './stream-ids.js';
-import type { Group, Pending } from './stream-items.js';
+import { entriesReadAt, findPendingEntries, hasGapAfter, missingGroupError } from './stream-groups.js';
+import { idText, maxStreamId, type StreamId } from './stream-ids.js';
+import type { Group, PendingEntry } from './stream-items.js';
 import { entryReply } from './streams.js';
 
 /** Redis keeps about this many entries in a node of its tree. */
@@ -20,7 +20,7 @@ const idReply = (id: StreamId): Uint8Array => utf8(idText(id));
 /** The number of entries that a group has not read yet. Undefined if it is unknown. */
 function lagOf(stream: Stream, { lastId: last, read }: Group): number | undefined {
   const { added, highestDeletedId } = stream.metadata;
-  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
+  const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
   if (!first) return 0;
   // The group has all remaining entries ahead of it, whatever its counter says.
   if (last < first.id && highestDeletedId < first.id) return stream.length;
@@ -31,7 +31,7 @@ function lagOf(stream: Stream, { lastId: last, read }: Group): number | undefine
 function describeStream(stream: Stream): [RespReply, RespReply][] {
   const { length, metadata } = stream;
   const nodes = Math.ceil(length / entriesPerNode);
-  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
+  const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
   return [
     ['length', length],
     ['radix-tree-keys', nodes],
@@ -43,15 +43,16 @@ function describeStream(stream: Stream): [RespReply, RespReply][] {
   ];
 }
 
+/** Describes a group for XINFO STREAM FULL. `maxCount` limits each list of pending entries, unless it is 0. */
 function describeGroup(stream: Stream, group: Group, maxCount: number): RespReply {
   const limit = maxCount === 0 ? Number.POSITIVE_INFINITY : maxCount;
-  const toDeliveryReply = ({ id, deliveredMs, deliveries }: Pending): RespReply[] => [
+  const toDeliveryReply = ({ id, deliveredMs, deliveries }: PendingEntry): RespReply[] => [
     idReply(id),
     deliveredMs,
     deliveries,
   ];
-  const pending = stream.pending(group, 0n, lastId, limit);
-  const countOf = stream.pendingCounts(group);
+  const pending = stream.pending(group, 0n, maxStreamId, limit);
+  const countOf = stream.createPendingCounter(group);
   return new RespMap([
     ['name', group.name],
     ['last-delivered-id', idReply(group.lastId)],
@@ -63,10 +64,10 @@ function describeGroup(stream: Stream, group: Group, maxCount: number): RespRepl
       'consumers',
       stream.consumers(group).map(({ name, seenMs, activeMs }) => {
         const count = countOf(name);
-        const consumerPending = pendingOf(
+        const consumerPending = findPendingEntries(
           stream,
           group,
-          { from: 0n, to: lastId, consumer: name },
+          { from: 0n, to: maxStreamId, consumer: name },
           Math.min(count, limit),
         );
         return new RespMap([
@@ -83,14 +84,14 @@ function describeGroup(stream: Stream, group: Group, maxCount: number): RespRepl
 
 function runXinfo(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): RespReply {
   const [, , key, argument, ...options] = args;
-  const subcommand = word(args[1]);
-  const isFull = subcommand === 'STREAM' && word(argument) === 'FULL';
+  const subcommand = keywordOf(args[1]);
+  const isFull = subcommand === 'STREAM' && keywordOf(argument) === 'FULL';
   const stream = Stream.find(entries, key!);
   if (!stream) throw new RespError('ERR no such key');
   if (subcommand === 'STREAM' && argument && !isFull) throw subcommandUsageError(args);
-  if (isFull && options.length > 0 && (options.length !== 2 || word(options[0]) !== 'COUNT'))
+  if (isFull && options.length > 0 && (options.length !== 2 || keywordOf(options[0]) !== 'COUNT'))
     throw subcommandUsageError(args);
-  const maxCount = options[1] ? Math.max(0, Number(integer(options[1]))) : defaultFullCount;
+  const maxCount = options[1] ? Math.max(0, Number(requireInteger(options[1]))) : defaultFullCount;
   if (subcommand === 'GROUPS')
     return stream.groups.map(
       (group) =>
@@ -106,7 +107,7 @@ function runXinfo(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
   if (subcommand === 'CONSUMERS') {
     const group = stream.group(argument!);
     if (!group) throw missingGroupError(key!, argument!);
-    const countOf = stream.pendingCounts(group);
+    const countOf = stream.createPendingCounter(group);
     return stream.consumers(group).map(
       ({ name, seenMs, activeMs }) =>
         new RespMap([
@@ -119,12 +120,12 @@ function runXinfo(args: Arguments, entries: Pick<Entries, 'find' | 'nowMs'>): Re
   }
   const summary = describeStream(stream);
   if (isFull) {
-    const streamEntries = stream.entries(0n, lastId, maxCount === 0 ? {} : { maxCount });
+    const streamEntries = stream.entries(0n, maxStreamId, maxCount === 0 ? {} : { maxCount });
     const groups = stream.groups.map((group) => describeGroup(stream, group, maxCount));
     return new RespMap([...summary, ['entries', streamEntries.map(entryReply)], ['groups', groups]]);
   }
-  const [first] = stream.entries(0n, lastId, { maxCount: 1 });
-  const [last] = stream.entries(0n, lastId, { maxCount: 1, isReverse: true });
+  const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
+  const [last] = stream.entries(0n, maxStreamId, { maxCount: 1, isReverse: true });
   return new RespMap([
     ...summary,
     ['groups', stream.groupCount],

@@ -1,9 +1,9 @@
 /** How trimming a stream treats the consumer groups that still refer to its entries. */
 import type { Stream } from './stream-data.js';
-import { lastId, type StreamId } from './stream-ids.js';
+import { maxStreamId, type StreamId } from './stream-ids.js';
 
 /** KEEPREF keeps the groups' pending entries, DELREF removes them, and ACKED deletes only what no group needs. */
-export const modes: ReadonlySet<string> = new Set(['KEEPREF', 'DELREF', 'ACKED']);
+export const referenceModes: ReadonlySet<string> = new Set(['KEEPREF', 'DELREF', 'ACKED']);
 export const modeSyntax = '[KEEPREF | DELREF | ACKED]';
 
 /** Removes up to `count` of the oldest entries, stopping at ID `to`. Returns how many were removed. */
@@ -22,13 +22,14 @@ export function removeOldest(stream: Stream, mode: string | undefined, count: nu
   return count;
 }
 
+/** Like `removeOldest`, but removes only entries that every group has read and acknowledged. */
 function removeAcknowledged(stream: Stream, count: number, to: StreamId): number {
   const { groups } = stream;
   const lowest = (ids: readonly StreamId[]): StreamId => ids.reduce((a, b) => (a < b ? a : b));
   const end = lowest([to, ...groups.map((group) => group.lastId)]);
-  const firstPending = lowest(groups.map((group) => stream.pending(group, 0n, end, 1)[0]?.id ?? lastId + 1n));
+  const firstPending = lowest(groups.map((group) => stream.pending(group, 0n, end, 1)[0]?.id ?? maxStreamId + 1n));
   // Everything before the first pending entry can be removed as a single range.
-  let removed = Math.min(count, stream.countOf(0n, lowest([end, firstPending - 1n])));
+  let removed = Math.min(count, stream.countBetween(0n, lowest([end, firstPending - 1n])));
   if (removed > 0) stream.removeFirst(removed);
   for (const id of stream.ids(firstPending, end)) {
     if (removed === count) break;

@@ -7,7 +7,7 @@ import { Store } from '@dcache/store';
 import type { ChangeCommand, Entries, ReadCommand } from '../command/command.js';
 import type { Listing } from '../command/item-replies.js';
 import { commands } from '../connection/table.js';
-import { isLarge, replyOf } from '../execution/listing.js';
+import { buildListingReply, isLargeListing } from '../execution/listing.js';
 
 /** Runs commands on entries in memory. Returns their replies as JSON values. */
 function client(nowMs = 5_000): (line: string) => unknown {
@@ -61,13 +61,13 @@ test('the reply to a large range can be created in steps', () => {
     const add = commands.get('xadd') as ChangeCommand;
     for (let id = 1; id <= 1_500; id++) add.run(['XADD', 's', `${id}-0`, 'f', `${id}`].map(utf8), entries, 0);
     for (const line of ['XRANGE s - +', 'XREVRANGE s + -', 'XRANGE s 100 + COUNT 1200'])
-      assert.ok(isLarge(lists(line)!));
-    assert.deepEqual(plain(replyOf(lists('XREVRANGE s 1499 (5 COUNT 2')!)), [
+      assert.ok(isLargeListing(lists(line)!));
+    assert.deepEqual(plain(buildListingReply(lists('XREVRANGE s 1499 (5 COUNT 2')!)), [
       ['1499-0', ['f', '1499']],
       ['1498-0', ['f', '1498']],
     ]);
-    assert.deepEqual(plain(replyOf(lists('XREVRANGE s 6 (5')!)), [['6-0', ['f', '6']]]);
-    assert.deepEqual(plain(replyOf(lists('XRANGE s 2000 +')!)), []);
+    assert.deepEqual(plain(buildListingReply(lists('XREVRANGE s 6 (5')!)), [['6-0', ['f', '6']]]);
+    assert.deepEqual(plain(buildListingReply(lists('XRANGE s 2000 +')!)), []);
     assert.equal(lists('XRANGE s - + COUNT 0'), undefined);
   });
 });

@@ -28,9 +28,18 @@ import { checkAccepted } from '../command/collections.js';
 import type { Arguments, Entries, RespCommand } from '../command/command.js';
 import { type Definition, define } from '../command/define.js';
 import { forEachKey } from '../command/each-key.js';
-import { checkRefused, count, integer, syntaxError, textOf, word, wrongArity, wrongType } from '../syntax/arguments.js';
+import {
+  keywordOf,
+  parseCount,
+  requireInteger,
+  syntaxError,
+  textOf,
+  throwIfRejected,
+  wrongArity,
+  wrongType,
+} from '../syntax/arguments.js';
 import { addDecimals } from '../syntax/decimal.js';
-import { isExpiryWord, never, parseExpiry } from '../syntax/expiry-arguments.js';
+import { isExpiryWord, noExpiry, parseExpiry } from '../syntax/expiry-arguments.js';
 import { matchesComparison, parseSetOptions } from '../syntax/set-arguments.js';
 import { lcs } from './lcs.js';
 
@@ -38,7 +47,12 @@ import { lcs } from './lcs.js';
  * Builds the log command that writes a value. Uses the compact `set` for a relative TTL or none, and otherwise
  * `update`.
  */
-export function setCommand(key: Uint8Array, value: Uint8Array, expiry: Expiry = never, condition?: Condition): Command {
+export function setCommand(
+  key: Uint8Array,
+  value: Uint8Array,
+  expiry: Expiry = noExpiry,
+  condition?: Condition,
+): Command {
   const { type, ms } = expiry;
   if (type !== ExpiryType.never && type !== ExpiryType.after)
     return updateCommand(key, { type: UpdateType.replace, value, flags: 0, expiry }, condition);
@@ -50,9 +64,10 @@ export function updateCommand(key: Uint8Array, update: Update, condition?: Condi
   return { type: CommandType.update, key, update, condition, session: undefined, idempotency: undefined };
 }
 
-/** Whether SET has one of these options. */
+/** Whether SET has one of these options. Each must have at most four letters. */
 function hasOption(args: Arguments, ...options: readonly string[]): boolean {
-  for (let at = 3; at < args.length; at++) if (args[at]!.length <= 4 && options.includes(word(args[at]))) return true;
+  for (let at = 3; at < args.length; at++)
+    if (args[at]!.length <= 4 && options.includes(keywordOf(args[at]))) return true;
   return false;
 }
 
@@ -61,7 +76,7 @@ function hasOption(args: Arguments, ...options: readonly string[]): boolean {
  * one log command cannot express.
  */
 function setAfterRead(args: Arguments, entries: Entries): RespReply {
-  const { expiry, condition, compared: comparison, wantsOld } = parseSetOptions('set', args, 3, entries.nowMs);
+  const { expiry, condition, comparison, wantsOld } = parseSetOptions('set', args, 3, entries.nowMs);
   const [, key, value] = args;
   const found = entries.find(key!);
   if ((wantsOld || comparison) && found?.collection) throw wrongType();
@@ -69,16 +84,17 @@ function setAfterRead(args: Arguments, entries: Entries): RespReply {
   const shouldWrite =
     (!condition || (found === undefined) === (condition === ifAbsent)) &&
     (!comparison || matchesComparison(comparison, old));
-  if (shouldWrite) replaceAny(entries, key!, value!, expiry);
-  return wantsOld ? old : shouldWrite ? ok : undefined;
+  if (shouldWrite) overwriteWithString(entries, key!, value!, expiry);
+  if (wantsOld) return old;
+  return shouldWrite ? ok : undefined;
 }
 
 /** Overwrites a key of any type with a string. */
-export function replaceAny(entries: Entries, key: Uint8Array, value: Uint8Array, expiry: Expiry): void {
+export function overwriteWithString(entries: Entries, key: Uint8Array, value: Uint8Array, expiry: Expiry): void {
   const found = entries.find(key);
   const time = expiry === keepExpiry && found ? atTime(found.expiresAtMs) : expiry;
   const needsTwoWrites = found?.collection !== undefined && time.type === ExpiryType.at;
-  checkRefused(entries.apply(setCommand(key, value, needsTwoWrites ? never : time)));
+  throwIfRejected(entries.apply(setCommand(key, value, needsTwoWrites ? noExpiry : time)));
   if (needsTwoWrites)
     entries.apply(updateCommand(key, { type: UpdateType.expire, expiry: time, only: ExpireOnly.always }));
 }
@@ -97,7 +113,7 @@ function rewrite(
 ): void {
   const { value, flags } = typedValue(old && (old.contentType ?? contentTypeOf(old.flags)), bytes);
   const update = { type: UpdateType.replace, value, flags, expiry: keepExpiry, event } as const;
-  checkRefused(entries.apply(updateCommand(key, update)));
+  throwIfRejected(entries.apply(updateCommand(key, update)));
 }
 
 /** Handles an empty APPEND by rewriting the value. Redis counts it as a change, but the log's append does not. */
@@ -141,8 +157,8 @@ function defineGetRange(name: string): Definition {
     syntax: `${name} key start end`,
     summary: 'Returns a substring of a value.',
     read: ([, key, first, last], { find }) => {
-      const from = Number(integer(first));
-      const to = Number(integer(last));
+      const from = Number(requireInteger(first));
+      const to = Number(requireInteger(last));
       const found = find(key!);
       const length = valueLength(found);
       if (from < 0 && to < 0 && from > to) return new Uint8Array();
@@ -155,7 +171,7 @@ function defineGetRange(name: string): Definition {
 }
 
 /** Builds the write for MSET. If a key is repeated, its last value wins. */
-export function setMany(args: Arguments, condition?: Condition, ttlMs = 0): Command {
+export function setManyCommand(args: Arguments, condition?: Condition, ttlMs = 0): Command {
   if (args.length % 2 === 0) throw wrongArity(textOf(args[0]!).toLowerCase());
   let sets = times(args.length >> 1, (at) => {
     return { key: args[2 * at + 1]!, value: args[2 * at + 2]!, ttlMs, flags: 0, condition };
@@ -214,7 +230,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     syntax: 'setnx key value',
     flags: 'write denyoom fast',
     summary: 'Sets a key if it does not exist.',
-    toCommand: ([, key, value]) => setCommand(key!, value!, never, ifAbsent),
+    toCommand: ([, key, value]) => setCommand(key!, value!, noExpiry, ifAbsent),
     toReply: (reply) => Number(okIfWritten(reply) === ok),
   },
   defineSetWithTtl('setex', 'Sets the value of a key and its TTL in seconds.', 'EX'),
@@ -224,7 +240,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     flags: 'write denyoom fast',
     summary: 'Sets a key and returns its old value.',
     toCommand: ([, key, value]) =>
-      updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry: never }),
+      updateCommand(key!, { type: UpdateType.replace, value: value!, flags: 0, expiry: noExpiry }),
     toReply: (reply) => checkAccepted(reply).value,
   },
   {
@@ -242,15 +258,16 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     flags: 'write fast',
     summary: 'Returns the value of a key and changes its expiry.',
     change: (args, entries) => {
-      const option = word(args[2]);
+      const option = keywordOf(args[2]);
       const isPersist = option === 'PERSIST';
       // An option may be repeated, and the last one wins.
       for (let at = 2; at < args.length; at += isPersist ? 1 : 2)
-        if (word(args[at]) !== option || !(isPersist || (isExpiryWord(option) && args[at + 1]))) throw syntaxError();
+        if (keywordOf(args[at]) !== option || !(isPersist || (isExpiryWord(option) && args[at + 1])))
+          throw syntaxError();
       const value = valueToSend(entries.find(args[1]!));
       // As in Redis, the time is only checked if the key exists.
       if (!value || args.length === 2) return value;
-      const expiry = isPersist ? never : parseExpiry('getex', option, args.at(-1)!, entries.nowMs);
+      const expiry = isPersist ? noExpiry : parseExpiry('getex', option, args.at(-1)!, entries.nowMs);
       const only = isPersist ? ExpireOnly.ifSome : ExpireOnly.always;
       entries.apply(updateCommand(args[1]!, { type: UpdateType.expire, expiry, only }));
       return value;
@@ -271,14 +288,14 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     syntax: 'mset (key value) ...',
     flags: 'write denyoom',
     summary: 'Sets several keys atomically.',
-    toCommand: (args) => setMany(args),
+    toCommand: (args) => setManyCommand(args),
     toReply: okIfWritten,
   },
   {
     syntax: 'msetnx (key value) ...',
     flags: 'write denyoom',
     summary: 'Sets several keys if none of them exists.',
-    toCommand: (args) => setMany(args, ifAbsent),
+    toCommand: (args) => setManyCommand(args, ifAbsent),
     toReply: (reply) => Number(okIfWritten(reply) === ok),
   },
   {
@@ -302,7 +319,7 @@ export const stringCommands: readonly RespCommand[] = define('string', [
     flags: 'write denyoom',
     summary: 'Overwrites part of a value.',
     toCommand: ([, key, at, bytes], { maxValueBytes }) => {
-      const offset = count(at);
+      const offset = parseCount(at);
       if (offset < 0) throw new RespError('ERR offset is out of range');
       return updateCommand(key!, { type: UpdateType.setRange, offset, bytes: bytes!, maxBytes: maxValueBytes });
     },
@@ -310,10 +327,10 @@ export const stringCommands: readonly RespCommand[] = define('string', [
   defineIncrement('incr', 'key', 'Increments an integer value by one.', () => 1n),
   defineIncrement('decr', 'key', 'Decrements an integer value by one.', () => -1n),
   defineIncrement('incrby', 'key increment', 'Increments an integer value by the given amount.', (args) =>
-    integer(args[2]),
+    requireInteger(args[2]),
   ),
   defineIncrement('decrby', 'key decrement', 'Decrements an integer value by the given amount.', (args) => {
-    const amount = -integer(args[2]);
+    const amount = -requireInteger(args[2]);
     if (!isInteger64(amount)) throw new RespError('ERR decrement would overflow');
     return amount;
   }),

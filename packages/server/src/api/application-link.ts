@@ -18,7 +18,7 @@ export interface ApplicationLinkContext extends Pick<NodeContext, 'metrics' | 'c
   readonly port: MessagePort;
   readonly sharing: StoreSharing;
   readonly group: Pick<Group, 'leaseTable' | 'log' | 'time' | 'stateMachine'>;
-  readonly resp: Pick<RespApi, 'add' | 'onAttention'>;
+  readonly resp: Pick<RespApi, 'addThreadCounts' | 'onMainThreadRequired'>;
 }
 
 /**
@@ -33,7 +33,7 @@ export class ApplicationLink {
   constructor(context: ApplicationLinkContext) {
     this.#context = context;
     this.#numbers.store(SharedIndex.clockAhead, Number.POSITIVE_INFINITY);
-    context.resp.onAttention = (isOn) => {
+    context.resp.onMainThreadRequired = (isOn) => {
       this.#numbers.store(SharedIndex.needsAll, Number(isOn));
     };
     // A promoted standby is a new node with a new store, so it takes over the port. The old lease has ended
@@ -85,7 +85,7 @@ export class ApplicationLink {
       // Record zero latency. These reads are far below the first bucket, and timing them would slow them noticeably.
       metrics.of('resp', name).observe(0, count);
       metrics.accelerated.application += count;
-      resp.add(count, []);
+      resp.addThreadCounts(count, []);
     }
     metrics.accelerated.node += sent;
     metrics.hits += hits;

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { fromLatin1, silentLogger, utf8 } from '@dcache/base';
 import { DcacheError, defaultLimits, type Reply, RespReplyWriter } from '@dcache/protocol';
 import { encodeRespReply, noReply, RespError } from '@dcache/protocol/commands';
-import { commands, RespClient, RespConnection, respServerOf, runCommand, type Transact } from '@dcache/redis';
+import { commands, createRespServer, RespClient, RespConnection, runCommand, type Transact } from '@dcache/redis';
 import { HandClock, turn, until } from '@dcache/testing';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { SlowLog } from '../observe/slow-log.js';
@@ -39,7 +39,7 @@ function make(confirm?: () => Promise<void>) {
   const clock = new HandClock();
   const cache = new HeldCache({ maxBytes: 50_000_000, eviction: 'none' }, clock, () => []);
   const logger = silentLogger;
-  const server = respServerOf(
+  const server = createRespServer(
     {
       ...{ data: cache, clock, logger, limits: defaultLimits, version: '0', notifyKeyspaceEvents: '' },
       resources: new ClientResources({ clock }),
@@ -52,7 +52,7 @@ function make(confirm?: () => Promise<void>) {
   );
   /** Runs a command for a new client. The reply has spaces instead of line ends, and no lengths. */
   const start = (...words: string[]): { readonly client: RespClient; readonly reply: Promise<string> } => {
-    const parts = { id: 1, address: '', sinceMs: 0, push: () => true, end: () => {}, access: 'write' as const };
+    const parts = { id: 1, address: '', connectedAtMs: 0, push: () => true, end: () => {}, access: 'write' as const };
     const client = new RespClient({ ...parts, server, writer: new RespReplyWriter() });
     const reply = runCommand(commands.get(words[0]!)!, words.map(utf8), client).then(
       (one) =>

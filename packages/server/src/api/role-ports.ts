@@ -19,7 +19,7 @@ export class RolePorts {
     for (const { role, option } of redisPorts) {
       const port = settings[option];
       if (port === undefined) continue;
-      const api = role === 'sentinel' ? resp.sentinel() : resp;
+      const api = role === 'sentinel' ? resp.createSentinelApi() : resp;
       if (role === 'sentinel') this.#sentinel = api;
       const mux = makePort({
         ...main,

@@ -1,7 +1,7 @@
 import { noBytes, utf8 } from '@dcache/base';
 import { type Limits, RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespCommand } from '@dcache/redis';
-import { checkSize, keysIn, word } from '@dcache/redis';
+import { checkSize, keysIn, keywordOf } from '@dcache/redis';
 
 const tooLong = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 
@@ -27,9 +27,9 @@ export function enforceLimits(command: RespCommand, args: Arguments, limits: Lim
   for (const arg of args) checkSize(noBytes, arg, limits);
   const endBytes =
     name === 'setrange' && args[3]!.length > 0
-      ? Number(word(args[2])) + args[3]!.length
+      ? Number(keywordOf(args[2])) + args[3]!.length
       : name === 'setbit'
-        ? Math.floor(Number(word(args[2])) / 8) + 1
+        ? Math.floor(Number(keywordOf(args[2])) / 8) + 1
         : 0;
   // Beyond the engine's own maximum offset, let the engine report its error.
   if (endBytes > maxValueBytes && endBytes < 2 ** 29) throw new RespError(tooLong);

@@ -68,7 +68,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
 
   accepted(bytes: number): void {
     this.#unacknowledgedBytes -= bytes;
-    if (!this.isFull) this.#options.onRoom();
+    if (!this.isFull) this.#options.onDrain();
   }
 
   receiveEnd(): void {
@@ -88,7 +88,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
   }
 
   plain(receivedBytes: number, state: PlainState): void {
-    if (receivedBytes === this.#sentBytes) this.#options.onPlain?.(state);
+    if (receivedBytes === this.#sentBytes) this.#options.onIdle?.(state);
   }
 
   #acknowledgeWritten(bytes: number): void {
@@ -102,7 +102,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
 /** Relays a connection to the main thread, which serves it from now on. */
 export function relay(link: MainLink, socket: Socket, protocol: RelayedProtocol, onProven?: () => void): void {
   const connection = new ConnectionRelay(link, socket, protocol, {
-    onRoom: () => socket.resume(),
+    onDrain: () => socket.resume(),
     onEnd: () => void socket.end(),
     onProven,
   });

@@ -56,7 +56,7 @@ export class IoThreads implements ClientPort {
     this.#state = SharedState.create(settings.ioThreads + 2);
     this.#peerMux = makePort({ ...port, ...noClients, counts: this.#state.countsOf(settings.ioThreads + 1) });
     if (options.resp)
-      options.resp.onAttention = (isOn) => {
+      options.resp.onMainThreadRequired = (isOn) => {
         this.#state.holdsCommands = isOn;
       };
   }
@@ -205,7 +205,7 @@ export class IoThreads implements ClientPort {
     if (this.#threads.has(slot)) this.#reports.set(slot, report);
     metrics.add(report.requests);
     for (const slow of report.slow) metrics.slow.add(slow);
-    resp?.add(report.resp.commands, report.resp.errors);
+    resp?.addThreadCounts(report.resp.commands, report.resp.errors);
     if (report.reads) group.stateMachine.store.noteReads(report.reads);
     if (report.missedKeys) group.stateMachine.store.noteMisses(report.missedKeys);
   }

@@ -255,7 +255,7 @@ export class ThreadHandle {
       const client = respConnectionOf(this.#targets.get(id))?.client;
       if (!client) continue;
       client.lastCommand = command;
-      client.lastMs = nowMs;
+      client.lastActiveAtMs = nowMs;
     }
   }
 }

@@ -140,7 +140,7 @@ export class SimulatedNode {
       address: '',
       server,
       writer: new RespReplyWriter(),
-      sinceMs: 0,
+      connectedAtMs: 0,
       access: 'write',
       push: (reply) => {
         listener?.hear(reply);

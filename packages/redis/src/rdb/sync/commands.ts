@@ -1,16 +1,16 @@
 import { noReply, ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../../command/command.js';
 import { define } from '../../command/define.js';
-import { integer, syntaxError, textOf, word } from '../../syntax/arguments.js';
+import { keywordOf, requireInteger, syntaxError, textOf } from '../../syntax/arguments.js';
 import { toError } from '../../syntax/errors.js';
-import { Copy, type CopyOptions } from './copy.js';
+import { type CopyOptions, SyncCopy } from './copy.js';
 import { CopyAbortedError } from './copy-output.js';
 
 /** Maximum number of concurrent SYNC copies per node. Each can keep an old version of every entry in memory. */
 const maxCopies = 2;
 
 const requestedOptions = new WeakMap<RespClient, CopyOptions>();
-const activeCopies = new WeakMap<RespServer, Map<RespClient, Copy>>();
+const activeCopies = new WeakMap<RespServer, Map<RespClient, SyncCopy>>();
 const startedCounts = new WeakMap<RespServer, number>();
 
 /** Returns the number of SYNC copies that this node has started. */
@@ -28,15 +28,15 @@ function configure(args: Arguments, client: RespClient): RespReply {
   const options = requestedOptions.get(client) ?? {};
   requestedOptions.set(client, options);
   for (let at = 1; at < args.length; at += 2) {
-    const name = word(args[at]);
+    const name = keywordOf(args[at]);
     const value = args[at + 1]!;
     if (name === 'ACK') {
       activeCopies.get(client.server)?.get(client)?.acknowledge();
       return noReply;
     }
-    if (name === 'RDB-ONLY') options.isFileOnly = integer(value) !== 0n;
+    if (name === 'RDB-ONLY') options.isFileOnly = requireInteger(value) !== 0n;
     else if (name === 'RDB-FILTER-ONLY') {
-      const filter = word(value);
+      const filter = keywordOf(value);
       if (filter !== '' && filter !== 'FUNCTIONS')
         throw new RespError(`ERR Unsupported rdb-filter-only option: ${textOf(value).slice(0, 128)}`);
       Object.assign(options, { omitsEntries: true, omitsFunctions: filter === '' });
@@ -49,7 +49,7 @@ function configure(args: Arguments, client: RespClient): RespReply {
 function sync(_: Arguments, client: RespClient): RespReply {
   const { server } = client;
   const options = requestedOptions.get(client);
-  const copies = activeCopies.get(server) ?? new Map<RespClient, Copy>();
+  const copies = activeCopies.get(server) ?? new Map<RespClient, SyncCopy>();
   activeCopies.set(server, copies);
   if (copies.has(client)) return noReply;
   if (server.engine) throw new RespError('ERR this node stores its data in the engine; copy it from there');
@@ -57,7 +57,7 @@ function sync(_: Arguments, client: RespClient): RespReply {
   if (client.transaction) throw new RespError('ERR Command not allowed inside a transaction');
   if (copies.size >= maxCopies)
     throw new RespError(`ERR this node is already sending ${maxCopies} copies; use another node, or try again later`);
-  const copy = new Copy(client, { ...options });
+  const copy = new SyncCopy(client, { ...options });
   copies.set(client, copy);
   startedCounts.set(server, startedCopyCount(server) + 1);
   void copy

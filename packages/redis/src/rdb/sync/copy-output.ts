@@ -8,7 +8,10 @@ const maxUnreadBytes = 262_144;
 const pollIntervalMs = 5;
 const maxStalledMs = 60_000;
 
-/** Aborts a SYNC copy, such as when the client disconnects, stalls or loses its permission. */
+/**
+ * Aborts a SYNC copy, such as when the client disconnects, stalls or loses its permission. An empty message means a
+ * disconnect, which is not logged.
+ */
 export class CopyAbortedError extends Error {}
 
 /** Sends a SYNC copy at the pace at which the client reads it, yielding to other clients between chunks. */
@@ -38,6 +41,7 @@ export class CopyOutput {
       if (clock.monotonicMs() > deadlineMs)
         throw new CopyAbortedError(`the client has read nothing for ${maxStalledMs} ms`);
       await pause(clock, pollIntervalMs);
+      // An empty push checks that the client is still connected and authorized.
       this.#push([]);
     }
   }

@@ -25,7 +25,7 @@ export interface CopyOptions {
  * Serves a SYNC request: a point-in-time RDB file, followed by commands for the keys that change. Each command writes
  * the key's current content, so the replica converges but may skip intermediate states.
  */
-export class Copy {
+export class SyncCopy {
   readonly #server: RespServer;
   readonly #options: CopyOptions;
   readonly #output: CopyOutput;

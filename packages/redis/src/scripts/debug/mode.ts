@@ -1,13 +1,13 @@
 import { ok, RespError, type RespReply } from '@dcache/protocol/commands';
 import type { Arguments, EngineUser, RespClient, RespCommand, SessionCommand } from '../../command/command.js';
 import { define } from '../../command/define.js';
-import { word } from '../../syntax/arguments.js';
-import type { Table } from '../evaluate.js';
+import { keywordOf } from '../../syntax/arguments.js';
+import type { GetCommandTable } from '../evaluate.js';
 import { DebugSession } from './session.js';
 
-/** Implements SCRIPT DEBUG. Omit `table` on an engine node. Throws a `RespError`. */
-export function setDebugMode(args: Arguments, client: EngineUser, table?: Table): RespReply {
-  const mode = word(args[2]);
+/** Implements SCRIPT DEBUG. Omit `table` if an external engine holds the data. Throws a `RespError`. */
+export function setDebugMode(args: Arguments, client: EngineUser, table?: GetCommandTable): RespReply {
+  const mode = keywordOf(args[2]);
   if (!['YES', 'SYNC', 'NO'].includes(mode)) throw new RespError('ERR Use SCRIPT DEBUG YES/SYNC/NO');
   client.debugger = mode === 'NO' ? undefined : new DebugMode(mode === 'SYNC', table);
   // Leave debug mode on so that it rejects scripts: `redis-cli --ldb` ignores this error, and its user expects that
@@ -23,15 +23,16 @@ function unsupportedEngineError(): RespError {
 /** A client's state after SCRIPT DEBUG. Its next EVAL starts a debug session, which handles all later commands. */
 class DebugMode {
   readonly #isSync: boolean;
-  readonly #table: Table | undefined;
+  readonly #table: GetCommandTable | undefined;
   session: DebugSession | undefined;
   #mayWrite = false;
 
-  constructor(isSync: boolean, table: Table | undefined) {
+  constructor(isSync: boolean, table: GetCommandTable | undefined) {
     this.#isSync = isSync;
     this.#table = table;
   }
 
+  /** Returns the command to run instead: a session starter for EVAL, or a debugger command during a session. */
   replace(command: RespCommand | undefined): RespCommand | undefined {
     if (this.session) return this.#mayWrite ? writingRequest : readingRequest;
     if (!command || !/^eval(sha)?(_ro)?$/.test(command.name)) return command;

@@ -18,7 +18,7 @@ export class SourceView {
   /** Values are truncated to this length. 0 means no limit. */
   maxLength = 256;
   /** Whether the user has seen the `maxlen` hint. */
-  knowsMaxLength = false;
+  hasShownTruncationHint = false;
 
   constructor(text: Uint8Array) {
     const lines = nameOf(text).split('\n');
@@ -63,8 +63,8 @@ export class DebugOutput {
     const { maxLength } = this.#view;
     const isTruncated = maxLength > 0 && text.length > maxLength;
     this.add(isTruncated ? `${text.slice(0, maxLength)} ...` : text);
-    if (!isTruncated || this.#view.knowsMaxLength) return;
-    this.#view.knowsMaxLength = true;
+    if (!isTruncated || this.#view.hasShownTruncationHint) return;
+    this.#view.hasShownTruncationHint = true;
     this.add("<hint> This value was truncated. Use 'maxlen 0' to show complete values.");
   }
 
@@ -100,6 +100,7 @@ function toLine(text: string): RespSimple {
   return new RespSimple(text.replaceAll(/[\r\n]/g, ' '));
 }
 
+/** The delimiters for arrays, sets and maps, by RESP type byte. */
 const brackets: Readonly<Record<string, readonly [string, string]>> = {
   '*': ['[', ']'],
   '~': ['~(', ')'],

@@ -61,11 +61,11 @@ export class Recording {
   /** Adds a request that has run at the current position. */
   addRequest(request: Arguments): void {
     if (!this.requests.has(this.position)) this.requests.set(this.position, []);
-    this.requests.get(this.position)!.push(this.keep(request));
+    this.requests.get(this.position)!.push(this.retainCopy(request));
   }
 
   /** Copies arguments and counts their memory. The originals could keep a much larger buffer alive. */
-  keep(args: Arguments): Arguments {
+  retainCopy(args: Arguments): Arguments {
     for (const arg of args) this.bytes += arg.length + overheadBytes;
     this.checkCapacity(0);
     return args.map((arg) => new Uint8Array(arg));

@@ -4,10 +4,10 @@ import { keyWithoutDatabase, RespError, type RespReply, writeCommand } from '@dc
 import { nameOf } from '@dcache/state';
 import type { Arguments, Entries } from '../../command/command.js';
 import { writeReply, writeTypedReply } from '../../shared/lua-values.js';
-import { failureOf } from '../../syntax/errors.js';
+import { toErrorOrRethrow } from '../../syntax/errors.js';
 import { quote } from '../../syntax/quoted.js';
 import { mayCall } from '../acl-check.js';
-import { callCommand, callHostFunction, type ScriptCall, type Table } from '../evaluate.js';
+import { callCommand, callHostFunction, type GetCommandTable, type ScriptCall } from '../evaluate.js';
 import { inspector } from './inspector.js';
 import { DebugOutput, type SourceView } from './output.js';
 import { applyWrites, overheadBytes, type RecordedCall, type Recording } from './recording.js';
@@ -16,7 +16,7 @@ import { applyWrites, overheadBytes, type RecordedCall, type Recording } from '.
 export interface DebugTarget {
   readonly script: ScriptCall;
   readonly database: number;
-  readonly table: Table;
+  readonly table: GetCommandTable;
   readonly recording: Recording;
   readonly view: SourceView;
 }
@@ -81,6 +81,7 @@ export class Replay implements LuaHost, LuaDebugger {
     }
   }
 
+  /** Called before each line. Returns whether the inspector must run there. Throws `stopSignal` to pause. */
   beginLine(line: number): boolean {
     const { recording, view } = this.#target;
     this.line = line;
@@ -99,11 +100,12 @@ export class Replay implements LuaHost, LuaDebugger {
     return !this.#isLive;
   }
 
+  /** Replays a command's recorded result, or runs and records a new command. Returns whether the reply is an error. */
   call(args: Arguments, result: LuaWriter): boolean {
     const { table, recording } = this.#target;
     const recorded = recording.calls[this.#replayedCalls];
     // SELECT and PUBLISH change no entries. They run each time, so that the last run has their effects.
-    const runsOnEveryReplay = table().named(args[0]!)?.kind === 'session';
+    const runsOnEveryReplay = table().lookup(args[0]!)?.kind === 'session';
     if (recorded) {
       this.#replayedCalls++;
       if (runsOnEveryReplay) this.#run(args, this.messages, []);
@@ -125,15 +127,15 @@ export class Replay implements LuaHost, LuaDebugger {
     return isError;
   }
 
-  ask(name: string, args: Arguments, result: LuaWriter): void {
+  callFunction(name: string, args: Arguments, result: LuaWriter): void {
     const { table, script } = this.#target;
     if (name === 'request') writeReply(result, this.#nextRequest());
-    else if (name === 'acl') writeReply(result, mayCall(args, script.allowed.isReadOnly, table()));
+    else if (name === 'acl') writeReply(result, mayCall(args, script.permissions.isReadOnly, table()));
     else if (name === 'quote') writeReply(result, quote(args[0]!));
     else if (this.#handleWithoutResult(name, args[0] ? nameOf(args[0]) : '')) writeReply(result, undefined);
     else {
-      const later = (report: () => void): void => void (this.#isLive && this.reports.push(report));
-      callHostFunction(name, args, result, script.source, { ...this.#entries, later });
+      const defer = (report: () => void): void => void (this.#isLive && this.reports.push(report));
+      callHostFunction(name, args, result, script.source, { ...this.#entries, defer });
     }
   }
 
@@ -166,7 +168,7 @@ export class Replay implements LuaHost, LuaDebugger {
     const { table, script } = this.#target;
     const entries: Entries = {
       ...this.#entries,
-      later: (effect) => void effects.push(effect),
+      defer: (effect) => void effects.push(effect),
       apply: (command) => {
         const reply = this.#entries.apply(command);
         const writer = new ByteWriter();
@@ -176,9 +178,9 @@ export class Replay implements LuaHost, LuaDebugger {
       },
     };
     try {
-      return callCommand(args, entries, script.allowed.isReadOnly, table, this.#selection);
+      return callCommand(args, entries, script.permissions.isReadOnly, table, this.#selection);
     } catch (error) {
-      return failureOf(error);
+      return toErrorOrRethrow(error);
     }
   }
 }

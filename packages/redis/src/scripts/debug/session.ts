@@ -9,11 +9,11 @@ import {
 } from '@dcache/protocol/commands';
 import { type Find, holds, isRefused, nameOf, type Overlay } from '@dcache/state';
 import type { Arguments, Entries, RespClient } from '../../command/command.js';
-import { onOverlay } from '../../execution/entries.js';
-import { bytesOf } from '../../node/reply-bytes.js';
-import { checkRefused } from '../../syntax/arguments.js';
+import { runOnOverlay } from '../../execution/entries.js';
+import { replyMemoryBytes } from '../../node/reply-bytes.js';
+import { throwIfRejected } from '../../syntax/arguments.js';
 import { toError } from '../../syntax/errors.js';
-import { parseKeyCount, permissionsFromFlags, type Table } from '../evaluate.js';
+import { type GetCommandTable, parseKeyCount, permissionsFromFlags } from '../evaluate.js';
 import { DebugOutput, SourceView } from './output.js';
 import { applyWrites, Recording } from './recording.js';
 import { type DebugTarget, type Goal, Replay } from './replay.js';
@@ -31,12 +31,12 @@ const conflictMessage = 'another client has changed a key that the script has us
 export class DebugSession {
   readonly #client: RespClient;
   readonly #isSync: boolean;
-  readonly #table: Table;
+  readonly #table: GetCommandTable;
   readonly #memory: Share;
   #target: DebugTarget | undefined;
 
   /** If `isSync` is set, the script's writes are applied when it finishes. */
-  constructor(client: RespClient, isSync: boolean, table: Table) {
+  constructor(client: RespClient, isSync: boolean, table: GetCommandTable) {
     this.#client = client;
     this.#isSync = isSync;
     this.#table = table;
@@ -60,14 +60,14 @@ export class DebugSession {
       const { server, database } = this.#client;
       const end = 3 + parseKeyCount(rawArgs);
       const recording = new Recording();
-      const args = recording.keep(rawArgs);
-      const source = server.scripts.scriptOf(args[1]!);
+      const args = recording.retainCopy(rawArgs);
+      const source = server.scripts.findOrParse(args[1]!);
       const permissions = source.flags
         ? permissionsFromFlags(source.flags, isReadOnly)
         : { isReadOnly, mayExceed: false };
       const view = new SourceView(source.text);
       recording.bytes += source.text.length + view.lines.length * lineBytes;
-      const script = { source, keys: args.slice(3, end), args: args.slice(end), allowed: permissions };
+      const script = { source, keys: args.slice(3, end), args: args.slice(end), permissions };
       this.#target = { script, database, table: this.#table, recording, view };
       return this.#advance('step');
     });
@@ -94,7 +94,7 @@ export class DebugSession {
       .nextTurn()
       .then(run)
       .catch((error) => this.#end(new DebugOutput(new SourceView(new Uint8Array())), toError(error)));
-    memory.hold(bytesOf(reply));
+    memory.hold(replyMemoryBytes(reply));
     return reply;
   }
 
@@ -141,7 +141,7 @@ export class DebugSession {
       (find) =>
         [
           recording.checks.every(({ key, condition }) => holds(condition, find(key)?.revision ?? 0)),
-          onOverlay(server, find, server.cache.nowMs(), { later: () => {} }, run),
+          runOnOverlay(server, find, server.cache.nowMs(), { defer: () => {} }, run),
         ] as const,
     );
     if (!isCurrent) recording.isOutdated = true;
@@ -173,12 +173,12 @@ export class DebugSession {
     const { cache } = server;
     const write = (entries: Entries, overlay: Overlay): Command => {
       for (const call of calls) applyWrites(call, entries);
-      const atomic = { mayExceed: script.allowed.mayExceed, receipts: [] };
+      const atomic = { mayExceed: script.permissions.mayExceed, receipts: [] };
       return { type: CommandType.transaction, checks: [...checks, ...overlay.checks], writes: overlay.writes, atomic };
     };
-    const prepare = (find: Find): Command => onOverlay(server, find, cache.nowMs(), { later: () => {} }, write);
+    const prepare = (find: Find): Command => runOnOverlay(server, find, cache.nowMs(), { defer: () => {} }, write);
     const reply = isOutdated ? undefined : await cache.write(await cache.readStore({}, prepare));
-    for (const result of reply ? [reply, ...(reply.results?.filter(isRefused) ?? [])] : []) checkRefused(result);
+    for (const result of reply ? [reply, ...(reply.results?.filter(isRefused) ?? [])] : []) throwIfRejected(result);
     if (reply?.type !== ReplyType.ok) throw new RespError(`ERR ${conflictMessage}; nothing was done`);
     for (const message of messages) message();
   }

@@ -73,7 +73,7 @@ export class RestApi {
       const results = format === 'resp2' ? new RespFormat(batch) : new JsonFormat(batch, isMany, isBase64);
       return this.#run(exchange, request, batch.text, results);
     }
-    const [refusal] = batch.refusals.values();
+    const [refusal] = batch.rejections.values();
     if (refusal !== undefined) return respondWithError(exchange, refusal);
     return this.#run(exchange, request, batch.text + encodeCommand(['EXEC']), new TransactionFormat(batch, isBase64));
   }
@@ -100,7 +100,7 @@ export class RestApi {
       // If a setup command fails, the client's commands must not run: they would use the wrong database, or run outside
       // the transaction.
       for (const words of this.#setupCommands(request)) {
-        const reply = new JsonFormat({ count: 1, refusals: new Map() }, false, false);
+        const reply = new JsonFormat({ count: 1, rejections: new Map() }, false, false);
         await sendCommands(socket, encodeCommand(words), reply);
         if (reply.error !== undefined) return respondWithError(exchange, reply.error);
       }

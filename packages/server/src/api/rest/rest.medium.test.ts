@@ -131,7 +131,7 @@ test('the JSON of replies does not depend on their chunks', () => {
   const bytes = Buffer.from('*6\r\n$7\r\nä\r\n水\r\n*0\r\n*2\r\n:-1\r\n*-1\r\n+OK\r\n-ERR ä\r\n$0\r\n\r\n+OK\r\n');
   for (const isBase64 of [false, true])
     for (let size = 1; size <= bytes.length; size++) {
-      const format = new JsonFormat({ count: 2, refusals: new Map() }, true, isBase64);
+      const format = new JsonFormat({ count: 2, rejections: new Map() }, true, isBase64);
       const scanner = new ReplyScanner(format);
       for (let at = 0; at < bytes.length; at += size) scanner.push(bytes.subarray(at, at + size));
       const [text, ok] = ['ä\r\n水', 'OK'].map((one) => Buffer.from(one).toString(isBase64 ? 'base64' : 'utf8'));
