@@ -100,6 +100,28 @@ test('the step stays small while both queues cause misses', () => {
   }
 });
 
+for (const [queue, sign] of [
+  ['small', 1],
+  ['main', -1],
+] as const)
+  test(`the step for misses of the ${queue} queue stays small while another replica reports the opposite`, () => {
+    const lastStep = (reportedBytes: number): number => {
+      const { store, evicted } = storeWithMainEvictions();
+      write(store, 2_000, 30);
+      let bytes = 0;
+      for (const [index, key] of evicted.slice(-12).entries()) {
+        store.noteMiss(queue === 'main' ? key : keyOf(1_010 + index));
+        bytes = store.takeMissedBytes();
+        assert.equal(store.takeMissedBytes(), 0);
+        store.resizeSmallQueue(reportedBytes);
+      }
+      return sign * bytes;
+    };
+    assert.equal(lastStep(-sign), stepBytes);
+    assert.ok(lastStep(0) > 5 * stepBytes);
+    assert.equal(lastStep(sign), lastStep(0), "the replica's own report must not count twice");
+  });
+
 test('the step also grows if evicted keys are written again without a read', () => {
   const store = agedStore(1_000);
   write(store, 900, 50);

@@ -59,6 +59,8 @@ export class EvictionHistory {
    * Which queue caused the recent misses: a moving average from -1 (only the main queue) to 1 (only the small queue).
    */
   imbalance = 0;
+  /** The sign of the last adjustment that this replica suggested, or 0 before the first. */
+  suggestedSign = 0;
   readonly #host: HistoryHost;
   #words = new Int32Array();
   #buckets = 0;
@@ -132,6 +134,15 @@ export class EvictionHistory {
     else this.missedBytes -= this.#signedBytes(record, (record & IS_WEIGHTED) === 0 ? 1 : MISS_STRIDE);
     this.#words[at + 1] = (record | IS_COUNTED) & ~IS_WEIGHTED;
     this.recreatedBytes += this.#signedBytes(record, 1);
+  }
+
+  /**
+   * Notes an adjustment of the small queue from the log. If it opposes this replica's last suggestion, another replica
+   * sees misses of the other queue. Without counting those, a replica that sees only one queue's misses would take the
+   * largest step, and outweigh the others.
+   */
+  noteAdjustment(bytes: number): void {
+    if (bytes * this.suggestedSign < 0) this.#updateImbalance(bytes > 0);
   }
 
   #updateImbalance(isSmall: boolean): void {
