@@ -125,7 +125,7 @@ export const failoverBugs = [
     episode: 'promise',
     case: { ...oneFlaw, size: '2', flaw: 'lost store' },
     file: assessment,
-    edits: [['memberOf(id).backup.canVote', 'of(leader).backup.canVote']],
+    edits: [['memberOf(id).backup.canVote', 'memberOf(leader).backup.canVote']],
   },
   {
     name: 'ignores-the-lease-of-survivors',
