@@ -612,7 +612,12 @@ test('read leases stay safe with the released version as leader, follower or hol
   // The gossip agents of both versions share one simulated network, so they must have the same class.
   const pool = new URL('platform/pool.js', import.meta.resolve('@dcache/sim'));
   writeFileSync(new URL('sim/dist/platform/pool.js', packages), `export * from '${pool.href}';`);
-  const files = ['raft/dist/index.js', 'server/dist/simulation.js', 'sim/dist/platform/simulated-node.js'];
+  const files = [
+    'raft/dist/index.js',
+    'server/dist/simulation.js',
+    'sim/dist/platform/simulated-node.js',
+    'sim/dist/platform/ask.js',
+  ];
   const modules = await Promise.all(files.map((file) => import(new URL(file, packages).href)));
   const old: NodeVersion = Object.assign({}, ...modules);
   for (const ids of [[], [1], [2], [3], [1, 2], [2, 3]])

@@ -3,6 +3,7 @@ import { ReadLevel } from '@dcache/protocol';
 import { DiskStorage, MemoryStorage, type Message, type NodeId, SimulatedDisk } from '@dcache/raft';
 import { featureLevel, LeaseView, LocalLog } from 'dcache/simulation';
 import { clusterId, hostOf } from '../nodes/layout.js';
+import { ask } from '../platform/ask.js';
 import { Connections } from '../platform/connections.js';
 import { Pool } from '../platform/pool.js';
 import { VirtualProcess } from '../platform/process.js';
@@ -14,7 +15,7 @@ import { Scheduler } from '../scheduler.js';
 import type { NodeVersion } from './released-node.js';
 
 const timeLimitMs = 120_000;
-const thisVersion: NodeVersion = { SimulatedNode, DiskStorage, LocalLog, LeaseView, featureLevel };
+const thisVersion: NodeVersion = { SimulatedNode, DiskStorage, LocalLog, LeaseView, featureLevel, ask };
 
 export interface ScriptedOptions {
   /** The one-way delay between nodes. */
@@ -146,6 +147,11 @@ export class ScriptedMember {
       () => undefined,
       () => 0,
     );
+  }
+
+  /** Runs a Redis `SET` on this node. */
+  set(key: string, value: string): Promise<unknown> {
+    return this.#version.ask(this.node.connect(), 'set', key, value);
   }
 
   /** Whether an accelerated client may read this key from the store now. Like such a read, it asks for a lease. */

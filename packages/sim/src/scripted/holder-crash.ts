@@ -1,5 +1,4 @@
 import { assert } from '@dcache/base';
-import { ask } from '../platform/ask.js';
 import { ScriptedCluster, type ScriptedOptions } from './cluster.js';
 import type { NodeVersion } from './released-node.js';
 
@@ -24,16 +23,15 @@ export function simulateHolderCrash(options: HolderCrashOptions = {}): Promise<{
   const { members } = cluster;
   const [leader, follower, holder] = members;
   return cluster.run(async () => {
-    const set = (key: string): Promise<unknown> => ask(leader.node.connect(), 'set', key, 'new');
     const holdLeases = (): boolean => members.every((member) => member.mayRead('key'));
-    await set('first');
+    await leader.set('first', 'new');
     for (const member of members) member.keepReading();
     await cluster.sleep(50);
     assert(holdLeases(), 'all nodes have a lease at first');
 
     follower.syncMs = 300;
     holder.syncMs = 300;
-    const written = set('key');
+    const written = leader.set('key', 'new');
     await cluster.sleep(5);
     holder.crash();
     losesEntries = true;
