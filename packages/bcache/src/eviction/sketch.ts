@@ -57,7 +57,7 @@ export class FrequencySketch {
   }
 
   #halve(): void {
-    // Halve eight counters at once. The mask clears the bit that each receives from its neighbor.
+    // Halve eight counters in one operation. The mask clears the bit that each receives from its neighbor.
     for (let i = 0; i < this.#table.length; i++) this.#table[i] = (this.#table[i]! >>> 1) & 0x77777777;
     this.#additions >>>= 1;
   }

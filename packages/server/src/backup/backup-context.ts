@@ -24,7 +24,7 @@ export interface BackupContext extends BaseContext {
   readonly chain: Chain;
   readonly uploader: Uploader;
   readonly lease: WriterLease;
-  /** What is known about the members' network and disks. */
+  /** The observed state of the members' network and disks. */
   readonly hosts: HostFacts;
   readonly keyChange: KeyChange;
   readonly tasks: Tasks;
