@@ -151,11 +151,11 @@ export const failoverBugs = [
     file: core,
     edits: [
       [
-        'function partnerOf(state) {',
-        'function partnerOf(state) { if (!state.isPromotable) return state.tracker.configuration.voters[0];',
+        'function otherVoterOf(state) {',
+        'function otherVoterOf(state) { if (!state.isPromotable) return state.tracker.configuration.voters[0];',
       ],
       ['state.storedVoteTerm === state.term', '!state.isPromotable || state.storedVoteTerm === state.term'],
-      ['voters.includes(nodeId)', 'state.isPromotable && voters.includes(nodeId)'],
+      ['voters.includes(otherVoter)', 'state.isPromotable && voters.includes(otherVoter)'],
     ],
     also: { file: witness, edits: [['confState.voters.length === 2', 'confState.voters.length <= 2']] },
   },
@@ -181,7 +181,7 @@ export const failoverBugs = [
     episode: 'interrupted change',
     case: { change: 'demotion', offset: '0', knowsCommit: 'false' },
     file: core,
-    edits: [[', ...pendingMembers(state)]', ']']],
+    edits: [[', ...pendingConfigurations(state)]', ']']],
   },
   {
     name: 'only-the-last-configuration-counts',
@@ -189,7 +189,7 @@ export const failoverBugs = [
     episode: 'interrupted change',
     case: { disk: 'true', change: 'promotion', offset: '1', knowsCommit: 'false', losesPower: 'true' },
     file: core,
-    edits: [['...pendingMembers(state)]', '...pendingMembers(state)].slice(-1)']],
+    edits: [['...pendingConfigurations(state)]', '...pendingConfigurations(state)].slice(-1)']],
   },
   {
     name: 'ignores-the-term-of-the-record',
@@ -345,7 +345,7 @@ export const failoverBugs = [
     episode: 'one fault',
     case: { size: '2', role: 'leader', fault: 'isolation', sequel: 'none', work: 'large value' },
     file: 'raft/dist/loop/busy.js',
-    edits: [['(!reject && sequence === 0)', '!reject']],
+    edits: [['(!isStart && sequence === 0)', '!isStart']],
   },
   {
     name: 'counts-a-change-twice',

@@ -25,7 +25,7 @@ export const serverBugs = [
     story: 'a leader that steps down votes while near caches still have a part of its lease',
     file: 'raft/dist/read/lease.js',
     simulation: 'elections',
-    edits: [['|| this.lentMs > 0', '']],
+    edits: [['|| this.lentRemainingMs > 0', '']],
   },
   {
     name: 'commits-without-a-holder',
@@ -96,7 +96,7 @@ export const serverBugs = [
     file: 'raft/dist/write/proposals.js',
     edits: [
       [
-        'this.#pending.leadershipEnded(wasTransferred ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);',
+        'this.#pending.onLeadershipEnded(wasTransferred ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);',
         "this.#pending.failAll(() => new RaftError('lost', 'the leader stepped down'));",
       ],
     ],

@@ -62,7 +62,7 @@ class Bench {
   }
 
   get code(): string | undefined {
-    return this.policy.refusal()?.code;
+    return this.policy.checkWritable()?.code;
   }
 
   get leads(): boolean {
@@ -115,7 +115,7 @@ test('if the disks of a majority are full, the leader stays and refuses writes u
       [bench.leads, bench.network.node(1).term, bench.transfers, bench.code],
       [true, 2, [], 'disk-full'],
     );
-    assert.deepEqual(bench.policy.refusal()?.full, full);
+    assert.deepEqual(bench.policy.checkWritable()?.full, full);
     assert.deepEqual(bench.said, ['error rejecting writes because disks are full']);
     bench.storage.isFull = false;
     for (const id of [2, 3]) bench.network.node(id).setFull(false);
@@ -129,7 +129,7 @@ test('the error names the nodes with full disks and the silent nodes', () => {
   const bench = new Bench([1, 2, 3], [2]);
   bench.network.isolate(3);
   bench.tick(30);
-  const { full, silent, message } = bench.policy.refusal()!;
+  const { full, silent, message } = bench.policy.checkWritable()!;
   assert.deepEqual([full, silent], [[2], [3]]);
   assert.match(message, /no disk space for the log on node 2, and 3 cannot be reached$/);
 });

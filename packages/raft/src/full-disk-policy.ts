@@ -12,6 +12,7 @@ export interface FullDiskPolicyOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly electionTimeoutMs: number;
+  /** Whether a witness (an external tiebreaker) may vote in a cluster of two voters. */
   readonly hasWitness?: boolean;
   readonly core: () => RawNode;
   /** Starts a leadership transfer to this voter. The core cancels it after an election timeout. */
@@ -86,7 +87,7 @@ export class FullDiskPolicy {
    * Returns the error to reject writes with, or undefined if the leader accepts them. This runs for every write, so it
    * is cheap while the disk has space.
    */
-  refusal(): RaftError | undefined {
+  checkWritable(): RaftError | undefined {
     if (this.#isFull || this.#options.storage.isFull) this.poll();
     if (this.#writeState === 'open') return undefined;
     return this.#writeState === 'transferring' ? handingOverError() : diskFullError(this.#options.core().status());
@@ -119,14 +120,14 @@ export class FullDiskPolicy {
 
   /** Computes the leader's `#writeState` from the rules in the class comment. May start a leadership transfer. */
   #evaluate(core: RawNode): 'open' | 'transferring' | 'closed' {
+    // 'won' if a quorum has free disk space, 'lost' if it does not, and 'pending' if too few voters have reported.
     const { room: spaceQuorum } = core;
     const { hasWitness, clock, electionTimeoutMs } = this.#options;
     if (spaceQuorum === 'lost' && hasWitness && core.partner !== undefined) {
       if (this.#isFull) return this.#offerLeadership(core) ? 'transferring' : 'closed';
       this.#awaitsWitnessSinceMs ??= clock.monotonicMs();
-      return clock.monotonicMs() - this.#awaitsWitnessSinceMs < witnessWaitTimeouts * electionTimeoutMs
-        ? 'transferring'
-        : 'closed';
+      const waitedMs = clock.monotonicMs() - this.#awaitsWitnessSinceMs;
+      return waitedMs < witnessWaitTimeouts * electionTimeoutMs ? 'transferring' : 'closed';
     }
     this.#awaitsWitnessSinceMs = undefined;
     if (spaceQuorum === 'lost') return 'closed';
@@ -153,6 +154,7 @@ export class FullDiskPolicy {
     }
   }
 
+  /** Returns the core's status, with `leadTransferee` also covering a transfer that is waiting for leases to expire. */
   #status(core: RawNode): Status {
     const status = core.status();
     return { ...status, leadTransferee: this.#options.successor() ?? status.leadTransferee };

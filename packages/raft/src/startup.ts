@@ -58,10 +58,11 @@ function isInitialized(storage: LogStorage): boolean {
 }
 
 async function writeState(file: SnapshotFile, snapshot: StateMachineSnapshot): Promise<void> {
-  const maxBytes = 1_048_576;
+  // The limit of `SnapshotFile.write`.
+  const maxWriteBytes = 1_048_576;
   try {
     for (const chunk of snapshot.chunks())
-      for (let at = 0; at < chunk.length; at += maxBytes) await file.write(chunk.subarray(at, at + maxBytes));
+      for (let at = 0; at < chunk.length; at += maxWriteBytes) await file.write(chunk.subarray(at, at + maxWriteBytes));
     await file.finish();
   } catch (error) {
     await file.abort();

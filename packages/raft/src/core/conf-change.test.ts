@@ -8,7 +8,7 @@ import {
   confChangeEntryType,
   decodeConfChange,
   encodeConfChange,
-  entersJoint,
+  jointOptionsOf,
   leavesJoint,
   Transition,
 } from './conf-change.js';
@@ -73,8 +73,8 @@ test('empty data decodes to a change that leaves a joint configuration', () => {
 
 test('a single change is simple, several are joint, and an explicit transition is always joint', () => {
   const one = [{ type: ConfChangeType.addNode, nodeId: 1 }];
-  assert.equal(entersJoint({ changes: one }), undefined);
-  assert.deepEqual(entersJoint({ changes: [...one, ...one] }), { autoLeave: true });
-  assert.deepEqual(entersJoint({ changes: one, transition: Transition.jointImplicit }), { autoLeave: true });
-  assert.deepEqual(entersJoint({ changes: one, transition: Transition.jointExplicit }), { autoLeave: false });
+  assert.equal(jointOptionsOf({ changes: one }), undefined);
+  assert.deepEqual(jointOptionsOf({ changes: [...one, ...one] }), { autoLeave: true });
+  assert.deepEqual(jointOptionsOf({ changes: one, transition: Transition.jointImplicit }), { autoLeave: true });
+  assert.deepEqual(jointOptionsOf({ changes: one, transition: Transition.jointExplicit }), { autoLeave: false });
 });

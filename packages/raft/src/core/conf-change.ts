@@ -68,8 +68,8 @@ export function leavesJoint(change: ConfChangeV2): boolean {
   return change.changes.length === 0 && (change.transition ?? Transition.auto) === Transition.auto;
 }
 
-/** How the change enters a joint configuration, or undefined for a simple change. */
-export function entersJoint(change: ConfChangeV2): { readonly autoLeave: boolean } | undefined {
+/** Returns the options of the joint configuration that the change enters, or undefined for a simple change. */
+export function jointOptionsOf(change: ConfChangeV2): { readonly autoLeave: boolean } | undefined {
   const transition = change.transition ?? Transition.auto;
   if (transition === Transition.auto && change.changes.length <= 1) return undefined;
   return { autoLeave: transition !== Transition.jointExplicit };
@@ -79,20 +79,27 @@ export function entersJoint(change: ConfChangeV2): { readonly autoLeave: boolean
 //   V1: 0x10 type, 0x18 node id, [0x22 length context]
 //   V2: 0x08 transition, { 0x12 length { 0x08 type, 0x10 node id } }*, [0x1a length context]
 // Integers are varints. An unknown field is an error: a node must not apply a change that it understands only in part.
+const V1Tag = { type: 0x10, nodeId: 0x18, context: 0x22 } as const;
+const V2Tag = { transition: 0x08, change: 0x12, context: 0x1a } as const;
+const SingleTag = { type: 0x08, nodeId: 0x10 } as const;
 
 /** Encodes the `data` of a configuration entry. */
 export function encodeConfChange(change: ConfChange): Uint8Array {
   const writer = new ByteWriter(32);
   if ('changes' in change) {
-    writer.u8(0x08).varint(change.transition ?? Transition.auto);
+    writer.u8(V2Tag.transition).varint(change.transition ?? Transition.auto);
     for (const single of change.changes) {
-      const inner = new ByteWriter(16).u8(0x08).varint(single.type).u8(0x10).varint(single.nodeId);
-      writer.u8(0x12).bytes(inner.finish());
+      const inner = new ByteWriter(16)
+        .u8(SingleTag.type)
+        .varint(single.type)
+        .u8(SingleTag.nodeId)
+        .varint(single.nodeId);
+      writer.u8(V2Tag.change).bytes(inner.finish());
     }
-    if (change.context !== undefined && change.context.length > 0) writer.u8(0x1a).bytes(change.context);
+    if (change.context !== undefined && change.context.length > 0) writer.u8(V2Tag.context).bytes(change.context);
   } else {
-    writer.u8(0x10).varint(change.type).u8(0x18).varint(change.nodeId);
-    if (change.context !== undefined && change.context.length > 0) writer.u8(0x22).bytes(change.context);
+    writer.u8(V1Tag.type).varint(change.type).u8(V1Tag.nodeId).varint(change.nodeId);
+    if (change.context !== undefined && change.context.length > 0) writer.u8(V1Tag.context).bytes(change.context);
   }
   return writer.copy();
 }
@@ -114,9 +121,9 @@ function decodeV1(reader: ByteReader): ConfChangeV1 | undefined {
   let context = noBytes;
   while (reader.remaining > 0) {
     const tag = reader.u8();
-    if (tag === 0x10) type = knownType(reader.varint());
-    else if (tag === 0x18) nodeId = reader.varint();
-    else if (tag === 0x22) context = reader.bytes().slice();
+    if (tag === V1Tag.type) type = knownType(reader.varint());
+    else if (tag === V1Tag.nodeId) nodeId = reader.varint();
+    else if (tag === V1Tag.context) context = reader.bytes().slice();
     else return undefined;
   }
   if (type === undefined) return undefined;
@@ -129,12 +136,12 @@ function decodeV2(reader: ByteReader): ConfChangeV2 | undefined {
   let context = noBytes;
   while (reader.remaining > 0) {
     const tag = reader.u8();
-    if (tag === 0x08) transition = reader.varint();
-    else if (tag === 0x12) {
+    if (tag === V2Tag.transition) transition = reader.varint();
+    else if (tag === V2Tag.change) {
       const single = decodeSingle(new ByteReader(reader.bytes()));
       if (single === undefined) return undefined;
       changes.push(single);
-    } else if (tag === 0x1a) context = reader.bytes().slice();
+    } else if (tag === V2Tag.context) context = reader.bytes().slice();
     else return undefined;
   }
   if (
@@ -151,8 +158,8 @@ function decodeSingle(reader: ByteReader): ConfChangeSingle | undefined {
   let nodeId: NodeId = 0;
   while (reader.remaining > 0) {
     const tag = reader.u8();
-    if (tag === 0x08) type = knownType(reader.varint());
-    else if (tag === 0x10) nodeId = reader.varint();
+    if (tag === SingleTag.type) type = knownType(reader.varint());
+    else if (tag === SingleTag.nodeId) nodeId = reader.varint();
     else return undefined;
   }
   return type === undefined ? undefined : { type, nodeId };

@@ -5,7 +5,7 @@ import type { ConfState, NodeId } from './message.js';
 // Membership changes. (Thesis §4.1: single changes, §4.3: joint consensus)
 //
 // A configuration is a `ConfState` whose arrays are sorted. Invariants:
-//   votersOutgoing is empty unless the configuration is joint. Otherwise learnersNext is empty and autoLeave is false.
+//   Unless the configuration is joint, votersOutgoing and learnersNext are empty and autoLeave is false.
 //   No learner is in voters or votersOutgoing. A demoted outgoing voter is in learnersNext.
 
 /** Thrown if a change is not valid for the current configuration. */
@@ -159,6 +159,7 @@ class Draft {
   }
 }
 
+/** Counts the IDs that are in only one of the two collections. */
 function countDifference(a: readonly NodeId[], b: ReadonlySet<NodeId>): number {
   const shared = a.filter((id) => b.has(id)).length;
   return a.length + b.size - 2 * shared;

@@ -1,12 +1,17 @@
 import type { Entry } from './message.js';
 
+/** The protobuf tags of the term, the index and the type, plus one byte for the type's value. */
+const fixedBytes = 4;
+
 /**
  * Returns the size of an entry for the purpose of byte limits. This is its protobuf size, so that batches end at the
  * same entries as in etcd. The actual encoding differs by a few bytes.
  */
 export function entrySize(entry: Entry): number {
   const length = entry.data.length;
-  return 4 + varintSize(entry.term) + varintSize(entry.index) + (length > 0 ? 1 + varintSize(length) + length : 0);
+  // The data has a tag byte and a length prefix, and is omitted if it is empty.
+  const dataBytes = length > 0 ? 1 + varintSize(length) + length : 0;
+  return fixedBytes + varintSize(entry.term) + varintSize(entry.index) + dataBytes;
 }
 
 export function entriesSize(entries: readonly Entry[]): number {

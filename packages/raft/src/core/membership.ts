@@ -1,5 +1,5 @@
 import { assert } from '@dcache/base';
-import { asConfChangeV2, type ConfChange, decodeConfChange, entersJoint, leavesJoint } from './conf-change.js';
+import { asConfChangeV2, type ConfChange, decodeConfChange, jointOptionsOf, leavesJoint } from './conf-change.js';
 import {
   applySimpleChange,
   type ChangedConfiguration,
@@ -22,12 +22,12 @@ import type { RaftState } from './state.js';
 function configurationAfter(from: ConfState, change: ConfChange): ChangedConfiguration {
   const asV2 = asConfChangeV2(change);
   if (leavesJoint(asV2)) return leaveJoint(from);
-  const joint = entersJoint(asV2);
+  const joint = jointOptionsOf(asV2);
   return joint === undefined ? applySimpleChange(from, asV2.changes) : enterJoint(from, asV2.changes, joint.autoLeave);
 }
 
 /** Why a leader should not append this change now. Undefined if it may. */
-export function refusalOf(state: RaftState, change: ConfChange | undefined): ConfChangeRefusal | undefined {
+export function reasonToRejectChange(state: RaftState, change: ConfChange | undefined): ConfChangeRefusal | undefined {
   if (change === undefined) return 'malformed';
   if (state.options.disableConfChangeValidation) return undefined;
   if (state.pendingConfIndex > state.log.applied) return 'pending-change';
@@ -56,6 +56,7 @@ export function applyConfChange(state: RaftState, change: ConfChange, index: num
   return next.configuration;
 }
 
+/** Activates a configuration. On a leader, also re-evaluates everything that depends on the quorum. */
 function switchTo(state: RaftState, next: ChangedConfiguration): void {
   const { tracker } = state;
   tracker.switchTo(next, state.log.lastIndex);
@@ -82,7 +83,7 @@ function switchTo(state: RaftState, next: ChangedConfiguration): void {
  * If the log contains the snapshot's last entry, the log is kept and only the commit index advances: the entries up to
  * there are identical, and later ones may be newer than the snapshot. (Raft §7, figure 13 step 6)
  */
-export function restore(state: RaftState, snapshot: Snapshot): boolean {
+export function restoreSnapshot(state: RaftState, snapshot: Snapshot): boolean {
   const { log } = state;
   const { index, term, confState } = snapshot.metadata;
   if (index <= log.committed) return false;
@@ -96,7 +97,7 @@ export function restore(state: RaftState, snapshot: Snapshot): boolean {
     return false;
   }
   if (log.hasEntry(index, term)) {
-    traceReceived(state, 'fast-forwarded', snapshot);
+    traceSnapshotReceived(state, 'fast-forwarded', snapshot);
     log.commitTo(index);
     return false;
   }
@@ -105,11 +106,11 @@ export function restore(state: RaftState, snapshot: Snapshot): boolean {
   state.restoreMembers(confState);
   state.restoredIndex = index;
   state.trace?.({ kind: 'configuration-switched', configuration: state.tracker.configuration });
-  traceReceived(state, 'restored', snapshot);
+  traceSnapshotReceived(state, 'restored', snapshot);
   return true;
 }
 
-export function traceReceived(
+export function traceSnapshotReceived(
   state: RaftState,
   outcome: 'restored' | 'fast-forwarded' | 'accepted' | 'ignored',
   snapshot: Snapshot,
@@ -147,7 +148,7 @@ export function excludeLostVoters(
 }
 
 /** Returns the configuration that results from each unapplied membership change in the log. */
-export function pendingMembers(state: RaftState): readonly ConfState[] {
+export function pendingConfigurations(state: RaftState): readonly ConfState[] {
   const { log } = state;
   const configurations: ConfState[] = [];
   const includedIndex = Math.max(log.applied, state.appliedChangeIndex, state.restoredIndex);

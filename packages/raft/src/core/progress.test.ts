@@ -29,19 +29,19 @@ test('an acknowledgement that arrives after a later one changes nothing', () => 
 test('a rejection of an entry that is known to be stored is ignored as old', () => {
   const progress = replicating(5);
   progress.recordAppend(3, 30, 5);
-  assert.equal(progress.refuse(5, 2), false);
-  assert.equal(progress.refuse(3, 2), false);
+  assert.equal(progress.recordRejection(5, 2), false);
+  assert.equal(progress.recordRejection(3, 2), false);
   assert.equal(progress.nextIndex, 9);
-  assert.equal(progress.refuse(8, 5), true);
+  assert.equal(progress.recordRejection(8, 5), true);
   assert.equal(progress.nextIndex, 6);
 });
 
 test('a rejection of an earlier probe is ignored as old', () => {
   const progress = new Progress(2, 10, false, 8, 1000);
   progress.recordAppend(1, 10, 5);
-  assert.equal(progress.refuse(7, 3), false);
+  assert.equal(progress.recordRejection(7, 3), false);
   assert.deepEqual([progress.nextIndex, progress.isPaused], [10, true]);
-  assert.equal(progress.refuse(9, 3), true);
+  assert.equal(progress.recordRejection(9, 3), true);
   assert.deepEqual([progress.nextIndex, progress.isPaused], [4, false]);
 });
 
@@ -49,10 +49,10 @@ test('a hint never moves the next index into the stored part of the log, nor for
   const progress = new Progress(2, 10, false, 8, 1000);
   progress.acknowledge(6);
   progress.nextIndex = 10;
-  assert.equal(progress.refuse(9, 2), true);
+  assert.equal(progress.recordRejection(9, 2), true);
   assert.equal(progress.nextIndex, 7);
   progress.nextIndex = 10;
-  assert.equal(progress.refuse(9, 50), true);
+  assert.equal(progress.recordRejection(9, 50), true);
   assert.equal(progress.nextIndex, 9);
 });
 

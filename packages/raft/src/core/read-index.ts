@@ -8,10 +8,11 @@ export interface PendingRead {
   readonly context: number;
   /** Whether the follower was in the term of this leader when it sent the request. */
   readonly isFromCurrentTerm?: boolean;
+  /** Whether the follower also requested a read lease. */
   readonly asksForLease?: boolean;
 }
 
-interface Round {
+interface QueuedRead {
   readonly sequence: number;
   /** The commit index when the read arrived. The reader must have applied it. */
   readonly index: number;
@@ -37,7 +38,7 @@ export interface ConfirmedRead extends PendingRead {
  * increase in `#queue`.
  */
 export class ReadIndexQueue {
-  #queue: Round[] = [];
+  #queue: QueuedRead[] = [];
   #sequence = 0;
   /** The highest sequence number that each member has confirmed. */
   readonly #confirmed: Map<NodeId, number> = new Map();
@@ -51,12 +52,14 @@ export class ReadIndexQueue {
     return this.#queue.length === 0 ? 0 : this.#sequence;
   }
 
+  /** Queues a read that arrived at commit index `index`. Returns its sequence number. */
   add(index: number, read: PendingRead): number {
     this.#sequence++;
     this.#queue.push({ sequence: this.#sequence, index, read });
     return this.#sequence;
   }
 
+  /** Records that member `id` has responded to the heartbeat with this sequence number. */
   confirm(id: NodeId, sequence: number): void {
     if (sequence > (this.#confirmed.get(id) ?? 0)) this.#confirmed.set(id, Math.min(sequence, this.#sequence));
   }
@@ -68,7 +71,10 @@ export class ReadIndexQueue {
     return this.#queue.splice(0, count).map(({ index, read }) => ({ ...read, index }));
   }
 
-  /** The highest sequence number that the member has confirmed. */
+  /**
+   * The highest sequence number that the member has confirmed. Implements `MatchIndexes`, so that the code that
+   * computes the commit index can also compute the sequence number that a quorum has confirmed.
+   */
   matchIndex(id: NodeId): number {
     return this.#confirmed.get(id) ?? 0;
   }

@@ -10,15 +10,19 @@ import type { RaftState } from './state.js';
  * 1. The learner tells the source where its log ends.
  * 2. The source returns the subsequent committed entries, in the same form as the leader would. This is safe because a
  *    term's leader has all committed entries and could have sent the same message.
- * 3. The learner acknowledges them to the leader a few times per second, with `fromSource` set. While the learner makes
+ * 3. The learner acknowledges them to the leader a few times per second, with `fromSourceContext` set. While the
+ * learner makes
  *    progress, the leader sends it only heartbeats. Otherwise the leader resumes sending entries.
  */
 
 /** The `context` of acknowledgements from a learner that has a source. Leaders without this feature ignore it. */
-export const fromSource = 1;
+export const fromSourceContext = 1;
 
 /** Number of heartbeats without progress after which the leader sends the entries itself. */
-const maxFailedChecks = 3;
+const maxIdleHeartbeats = 3;
+
+/** Maximum number of entries that the leader sends directly to speed up a learner's read. */
+const maxRecentEntries = 8;
 
 /** The last entry in a learner's log. */
 export interface LogPosition {
@@ -49,7 +53,7 @@ export function entriesAfter(
 }
 
 /** Whether this node can use a message that a source has sent. */
-export function isUsable({ leader, term, role, tracker, id }: RaftState, message: Message): boolean {
+export function isUsableSourceAppend({ leader, term, role, tracker, id }: RaftState, message: Message): boolean {
   const { type, from } = message;
   const isCurrent = type === MessageType.append && from === leader && from !== noNode && message.term === term;
   return isCurrent && role === Role.follower && tracker.get(id)?.isLearner === true;
@@ -70,19 +74,20 @@ export function checkSources(state: RaftState): void {
     const hasProgress = member.matchIndex > member.sourceMatch || member.matchIndex >= state.log.committed;
     member.sourceMatch = member.matchIndex;
     member.idleHeartbeats = hasProgress ? 0 : member.idleHeartbeats + 1;
-    if (member.idleHeartbeats < maxFailedChecks) continue;
+    if (member.idleHeartbeats < maxIdleHeartbeats) continue;
     member.hasSource = false;
     sendAppend(state, member, true);
   }
 }
 
 /**
- * Sends the newest entries directly to a learner that needs them for a read. A learner that is more than 8 entries
- * behind waits for its source instead.
+ * Sends the newest entries directly to a learner that needs them for a read. A learner that is more than
+ * `maxRecentEntries` behind waits for its source instead.
  */
-export function sendRecent(state: RaftState, to: NodeId): void {
+export function sendRecentEntries(state: RaftState, to: NodeId): void {
   const member = state.tracker.get(to);
-  if (!member?.hasSource || state.log.lastIndex - member.nextIndex >= 8) return;
+  if (!member?.hasSource || state.log.lastIndex - member.nextIndex >= maxRecentEntries) return;
+  // `sendAppend` skips members that have a source, so clear the flag for this call.
   member.hasSource = false;
   sendAppend(state, member, true);
   member.hasSource = member.state === ProgressState.replicate;

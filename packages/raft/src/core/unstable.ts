@@ -79,16 +79,18 @@ export class Unstable {
   stableTo(index: number, term: number): void {
     const ownTerm = this.term(index);
     if (ownTerm === undefined || index < this.offset || ownTerm !== term) {
-      const reason = ownTerm === undefined ? 'missing' : index < this.offset ? 'snapshot' : 'mismatch';
+      const knownTermReason = index < this.offset ? 'snapshot' : 'mismatch';
+      const reason = ownTerm === undefined ? 'missing' : knownTermReason;
       this.#trace?.({ kind: 'stable-ignored', reason, index, term, ownTerm: ownTerm ?? 0 });
       return;
     }
-    this.#entries =
-      index + 1 - this.offset === this.#entries.length ? [] : this.#entries.slice(index + 1 - this.offset);
+    const stableCount = index + 1 - this.offset;
+    this.#entries = stableCount === this.#entries.length ? [] : this.#entries.slice(stableCount);
     this.offset = index + 1;
     this.inProgress = Math.max(this.inProgress, this.offset);
   }
 
+  /** Records that the snapshot at `index` is on disk. Ignored if another snapshot has replaced it. */
   stableSnapshotTo(index: number): void {
     if (this.snapshot?.metadata.index !== index) return;
     this.snapshot = undefined;

@@ -4,18 +4,20 @@ import { link, open, unlink } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { inheritOwnership } from '@dcache/base/data-directory';
 import { RaftError } from '../errors.js';
-import { detectLockLoss, fileIdOf, type LockMark } from './lock-mark.js';
+import { detectLockLoss, fileIdOf, type HeldLock } from './lock-mark.js';
 import { currentProcessOwner, isAlive, type Owner, readOwner } from './lock-owner.js';
 import { listenIn, removeSocket } from './lock-socket.js';
 
 /** Interval between checks for a lost lock, in milliseconds. Each write is checked anyway. */
 const checkIntervalMs = 3_000;
+/** How often to try to take the lock while other processes compete for it. */
+const maxLockAttempts = 8;
 
 /** The locks that this thread holds, keyed by absolute directory path. */
-const heldLocks = new Map<string, LockMark>();
+const heldLocks = new Map<string, HeldLock>();
 
 /** The lock that this thread has taken for the directory, if there is one. */
-export function markOf(directory: string): LockMark | undefined {
+export function heldLockOf(directory: string): HeldLock | undefined {
   return heldLocks.get(resolve(directory));
 }
 
@@ -28,7 +30,7 @@ export function markOf(directory: string): LockMark | undefined {
  * create a takeover file, which only one process can do.
  *
  * A process on another machine cannot reach the socket, so it will take over the lock. In that case, `onLost` is called
- * and writes fail. See `LockMark`.
+ * and writes fail. See `HeldLock`.
  */
 export async function lockDirectory(
   directory: string,
@@ -42,7 +44,7 @@ export async function lockDirectory(
   const candidatePath = `${path}.${token}`;
   try {
     await createFile(candidatePath, `${JSON.stringify(currentProcessOwner(token, stopListening !== undefined))}\n`);
-    for (let attempt = 0; attempt < 8; attempt++) {
+    for (let attempt = 0; attempt < maxLockAttempts; attempt++) {
       if (staleOwner) await removeStale(directory, path, staleOwner, candidatePath);
       if (await tryLink(candidatePath, path)) return monitorLock(directory, path, onLost, stopListening);
       staleOwner = await findStaleOwner(directory, path);
@@ -81,11 +83,11 @@ function monitorLock(
 ): () => Promise<void> {
   const key = resolve(directory);
   const fd = openSync(path, 'r');
-  const mark: LockMark = { path, file: fileIdOf(fstatSync(fd, { bigint: true })) };
-  heldLocks.set(key, mark);
+  const heldLock: HeldLock = { path, file: fileIdOf(fstatSync(fd, { bigint: true })) };
+  heldLocks.set(key, heldLock);
   let releasePromise: Promise<void> | undefined;
   const check = async (): Promise<void> => {
-    const loss = await detectLockLoss(mark);
+    const loss = await detectLockLoss(heldLock);
     if (releasePromise) return;
     if (loss) onLost(new RaftError('foreign', loss));
     else timer.refresh();
@@ -93,8 +95,8 @@ function monitorLock(
   const timer = setTimeout(() => void check(), checkIntervalMs).unref();
   const release = async (): Promise<void> => {
     clearTimeout(timer);
-    if (heldLocks.get(key) === mark) heldLocks.delete(key);
-    const loss = await detectLockLoss(mark);
+    if (heldLocks.get(key) === heldLock) heldLocks.delete(key);
+    const loss = await detectLockLoss(heldLock);
     closeSync(fd);
     // As long as the socket is listening, no other process on this machine will replace the file.
     if (!loss) await unlink(path).catch(() => {});
@@ -116,6 +118,7 @@ async function createFile(path: string, text: string): Promise<void> {
   }
 }
 
+/** Creates a hard link. Returns false if `to` already exists. */
 async function tryLink(from: string, to: string): Promise<boolean> {
   try {
     await link(from, to);

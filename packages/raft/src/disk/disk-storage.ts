@@ -100,7 +100,7 @@ export class DiskStorage implements LogStorage {
     this.#fsync = this.#configuredFsync;
     this.#entries = new StoredEntries(segments, options.cacheBytes ?? 32 * 1024 * 1024);
     this.#writer = new LogWriter(segments, options.clock ?? systemClock, (written, segment, position) =>
-      this.#entries.written(written, segment, position, this.#writer.firstWaiting),
+      this.#entries.recordWritten(written, segment, position, this.#writer.firstUnwrittenIndex),
     );
   }
 
@@ -180,11 +180,13 @@ export class DiskStorage implements LogStorage {
     return this.#writer.sync();
   }
 
+  /** Records that this node is the only member, which allows the configured fsync policy and a smaller cache. */
   noteAlone(): void {
     this.#entries.isAlone = true;
     this.#fsync = this.#configuredFsync;
   }
 
+  /** Records that the cluster has other members. Every write is then synced, regardless of the configured policy. */
   noteOtherMembers(): void {
     this.#entries.isAlone = false;
     if (this.#fsync === 'always') return;
@@ -247,6 +249,7 @@ export class DiskStorage implements LogStorage {
     return this.#entries.firstIndexWithin(maxBytes);
   }
 
+  /** Pass `isAlone` if this node is the only member. The write may then complete synchronously and return undefined. */
   append(entries: readonly Entry[], hardState: HardState | undefined): Promise<void>;
   append(entries: readonly Entry[], hardState: HardState | undefined, isAlone: boolean): Promise<void> | undefined;
   append(entries: readonly Entry[], hardState: HardState | undefined, isAlone = false): Promise<void> | undefined {
@@ -362,7 +365,7 @@ export class DiskStorage implements LogStorage {
       this.#entries.shrink();
     });
     const last = this.lastIndex();
-    this.#writer.recovered({ index: last, term: this.term(last)! }, this.#hardState);
+    this.#writer.setRecoveredState({ index: last, term: this.term(last)! }, this.#hardState);
     await this.#recoverSnapshot();
     if (this.#hardState.commit > this.lastIndex()) {
       const { commit } = this.#hardState;

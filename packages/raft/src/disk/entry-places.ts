@@ -1,5 +1,9 @@
 import { LogWindow } from '../log/log-window.js';
 
+/** Offsets of an entry's numbers in `items`. */
+const Field = { term: 0, segment: 1, position: 2, length: 3, weight: 4 } as const;
+const fieldCount = 5;
+
 /** Where an entry is on disk. */
 export interface EntryLocation {
   readonly term: number;
@@ -11,18 +15,18 @@ export interface EntryLocation {
 }
 
 /**
- * Terms and disk positions of all entries of a log. Uses five numbers for each entry (term, segment, position, length,
- * weight), so that the log can be much larger than the memory for its entries.
+ * The terms and disk positions of all log entries. Stores only five numbers per entry, so that the log can be much
+ * larger than the available memory. An entry's weight is its size for the purpose of log limits (see `entryWeight`).
  */
 export class EntryLocations extends LogWindow<number> {
   constructor() {
-    super(5, 0);
+    super(fieldCount, 0);
   }
 
   /** Returns an entry's location. `index` must be between `firstIndex` and `lastIndex`. */
   get(index: number): EntryLocation {
     const at = this.position(index);
-    const [term, segment, position, length] = this.items.slice(at, at + 4);
+    const [term, segment, position, length] = this.items.slice(at, at + Field.weight);
     return { term: term!, segment: segment!, position: position!, length: length! };
   }
 
@@ -30,22 +34,22 @@ export class EntryLocations extends LogWindow<number> {
   append(index: number, term: number, weight: number): void {
     this.truncateFrom(index);
     this.items.push(term, 0, 0, 0, weight);
-    this.added(weight);
+    this.addWeight(weight);
   }
 
   /** Stores the location of an entry that was written. */
   setLocation(index: number, segment: number, position: number, length: number): void {
     const at = this.position(index);
-    this.items[at + 1] = segment;
-    this.items[at + 2] = position;
-    this.items[at + 3] = length;
+    this.items[at + Field.segment] = segment;
+    this.items[at + Field.position] = position;
+    this.items[at + Field.length] = length;
   }
 
   protected termAt(at: number): number {
-    return this.items[at]!;
+    return this.items[at + Field.term]!;
   }
 
   protected weightAt(at: number): number {
-    return this.items[at + 4]!;
+    return this.items[at + Field.weight]!;
   }
 }

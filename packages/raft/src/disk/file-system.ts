@@ -6,10 +6,10 @@ import { noBytes } from '@dcache/base';
 import { inheritOwnership } from '@dcache/base/data-directory';
 import { syncFile } from '@dcache/base/sync-file';
 import { RaftError } from '../errors.js';
-import { lockDirectory, markOf } from './directory-lock.js';
+import { heldLockOf, lockDirectory } from './directory-lock.js';
 import { FileReserve } from './file-reserve.js';
-import { detectLockLoss, type LockMark } from './lock-mark.js';
-import { checkOwned, writeAll, writeInWorker } from './write-worker.js';
+import { detectLockLoss, type HeldLock } from './lock-mark.js';
+import { assertLogOwned, writeAll, writeInWorker } from './write-worker.js';
 
 /**
  * The file system operations of the log. Tests can replace them to simulate torn writes, failed syncs, a full disk or
@@ -73,7 +73,7 @@ export interface DiskFile {
   close(): Promise<void>;
 }
 
-const reserve = new FileReserve();
+const descriptorReserve = new FileReserve();
 
 const isWindows = process.platform === 'win32';
 /** A reader may have to sync its file. Windows only syncs files that are open for writing. */
@@ -109,13 +109,13 @@ const poolWaitMs = 100;
 /** The real file system. */
 export const nodeFileSystem: FileSystem = {
   makeDirectory,
-  list: (path) => reserve.open(() => readdir(path)),
+  list: (path) => descriptorReserve.open(() => readdir(path)),
   async open(path, mode) {
     const flags = { create: 'wx+', read: readFlags, write: 'r+' }[mode];
     if (mode !== 'read') await checkLock(path);
-    const handle = await reserve.open(() => open(path, flags, 0o600));
+    const handle = await descriptorReserve.open(() => open(path, flags, 0o600));
     if (mode === 'create') await inheritOwnership(path);
-    return new NodeFile(handle, markOf(dirname(path)));
+    return new NodeFile(handle, heldLockOf(dirname(path)));
   },
   async rename(from, to) {
     await checkLock(to);
@@ -127,7 +127,7 @@ export const nodeFileSystem: FileSystem = {
   },
   async syncDirectory(path) {
     try {
-      const directory = await reserve.open(() => open(path, readFlags));
+      const directory = await descriptorReserve.open(() => open(path, readFlags));
       await syncFile(directory).finally(() => directory.close());
     } catch (error) {
       if (!noDirectorySyncCodes.has((error as NodeJS.ErrnoException).code ?? '')) throw error;
@@ -153,8 +153,8 @@ async function retryWhileInUse(change: () => Promise<void>): Promise<void> {
  * now.
  */
 async function checkLock(path: string): Promise<void> {
-  const mark = markOf(dirname(path));
-  const loss = mark && (await detectLockLoss(mark));
+  const heldLock = heldLockOf(dirname(path));
+  const loss = heldLock && (await detectLockLoss(heldLock));
   if (loss) throw new RaftError('foreign', loss);
 }
 
@@ -184,14 +184,14 @@ async function makeDirectory(path: string): Promise<void> {
 
 class NodeFile implements DiskFile {
   readonly #handle: FileHandle;
-  readonly #lock: LockMark | undefined;
+  readonly #lock: HeldLock | undefined;
   #lockValidUntilMs = 0;
   #responsiveUntilMs = 0;
   #isSyncing = false;
   /** Whether writes to this file are acknowledged before they are synced, so that syncs must not be delayed. */
   #defersSyncs = false;
 
-  constructor(handle: FileHandle, lock: LockMark | undefined) {
+  constructor(handle: FileHandle, lock: HeldLock | undefined) {
     this.#handle = handle;
     this.#lock = lock;
   }
@@ -225,7 +225,7 @@ class NodeFile implements DiskFile {
     if (this.#isSyncing || startMs >= this.#responsiveUntilMs) return false;
     try {
       if (startMs >= this.#lockValidUntilMs) {
-        checkOwned(this.#handle.fd, this.#lock);
+        assertLogOwned(this.#handle.fd, this.#lock);
         this.#lockValidUntilMs = startMs + lockCheckValidMs;
       }
       writeAll(this.#handle.fd, bytes, position);
@@ -236,26 +236,27 @@ class NodeFile implements DiskFile {
     }
   }
 
-  async #writeChecked(bytes: Uint8Array, position: number, syncs: boolean): Promise<void> {
+  /** Writes on another thread, and rejects if the directory lock was lost or the file was deleted. */
+  async #writeChecked(bytes: Uint8Array, position: number, shouldSync: boolean): Promise<void> {
     const startMs = performance.now();
-    const isTrusted = startMs < this.#lockValidUntilMs;
+    const isLockFresh = startMs < this.#lockValidUntilMs;
     if (sharesDescriptors)
-      await writeInWorker(this.#handle.fd, bytes, position, { lock: this.#lock, syncs, isTrusted });
-    else await this.#writeInPool(bytes, position, syncs);
+      await writeInWorker(this.#handle.fd, bytes, position, { lock: this.#lock, syncs: shouldSync, isLockFresh });
+    else await this.#writeInPool(bytes, position, shouldSync);
     // Measure from the start of the write, so that a slow write or a process pause does not extend these periods.
     this.#responsiveUntilMs = startMs + responsiveMs;
     this.#lockValidUntilMs = startMs + lockCheckValidMs;
   }
 
   /** Like `writeInWorker`, but uses Node's thread pool. */
-  async #writeInPool(bytes: Uint8Array, position: number, syncs: boolean): Promise<void> {
-    checkOwned(this.#handle.fd, this.#lock);
+  async #writeInPool(bytes: Uint8Array, position: number, shouldSync: boolean): Promise<void> {
+    assertLogOwned(this.#handle.fd, this.#lock);
     await this.write(bytes, position);
-    if (syncs)
+    if (shouldSync)
       await this.sync().catch((error: Error) => {
         throw Object.assign(new Error(`sync: ${error.message}`), { code: 'EIO' });
       });
-    checkOwned(this.#handle.fd, this.#lock);
+    assertLogOwned(this.#handle.fd, this.#lock);
   }
 
   async read(into: Uint8Array, position: number): Promise<number> {
@@ -288,6 +289,7 @@ class NodeFile implements DiskFile {
     this.#isSyncing = false;
   }
 
+  /** Probes Node's thread pool with a `stat` call. Resolves to whether it completed within `poolWaitMs`. */
   #isPoolFree(): Promise<boolean> {
     return Promise.race([this.#handle.stat().then(() => true), pause(poolWaitMs, false, { ref: false })]);
   }

@@ -14,6 +14,7 @@ export interface Owner {
   readonly started: string;
   /** The id of the boot in which the process started. Empty if unknown. */
   readonly boot: string;
+  /** A random ID for this acquisition of the lock. */
   readonly token: string;
   readonly host?: string;
   /** Whether the owner listens on a socket named after its token. */
@@ -89,6 +90,7 @@ function isFromAnotherContainer({ started }: Owner): boolean {
 /** Whether any file in the directory or its subdirectories changes within `watchMs`. */
 async function isBeingModified(directory: string): Promise<boolean> {
   const readModificationTimes = async (): Promise<string> => {
+    // Ignore the `lock.*` files, which processes create while they compete for the lock.
     const names = (await readdir(directory, { recursive: true })).filter((name) => !/(^|\/)lock\./.test(name));
     const fileStats = await Promise.all(names.map((name) => stat(`${directory}/${name}`).catch(() => undefined)));
     return fileStats.map((stats) => stats?.isFile() && stats.mtimeMs).join();
@@ -105,6 +107,7 @@ async function isBeingModified(directory: string): Promise<boolean> {
 function isZombie(pid: number): boolean {
   try {
     const tasks = `/proc/${pid}/task`;
+    // The first field is the thread's state: Z for zombie, or X for dead.
     return readdirSync(tasks).every((task) => /^[ZX]/.test(statFields(`${tasks}/${task}/stat`)[0]!));
   } catch {
     return false;

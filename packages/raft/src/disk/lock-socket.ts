@@ -25,7 +25,7 @@ const socketName = (token: string): string => `lock.${token}.sock`;
 /** Listens until the returned function is called. Returns undefined if the file system does not support sockets. */
 export async function listenIn(directory: string, token: string): Promise<(() => Promise<void>) | undefined> {
   const server = createServer((socket) => socket.destroy()).unref();
-  const address = await addressOf(directory, token);
+  const address = await acquireAddress(directory, token);
   const close = async (): Promise<void> => {
     await new Promise((done) => server.close(done));
     await address.release();
@@ -45,8 +45,9 @@ export async function listenIn(directory: string, token: string): Promise<(() =>
   }
 }
 
+/** Whether the lock owner with this token is listening. An inconclusive error counts as listening. */
 export async function isListening(directory: string, token: string): Promise<boolean> {
-  const address = await addressOf(directory, token);
+  const address = await acquireAddress(directory, token);
   const socket = connect(address.path);
   try {
     await once(socket, 'connect');
@@ -71,7 +72,7 @@ interface Address {
 }
 
 /** Returns the socket's address. If the path is too long, the address uses a short alias for the directory. */
-async function addressOf(directory: string, token: string): Promise<Address> {
+async function acquireAddress(directory: string, token: string): Promise<Address> {
   const name = socketName(token);
   const path = process.platform === 'win32' ? `\\\\.\\pipe\\dcache-${name}` : resolve(directory, name);
   if (Buffer.byteLength(path) <= maxAddressBytes) return { path, release: () => {} };

@@ -25,7 +25,7 @@ export type LogRecord =
 // Append only: these numbers are part of the format.
 const Tag = { entry: 1, hardState: 2, reset: 3, base: 4 } as const;
 
-/** Maximum size of an entry record without its data, in bytes. */
+/** Maximum size of an entry record without its data, in bytes: tag, index, term, type, checksum and length. */
 export const entryRecordOverhead: number = 1 + 8 + 8 + 1 + 4 + 8;
 
 export function writeEntryRecord(writer: ByteWriter, entry: Entry): void {

@@ -108,7 +108,7 @@ export class SegmentStore {
   }
 
   /** The number of frames at the end of the current segment that are not known to be durable. */
-  get unsynced(): number {
+  get unsyncedFrames(): number {
     return this.#unsyncedFrames;
   }
 
@@ -136,12 +136,12 @@ export class SegmentStore {
     const afterGap = sequences.findLastIndex((sequence, at) => sequences[at - 1] !== sequence - 1);
     this.#leftovers = sequences.splice(0, afterGap);
     let buffer = new Uint8Array(0);
-    const bufferOf = (size: number): Uint8Array => {
+    const reuseBuffer = (size: number): Uint8Array => {
       if (buffer.length < size) buffer = new Uint8Array(size);
       return buffer.subarray(0, size);
     };
     for (const sequence of sequences)
-      await this.#recoverSegment(sequence, sequence === sequences.at(-1), bufferOf, onFrame);
+      await this.#recoverSegment(sequence, sequence === sequences.at(-1), reuseBuffer, onFrame);
     const [oldest] = this.#segments;
     // A segment is removed only when the next one has a frame.
     if (oldest && oldest.sequence > 1 && !oldest.hasFrame) throw this.#missingSegmentError(oldest.sequence - 1);
@@ -196,6 +196,7 @@ export class SegmentStore {
     return this.#retryUntilSpace(() => segment.file.writeUnsynced(frame, position)).then(complete);
   }
 
+  /** Records that a frame of `bytes` bytes was written, and returns the location of its payload. */
   #advance(segment: Segment, bytes: number, maxIndex: number, isDeferred: boolean): PayloadLocation {
     const position = this.#position;
     this.#position += bytes;
@@ -203,6 +204,7 @@ export class SegmentStore {
     if (isDeferred) this.#unsyncedFrames++;
     segment.maxIndex = Math.max(segment.maxIndex, maxIndex);
     segment.hasFrame = true;
+    // The payload follows the frame's header, which is all of the overhead except for the one-byte trailer.
     return { segment, position: position + frameOverheadBytes - 1 };
   }
 
@@ -281,7 +283,7 @@ export class SegmentStore {
   async #recoverSegment(
     sequence: number,
     isLast: boolean,
-    bufferOf: (size: number) => Uint8Array,
+    reuseBuffer: (size: number) => Uint8Array,
     onFrame: (segment: Segment, payload: Uint8Array, position: number) => void,
   ): Promise<void> {
     const { fileSystem, directory } = this.#options;
@@ -289,7 +291,7 @@ export class SegmentStore {
     const file = await fileSystem.open(path, 'write');
     try {
       const size = await file.size();
-      const bytes = bufferOf(size);
+      const bytes = reuseBuffer(size);
       await file.read(bytes, 0);
       const header = decodeSegmentHeader(bytes, path);
       if (header.sequence !== sequence)

@@ -31,8 +31,21 @@ import { RaftError, unknownFormatError } from '../errors.js';
  * may read a page while the next frame is copied into it. So the log ends before a damaged deferred frame, unless a
  * later frame states that it was durable.
  */
+
 export const segmentHeaderBytes = 512;
+/** A frame's header and its trailer byte. */
 export const frameOverheadBytes = 33;
+
+/** Byte offsets of the fields in a frame's header. The payload length is at offset 0. */
+const FrameField = {
+  payloadCrc: 4,
+  number: 8,
+  zeroSectors: 12,
+  headerCrc: 16,
+  unsynced: 20,
+  unsyncedCrc: 24,
+  padding: 28,
+} as const;
 
 const sectorBytes = 512;
 const frameAlignment = 32;
@@ -110,13 +123,13 @@ export function encodeCommitFrame(
   bytes.set(payload, frameHeaderBytes);
   bytes[frameHeaderBytes + payload.length] = trailer;
   view.setUint32(0, payload.length);
-  view.setUint32(4, crc32(payload));
-  view.setUint32(8, number);
-  view.setUint32(12, countZeroSectors(bytes, 0, position, frameHeaderBytes + payload.length + 1));
-  view.setUint32(16, headerCrc(bytes, 0, salt));
+  view.setUint32(FrameField.payloadCrc, crc32(payload));
+  view.setUint32(FrameField.number, number);
+  view.setUint32(FrameField.zeroSectors, countZeroSectors(bytes, 0, position, frameHeaderBytes + payload.length + 1));
+  view.setUint32(FrameField.headerCrc, headerCrc(bytes, 0, salt));
   if (unsynced > 0) {
-    view.setUint32(20, unsynced);
-    view.setUint32(24, crc32(bytes.subarray(0, 24), salt));
+    view.setUint32(FrameField.unsynced, unsynced);
+    view.setUint32(FrameField.unsyncedCrc, crc32(bytes.subarray(0, FrameField.unsyncedCrc), salt));
   }
   return bytes;
 }
@@ -147,8 +160,7 @@ export function scanFrames(
   let isDeferred = false;
   for (let number = 1; ; number++) {
     const damage = damageAt(bytes, view, position, number, salt);
-    if (damage === 'end') return { position, number, tornBytes: 0 };
-    if (damage === 'full') return { position, number, tornBytes: 0 };
+    if (damage === 'end' || damage === 'full') return { position, number, tornBytes: 0 };
     // If the header is invalid, assume that the frame is deferred only if the previous frame was.
     const unsynced = unsyncedAt(bytes, view, position, salt);
     if (unsynced !== undefined) isDeferred = unsynced > 0;
@@ -158,8 +170,8 @@ export function scanFrames(
         const detail =
           laterFrameOffset === undefined
             ? ''
-            : `; frame ${view.getUint32(laterFrameOffset + 8)} at offset ${laterFrameOffset} is intact`;
-        throw new RaftError('corrupt', `${path} at offset ${position}: ${damage.what}${detail}`);
+            : `; frame ${view.getUint32(laterFrameOffset + FrameField.number)} at offset ${laterFrameOffset} is intact`;
+        throw new RaftError('corrupt', `${path} at offset ${position}: ${damage.description}${detail}`);
       }
       return { position, number, tornBytes: lastNonZero(bytes, position) + 1 - position };
     }
@@ -173,13 +185,13 @@ export function scanFrames(
 }
 
 interface Damage {
-  readonly what: string;
+  readonly description: string;
   readonly mayBeTorn: boolean;
 }
 
 /**
- * Describes the damage of the frame at `position`. Returns `end` if only zeros follow, and `full` if there is no space
- * for another frame.
+ * Describes the damage of the frame at `position`. Returns undefined if it is intact, `end` if only zeros follow, and
+ * `full` if there is no space for another frame.
  */
 function damageAt(
   bytes: Uint8Array,
@@ -191,22 +203,24 @@ function damageAt(
   if (position + frameHeaderBytes > bytes.length) return 'full';
   if (isZero(bytes, position, position + frameHeaderBytes)) {
     if (isZero(bytes, position, bytes.length)) return 'end';
-    return { what: `the header of frame ${number} is missing`, mayBeTorn: true };
+    return { description: `the header of frame ${number} is missing`, mayBeTorn: true };
   }
-  if (view.getUint32(position + 16) !== headerCrc(bytes, position, salt))
-    return { what: `checksum mismatch in the header of frame ${number}`, mayBeTorn: false };
-  const actualNumber = view.getUint32(position + 8);
-  if (actualNumber !== number) return { what: `expected frame ${number}, got frame ${actualNumber}`, mayBeTorn: false };
+  if (view.getUint32(position + FrameField.headerCrc) !== headerCrc(bytes, position, salt))
+    return { description: `checksum mismatch in the header of frame ${number}`, mayBeTorn: false };
+  const actualNumber = view.getUint32(position + FrameField.number);
+  if (actualNumber !== number)
+    return { description: `expected frame ${number}, got frame ${actualNumber}`, mayBeTorn: false };
   const length = view.getUint32(position);
   const end = position + frameHeaderBytes + length + 1;
   if (end > bytes.length)
-    return { what: `frame ${number} of ${length} bytes extends past the end of the file`, mayBeTorn: false };
+    return { description: `frame ${number} of ${length} bytes extends past the end of the file`, mayBeTorn: false };
   const payload = bytes.subarray(position + frameHeaderBytes, end - 1);
-  if (crc32(payload) === view.getUint32(position + 4) && bytes[end - 1] === trailer) return undefined;
+  if (crc32(payload) === view.getUint32(position + FrameField.payloadCrc) && bytes[end - 1] === trailer)
+    return undefined;
   const zeroSectors = countZeroSectors(bytes, position, position, end - position);
   return {
-    what: `checksum mismatch in frame ${number}`,
-    mayBeTorn: zeroSectors > view.getUint32(position + 12),
+    description: `checksum mismatch in frame ${number}`,
+    mayBeTorn: zeroSectors > view.getUint32(position + FrameField.zeroSectors),
   };
 }
 
@@ -219,22 +233,24 @@ function findLaterFrame(
   salt: number,
 ): number | undefined {
   for (let at = from; at + frameHeaderBytes <= bytes.length; at += frameAlignment) {
-    if (view.getUint32(at + 16) === 0 || view.getUint32(at + 8) <= number) continue;
+    if (view.getUint32(at + FrameField.headerCrc) === 0 || view.getUint32(at + FrameField.number) <= number) continue;
     const unsynced = unsyncedAt(bytes, view, at, salt);
-    if (unsynced !== undefined && view.getUint32(at + 8) - unsynced >= number) return at;
+    if (unsynced !== undefined && view.getUint32(at + FrameField.number) - unsynced >= number) return at;
   }
   return undefined;
 }
 
 /** Returns the `unsynced` field of the frame at `at`, or undefined if a header checksum does not match. */
 function unsyncedAt(bytes: Uint8Array, view: DataView, at: number, salt: number): number | undefined {
-  if (view.getUint32(at + 16) !== headerCrc(bytes, at, salt)) return undefined;
-  if (isZero(bytes, at + 20, at + 28)) return 0;
-  return view.getUint32(at + 24) === crc32(bytes.subarray(at, at + 24), salt) ? view.getUint32(at + 20) : undefined;
+  if (view.getUint32(at + FrameField.headerCrc) !== headerCrc(bytes, at, salt)) return undefined;
+  if (isZero(bytes, at + FrameField.unsynced, at + FrameField.padding)) return 0;
+  return view.getUint32(at + FrameField.unsyncedCrc) === crc32(bytes.subarray(at, at + FrameField.unsyncedCrc), salt)
+    ? view.getUint32(at + FrameField.unsynced)
+    : undefined;
 }
 
 function headerCrc(bytes: Uint8Array, at: number, salt: number): number {
-  return crc32(bytes.subarray(at, at + 16), salt);
+  return crc32(bytes.subarray(at, at + FrameField.headerCrc), salt);
 }
 
 /**

@@ -31,6 +31,7 @@ export class SimulatedDisk {
 
   readonly #random: Random;
   readonly #directories = new Map<string, Directory>();
+  /** Incremented when the simulated process ends, which invalidates its mounts, open files and locks. */
   #generation = 0;
   #syncsToFail = 0;
   #syncWaiters: (() => void)[] = [];
@@ -65,8 +66,8 @@ export class SimulatedDisk {
       names: new Map(),
       durable: new Map(),
       changes: [],
-      isNamed: false,
-      lockedIn: undefined,
+      isNameDurable: false,
+      lockGeneration: undefined,
     });
   }
 
@@ -107,7 +108,7 @@ export class SimulatedDisk {
   }
 
   syncDirectory(path: string): void {
-    for (const [child, directory] of this.#directories) if (dirname(child) === path) directory.isNamed = true;
+    for (const [child, directory] of this.#directories) if (dirname(child) === path) directory.isNameDurable = true;
     if (isRoot(path)) return;
     const directory = this.#directoryAt(path);
     directory.durable = new Map(directory.names);
@@ -117,10 +118,10 @@ export class SimulatedDisk {
   lock(path: string): () => Promise<void> {
     const directory = this.#directoryAt(path);
     const generation = this.#generation;
-    if (directory.lockedIn === generation) throw new RaftError('foreign', `${path} is locked`);
-    directory.lockedIn = generation;
+    if (directory.lockGeneration === generation) throw new RaftError('foreign', `${path} is locked`);
+    directory.lockGeneration = generation;
     return async () => {
-      if (directory.lockedIn === generation) directory.lockedIn = undefined;
+      if (directory.lockGeneration === generation) directory.lockGeneration = undefined;
     };
   }
 
@@ -135,8 +136,8 @@ export class SimulatedDisk {
   /** Simulates a power failure, and ends the processes. See above. */
   crash(): void {
     this.endProcess();
-    for (const [path, { isNamed }] of [...this.#directories]) {
-      if (isNamed || this.#random.below(2) === 0) continue;
+    for (const [path, { isNameDurable }] of [...this.#directories]) {
+      if (isNameDurable || this.#random.below(2) === 0) continue;
       for (const child of [...this.#directories.keys()])
         if (child === path || child.startsWith(`${path}/`)) this.#directories.delete(child);
     }
@@ -285,13 +286,14 @@ export class SimulatedDisk {
 
 interface Directory {
   names: Map<string, Inode>;
+  /** The names that are guaranteed to survive a power failure. */
   durable: Map<string, Inode>;
   /** Changes since the last sync of the directory, in order. */
   changes: ((names: Map<string, Inode>) => void)[];
   /** Whether its name in the parent directory is durable. */
-  isNamed: boolean;
+  isNameDurable: boolean;
   /** The generation of the process that has the lock. */
-  lockedIn: number | undefined;
+  lockGeneration: number | undefined;
 }
 
 interface Inode {

@@ -9,6 +9,8 @@ import type { Segment, SegmentStore } from './segment-store.js';
 
 /** Maximum size of one read for entries that are not in memory. */
 const maxReadBytes = 2 * 1024 * 1024;
+/** How far a read may exceed the requested size, which does not include the headers of records and frames. */
+const readSlackBytes = 64 * 1024;
 
 /** The cache size for serving followers that are slightly behind. Slower followers are served from disk. */
 const followerCacheBytes = 8 * 1_048_576;
@@ -45,7 +47,7 @@ export class StoredEntries {
     return this.#locations.lastIndex;
   }
 
-  /** Sum of the weights of all entries. */
+  /** The total size of all entries, as computed by `entryWeight`. */
   get sizeBytes(): number {
     return this.#locations.sizeBytes;
   }
@@ -62,7 +64,7 @@ export class StoredEntries {
   /** Adds entries that will be written next. */
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
-      this.#locations.assertFits(entry.index);
+      this.#locations.assertAppendable(entry.index);
       this.#locations.append(entry.index, entry.term, entryWeight(entry));
     }
     this.#addToCache(entries);
@@ -72,7 +74,12 @@ export class StoredEntries {
    * Records that entries were written in a frame whose payload starts at `position`. `firstUnwritten` is the first
    * unwritten index.
    */
-  written(writtenEntries: readonly WrittenEntry[], segment: Segment, position: number, firstUnwritten: number): void {
+  recordWritten(
+    writtenEntries: readonly WrittenEntry[],
+    segment: Segment,
+    position: number,
+    firstUnwritten: number,
+  ): void {
     // Entries may have been replaced during the write.
     for (const { entry, offset, length } of writtenEntries)
       if (this.#cache.at(entry.index) === entry)
@@ -170,7 +177,7 @@ export class StoredEntries {
   /** Reads entries from `lo` on with a single read, as long as their records are in order in one segment. */
   #readRun(lo: number, hi: number, maxBytes: number): Entry[] {
     const first = this.#locations.get(lo);
-    const limit = first.position + Math.min(maxReadBytes, Math.max(maxBytes, 0) + 64 * 1024);
+    const limit = first.position + Math.min(maxReadBytes, Math.max(maxBytes, 0) + readSlackBytes);
     let end = first.position + first.length;
     let last = lo;
     while (last + 1 < hi) {

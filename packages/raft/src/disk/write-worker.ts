@@ -1,6 +1,6 @@
 import { fdatasyncSync, fstatSync, readlinkSync, writeSync } from 'node:fs';
 import { Worker, workerData } from 'node:worker_threads';
-import { detectLockLossSync, type LockMark } from './lock-mark.js';
+import { detectLockLossSync, type HeldLock } from './lock-mark.js';
 
 /**
  * A separate thread for writes on which responses depend. Node's own pool has only four threads, for DNS lookups, key
@@ -14,13 +14,14 @@ import { detectLockLossSync, type LockMark } from './lock-mark.js';
  *
  * This file contains both sides: as a module it exports `writeInWorker`, and as a worker it writes.
  */
+
 /** The memory that both threads share. */
 interface Mailbox {
   /** Request and response fields, indexed by `Field`. */
   readonly fields: Int32Array<SharedArrayBuffer>;
   /** The data to write. After a failure, the error message. */
   readonly bytes: Uint8Array<SharedArrayBuffer>;
-  /** The `LockMark` of the file as JSON. */
+  /** The `HeldLock` of the file as JSON. */
   readonly lock: Uint8Array<SharedArrayBuffer>;
 }
 
@@ -39,7 +40,8 @@ const Field = {
   outcome: 7,
   /** Length of `Mailbox.lock`. 0 if the file has no lock, or `sameLock` to reuse the previous request's lock. */
   lockLength: 8,
-  isTrusted: 9,
+  /** 1 if the lock check before the write can be skipped. */
+  isLockFresh: 9,
 } as const;
 const fieldCount = 10;
 const sameLock = -1;
@@ -68,9 +70,9 @@ export interface WriteOptions {
   /** Whether to sync the file after the write. */
   readonly syncs: boolean;
   /** The write is rejected if this lock is lost or the file is deleted, because the data could not be recovered. */
-  readonly lock?: LockMark | undefined;
+  readonly lock?: HeldLock | undefined;
   /** Whether the lock was checked very recently, so that the check before the write can be skipped. */
-  readonly isTrusted?: boolean;
+  readonly isLockFresh?: boolean;
 }
 
 interface QueuedWrite {
@@ -87,7 +89,7 @@ interface Writer {
   readonly worker: Worker;
   readonly mailbox: Mailbox;
   /** The lock most recently sent to the worker. */
-  lock: LockMark | undefined;
+  lock: HeldLock | undefined;
   /** Rejects the current request when the worker has ended. */
   fail: ((error: Error) => void) | undefined;
 }
@@ -131,12 +133,13 @@ async function drainQueue(): Promise<void> {
 }
 
 async function write(target: Writer, { fd, bytes, position, options }: QueuedWrite): Promise<void> {
-  const { lock, syncs, isTrusted } = options;
+  const { lock, syncs, isLockFresh } = options;
   const { fields } = target.mailbox;
   fields[Field.lockLength] =
     lock === target.lock ? sameLock : Buffer.from(target.mailbox.lock.buffer).write(lock ? JSON.stringify(lock) : '');
   target.lock = lock;
-  fields[Field.isTrusted] = isTrusted ? 1 : 0;
+  fields[Field.isLockFresh] = isLockFresh ? 1 : 0;
+  // Send at least one request, because an empty write is used to request a sync.
   for (let at = 0; at === 0 || at < bytes.length; at += mailboxBytes) {
     const part = bytes.subarray(at, at + mailboxBytes);
     const failure = await sendRequest(target, fd, part, position + at, syncs && at + part.length === bytes.length);
@@ -144,7 +147,7 @@ async function write(target: Writer, { fd, bytes, position, options }: QueuedWri
   }
 }
 
-/** Sends one request to the worker and waits for the result. */
+/** Sends one request to the worker. Resolves to the error if it failed, and to undefined otherwise. */
 async function sendRequest(
   target: Writer,
   fd: number,
@@ -211,38 +214,39 @@ function systemError(code: string, message: string): Error {
 /** Waits for requests forever. The thread ends with the process. */
 function serve(mailbox: Mailbox): never {
   const { fields } = mailbox;
-  let mark: LockMark | undefined;
+  let heldLock: HeldLock | undefined;
   for (let handledSequence = 0; ; ) {
     Atomics.wait(fields, Field.requested, handledSequence);
     const requestedSequence = Atomics.load(fields, Field.requested);
     if (requestedSequence === handledSequence) continue;
     handledSequence = requestedSequence;
-    if (fields[Field.lockLength] !== sameLock) mark = readMark(mailbox);
-    Atomics.store(fields, Field.outcome, handleRequest(mailbox, mark));
+    if (fields[Field.lockLength] !== sameLock) heldLock = readHeldLock(mailbox);
+    Atomics.store(fields, Field.outcome, handleRequest(mailbox, heldLock));
     Atomics.store(fields, Field.done, handledSequence);
     Atomics.notify(fields, Field.done);
   }
 }
 
-function readMark({ fields, lock }: Mailbox): LockMark | undefined {
+function readHeldLock({ fields, lock }: Mailbox): HeldLock | undefined {
   const text = Buffer.from(lock.buffer, 0, fields[Field.lockLength]).toString();
-  return text === '' ? undefined : (JSON.parse(text) as LockMark);
+  return text === '' ? undefined : (JSON.parse(text) as HeldLock);
 }
 
-function handleRequest({ fields, bytes }: Mailbox, mark: LockMark | undefined): number {
+/** Performs the requested write and returns its `Outcome`. On failure, stores "CODE message" in the mailbox. */
+function handleRequest({ fields, bytes }: Mailbox, heldLock: HeldLock | undefined): number {
   const fd = fields[Field.fd]!;
   const length = fields[Field.length]!;
   const position = fields[Field.positionHigh]! * 2 ** 31 + fields[Field.positionLow]!;
   let failureOutcome: number = Outcome.writeFailed;
   try {
     // Check the lock before writing, to avoid corrupting a new owner's log.
-    if (fields[Field.isTrusted] === 0) checkOwned(fd, mark);
+    if (fields[Field.isLockFresh] === 0) assertLogOwned(fd, heldLock);
     writeAll(fd, bytes.subarray(0, length), position);
     failureOutcome = Outcome.syncFailed;
     if (fields[Field.syncs] === 1) fdatasyncSync(fd);
     // Check again afterwards, because a new owner may have read the log during the write.
     failureOutcome = Outcome.writeFailed;
-    checkOwned(fd, mark);
+    assertLogOwned(fd, heldLock);
     return Outcome.ok;
   } catch (error) {
     const { code = 'EIO', message } = error as NodeJS.ErrnoException;
@@ -259,7 +263,7 @@ export function writeAll(fd: number, bytes: Uint8Array, position: number): void 
 }
 
 /** Verifies that this process still owns the log. Throws if the lock was lost or the file was deleted. */
-export function checkOwned(fd: number, lock: LockMark | undefined): void {
+export function assertLogOwned(fd: number, lock: HeldLock | undefined): void {
   if (!lock) return;
   const loss = detectLockLossSync(lock);
   if (loss) throw new Error(loss);

@@ -31,7 +31,7 @@ export class ArchivedEntry {
   }
 
   /** The entry with a copy of its data. */
-  restore(): Entry {
+  toEntry(): Entry {
     const { index, term, type } = this;
     return { index, term, type, data: this.#bytes.slice(this.#offset, this.#offset + this.length) };
   }
@@ -47,7 +47,7 @@ export class EntryArchive {
   readonly #liveSegments: Segment[] = [];
   readonly #spareSegments: Segment[] = [];
 
-  /** Returns the form in which the log keeps the entry. */
+  /** Copies an entry's data into a segment and returns the archived entry. Returns a large entry unchanged. */
   add(entry: Entry): Entry | ArchivedEntry {
     const { data, index } = entry;
     if (data.length > maxEntryBytes) return entry;
@@ -67,10 +67,8 @@ export class EntryArchive {
   release(index: number): void {
     const firstLiveSegment = this.#liveSegments.findIndex(({ lastIndex }) => lastIndex > index);
     if (firstLiveSegment === 0) return;
-    for (const segment of this.#liveSegments.splice(
-      0,
-      firstLiveSegment === -1 ? this.#liveSegments.length : firstLiveSegment,
-    )) {
+    const releasedCount = firstLiveSegment === -1 ? this.#liveSegments.length : firstLiveSegment;
+    for (const segment of this.#liveSegments.splice(0, releasedCount)) {
       markReusable(segment.bytes, segment.usedBytes);
       segment.usedBytes = 0;
       segment.lastIndex = 0;

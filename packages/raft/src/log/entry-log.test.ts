@@ -74,7 +74,7 @@ test('an archive reuses the memory of removed entries, and of no others', () => 
   archive.release(7);
   for (let index = 41; index <= 48; index++) add(index);
   assert.deepEqual(
-    kept.slice(0, 9).map((one) => one.restore().data[0]),
+    kept.slice(0, 9).map((one) => one.toEntry().data[0]),
     [41, 42, 43, 44, 5, 6, 7, 8, 9],
   );
 });

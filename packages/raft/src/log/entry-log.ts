@@ -29,7 +29,7 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
   /** The entry at `index`, or undefined if it is not here. */
   at(index: number): Entry | undefined {
     const item = index < this.firstIndex ? undefined : this.items[this.position(index)];
-    return item instanceof ArchivedEntry ? item.restore() : item;
+    return item instanceof ArchivedEntry ? item.toEntry() : item;
   }
 
   /** See `LogReader.entries`. */
@@ -54,14 +54,14 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
    */
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
-      this.assertFits(entry.index);
+      this.assertAppendable(entry.index);
       if (entry.index <= this.lastIndex) {
         this.#forgetRecent(entry.index, this.lastIndex);
         this.#archivedIndex = Math.min(this.#archivedIndex, entry.index - 1);
         this.truncateFrom(entry.index);
       }
       this.items.push(entry);
-      this.added(entryWeight(entry));
+      this.addWeight(entryWeight(entry));
       this.#recentBytes += entryWeight(entry);
     }
   }

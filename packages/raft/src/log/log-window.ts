@@ -1,5 +1,8 @@
 import { assert } from '@dcache/base';
 
+/** The array is only copied to reclaim space once it starts with more than this many removed entries. */
+const minReclaimedEntries = 1024;
+
 /**
  * Consecutive entries of a log, and the index and term of the entry before them. Each entry has `stride` items in an
  * array. Compaction moves the head of the array. When more than half of the array is free, it copies the rest. Cost:
@@ -65,7 +68,7 @@ export abstract class LogWindow<Item> {
     this.items.fill(this.#placeholder, this.#head, end);
     this.#head = end;
     this.#beforeIndex = last;
-    if (end > 1024 * this.#stride && end * 2 > this.items.length) {
+    if (end > minReclaimedEntries * this.#stride && end * 2 > this.items.length) {
       this.items = this.items.slice(end);
       this.#head = 0;
     }
@@ -80,7 +83,7 @@ export abstract class LogWindow<Item> {
   }
 
   /** Fails unless an entry at `index` would replace another one or follow the last. */
-  assertFits(index: number): void {
+  assertAppendable(index: number): void {
     if (index < this.firstIndex || index > this.lastIndex + 1)
       assert(false, `entry ${index} is out of range for a log from ${this.firstIndex} to ${this.lastIndex}`);
   }
@@ -91,7 +94,7 @@ export abstract class LogWindow<Item> {
   }
 
   /** Accounts for a new entry's weight. Call it after adding the entry's items. */
-  protected added(weight: number): void {
+  protected addWeight(weight: number): void {
     this.#sizeBytes += weight;
   }
 

@@ -64,7 +64,7 @@ export class Applier<Reply> {
   }
 
   /** The log position and members of a snapshot taken now. */
-  get state(): SnapshotMetadata {
+  get snapshotMetadata(): SnapshotMetadata {
     return { index: this.#index, term: this.#term, confState: this.#confState };
   }
 
@@ -78,7 +78,7 @@ export class Applier<Reply> {
   }
 
   /** Records that the state machine was restored from the snapshot described by `metadata`. */
-  restored(metadata: SnapshotMetadata): void {
+  onRestored(metadata: SnapshotMetadata): void {
     this.#index = metadata.index;
     this.#term = metadata.term;
     this.#confState = metadata.confState;
@@ -127,7 +127,7 @@ export class Applier<Reply> {
       this.#applyMembership(entry, confState);
       reply = confState;
     } else if (isNew && entry.data.length > 0) {
-      reply = entry.data.length < timedEntryBytes ? this.#applyData(entry) : this.#applyLarge(entry);
+      reply = entry.data.length < timedEntryBytes ? this.#applyData(entry) : this.#applyTimed(entry);
     }
     if (!isNew) return;
     this.#index = entry.index;
@@ -136,7 +136,7 @@ export class Applier<Reply> {
     this.#options.onApplied(entry.index, entry.term, reply);
   }
 
-  #applyLarge(entry: Entry): Reply {
+  #applyTimed(entry: Entry): Reply {
     const { clock, beforeLongEntry, afterLongEntry } = this.#options;
     const isLarge = entry.data.length >= largeEntryBytes;
     if (isLarge) beforeLongEntry?.();

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { type Message, MessageType, makeMessage, Role } from '../core/message.js';
 import type { RawNode } from '../core/raw-node.js';
 import { LeaderWork } from './busy.js';
-import { OwnWork } from './own-work.js';
+import { BusyAnnouncer } from './own-work.js';
 
 const timeoutMs = 500;
 
@@ -22,7 +22,7 @@ function pair() {
   const follower = new LeaderWork(clock, timeoutMs);
   const sent: Message[] = [];
   const link = { isUp: true };
-  const leader = new OwnWork(clock, timeoutMs, core as unknown as RawNode, (message) => {
+  const leader = new BusyAnnouncer(clock, timeoutMs, core as unknown as RawNode, (message) => {
     sent.push(message);
     if (link.isUp) follower.onMessage(message);
   });
@@ -35,7 +35,16 @@ function pair() {
     return passedMs;
   };
   const waitMs = (): number => lastsMs(() => follower.mayBeRunning(core.term));
-  return { time, core, leader, follower, sent, link, waitMs, excuseMs: () => lastsMs(() => leader.excusesSilence) };
+  return {
+    time,
+    core,
+    leader,
+    follower,
+    sent,
+    link,
+    waitMs,
+    excuseMs: () => lastsMs(() => leader.shouldTolerateSilence),
+  };
 }
 
 test('an announcement lasts for ten timeouts during the work, and as long as the work took after it', () => {

@@ -36,26 +36,26 @@ export function gracePeriodMs(workMs: number, electionTimeoutMs: number): number
 /** Tracks the leader's announcements of long-running work on a follower. */
 export class LeaderWork {
   readonly #clock: MonotonicClock;
-  readonly #timeoutMs: number;
+  readonly #electionTimeoutMs: number;
   #term = 0;
   #sequence = 0;
   #hasEnded = false;
   #startMs = 0;
-  #untilMs = 0;
+  #busyUntilMs = 0;
 
   constructor(clock: MonotonicClock, electionTimeoutMs: number) {
     this.#clock = clock;
-    this.#timeoutMs = electionTimeoutMs;
+    this.#electionTimeoutMs = electionTimeoutMs;
   }
 
   /** Whether the leader of this term has announced work that may still be running. */
   mayBeRunning(term: number): boolean {
-    return term === this.#term && this.#clock.monotonicMs() < this.#untilMs;
+    return term === this.#term && this.#clock.monotonicMs() < this.#busyUntilMs;
   }
 
   /** Records the start or end of announced work. Call it for every message from the current leader. */
-  onMessage({ type, reject, rejectHint: sequence, term }: Message): void {
-    if (type !== MessageType.heartbeat || (!reject && sequence === 0)) return;
+  onMessage({ type, reject: isStart, rejectHint: sequence, term }: Message): void {
+    if (type !== MessageType.heartbeat || (!isStart && sequence === 0)) return;
     const nowMs = this.#clock.monotonicMs();
     if (term !== this.#term || sequence > this.#sequence) {
       this.#term = term;
@@ -64,9 +64,9 @@ export class LeaderWork {
       this.#startMs = nowMs;
     }
     if (sequence < this.#sequence || this.#hasEnded) return;
-    this.#hasEnded = !reject;
-    const timeoutMs = this.#timeoutMs;
-    this.#untilMs =
-      nowMs + (reject ? announcementLifetimeTimeouts * timeoutMs : gracePeriodMs(nowMs - this.#startMs, timeoutMs));
+    this.#hasEnded = !isStart;
+    const timeoutMs = this.#electionTimeoutMs;
+    const waitMs = isStart ? announcementLifetimeTimeouts * timeoutMs : gracePeriodMs(nowMs - this.#startMs, timeoutMs);
+    this.#busyUntilMs = nowMs + waitMs;
   }
 }

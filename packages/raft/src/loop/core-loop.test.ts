@@ -137,7 +137,7 @@ async function makeFollower(storage: LogStorage, clock: Clock = systemClock, lea
     onSoftState: nothing,
     onReadState: nothing,
     onEntries: () => {},
-    reportsCounts: () => false,
+    shouldReportReceipt: () => false,
     onApply: nothing,
     onSnapshotNeeded: nothing,
     onLeaderLost: nothing,
@@ -216,16 +216,16 @@ async function ticksUntilItStands(event: (loop: CoreLoop) => void): Promise<numb
 }
 
 test('if the connection to the leader breaks, a follower campaigns when the lease has expired and it is its turn', async () => {
-  assert.equal(await ticksUntilItStands((loop) => loop.unreachable(1)), 10);
+  assert.equal(await ticksUntilItStands((loop) => loop.reportUnreachable(1)), 10);
   // A broken connection to another follower has no effect. The leader may be busy.
-  assert.ok((await ticksUntilItStands((loop) => loop.unreachable(3))) >= 20);
+  assert.ok((await ticksUntilItStands((loop) => loop.reportUnreachable(3))) >= 20);
 });
 
 test('a follower that lost its leader votes for another as soon as the lease has expired', async () => {
   const clock = new HandClock();
   const { loop, sent, turns, take } = await makeFollower(new MemoryStorage(), clock);
   take();
-  loop.unreachable(1);
+  loop.reportUnreachable(1);
   const ask = (): boolean => {
     const preVote = makeMessage(MessageType.preVote, 2, { from: 3, term: 3, logTerm: 2, index: 2 });
     loop.run(() => loop.receive(3, [preVote]));
@@ -245,7 +245,7 @@ test('a learner forgets a leader that has ended, also while its messages to it k
   take();
   assert.equal(loop.core.leader, 1);
   for (let tick = 0; tick < 40; tick++) {
-    loop.unreachable(1);
+    loop.reportUnreachable(1);
     clock.pass(50);
     loop.tick(1);
   }

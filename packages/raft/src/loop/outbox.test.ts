@@ -12,7 +12,7 @@ function make() {
     clock,
     maxMessageBytes: 1_000_000,
     isFollowingLearner: (id) => id === 3,
-    schedule: () => outbox.send(),
+    schedule: () => outbox.flush(),
     transport: {
       send: (to, messages) =>
         void sent.push([to, ...messages.flatMap(({ entries }) => entries.map((one) => one.index))]),
@@ -23,8 +23,8 @@ function make() {
     return makeMessage(MessageType.append, to, { from: 1, term: 1, logTerm: 1, index: index - 1, entries });
   };
   const turn = (...messages: readonly Message[]): void => {
-    for (const message of messages) outbox.post(message);
-    outbox.send();
+    for (const message of messages) outbox.enqueue(message);
+    outbox.flush();
   };
   return { clock, sent, outbox, append, turn };
 }
@@ -57,9 +57,9 @@ test('the answer to a read of a learner is sent at once, after the entries that 
 test('a node that waits gets its delayed messages at once, and the others do not', () => {
   const { sent, outbox, append, turn } = make();
   turn(append(3, 2), makeMessage(MessageType.append, 2, { from: 1, term: 1, logTerm: 1, index: 2, commit: 2 }));
-  outbox.hurry(2);
+  outbox.flushTo(2);
   assert.deepEqual(sent, [[2]]);
-  for (const to of [2, 3, 4]) outbox.hurry(to);
+  for (const to of [2, 3, 4]) outbox.flushTo(to);
   assert.deepEqual(sent, [[2], [3, 2]]);
 });
 

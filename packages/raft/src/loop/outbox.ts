@@ -1,7 +1,7 @@
 import type { Clock } from '@dcache/base';
 import { entriesSize } from '../core/entry-size.js';
 import { type Message, MessageType, type NodeId } from '../core/message.js';
-import { fromSource } from '../core/source.js';
+import { fromSourceContext } from '../core/source.js';
 import type { Transport } from '../wire/transport.js';
 import { coalesce } from './coalesce.js';
 
@@ -16,7 +16,7 @@ const learnerDelayMs = 10;
 /** Entries for a learner are sent immediately if there are this many messages, or this many bytes in the last one. */
 const maxDelayedLearnerMessages = 32;
 const maxDelayedLearnerBytes = 65_536;
-/** For this long after receiving entries from its source, a learner acknowledges only once per tick. */
+/** For this long after receiving entries from a follower, a learner acknowledges only once per tick. */
 const sourceActiveMs = 500;
 
 export interface OutboxOptions {
@@ -25,7 +25,7 @@ export interface OutboxOptions {
   readonly maxMessageBytes: number;
   /** Whether the member is a learner that is replicating normally, without probing or a snapshot. */
   readonly isFollowingLearner: (id: NodeId) => boolean;
-  /** Schedules a call to `send`. */
+  /** Schedules a call to `flush`. */
   readonly schedule: () => void;
 }
 
@@ -38,7 +38,7 @@ export interface OutboxOptions {
  */
 export class Outbox {
   /** Number of messages that were sent. */
-  sent = 0;
+  sentCount = 0;
   /**
    * Whether a membership change was committed in this turn. If so, no message is delayed: a removed node might stop
    * during the delay, and the survivor of a two-node cluster cannot commit the change alone.
@@ -65,17 +65,17 @@ export class Outbox {
   }
 
   /** Records that this learner has received entries from a follower. See `core/source.ts`. */
-  learned(): void {
+  onSourceEntries(): void {
     this.#hasSourceUntilMs = this.#options.clock.monotonicMs() + sourceActiveMs;
   }
 
-  post(message: Message): void {
+  enqueue(message: Message): void {
     if (message.type === MessageType.appendResponse && !message.reject) {
       if (this.#options.clock.monotonicMs() < this.#hasSourceUntilMs) {
-        this.#delayedAck = { ...message, context: fromSource };
+        this.#delayedAck = { ...message, context: fromSourceContext };
         return;
       }
-      if (this.#checkRedundantAck(message)) {
+      if (this.#trackAck(message)) {
         this.#delayedAck = message;
         return;
       }
@@ -87,12 +87,12 @@ export class Outbox {
 
   /** Queues the delayed acknowledgement, if there is one. Call on every tick. */
   tick(): void {
-    this.#postDelayedAck(true);
+    this.#enqueueDelayedAck(true);
   }
 
   /** Sends the messages that cannot wait. Call it at the end of each turn. */
-  send(): void {
-    this.#postDelayedAck(false);
+  flush(): void {
+    this.#enqueueDelayedAck(false);
     for (const [to, messages] of this.#messages) {
       if (messages.length === 0) continue;
       if (this.#mayDelayForLearner(to, messages)) {
@@ -100,7 +100,7 @@ export class Outbox {
         continue;
       }
       const coalesced = coalesce(messages, this.#options.maxMessageBytes);
-      if (coalesced.length === 1 && this.#mayWait(coalesced[0]!)) {
+      if (coalesced.length === 1 && this.#mayDelayCommit(coalesced[0]!)) {
         messages.splice(0, messages.length, coalesced[0]!);
         this.#delayCommit();
         continue;
@@ -112,23 +112,24 @@ export class Outbox {
   }
 
   /** Sends the delayed messages for one node now. */
-  hurry(to: NodeId): void {
+  flushTo(to: NodeId): void {
     const messages = this.#messages.get(to);
     if (messages?.length) this.#sendTo(to, coalesce(messages, this.#options.maxMessageBytes));
   }
 
   #sendTo(to: NodeId, messages: readonly Message[]): void {
-    this.sent += messages.length;
+    this.sentCount += messages.length;
     this.#options.transport.send(to, messages);
     this.#messages.get(to)!.length = 0;
   }
 
   /**
-   * Whether an acknowledgement contains nothing new for the leader, such as the response to an append that only carries
-   * a commit index. It is delayed until the next message to the leader or the next tick, in case the earlier one was
-   * lost. If writes arrive one at a time, this saves a third of all messages.
+   * Tracks the highest acknowledgement so far. Returns true if this one is redundant, such as the response to an append
+   * that only carries a commit index. A redundant acknowledgement is still sent, in case the earlier one was lost, but
+   * only with the next message to the leader or at the next tick. If writes arrive one at a time, this saves a third of
+   * all messages.
    */
-  #checkRedundantAck({ to, term, index }: Message): boolean {
+  #trackAck({ to, term, index }: Message): boolean {
     const last = this.#highestAck;
     if (to === last.to && term === last.term && index <= last.index) return true;
     this.#highestAck = { to, term, index };
@@ -137,7 +138,7 @@ export class Outbox {
   }
 
   /** Queues the delayed acknowledgement if other messages are queued for the same node, or if `isDue` is set. */
-  #postDelayedAck(isDue: boolean): void {
+  #enqueueDelayedAck(isDue: boolean): void {
     const message = this.#delayedAck;
     if (message === undefined) return;
     const messages = this.#messages.get(message.to) ?? [];
@@ -148,18 +149,18 @@ export class Outbox {
   }
 
   /** Whether an append that only carries a commit index can wait for `commitDelayMs`. */
-  #mayWait({ type, entries }: Message): boolean {
+  #mayDelayCommit({ type, entries }: Message): boolean {
     return type === MessageType.append && entries.length === 0 && !this.hasCommittedChange && !this.#isCommitDue;
   }
 
   #delayCommit(): void {
     if (this.#hasCommitTimer) return;
     this.#hasCommitTimer = true;
-    const { sent } = this;
+    const sentBefore = this.sentCount;
     this.#options.clock.after(commitDelayMs, () => {
       this.#hasCommitTimer = false;
       // A newer commit index is now pending, so restart the delay.
-      if (this.sent !== sent) return this.#delayCommit();
+      if (this.sentCount !== sentBefore) return this.#delayCommit();
       this.#isCommitDue = true;
       this.#options.schedule();
     });

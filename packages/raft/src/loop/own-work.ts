@@ -10,15 +10,15 @@ interface Work {
   /** When the announced work started blocking the event loop. Undefined once a turn has ended. */
   blockedSinceMs: number | undefined;
   /** The time of the last announcement. */
-  readonly announcedMs: number;
+  readonly announcedAtMs: number;
   /** The last log index in the turn after the latest announcement. The work lasts until it has been applied. */
   lastIndex: number;
 }
 
 /** Announces this leader's long-running work to its followers. `busy.ts` describes the messages. */
-export class OwnWork {
+export class BusyAnnouncer {
   readonly #clock: MonotonicClock;
-  readonly #timeoutMs: number;
+  readonly #electionTimeoutMs: number;
   readonly #core: RawNode;
   readonly #send: (message: Message) => void;
   #sequence = 0;
@@ -35,7 +35,7 @@ export class OwnWork {
    */
   constructor(clock: MonotonicClock, electionTimeoutMs: number, core: RawNode, send: (message: Message) => void) {
     this.#clock = clock;
-    this.#timeoutMs = electionTimeoutMs;
+    this.#electionTimeoutMs = electionTimeoutMs;
     this.#core = core;
     this.#send = send;
   }
@@ -44,7 +44,7 @@ export class OwnWork {
    * Whether to tolerate unresponsive followers, because the leader may not have read their responses yet, or they may
    * still be applying a large entry. Merely waiting for a commit does not qualify, because a follower may have failed.
    */
-  get excusesSilence(): boolean {
+  get shouldTolerateSilence(): boolean {
     return this.#isLeader && (this.#isBlockedUnderAnnouncement || this.#clock.monotonicMs() < this.#excusedUntilMs);
   }
 
@@ -55,7 +55,7 @@ export class OwnWork {
   get #isBlockedUnderAnnouncement(): boolean {
     const work = this.#work;
     if (work?.blockedSinceMs === undefined) return false;
-    return this.#clock.monotonicMs() - work.announcedMs < announcementLifetimeTimeouts * this.#timeoutMs;
+    return this.#clock.monotonicMs() - work.announcedAtMs < announcementLifetimeTimeouts * this.#electionTimeoutMs;
   }
 
   get #isLeader(): boolean {
@@ -69,8 +69,8 @@ export class OwnWork {
     if (currentWork === undefined) this.#sequence++;
     if (this.#term !== term) this.#excusedUntilMs = 0;
     this.#term = term;
-    const announcedMs = this.#clock.monotonicMs();
-    this.#work = { term, announcedMs, blockedSinceMs: currentWork?.blockedSinceMs ?? announcedMs, lastIndex: 0 };
+    const announcedAtMs = this.#clock.monotonicMs();
+    this.#work = { term, announcedAtMs, blockedSinceMs: currentWork?.blockedSinceMs ?? announcedAtMs, lastIndex: 0 };
     this.#broadcast(true);
   }
 
@@ -89,7 +89,10 @@ export class OwnWork {
    */
   onLongEntry(durationMs: number): void {
     this.#excuseFor(
-      Math.min(this.#timeoutMs + followerSlowdownFactor * durationMs, announcementLifetimeTimeouts * this.#timeoutMs),
+      Math.min(
+        this.#electionTimeoutMs + followerSlowdownFactor * durationMs,
+        announcementLifetimeTimeouts * this.#electionTimeoutMs,
+      ),
     );
   }
 
@@ -104,7 +107,7 @@ export class OwnWork {
       // Responses that arrived while the event loop was blocked have not been read yet.
       const blockedMs = this.#clock.monotonicMs() - work.blockedSinceMs;
       if (this.#isBlockedUnderAnnouncement)
-        this.#excuseFor(this.#timeoutMs + gracePeriodMs(blockedMs, this.#timeoutMs));
+        this.#excuseFor(this.#electionTimeoutMs + gracePeriodMs(blockedMs, this.#electionTimeoutMs));
       work.blockedSinceMs = undefined;
       work.lastIndex = this.#core.basicStatus().lastIndex;
     }
@@ -119,7 +122,7 @@ export class OwnWork {
    */
   tick(): void {
     if (this.#holdCount > 0 && this.#core.role === Role.leader) this.announce();
-    else if (this.#work === undefined && this.excusesSilence) this.#broadcast(false);
+    else if (this.#work === undefined && this.shouldTolerateSilence) this.#broadcast(false);
   }
 
   #excuseFor(durationMs: number): void {

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { countedTicks, overdueFraction, quietTicks } from './pace.js';
+import { countedTicks, overdueFraction, ticksUntilWakeUp } from './pace.js';
 
 const electionTicks = 10;
 
 test('an idle node wakes up less often after some time, unless a member does not answer', () => {
   const view = { electionTicks, quietCalls: 20, isAlone: false, isMissingResponse: false };
-  assert.equal(quietTicks(view), 4);
-  assert.equal(quietTicks({ ...view, quietCalls: 40 }), 8);
-  assert.equal(quietTicks({ ...view, quietCalls: 40, isMissingResponse: true }), 4);
-  assert.equal(quietTicks({ ...view, isAlone: true }), 20);
+  assert.equal(ticksUntilWakeUp(view), 4);
+  assert.equal(ticksUntilWakeUp({ ...view, quietCalls: 40 }), 8);
+  assert.equal(ticksUntilWakeUp({ ...view, quietCalls: 40, isMissingResponse: true }), 4);
+  assert.equal(ticksUntilWakeUp({ ...view, isAlone: true }), 20);
 });
 
 /** The silence of the leader after which a follower has counted a timeout. Its first call follows the heartbeat after `phase`. */

@@ -2,7 +2,8 @@
  * Controls how often an idle node wakes up. Each wake-up handles several ticks, and a leader sends one heartbeat for
  * all of them. The intervals are derived from the election timeout. With the defaults:
  *
- *     activity ── 1 s: every 200 ms ── 5 s: every 400 ms; the only member of a cluster every second
+ *     idle for 1 s ("quiet")      every 200 ms, or every second for the only member of a cluster
+ *     idle for 5 s ("resting")    every 400 ms, or every second for the only member of a cluster
  *
  * Followers measure their timeouts from the last heartbeat, so less frequent heartbeats do not delay elections.
  */
@@ -25,7 +26,7 @@ export const overdueFraction = 0.9;
 const graceFrom = 0.5;
 const graceUntil = 1.5;
 
-export interface PaceView {
+export interface IdleState {
   readonly electionTicks: number;
   /** Number of consecutive wake-ups without activity. */
   readonly quietCalls: number;
@@ -36,12 +37,11 @@ export interface PaceView {
 }
 
 /** The number of ticks until a quiet node wakes up again. */
-export function quietTicks({ electionTicks, quietCalls, isAlone, isMissingResponse }: PaceView): number {
+export function ticksUntilWakeUp({ electionTicks, quietCalls, isAlone, isMissingResponse }: IdleState): number {
   const isResting = quietCalls >= quietAfterTicks + restingAfterWakeUps && !isMissingResponse;
-  return Math.max(
-    1,
-    Math.floor((isAlone ? aloneFraction : isResting ? restingFraction : quietFraction) * electionTicks),
-  );
+  const clusterFraction = isResting ? restingFraction : quietFraction;
+  const fraction = isAlone ? aloneFraction : clusterFraction;
+  return Math.max(1, Math.floor(fraction * electionTicks));
 }
 
 /**
@@ -53,7 +53,8 @@ export function countedTicks(ticks: number, silentTicks: number, electionTicks: 
   const from = graceFrom * electionTicks;
   const until = graceUntil * electionTicks;
   if (ticks <= 1) return silentTicks > from && silentTicks <= until ? 0 : ticks;
-  const countAt = (silent: number): number => Math.min(silent, from) + Math.max(0, silent - until);
+  // An idle node handles several ticks at once. Count only those that lie outside the grace period.
+  const countedAfter = (silent: number): number => Math.min(silent, from) + Math.max(0, silent - until);
   // Cap the result after a process pause, because messages from the leader may be waiting to be read.
-  return Math.floor(Math.min(from, countAt(silentTicks) - countAt(Math.max(0, silentTicks - ticks))));
+  return Math.floor(Math.min(from, countedAfter(silentTicks) - countedAfter(Math.max(0, silentTicks - ticks))));
 }

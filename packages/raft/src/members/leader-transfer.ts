@@ -34,6 +34,7 @@ export class LeaderTransfer {
     this.#waiter = undefined;
   }
 
+  /** Fails the transfer if it has timed out. Call it on every tick. */
   tick(): void {
     if (this.#waiter !== undefined && this.#clock.monotonicMs() >= this.#deadlineMs)
       this.fail(new RaftError('busy', 'no other node took over the leadership in time'));

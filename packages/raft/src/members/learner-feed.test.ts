@@ -11,7 +11,7 @@ test('a learner waits for the next entry, or for two seconds, and only its last 
   const learnerFeed = new LearnerFeed({ clock, maxMessageBytes: 100 }, () => ({ entriesAfter: () => entries }));
   const position = { term: 1, index: 1, logTerm: 1 };
   const answers: FeedMessage[] = [];
-  const ask = (): void => void learnerFeed.ask(4, position).then((supply) => answers.push(supply));
+  const ask = (): void => void learnerFeed.waitForEntries(4, position).then((supply) => answers.push(supply));
   ask();
   ask();
   await turn();
@@ -30,7 +30,7 @@ test('a learner waits for the next entry, or for two seconds, and only its last 
   clock.pass(1);
   learnerFeed.tick();
   ask();
-  learnerFeed.end();
+  learnerFeed.stop();
   await turn();
   assert.deepEqual(answers.slice(2), ['none', undefined]);
 });

@@ -33,7 +33,11 @@ export class LearnerFeed {
     this.#core = core;
   }
 
-  ask(to: NodeId, position: LogPosition): Promise<FeedMessage> {
+  /**
+   * Resolves with the committed entries after `position`, the end of learner `to`'s log. If there are none, waits up to
+   * `longPollMs` for new entries. Any earlier request from the same learner resolves with `none`.
+   */
+  waitForEntries(to: NodeId, position: LogPosition): Promise<FeedMessage> {
     const message = this.#core().entriesAfter(to, position, this.#maxBytes);
     if (message !== 'none') return Promise.resolve(message);
     this.#pendingRequests.get(to)?.resolve('none');
@@ -52,6 +56,7 @@ export class LearnerFeed {
     }
   }
 
+  /** Resolves expired requests with `none`. */
   tick(): void {
     if (this.#pendingRequests.size === 0) return;
     const nowMs = this.#clock.monotonicMs();
@@ -63,7 +68,7 @@ export class LearnerFeed {
   }
 
   /** Responds to all requests when the node is stopping. */
-  end(): void {
+  stop(): void {
     for (const { resolve } of this.#pendingRequests.values()) resolve(undefined);
     this.#pendingRequests.clear();
   }

@@ -46,7 +46,7 @@ export function toConfChange(change: MembershipChange, isJoint: boolean = false)
   };
 }
 
-/** Whether the change has no effect and no context. */
+/** Whether the change would leave the membership as it is. `update`, and `add-learner` with a context, never count. */
 export function isNoOp(change: MembershipChange, { voters, learners }: ConfState): boolean {
   switch (change.type) {
     case 'add-learner':
@@ -75,12 +75,12 @@ export function validateChange(change: MembershipChange, status: Status, maxLag:
       return undefined;
     case 'promote':
       if (!learners.includes(id)) return new RaftError('refused', `${id} is not a learner; add it as one first`);
-      return lagRefusal(id, status, maxLag);
+      return validateCaughtUp(id, status, maxLag);
     case 'demote':
       if (!voters.includes(id)) return new RaftError('refused', `${id} is not a voter`);
-      return lastVoterRefusal(id, voters, 'become a learner');
+      return validateNotLastVoter(id, voters, 'become a learner');
     case 'remove':
-      return lastVoterRefusal(id, voters, 'be removed');
+      return validateNotLastVoter(id, voters, 'be removed');
     case 'update':
       return isMember ? undefined : new RaftError('refused', `${id} is not a member`);
     default:
@@ -91,7 +91,7 @@ export function validateChange(change: MembershipChange, status: Status, maxLag:
   }
 }
 
-function lastVoterRefusal(id: NodeId, voters: readonly NodeId[], effect: string): RaftError | undefined {
+function validateNotLastVoter(id: NodeId, voters: readonly NodeId[], effect: string): RaftError | undefined {
   if (voters.length > 1 || voters[0] !== id) return undefined;
   return new RaftError('refused', `${id} is the last voter and cannot ${effect}`);
 }
@@ -100,7 +100,7 @@ function lastVoterRefusal(id: NodeId, voters: readonly NodeId[], effect: string)
  * Rejects the promotion of a lagging learner, which would count towards the quorum without being able to help commit
  * entries.
  */
-function lagRefusal(id: NodeId, status: Status, maxLag: number): RaftError | undefined {
+function validateCaughtUp(id: NodeId, status: Status, maxLag: number): RaftError | undefined {
   const peer = status.peers.find((other) => other.id === id);
   const lag = status.lastIndex - (peer?.matchIndex ?? 0);
   if (peer === undefined || lag > maxLag)
@@ -111,16 +111,16 @@ function lagRefusal(id: NodeId, status: Status, maxLag: number): RaftError | und
 }
 
 /**
- * The other voter with the longest log, among those for which `isWanted` is true. Prefers voters that respond and have
- * free disk space.
+ * The other voter with the longest log, among those for which `isEligible` is true. Prefers voters that respond and
+ * have free disk space.
  */
 export function bestSuccessor(
   { id, peers }: Status,
-  isWanted: (peer: PeerStatus) => boolean = () => true,
+  isEligible: (peer: PeerStatus) => boolean = () => true,
 ): NodeId | undefined {
   let best: PeerStatus | undefined;
   for (const peer of peers) {
-    if (peer.id === id || peer.isLearner || !isWanted(peer)) continue;
+    if (peer.id === id || peer.isLearner || !isEligible(peer)) continue;
     if (best === undefined || isBetter(peer, best)) best = peer;
   }
   return best?.id;

@@ -117,6 +117,7 @@ export class MemoryNetwork {
     if (!wasSent) this.#handlers.get(from)?.onUnreachable(to);
   }
 
+  /** Schedules a delivery. Returns false if `to` is unreachable. Random loss is silent, so it still returns true. */
   #deliver(
     from: NodeId,
     to: NodeId,

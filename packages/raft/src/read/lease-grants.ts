@@ -38,13 +38,13 @@ interface Requester {
    * which counts as a single lag until it catches up.
    */
   state: 'current' | 'behind' | 'lagging';
-  cancel: () => void;
+  cancelTimer: () => void;
 }
 
 /** How often a voter has lagged recently, and when it last did. */
-interface Lags {
+interface LagHistory {
   readonly count: number;
-  readonly lastMs: number;
+  readonly lastLagAtMs: number;
 }
 
 /**
@@ -58,7 +58,7 @@ interface Lags {
 export class LeaseGrants {
   readonly #options: LeaseGrantsOptions;
   readonly #requesters = new Map<NodeId, Requester>();
-  readonly #lags = new Map<NodeId, Lags>();
+  readonly #lags = new Map<NodeId, LagHistory>();
   /** The last term in which this node started a leadership transfer. The successor's election ignores leases. */
   #renouncedTerm = 0;
 
@@ -67,14 +67,14 @@ export class LeaseGrants {
   }
 
   /** Grants or denies the lease requested in a ReadIndex message. Returns the message to pass to the core. */
-  decide(request: Message): Message {
+  handleRequest(request: Message): Message {
     const { clock, core, promise, maxMs } = this.#options;
     const { from, logTerm: term, index: requestedMs } = request;
     const requestWithoutLease = { ...request, index: 0 };
     if (core.role !== Role.leader || term !== core.term || term === this.#renouncedTerm) return requestWithoutLease;
     if (requestedMs > maxMs || core.voterMatch(from) === undefined) return requestWithoutLease;
     const nowMs = clock.monotonicMs();
-    const requester = this.#requesters.get(from) ?? this.#add(from, nowMs);
+    const requester = this.#requesters.get(from) ?? this.#addRequester(from, nowMs);
     requester.untilMs = nowMs + leaseMargin * requestedMs;
     this.#trackProgress(from, requester, nowMs);
     const isGranted = nowMs - requester.upToDateAtMs <= maxLagMs && !this.#isBackingOff(from, nowMs);
@@ -83,7 +83,7 @@ export class LeaseGrants {
       core.holdCommits(from, true);
       promise.lend(leaseMargin * requestedMs);
     }
-    this.#expire(from, requester);
+    this.#updateExpiry(from, requester);
     return isGranted ? request : requestWithoutLease;
   }
 
@@ -94,16 +94,17 @@ export class LeaseGrants {
     for (const [id, requester] of this.#requesters) this.#trackProgress(id, requester, nowMs);
   }
 
+  /** Stops granting leases for the rest of `term`. */
   renounce(term: number): void {
     this.#renouncedTerm = term;
   }
 
   stop(): void {
-    for (const { cancel } of this.#requesters.values()) cancel();
+    for (const { cancelTimer } of this.#requesters.values()) cancelTimer();
     this.#requesters.clear();
   }
 
-  #add(id: NodeId, nowMs: number): Requester {
+  #addRequester(id: NodeId, nowMs: number): Requester {
     const neverMs = Number.NEGATIVE_INFINITY;
     const goal = { index: this.#options.core.quorumIndex, atMs: nowMs };
     const requester: Requester = {
@@ -112,49 +113,51 @@ export class LeaseGrants {
       upToDateAtMs: neverMs,
       goal,
       state: 'current',
-      cancel: () => {},
+      cancelTimer: () => {},
     };
     this.#requesters.set(id, requester);
     return requester;
   }
 
+  /** Records a lag if the voter is late in reaching its goal, and sets the next goal once it has reached it. */
   #trackProgress(id: NodeId, requester: Requester, nowMs: number): void {
     const { core } = this.#options;
-    const match = core.voterMatch(id) ?? -1;
+    const matchIndex = core.voterMatch(id) ?? -1;
     if (requester.state === 'behind' && nowMs - requester.goal.atMs > maxLagMs) {
       requester.state = 'lagging';
       this.#countLag(id, nowMs);
     }
-    if (match < requester.goal.index) return;
+    if (matchIndex < requester.goal.index) return;
     const index = core.quorumIndex;
-    requester.upToDateAtMs = match >= index ? nowMs : requester.goal.atMs;
+    requester.upToDateAtMs = matchIndex >= index ? nowMs : requester.goal.atMs;
     requester.goal = { index, atMs: nowMs };
-    if (match >= index) requester.state = 'current';
+    if (matchIndex >= index) requester.state = 'current';
     else if (requester.state === 'current') requester.state = 'behind';
   }
 
   #countLag(id: NodeId, nowMs: number): void {
-    for (const [voter, { lastMs }] of this.#lags) if (nowMs - lastMs > lagMemoryMs) this.#lags.delete(voter);
-    this.#lags.set(id, { count: (this.#lags.get(id)?.count ?? 0) + 1, lastMs: nowMs });
+    for (const [voter, { lastLagAtMs }] of this.#lags) if (nowMs - lastLagAtMs > lagMemoryMs) this.#lags.delete(voter);
+    this.#lags.set(id, { count: (this.#lags.get(id)?.count ?? 0) + 1, lastLagAtMs: nowMs });
   }
 
   #isBackingOff(id: NodeId, nowMs: number): boolean {
     const lags = this.#lags.get(id);
     if (lags === undefined || lags.count < 2) return false;
-    return nowMs - lags.lastMs < Math.min(maxBackoffMs, minBackoffMs * 2 ** (lags.count - 2));
+    return nowMs - lags.lastLagAtMs < Math.min(maxBackoffMs, minBackoffMs * 2 ** (lags.count - 2));
   }
 
   /**
-   * Stops commits from waiting for a voter once its lease expires, and forgets the voter once its last request expires.
+   * Stops commits from waiting for a voter whose lease has expired, and forgets the voter if its last request has
+   * expired too. Otherwise, schedules the next check.
    */
-  #expire(id: NodeId, requester: Requester): void {
+  #updateExpiry(id: NodeId, requester: Requester): void {
     const { clock, core, run } = this.#options;
     const nowMs = clock.monotonicMs();
-    requester.cancel();
+    requester.cancelTimer();
     const isHeld = nowMs < requester.heldUntilMs;
     if (!isHeld) core.holdCommits(id, false);
     if (!isHeld && nowMs >= requester.untilMs) return void this.#requesters.delete(id);
     const nextCheckAtMs = isHeld ? requester.heldUntilMs : requester.untilMs;
-    requester.cancel = callAt(clock, Math.ceil(nextCheckAtMs), () => run(() => this.#expire(id, requester)));
+    requester.cancelTimer = callAt(clock, Math.ceil(nextCheckAtMs), () => run(() => this.#updateExpiry(id, requester)));
   }
 }

@@ -20,7 +20,7 @@ test('a lease starts when the messages were sent that a quorum answered, on both
   lease.extend(1, sent);
   assert.equal(lease.isValid(1), true);
   assert.equal(lease.isValid(2), false);
-  assert.equal(lease.isOld(1), true);
+  assert.equal(lease.needsRenewal(1), true);
   clock.pass(39);
   assert.equal(lease.isValid(1), true);
   clock.pass(1);

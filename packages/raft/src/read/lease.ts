@@ -50,11 +50,11 @@ export class Lease {
 
   /** Whether the lease still guarantees that there is no leader in a later term. */
   isValid(term: number): boolean {
-    return this.leftMs(term) > 0;
+    return this.remainingMs(term) > 0;
   }
 
   /** Returns the time remaining on the lease, in milliseconds, or 0 if it is not valid. */
-  leftMs(term: number): number {
+  remainingMs(term: number): number {
     if (term !== this.#term || term === this.#renouncedTerm) return 0;
     const monotonicPassedMs = this.#clock.monotonicMs() - this.#startMonotonicMs;
     const wallPassedMs = this.#clock.wallMs() - this.#startWallMs;
@@ -62,7 +62,7 @@ export class Lease {
   }
 
   /** Whether more than half of the lease has passed, so that it should be renewed. */
-  isOld(term: number): boolean {
+  needsRenewal(term: number): boolean {
     return term !== this.#term || this.#clock.monotonicMs() - this.#startMonotonicMs > this.#durationMs / 2;
   }
 }
@@ -104,7 +104,7 @@ export class VotePromise {
   }
 
   /** How much longer other nodes may rely on this node being the only leader, in milliseconds. */
-  get lentMs(): number {
+  get lentRemainingMs(): number {
     return Math.max(0, this.#lentUntilMs - this.#clock.monotonicMs());
   }
 
@@ -116,7 +116,7 @@ export class VotePromise {
   /** Whether this is a vote or pre-vote request that must be refused now. */
   forbids(message: Message): boolean {
     const isVote = message.type === MessageType.vote || message.type === MessageType.preVote;
-    return isVote && !isForTransfer(message) && (this.silentMs < this.#durationMs || this.lentMs > 0);
+    return isVote && !isForTransfer(message) && (this.silentMs < this.#durationMs || this.lentRemainingMs > 0);
   }
 }
 

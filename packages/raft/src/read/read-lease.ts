@@ -18,10 +18,10 @@ export interface LeaseReader {
    */
   count(entry: Entry): () => void;
   /**
-   * Opens the lease until either clock reaches `until`. Reads after the monotonic time `renewMs` should call
+   * Opens the lease until either clock reaches `until`. Reads after the monotonic time `renewAtMs` should call
    * `RaftNode.renewLease`.
    */
-  open(until: LeaseMoment, renewMs: number): void;
+  open(until: LeaseMoment, renewAtMs: number): void;
   close(): void;
 }
 
@@ -42,7 +42,7 @@ export interface ReadLeaseOptions {
 interface Request {
   readonly context: number;
   readonly until: LeaseMoment;
-  readonly renewMs: number;
+  readonly renewAtMs: number;
   /** The index that must be applied before the lease opens. Undefined until the lease is granted. */
   index: number | undefined;
 }
@@ -73,7 +73,7 @@ export class ReadLease {
   readonly #options: ReadLeaseOptions;
   #until = expired;
   #renewAtMs = Number.NEGATIVE_INFINITY;
-  #isWanted = false;
+  #isRenewalPending = false;
   #lastRequestAtMs = Number.NEGATIVE_INFINITY;
   /** Oldest first. Invariant: all requests were made in `#term`, under the current membership. */
   #requests: Request[] = [];
@@ -97,7 +97,7 @@ export class ReadLease {
   }
 
   /** Whether the leader may be waiting to hear that this follower has counted its entries. */
-  get reportsCounts(): boolean {
+  get hasCountedEntries(): boolean {
     return this.#countedEntries.length > 0;
   }
 
@@ -105,16 +105,17 @@ export class ReadLease {
   renew(): void {
     const { clock, core, members, startRound } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (this.#isWanted || nowMs - this.#lastRequestAtMs < retryMs || (nowMs < this.#renewAtMs && this.isOpen)) return;
+    if (this.#isRenewalPending || nowMs - this.#lastRequestAtMs < retryMs || (nowMs < this.#renewAtMs && this.isOpen))
+      return;
     if (!isVoter(members(), core().id) || core().term === this.#renouncedTerm) return;
-    this.#isWanted = true;
+    this.#isRenewalPending = true;
     startRound();
   }
 
   /** Called when a ReadIndex round starts. Returns the lease length to request, in milliseconds, or 0 for no lease. */
-  ask(context: number): number {
-    if (!this.#isWanted) return 0;
-    this.#isWanted = false;
+  beginRequest(context: number): number {
+    if (!this.#isRenewalPending) return 0;
+    this.#isRenewalPending = false;
     const { clock, core, leaseMs, followerLeaseMs } = this.#options;
     if (core().term === this.#renouncedTerm) return 0;
     const configuredLeaseMs = core().role === Role.leader ? leaseMs : followerLeaseMs;
@@ -124,7 +125,7 @@ export class ReadLease {
     this.#lastRequestAtMs = nowMs;
     this.#countsUntilMs = Math.max(this.#countsUntilMs, nowMs + configuredLeaseMs);
     this.#requests = this.#requests.filter((request) => request.until.monotonicMs > nowMs);
-    this.#requests.push({ context, until, renewMs: nowMs + lengthMs / 2, index: undefined });
+    this.#requests.push({ context, until, renewAtMs: nowMs + lengthMs / 2, index: undefined });
     return configuredLeaseMs;
   }
 
@@ -143,9 +144,9 @@ export class ReadLease {
     const countedEntries = this.#countedEntries;
     while (countedEntries.length > 0 && countedEntries.at(-1)!.index >= entries[0]!.index) countedEntries.pop()!.end();
     // A membership change alters the quorums that the lease relies on.
-    if (entries.some(({ type }) => type !== EntryType.normal)) return this.drop();
+    if (entries.some(({ type }) => type !== EntryType.normal)) return this.close();
     if (this.#isAlone()) return;
-    if (clock.monotonicMs() >= this.#countsUntilMs) return this.drop();
+    if (clock.monotonicMs() >= this.#countsUntilMs) return this.close();
     for (const entry of entries) countedEntries.push({ index: entry.index, end: leaseReader.count(entry) });
   }
 
@@ -160,34 +161,34 @@ export class ReadLease {
     if (applied < Math.min(this.#lastUncountedIndex, this.#options.core().lastIndex)) return;
     const at = this.#requests.findLastIndex(({ index }) => index !== undefined && index <= applied);
     if (at < 0) return;
-    const { until, renewMs } = this.#requests.splice(0, at + 1)[at]!;
+    const { until, renewAtMs } = this.#requests.splice(0, at + 1)[at]!;
     this.#until = until;
-    this.#renewAtMs = renewMs;
-    this.#options.leaseReader.open(until, renewMs);
+    this.#renewAtMs = renewAtMs;
+    this.#options.leaseReader.open(until, renewAtMs);
   }
 
   /**
    * Closes the lease if the term has changed, because the node may vote in the new term. Call it before sending any
    * message.
    */
-  checkTerm(): void {
+  closeIfTermChanged(): void {
     const { term } = this.#options.core();
     if (term === this.#term) return;
     this.#term = term;
-    this.drop();
+    this.close();
   }
 
   /** Disables the lease for the rest of `term`, like `Lease.renounce`. */
   renounce(term: number): void {
     this.#renouncedTerm = term;
-    this.drop();
+    this.close();
   }
 
   /**
    * Closes the lease and discards pending requests. Entries remain counted, because another thread may have just seen
    * the lease as open.
    */
-  drop(): void {
+  close(): void {
     this.#lastUncountedIndex = this.#options.core().lastIndex;
     this.#requests.length = 0;
     if (this.#until === expired) return;

@@ -23,7 +23,7 @@ class Setup {
       maxPending,
       timeoutMs: 2000,
       retryMs: 500,
-      issue: (context) => {
+      requestReadIndex: (context) => {
         this.issued.push(context);
         return this.result;
       },
@@ -77,7 +77,7 @@ test('a read waits until its index is applied', async () => {
   reads.onApplied(10);
   await turn();
   assert.equal(read.value, 10);
-  assert.equal(reads.pending, 0);
+  assert.equal(reads.pendingCount, 0);
 });
 
 test('a round without response is repeated with a new number, and a late response to the old one is ignored (pitfall 10)', async () => {
@@ -101,7 +101,7 @@ test('a round without response is repeated with a new number, and a late respons
 
 test('a read without confirmation by a quorum fails with no-leader after the timeout, in every phase', async () => {
   const { reads, issued, clock } = new Setup();
-  const codes = [codeOf(reads.request()), codeOf(reads.applied(1000))];
+  const codes = [codeOf(reads.request()), codeOf(reads.waitForApplied(1000))];
   reads.flush();
   for (let at = 0; at < 2000; at += 100) {
     clock.pass(100);
@@ -109,7 +109,7 @@ test('a read without confirmation by a quorum fails with no-leader after the tim
     reads.flush();
   }
   assert.deepEqual(await Promise.all(codes), ['no-leader', 'no-leader']);
-  assert.equal(reads.pending, 0);
+  assert.equal(reads.pendingCount, 0);
   assert.ok(issued.length <= 5);
 });
 

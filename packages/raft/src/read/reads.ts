@@ -9,9 +9,10 @@ interface Waiter {
   readonly resolve: (index: number) => void;
   readonly reject: (error: RaftError) => void;
   readonly deadlineMs: number;
-  reads: number;
+  readCount: number;
 }
 
+/** One ReadIndex request, which asks a quorum to confirm the leader. */
 interface Round {
   readonly waiters: Waiter[];
   readonly sent: LeaseMoment;
@@ -26,7 +27,7 @@ export interface ReadBarriersOptions {
   /** A round is retried if it gets no response within this time, in milliseconds. */
   readonly retryMs: number;
   /** Requests a read index from the core. */
-  readonly issue: (context: number) => ReadIndexResult;
+  readonly requestReadIndex: (context: number) => ReadIndexResult;
   /** Time and term for a new round. */
   readonly now: () => { readonly sent: LeaseMoment; readonly term: number };
   /** Called when a quorum has acknowledged the messages that were sent at `sent` in `term`. */
@@ -63,12 +64,12 @@ export class ReadBarriers {
   }
 
   /** Number of pending reads. */
-  get pending(): number {
+  get pendingCount(): number {
     return this.#pendingReadCount;
   }
 
   /** Number of rounds since startup. */
-  get rounds(): number {
+  get roundCount(): number {
     return this.#roundCount;
   }
 
@@ -76,11 +77,11 @@ export class ReadBarriers {
    * Resolves with an index that is applied on this node and covers all writes that were acknowledged before the call.
    */
   request(): Promise<number> {
-    const refusal = this.#refusal();
+    const refusal = this.#overloadError();
     if (refusal !== undefined) return Promise.reject(refusal);
     this.#pendingReadCount++;
     if (this.#currentWaiter !== undefined) {
-      this.#currentWaiter.reads++;
+      this.#currentWaiter.readCount++;
       return this.#currentWaiter.promise;
     }
     this.#currentWaiter = this.#createWaiter();
@@ -90,8 +91,8 @@ export class ReadBarriers {
   }
 
   /** Resolves with `index` when it is applied on this node. */
-  applied(index: number): Promise<number> {
-    const refusal = this.#refusal();
+  waitForApplied(index: number): Promise<number> {
+    const refusal = this.#overloadError();
     if (refusal !== undefined) return Promise.reject(refusal);
     this.#pendingReadCount++;
     const waiter = this.#createWaiter();
@@ -100,7 +101,7 @@ export class ReadBarriers {
   }
 
   /** Starts a round to extend the leader's lease, unless a round is already in progress. */
-  confirm(): void {
+  startRoundIfIdle(): void {
     if (this.#rounds.size === 0) this.startRound();
   }
 
@@ -123,7 +124,7 @@ export class ReadBarriers {
     const round = { waiters, ...this.#options.now() };
     this.#rounds.set(context, round);
     this.#roundCount++;
-    const result = this.#options.issue(context);
+    const result = this.#options.requestReadIndex(context);
     if (result === 'requested') return;
     this.#rounds.delete(context);
     const error =
@@ -151,7 +152,7 @@ export class ReadBarriers {
     this.#applying = this.#applying.filter((group) => group.index > index);
     for (const { index: readIndex, waiters } of ready) {
       for (const waiter of waiters) {
-        this.#pendingReadCount -= waiter.reads;
+        this.#pendingReadCount -= waiter.readCount;
         waiter.resolve(readIndex);
       }
     }
@@ -184,7 +185,7 @@ export class ReadBarriers {
     this.#applying = [];
   }
 
-  #refusal(): RaftError | undefined {
+  #overloadError(): RaftError | undefined {
     if (this.#pendingReadCount < this.#options.maxPending) return undefined;
     return new RaftError(
       'busy',
@@ -198,7 +199,7 @@ export class ReadBarriers {
       settle = { resolve, reject };
     });
     const deadlineMs = this.#options.clock.monotonicMs() + this.#options.timeoutMs;
-    return { ...settle!, promise, deadlineMs, reads: 1 };
+    return { ...settle!, promise, deadlineMs, readCount: 1 };
   }
 
   /** Rejects expired reads, and returns the others. */
@@ -212,7 +213,7 @@ export class ReadBarriers {
 
   #reject(waiters: readonly Waiter[], error: RaftError): void {
     for (const waiter of waiters) {
-      this.#pendingReadCount -= waiter.reads;
+      this.#pendingReadCount -= waiter.readCount;
       // New reads must not share a promise that has been rejected.
       if (waiter === this.#currentWaiter) this.#currentWaiter = undefined;
       waiter.reject(error);

@@ -15,13 +15,13 @@ interface Follower {
   /** The follower needs the entries after this index. */
   index: number;
   /** The value of `#totalBytes` at `index`, or slightly less. */
-  atBytes: number;
+  totalBytesAtIndex: number;
   /** When the follower last made progress, on the monotonic clock. */
-  heardMs: number;
+  lastHeardAtMs: number;
   /** Writes are throttled while `#totalBytes` exceeds this value. Undefined during the transfer. */
-  creditBytes: number | undefined;
+  throttleAboveBytes: number | undefined;
   /** Whether writes may be throttled for this follower. See `maxThrottledSnapshots`. */
-  readonly slowsWriters: boolean;
+  readonly mayThrottle: boolean;
 }
 
 /** During a transfer, writes are throttled to the rate at which the remaining budget would last this long. */
@@ -34,6 +34,10 @@ const maxThrottledSnapshots = 3;
 const installWindowMs = 600_000;
 /** The granularity with which a follower's backlog is measured. */
 const markBytes = 16_384;
+/** The fraction of the budget that may be written after a transfer before the follower must make progress. */
+const initialCreditFraction = 1 / 8;
+/** A follower has caught up once its backlog is within this fraction of the budget. */
+const caughtUpFraction = 1 / 64;
 
 /**
  * Ensures that a follower that receives a snapshot can catch up under sustained writes (docs/design/capacity.md#joins).
@@ -71,9 +75,10 @@ export class CatchUp {
 
   /** Whether new proposals should wait. */
   isThrottled(nowMs: number): boolean {
-    for (const { slowsWriters, heardMs, creditBytes } of this.#followers.values()) {
-      if (!slowsWriters || nowMs - heardMs > this.#options.silenceMs) continue;
-      if (creditBytes === undefined ? nowMs < this.#pausedUntilMs : this.#totalBytes > creditBytes) return true;
+    for (const { mayThrottle, lastHeardAtMs, throttleAboveBytes } of this.#followers.values()) {
+      if (!mayThrottle || nowMs - lastHeardAtMs > this.#options.silenceMs) continue;
+      if (throttleAboveBytes === undefined ? nowMs < this.#pausedUntilMs : this.#totalBytes > throttleAboveBytes)
+        return true;
     }
     return false;
   }
@@ -81,22 +86,30 @@ export class CatchUp {
   /** Starts retaining entries for a follower that is about to receive a snapshot at `index`, the last applied entry. */
   onTransfer(id: NodeId, index: number, nowMs: number): void {
     this.#recentInstalls = this.#recentInstalls.filter(({ atMs }) => nowMs - atMs <= installWindowMs);
-    const slowsWriters = this.#recentInstalls.filter((install) => install.id === id).length < maxThrottledSnapshots;
-    this.#followers.set(id, { index, atBytes: this.#totalBytes, heardMs: nowMs, creditBytes: undefined, slowsWriters });
+    const mayThrottle = this.#recentInstalls.filter((install) => install.id === id).length < maxThrottledSnapshots;
+    this.#followers.set(id, {
+      index,
+      totalBytesAtIndex: this.#totalBytes,
+      lastHeardAtMs: nowMs,
+      throttleAboveBytes: undefined,
+      mayThrottle,
+    });
     this.#pausedUntilMs = nowMs;
   }
 
   /** Records that the follower is alive. It keeps acknowledging pieces while it restores the state. */
   onAck(id: NodeId, nowMs: number): void {
     const follower = this.#followers.get(id);
-    if (follower) follower.heardMs = nowMs;
+    if (follower) follower.lastHeardAtMs = nowMs;
   }
 
+  /** Keeps tracking a follower that installed the snapshot but still has a backlog. Forgets any other follower. */
   onTransferEnd(id: NodeId, isInstalled: boolean, nowMs: number): void {
     const follower = this.#followers.get(id);
     if (isInstalled) this.#recentInstalls.push({ id, atMs: nowMs });
-    const hasBacklog = follower !== undefined && follower.atBytes < this.#totalBytes;
-    if (isInstalled && hasBacklog) follower.creditBytes = this.#totalBytes + this.#options.budgetBytes() / 8;
+    const hasBacklog = follower !== undefined && follower.totalBytesAtIndex < this.#totalBytes;
+    if (isInstalled && hasBacklog)
+      follower.throttleAboveBytes = this.#totalBytes + this.#options.budgetBytes() * initialCreditFraction;
     else this.#followers.delete(id);
   }
 
@@ -106,10 +119,10 @@ export class CatchUp {
     if (this.#totalBytes - (this.#marks.at(-1)?.bytes ?? 0) >= markBytes)
       this.#marks.push({ index, bytes: this.#totalBytes });
     const budgetBytes = this.#options.budgetBytes();
-    for (const [id, { atBytes, creditBytes }] of this.#followers) {
-      const remainingBytes = budgetBytes - (this.#totalBytes - atBytes);
+    for (const [id, { totalBytesAtIndex, throttleAboveBytes }] of this.#followers) {
+      const remainingBytes = budgetBytes - (this.#totalBytes - totalBytesAtIndex);
       if (remainingBytes < -budgetBytes) this.#giveUp(id, nowMs);
-      else if (creditBytes === undefined && remainingBytes < budgetBytes / 2)
+      else if (throttleAboveBytes === undefined && remainingBytes < budgetBytes / 2)
         this.#pausedUntilMs = Math.max(this.#pausedUntilMs, nowMs) + (horizonMs * bytes) / Math.max(1, remainingBytes);
     }
   }
@@ -121,34 +134,34 @@ export class CatchUp {
   onProgress(peers: readonly { readonly id: NodeId; readonly matchIndex: number }[], nowMs: number): void {
     const { budgetBytes, timeoutMs } = this.#options;
     for (const [id, follower] of this.#followers) {
-      if (follower.creditBytes === undefined) continue;
+      if (follower.throttleAboveBytes === undefined) continue;
       const matchIndex = peers.find((peer) => peer.id === id)?.matchIndex;
       if (matchIndex !== undefined && matchIndex > follower.index) {
         const mark = this.#marks.findLast(({ index }) => index <= matchIndex);
-        const receivedBytes = Math.max(0, (mark?.bytes ?? 0) - follower.atBytes);
+        const receivedBytes = Math.max(0, (mark?.bytes ?? 0) - follower.totalBytesAtIndex);
         follower.index = matchIndex;
-        follower.heardMs = nowMs;
-        follower.atBytes += receivedBytes;
-        follower.creditBytes += receivedBytes / 2;
+        follower.lastHeardAtMs = nowMs;
+        follower.totalBytesAtIndex += receivedBytes;
+        follower.throttleAboveBytes += receivedBytes / 2;
       }
-      const isClose = this.#totalBytes - follower.atBytes <= markBytes + budgetBytes() / 64;
+      const isClose = this.#totalBytes - follower.totalBytesAtIndex <= markBytes + budgetBytes() * caughtUpFraction;
       const hasCaughtUp = isClose && matchIndex === follower.index;
       if (matchIndex === undefined || hasCaughtUp) this.#followers.delete(id);
-      else if (nowMs - follower.heardMs > timeoutMs) this.#giveUp(id, nowMs);
+      else if (nowMs - follower.lastHeardAtMs > timeoutMs) this.#giveUp(id, nowMs);
     }
     const { keptAfter } = this;
     this.#marks = this.#marks.filter(({ index }) => index > keptAfter);
   }
 
   #giveUp(id: NodeId, nowMs: number): void {
-    const { heardMs, atBytes } = this.#followers.get(id)!;
+    const { lastHeardAtMs, totalBytesAtIndex } = this.#followers.get(id)!;
     this.#followers.delete(id);
     const reason =
-      nowMs - heardMs > this.#options.silenceMs
+      nowMs - lastHeardAtMs > this.#options.silenceMs
         ? 'it has stopped acknowledging data; check that node and its network'
         : 'clients are writing faster than it can receive; reduce large writes until it is ready, or give it more bandwidth';
     this.#options.logger.warn(
-      { to: id, backlogBytes: this.#totalBytes - atBytes },
+      { to: id, backlogBytes: this.#totalBytes - totalBytesAtIndex },
       `a member is not catching up and may need another snapshot, because ${reason}`,
     );
   }

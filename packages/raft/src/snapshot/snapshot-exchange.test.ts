@@ -28,13 +28,13 @@ function exchangeWith(options: Partial<ConstructorParameters<typeof SnapshotExch
     clock: new HandClock(),
     logger: silentLogger,
     defer: (run) => run(),
-    firstTransfer: 1,
+    firstTransferId: 1,
     chunkBytes: 100,
     window: 8,
     timeoutMs: 1000,
     resendMs: 100,
-    isBusy: () => false,
-    release: async () => {},
+    isOtherSnapshotOpen: () => false,
+    closeOtherSnapshot: async () => {},
     state: () => ({
       index: 9,
       term: 3,
@@ -43,7 +43,7 @@ function exchangeWith(options: Partial<ConstructorParameters<typeof SnapshotExch
     term: () => 3,
     leader: () => undefined,
     onSent: () => {},
-    report: (to, ok) => void reports.push([to, ok]),
+    reportToCore: (to, ok) => void reports.push([to, ok]),
     onRestored: () => {},
     step: () => {},
     onUnrecoverable: () => {},
@@ -57,12 +57,12 @@ test('if the core requests a snapshot while the receiver gets one that it asked 
   // The receiver lost its state and requests a snapshot. This transfer restores only the state machine; the receiver's
   // core is not informed.
   exchange.onAck(2, { transfer: 0, next: 0, status: 'wanted' });
-  assert.equal(exchange.sending, 1);
+  assert.equal(exchange.activeSendCount, 1);
   exchange.send(2);
   assert.deepEqual(reports, [[2, false]]);
   const last = sent.at(-1)!;
   exchange.onAck(2, { transfer: last.transfer, next: last.sequence + 1, status: 'done' });
-  assert.equal(exchange.sending, 0);
+  assert.equal(exchange.activeSendCount, 0);
   exchange.send(2);
   assert.equal(sent.filter(({ type }) => type === 'begin').length, 2);
   assert.deepEqual(reports, [[2, false]]);

@@ -1,7 +1,7 @@
 import type { Clock, Logger } from '@dcache/base';
 import type { NodeId, SnapshotMetadata } from '../core/message.js';
 import { messageOf, RaftError } from '../errors.js';
-import type { LogStorage, StoredSnapshot } from '../log/storage.js';
+import type { LogStorage, SnapshotFile, StoredSnapshot } from '../log/storage.js';
 import type { StateMachine } from '../state-machine.js';
 import type { SnapshotAck, SnapshotPiece } from '../wire/snapshot-frame.js';
 import type { Transport } from '../wire/transport.js';
@@ -20,15 +20,16 @@ export interface SnapshotExchangeOptions {
   readonly logger: Logger;
   readonly defer: (run: () => void) => void;
   readonly catchUp?: CatchUp;
-  readonly firstTransfer: number;
+  readonly firstTransferId: number;
   readonly chunkBytes: number;
+  /** Maximum number of unacknowledged pieces per transfer. */
   readonly window: number;
   readonly timeoutMs: number;
   readonly resendMs: number;
   /** Whether a snapshot of the state machine is open elsewhere. */
-  readonly isBusy: () => boolean;
+  readonly isOtherSnapshotOpen: () => boolean;
   /** Closes the snapshot of the state machine that is open elsewhere. Resolves when it is closed. */
-  readonly release: () => Promise<void>;
+  readonly closeOtherSnapshot: () => Promise<void>;
   /** The log position of the state machine. */
   readonly state: () => SnapshotMetadata;
   readonly term: () => number;
@@ -36,7 +37,7 @@ export interface SnapshotExchangeOptions {
   readonly leader: () => NodeId | undefined;
   readonly onSent: (to: NodeId, metadata: SnapshotMetadata, stateBytes: number) => void;
   /** Tells the core whether its snapshot arrived. */
-  readonly report: (to: NodeId, ok: boolean) => void;
+  readonly reportToCore: (to: NodeId, ok: boolean) => void;
   /** Called after the state machine has been restored from a snapshot. */
   readonly onRestored: (from: NodeId, metadata: SnapshotMetadata) => void;
   /** Passes a snapshot from a leader of `term` to the core. */
@@ -63,7 +64,7 @@ export class SnapshotExchange {
   readonly #receiver: SnapshotReceiver;
   /** The nodes that refused a snapshot, and when. They are receiving another one, or cannot receive one now. */
   readonly #refusedAtMs = new Map<NodeId, number>();
-  #nextTransfer: number;
+  #nextTransferId: number;
   /** Invariant: while this is not `intact`, no entries are applied and no data is read. */
   #state: 'intact' | 'restoring' | 'lost' = 'intact';
   #lostAtMs = 0;
@@ -73,7 +74,7 @@ export class SnapshotExchange {
 
   constructor(options: SnapshotExchangeOptions) {
     this.#options = options;
-    this.#nextTransfer = options.firstTransfer;
+    this.#nextTransferId = options.firstTransferId;
     this.#receiver = new SnapshotReceiver({
       timeoutMs: options.timeoutMs,
       silenceMs: 2 * options.resendMs,
@@ -90,36 +91,39 @@ export class SnapshotExchange {
   }
 
   /** Number of transfers to other nodes. */
-  get sending(): number {
+  get activeSendCount(): number {
     return this.#senders.size;
   }
 
   /** Whether a snapshot can start now. Only one can be open, because it keeps old versions of the data in memory. */
   get canSend(): boolean {
-    return this.isStateIntact && this.#senders.size === 0 && !this.#options.isBusy();
+    return this.isStateIntact && this.#senders.size === 0 && !this.#options.isOtherSnapshotOpen();
   }
 
   /** The lowest index of the transfers in progress, or undefined. The receivers will need the entries after it. */
-  get lowestSending(): number | undefined {
+  get lowestSendingIndex(): number | undefined {
     let lowest: number | undefined;
     for (const sender of this.#senders.values())
       if (lowest === undefined || sender.metadata.index < lowest) lowest = sender.metadata.index;
     return lowest;
   }
 
-  /** Sends the current state. The core learns of a failure through `report`. */
+  /**
+   * Sends the current state. Set `requested` if the receiver asked for it because it lost its state. Otherwise, the
+   * core asked for it, and learns the outcome through `reportToCore`.
+   */
   send(to: NodeId, requested = false): void {
     const activeSender = this.#senders.get(to);
     if (activeSender !== undefined) {
       // Neither node's core is told about a transfer that the receiver requested. Report a failure, so that this node's
       // core tries again later.
-      if (!requested && activeSender.requested) this.#options.report(to, false);
+      if (!requested && activeSender.requested) this.#options.reportToCore(to, false);
       return;
     }
     const refusedAtMs = this.#refusedAtMs.get(to) ?? Number.NEGATIVE_INFINITY;
     const hasRefused = !requested && this.#options.clock.monotonicMs() - refusedAtMs < this.#options.resendMs;
     if (!this.canSend || this.#isStopped || hasRefused) {
-      this.#options.report(to, false);
+      this.#options.reportToCore(to, false);
       return;
     }
     const { clock, defer, chunkBytes, window, timeoutMs, resendMs, transport, catchUp } = this.#options;
@@ -127,7 +131,7 @@ export class SnapshotExchange {
     catchUp?.onTransfer(to, metadata.index, clock.monotonicMs());
     const sender = new SnapshotSender({
       to,
-      transfer: this.#nextTransfer++,
+      transfer: this.#nextTransferId++,
       term: this.#options.term(),
       requested,
       metadata,
@@ -147,7 +151,7 @@ export class SnapshotExchange {
           this.#options.logger.warn({ to, index: metadata.index }, 'failed to deliver a snapshot');
         // Most likely, the node is receiving a snapshot from another node.
         else this.#options.logger.debug({ to, index: metadata.index }, 'the receiver rejected a snapshot');
-        if (!requested) this.#options.report(to, ok);
+        if (!requested) this.#options.reportToCore(to, ok);
       },
     });
     this.#senders.set(to, sender);
@@ -227,10 +231,7 @@ export class SnapshotExchange {
     }
   }
 
-  async #saveToDisk(
-    file: Awaited<NonNullable<ReturnType<LogStorage['writeSnapshot']>>>,
-    chunks: AsyncIterable<Uint8Array>,
-  ): Promise<StoredSnapshot> {
+  async #saveToDisk(file: SnapshotFile, chunks: AsyncIterable<Uint8Array>): Promise<StoredSnapshot> {
     try {
       for await (const chunk of chunks) await file.write(chunk);
       await file.finish();
@@ -247,7 +248,7 @@ export class SnapshotExchange {
     this.#state = 'restoring';
     try {
       this.abortSending();
-      await this.#options.release();
+      await this.#options.closeOtherSnapshot();
       const { clock, defer, stateMachine } = this.#options;
       await stateMachine.restore(inSlices(source, clock, defer), metadata);
       this.#state = 'intact';

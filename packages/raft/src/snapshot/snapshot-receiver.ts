@@ -81,7 +81,7 @@ export class SnapshotReceiver {
   }
 
   #silentMs(incoming: IncomingTransfer): number {
-    return this.#options.clock.monotonicMs() - incoming.heardMs;
+    return this.#options.clock.monotonicMs() - incoming.lastPieceAtMs;
   }
 
   /** Cancels the transfer if it has stalled. */
@@ -131,7 +131,7 @@ class IncomingTransfer implements AsyncIterable<Uint8Array> {
   /** The first sequence number that is not processed yet. */
   nextUnprocessed = 1;
   /** When the last piece arrived, on the monotonic clock. */
-  heardMs: number;
+  lastPieceAtMs: number;
   readonly #clock: Clock;
   readonly #onProcessed: (nextUnprocessed: number) => void;
   readonly #queue: SnapshotPiece[] = [];
@@ -144,13 +144,13 @@ class IncomingTransfer implements AsyncIterable<Uint8Array> {
     this.from = from;
     this.begin = begin;
     this.#clock = clock;
-    this.heardMs = clock.monotonicMs();
+    this.lastPieceAtMs = clock.monotonicMs();
     this.#onProcessed = onProcessed;
   }
 
   /** Queues the next expected piece, to be acknowledged after processing. Returns false if it was not queued. */
   enqueue(piece: SnapshotPiece): boolean {
-    this.heardMs = this.#clock.monotonicMs();
+    this.lastPieceAtMs = this.#clock.monotonicMs();
     if (piece.sequence !== this.#expectedSequence || this.#queue.length >= maxQueuedPieces) return false;
     this.#expectedSequence++;
     this.#queue.push(piece);

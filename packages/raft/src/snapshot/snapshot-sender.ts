@@ -131,6 +131,7 @@ export class SnapshotSender {
     });
   }
 
+  /** Sends pieces until the window or the transport's queue is full, or the time slice ends. */
   #pump(): void {
     const { clock, window, send } = this.#options;
     const startMs = clock.monotonicMs();

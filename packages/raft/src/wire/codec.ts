@@ -30,11 +30,17 @@ import { RaftError } from '../errors.js';
  *  bytes    length | that many bytes
  * ```
  *
- * The decoder limits its memory use: it compares each count with the remaining bytes, and with a limit far above those
- * of this package.
+ * The decoder limits its memory use: it compares each count with the remaining bytes, and with `maxItems`, which is
+ * far more than this package ever sends.
  */
 const version = 1;
 const maxItems = 1 << 18;
+/** The smallest possible encoded sizes, which the decoder uses to validate counts. */
+const minMessageBytes = 5;
+const minEntryBytes = 4;
+/** Estimated sizes of a message and of an entry, excluding their data. */
+const messageOverheadBytes = 64;
+const entryOverheadBytes = 16;
 
 // These bits are part of the protocol. Add new bits at the end, and never renumber.
 const Present = {
@@ -95,7 +101,7 @@ export function decodeMessages(bytes: Uint8Array): Message[] {
     const reader = new ByteReader(bytes);
     const actualVersion = reader.u8();
     if (actualVersion !== version) throw new BytesError(`unsupported version ${actualVersion}; expected ${version}`);
-    const count = readCount(reader, 5, 'messages');
+    const count = readCount(reader, minMessageBytes, 'messages');
     const messages: Message[] = [];
     for (let i = 0; i < count; i++) messages.push(readMessage(reader));
     reader.end();
@@ -105,8 +111,8 @@ export function decodeMessages(bytes: Uint8Array): Message[] {
 
 /** Approximate size of an encoded message, for limits. The actual size can be some tens of bytes larger. */
 export function messageSize(message: Message): number {
-  let size = 64;
-  for (const entry of message.entries) size += entry.data.length + 16;
+  let size = messageOverheadBytes;
+  for (const entry of message.entries) size += entry.data.length + entryOverheadBytes;
   return size + (message.snapshot?.data.length ?? 0);
 }
 
@@ -242,7 +248,7 @@ export function decodeOrThrow<T>(what: string, decode: () => T): T {
 }
 
 function readEntries(reader: ByteReader): Entry[] {
-  const count = readCount(reader, 4, 'entries');
+  const count = readCount(reader, minEntryBytes, 'entries');
   const entries: Entry[] = [];
   for (let i = 0; i < count; i++) {
     const entry = readEntry(reader);

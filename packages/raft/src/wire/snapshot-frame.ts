@@ -5,11 +5,11 @@ import { decodeOrThrow, readSnapshotMetadata, writeSnapshotMetadata } from './co
 
 /**
  * A snapshot is sent as numbered pieces: piece 0 describes it, pieces 1 to n contain the state, and piece n + 1 ends
- * it.
+ * it. All pieces of a snapshot have the same `transfer` ID.
  *
  * ```text
  *  piece  u8 version | u8 type | varint transfer | varint sequence | u32 crc32 of the body | body
- *         body of begin: varint term | u8 reason | metadata        of data: bytes        of end: varint state bytes
+ *         body of begin: varint term | u8 requested | metadata        of data: bytes        of end: varint state bytes
  *  ack    u8 version | u8 status | varint transfer | varint next
  * ```
  */
@@ -127,6 +127,7 @@ export function decodeSnapshotAck(bytes: Uint8Array): SnapshotAck {
   });
 }
 
+/** Checks the version byte, and returns a reader positioned after it. */
 function openFrame(bytes: Uint8Array): ByteReader {
   const reader = new ByteReader(bytes);
   const actualVersion = reader.u8();

@@ -1,10 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RaftError } from '../errors.js';
-import { type Pending, PendingProposals } from './pending.js';
+import { type PendingProposal, PendingProposals } from './pending.js';
 
 /** Adds a proposal at (`index`, `term`) and records its result. */
-function propose(pending: PendingProposals<string>, index: number, term: number, results: string[]): Pending<string> {
+function propose(
+  pending: PendingProposals<string>,
+  index: number,
+  term: number,
+  results: string[],
+): PendingProposal<string> {
   return pending.add(
     index,
     term,
@@ -19,10 +24,10 @@ test('the entry that is applied at its index settles a proposal: its own entry, 
   const pending = new PendingProposals<string>();
   const results: string[] = [];
   for (const index of [5, 6, 8]) propose(pending, index, 2, results);
-  pending.applied(4, 2, 'before');
-  pending.applied(5, 2, 'five');
-  pending.applied(6, 3, 'six');
-  pending.applied(7, 3, 'seven');
+  pending.onApplied(4, 2, 'before');
+  pending.onApplied(5, 2, 'five');
+  pending.onApplied(6, 3, 'six');
+  pending.onApplied(7, 3, 'seven');
   assert.deepEqual(results, ['5/2: five', '6/2: lost']);
   assert.equal(pending.size, 1);
 });
@@ -31,12 +36,12 @@ test('a proposal is lost only when another entry is applied at its index, not wh
   const pending = new PendingProposals<string>();
   const results: string[] = [];
   propose(pending, 5, 2, results);
-  pending.leadershipEnded(1000);
+  pending.onLeadershipEnded(1000);
   // This node is leader again and has another entry at the same index. But the old entry may still be committed through
   // another node.
   propose(pending, 5, 4, results);
   assert.deepEqual(results, []);
-  pending.applied(5, 2, 'the old one');
+  pending.onApplied(5, 2, 'the old one');
   assert.deepEqual(results, ['5/2: the old one', '5/4: lost']);
 });
 
@@ -45,8 +50,8 @@ test('after the end of the leadership, a proposal waits for some time; then its 
   const results: string[] = [];
   propose(pending, 5, 2, results);
   propose(pending, 6, 2, results);
-  pending.leadershipEnded(50);
-  pending.applied(5, 2, 'five');
+  pending.onLeadershipEnded(50);
+  pending.onApplied(5, 2, 'five');
   pending.expire(49, () => new RaftError('unknown-outcome', 'late'));
   assert.deepEqual(results, ['5/2: five']);
   pending.expire(50, () => new RaftError('unknown-outcome', 'late'));
@@ -58,7 +63,7 @@ test('the outcome of proposals that a snapshot covers is unknown', () => {
   const pending = new PendingProposals<string>();
   const results: string[] = [];
   for (const index of [5, 6, 7]) propose(pending, index, 2, results);
-  pending.coveredBySnapshot(6);
+  pending.onSnapshotInstalled(6);
   assert.deepEqual(results, ['5/2: unknown-outcome', '6/2: unknown-outcome']);
   assert.equal(pending.size, 1);
 });
@@ -68,9 +73,9 @@ test('an aborted proposal keeps its place in the queue and is settled once', () 
   const results: string[] = [];
   const aborted = propose(pending, 5, 2, results);
   propose(pending, 6, 2, results);
-  pending.giveUp(aborted, new RaftError('aborted', 'no patience'));
-  pending.applied(5, 2, 'five');
-  pending.applied(6, 2, 'six');
+  pending.abort(aborted, new RaftError('aborted', 'no patience'));
+  pending.onApplied(5, 2, 'five');
+  pending.onApplied(6, 2, 'six');
   assert.deepEqual(results, ['5/2: aborted', '6/2: six']);
 });
 
@@ -79,7 +84,7 @@ test('a hundred thousand proposals are settled in order, and the queue stays sma
   let sum = 0;
   for (let index = 1; index <= 100_000; index++) {
     pending.add(index, 1, 0, 1, (reply) => (sum += reply), assert.fail);
-    if (index > 10) pending.applied(index - 10, 1, 1);
+    if (index > 10) pending.onApplied(index - 10, 1, 1);
   }
   assert.equal(sum, 99_990);
   assert.equal(pending.size, 10);

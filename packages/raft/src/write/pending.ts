@@ -1,8 +1,11 @@
 import { assert } from '@dcache/base';
 import { RaftError } from '../errors.js';
 
+/** The queue is only copied to reclaim space once it starts with more than this many empty slots. */
+const minReclaimedSlots = 1024;
+
 /** A proposal whose entry is in the log and not applied yet. */
-export interface Pending<Reply> {
+export interface PendingProposal<Reply> {
   readonly index: number;
   readonly term: number;
   readonly proposedAtMs: number;
@@ -11,7 +14,7 @@ export interface Pending<Reply> {
   readonly resolve: (reply: Reply) => void;
   readonly reject: (error: RaftError) => void;
   /** True once resolved or rejected. An aborted proposal stays in the queue until its index is applied. */
-  settled: boolean;
+  isSettled: boolean;
 }
 
 /**
@@ -25,10 +28,10 @@ export interface Pending<Reply> {
  * its leadership ends, the remaining ones move to a map by index. They stay there until they are applied or expire.
  */
 export class PendingProposals<Reply> {
-  #queue: (Pending<Reply> | undefined)[] = [];
+  #queue: (PendingProposal<Reply> | undefined)[] = [];
   #head = 0;
   /** Proposals from earlier terms in which this node was leader. Several can have the same index. */
-  readonly #orphans = new Map<number, Pending<Reply>[]>();
+  readonly #orphans = new Map<number, PendingProposal<Reply>[]>();
   #orphanCount = 0;
   #appliedTerm = 0;
 
@@ -37,7 +40,7 @@ export class PendingProposals<Reply> {
     return this.#queue.length - this.#head + this.#orphanCount;
   }
 
-  /** Adds a proposal, and calls `resolve` or `reject` exactly once. Pass the result to `giveUp` to cancel it. */
+  /** Adds a proposal, and calls `resolve` or `reject` exactly once. Pass the result to `abort` to cancel it. */
   add(
     index: number,
     term: number,
@@ -45,16 +48,16 @@ export class PendingProposals<Reply> {
     expiresAtMs: number,
     resolve: (reply: Reply) => void,
     reject: (error: RaftError) => void,
-  ): Pending<Reply> {
+  ): PendingProposal<Reply> {
     const last = this.#queue[this.#queue.length - 1];
     assert(last === undefined || last.index < index, 'proposal indexes must increase');
-    const pending = { index, term, proposedAtMs, expiresAtMs, resolve, reject, settled: false };
+    const pending = { index, term, proposedAtMs, expiresAtMs, resolve, reject, isSettled: false };
     this.#queue.push(pending);
     return pending;
   }
 
   /** Rejects a proposal early. It stays in the queue. */
-  giveUp(pending: Pending<Reply>, error: RaftError): void {
+  abort(pending: PendingProposal<Reply>, error: RaftError): void {
     fail(pending, error);
   }
 
@@ -62,7 +65,7 @@ export class PendingProposals<Reply> {
    * Call it when the leadership ends. Pending entries may still be applied. The proposals expire at `expiresAtMs`, if
    * that is finite.
    */
-  leadershipEnded(expiresAtMs: number): void {
+  onLeadershipEnded(expiresAtMs: number): void {
     while (this.#head < this.#queue.length) {
       const pending = this.#shift();
       if (Number.isFinite(expiresAtMs)) pending.expiresAtMs = expiresAtMs;
@@ -79,7 +82,7 @@ export class PendingProposals<Reply> {
    * Settles the proposals at `index`, after an entry of `term` was applied there with the result `reply`. If this entry
    * was proposed here, returns the time of the proposal, else undefined.
    */
-  applied(index: number, term: number, reply: Reply): number | undefined {
+  onApplied(index: number, term: number, reply: Reply): number | undefined {
     let proposedAtMs: number | undefined;
     if (this.#orphanCount > 0) proposedAtMs = this.#settleOrphans(index, term, reply);
     // Entries from earlier terms can no longer be applied. Fail those proposals now, because an idle cluster might
@@ -97,7 +100,7 @@ export class PendingProposals<Reply> {
   }
 
   /** Rejects all proposals up to `index`. A snapshot contains their entries, so their results are unknown. */
-  coveredBySnapshot(index: number): void {
+  onSnapshotInstalled(index: number): void {
     this.#failWhere(
       (pending) => pending.index <= index,
       (at) => new RaftError('unknown-outcome', `index ${at} was applied as part of a snapshot`),
@@ -114,7 +117,7 @@ export class PendingProposals<Reply> {
     this.#failWhere(() => true, createError);
   }
 
-  #failWhere(matches: (pending: Pending<Reply>) => boolean, createError: (index: number) => RaftError): void {
+  #failWhere(matches: (pending: PendingProposal<Reply>) => boolean, createError: (index: number) => RaftError): void {
     for (const [index, orphans] of this.#orphans) {
       const remainingOrphans = orphans.filter((pending) => !matches(pending));
       if (remainingOrphans.length === orphans.length) continue;
@@ -138,10 +141,10 @@ export class PendingProposals<Reply> {
     return proposedAtMs;
   }
 
-  #shift(): Pending<Reply> {
+  #shift(): PendingProposal<Reply> {
     const head = this.#queue[this.#head]!;
     this.#queue[this.#head++] = undefined;
-    if (this.#head > 1024 && this.#head * 2 > this.#queue.length) {
+    if (this.#head > minReclaimedSlots && this.#head * 2 > this.#queue.length) {
       this.#queue = this.#queue.slice(this.#head);
       this.#head = 0;
     }
@@ -149,21 +152,25 @@ export class PendingProposals<Reply> {
   }
 }
 
-function settle<Reply>(pending: Pending<Reply>, term: number, reply: Reply): number | undefined {
+/**
+ * Resolves the proposal if the applied entry has its term, and returns when it was proposed. Otherwise, rejects it as
+ * lost and returns undefined.
+ */
+function settle<Reply>(pending: PendingProposal<Reply>, term: number, reply: Reply): number | undefined {
   if (pending.term !== term) {
     const message = `another entry, of term ${term}, was applied at index ${pending.index}: the proposal of term ${pending.term} was not applied`;
     fail(pending, new RaftError('lost', message));
     return undefined;
   }
-  if (!pending.settled) {
-    pending.settled = true;
+  if (!pending.isSettled) {
+    pending.isSettled = true;
     pending.resolve(reply);
   }
   return pending.proposedAtMs;
 }
 
-function fail<Reply>(pending: Pending<Reply>, error: RaftError): void {
-  if (pending.settled) return;
-  pending.settled = true;
+function fail<Reply>(pending: PendingProposal<Reply>, error: RaftError): void {
+  if (pending.isSettled) return;
+  pending.isSettled = true;
   pending.reject(error);
 }

@@ -14,11 +14,11 @@ test('after a leadership transfer, pending writes wait longer than after a loss 
       proposalTimeoutMs: 10_000,
       outcomeTimeoutMs: 1_000,
     });
-    const waiting = proposals.wait(5, 2);
-    proposals.leadershipEnded(handedOverTerm);
+    const waiting = proposals.waitForResult(5, 2);
+    proposals.onLeadershipEnded(handedOverTerm);
     clock.pass(1_000);
     proposals.tick();
-    proposals.applied(5, 2, 'applied');
+    proposals.onApplied(5, 2, 'applied');
     outcomes.push(await waiting.then(String, (error) => error.code));
   };
   await ended(1);

@@ -36,7 +36,7 @@ export class Proposals<Reply> {
    * Returns an error if proposing `data` would exceed a limit. Throws a `TypeError` unless `data` is a non-empty
    * `Uint8Array`.
    */
-  refusal(data: Uint8Array): RaftError | undefined {
+  validate(data: Uint8Array): RaftError | undefined {
     const { maxProposalBytes, maxPendingProposals } = this.#options;
     if (!(data instanceof Uint8Array) || data.length === 0) throw new TypeError('data must be a non-empty Uint8Array');
     if (data.length > maxProposalBytes)
@@ -47,10 +47,10 @@ export class Proposals<Reply> {
   }
 
   /** Resolves with the result of the entry at (`index`, `term`) in this leader's log. */
-  wait(index: number, term: number, signal?: AbortSignal): Promise<Reply | ConfState | undefined> {
+  waitForResult(index: number, term: number, signal?: AbortSignal): Promise<Reply | ConfState | undefined> {
     const nowMs = this.#options.clock.monotonicMs();
     // The node can lose and regain leadership between two turns.
-    if (term !== this.#term) this.leadershipEnded();
+    if (term !== this.#term) this.onLeadershipEnded();
     this.#term = term;
     const expiresAtMs = nowMs + this.#options.proposalTimeoutMs;
     return new Promise((resolve, reject) => {
@@ -69,7 +69,7 @@ export class Proposals<Reply> {
     signal: AbortSignal,
   ): void {
     const abort = (): void =>
-      this.#pending.giveUp(
+      this.#pending.abort(
         pending,
         new RaftError('aborted', `aborted before index ${index} was applied`, { cause: signal.reason }),
       );
@@ -91,9 +91,9 @@ export class Proposals<Reply> {
   }
 
   /** Called when an entry was applied at (`index`, `term`) with this result. */
-  applied(index: number, term: number, reply: Reply | ConfState | undefined): void {
+  onApplied(index: number, term: number, reply: Reply | ConfState | undefined): void {
     if (this.#pending.size === 0) return;
-    const proposedAtMs = this.#pending.applied(index, term, reply);
+    const proposedAtMs = this.#pending.onApplied(index, term, reply);
     if (proposedAtMs !== undefined) this.latency.observe((this.#options.clock.monotonicMs() - proposedAtMs) / 1000);
   }
 
@@ -102,15 +102,15 @@ export class Proposals<Reply> {
    * Proposals from `handedOverTerm`, the term of the last leadership transfer, keep their original timeout, because the
    * new leader has all of their entries and only needs to commit them.
    */
-  leadershipEnded(handedOverTerm?: number): void {
+  onLeadershipEnded(handedOverTerm?: number): void {
     const { clock, outcomeTimeoutMs } = this.#options;
     const wasTransferred = handedOverTerm === this.#term;
-    this.#pending.leadershipEnded(wasTransferred ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);
+    this.#pending.onLeadershipEnded(wasTransferred ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);
   }
 
   /** Called when a snapshot up to `index` was installed. */
-  coveredBySnapshot(index: number): void {
-    this.#pending.coveredBySnapshot(index);
+  onSnapshotInstalled(index: number): void {
+    this.#pending.onSnapshotInstalled(index);
   }
 
   /** Rejects expired proposals. */

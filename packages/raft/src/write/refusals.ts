@@ -28,15 +28,15 @@ export function diskFullError({ id, peers }: Status): RaftError {
 
 /**
  * Returns an error if `target` should not take over leadership because its disk is full. If the caller did not choose
- * `target` (`isNamed` is false), it is the best candidate, so all other responsive voters are full too. In that case,
- * an unresponsive target is not reported as full.
+ * `target` (`isExplicit` is false), it is the best candidate, so all other responsive voters are full too. In that
+ * case, an unresponsive target is not reported as full.
  */
-export function successorRefusal(status: Status, target: NodeId, isNamed: boolean): RaftError | undefined {
+export function validateSuccessor(status: Status, target: NodeId, isExplicit: boolean): RaftError | undefined {
   const { hasRoom, isSilent } = status.peers.find(({ id }) => id === target) ?? {};
-  if (hasRoom !== false || (isSilent && !isNamed)) return undefined;
+  if (hasRoom !== false || (isSilent && !isExplicit)) return undefined;
   const clusterError = diskFullError(status);
-  const full = isNamed ? [target] : clusterError.full.filter((id) => id !== status.id);
-  const silent = isNamed ? [] : clusterError.silent;
+  const full = isExplicit ? [target] : clusterError.full.filter((id) => id !== status.id);
+  const silent = isExplicit ? [] : clusterError.silent;
   const message = `${noSpaceMessage(status.id, full, silent)}, so the new leader could not accept writes`;
   return new RaftError('disk-full', message, { full, silent });
 }
@@ -51,7 +51,7 @@ function noSpaceMessage(self: NodeId, full: readonly NodeId[], silent: readonly 
  * Returns an error if the core would reject the change now. Check this before proposing: the core replaces a rejected
  * change with an empty entry, so retries would grow the log while nothing is committed.
  */
-export function changeRefusal(core: RawNode, change: ConfChange): RaftError | undefined {
+export function validateConfChange(core: RawNode, change: ConfChange): RaftError | undefined {
   const refusal = core.confChangeRefusal(change);
   if (refusal === undefined) return undefined;
   if (refusal === 'invalid' || refusal === 'malformed')
@@ -60,7 +60,7 @@ export function changeRefusal(core: RawNode, change: ConfChange): RaftError | un
 }
 
 /** The index and term of a proposal. Throws the matching `RaftError` if the core dropped it. */
-export function appendedPosition(core: RawNode, result: ProposeResult): Extract<ProposeResult, { status: 'appended' }> {
+export function requireAppended(core: RawNode, result: ProposeResult): Extract<ProposeResult, { status: 'appended' }> {
   if (result.status === 'appended') return result;
   const reason = result.status === 'dropped' ? result.reason : 'not-forwarding';
   if (reason === 'transferring') throw handingOverError();
