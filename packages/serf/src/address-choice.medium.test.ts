@@ -3,16 +3,16 @@ import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import { mock, test } from 'node:test';
 import { start } from '#test/node.js';
-import { AddressChoice } from './address-choice.js';
+import { AddressSelector } from './address-choice.js';
 
 const at = (address: string): object => ({ address, family: address.includes(':') ? 'IPv6' : 'IPv4' });
 // The second network is the loopback, so that a member can connect to it.
 mock.method(os, 'networkInterfaces', () => ({ first: [at('172.18.0.2')], second: [at('127.0.0.1'), at('fd12::2')] }));
 syncBuiltinESMExports();
 
-function choiceOf(alive = 1, ...failed: string[]): AddressChoice {
+function choiceOf(alive = 1, ...failed: string[]): AddressSelector {
   const roster = { count: () => alive, withStatus: () => failed.map((address) => ({ address })) };
-  return new AddressChoice({ roster, self: { address: '172.18.0.2' } } as never, false);
+  return new AddressSelector({ roster, self: { address: '172.18.0.2' } } as never, false);
 }
 
 const contact = { localAddress: '::ffff:127.0.0.1', remoteAddress: '::ffff:127.0.0.9' };

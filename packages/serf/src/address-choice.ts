@@ -10,8 +10,8 @@ export type ConnectionEnds = Pick<Socket, 'localAddress' | 'remoteAddress'>;
  * member knows it, the member adopts the local address of a connection with another host, because that address is known
  * to work.
  */
-export class AddressChoice {
-  /** Number of exchanges that have sent the current address and are waiting for a response. */
+export class AddressSelector {
+  /** Number of state exchanges that have sent the current address and are waiting for a response. */
   pendingExchanges = 0;
   readonly #core: SerfCore;
   readonly #acceptsIpv6: boolean;
@@ -35,6 +35,7 @@ export class AddressChoice {
   /** Returns the address to announce from now on, or undefined to keep the current one. */
   choose({ localAddress = '', remoteAddress }: ConnectionEnds): Uint8Array | undefined {
     if (this.pendingExchanges > 0 || localAddress === remoteAddress) return undefined;
+    // A dual-stack socket reports an IPv4 address in its IPv4-mapped form.
     const address = localAddress.replace(/^::ffff:/, '');
     return this.candidates.includes(address) ? parseAddress(address) : undefined;
   }

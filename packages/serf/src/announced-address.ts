@@ -3,6 +3,9 @@ import { networkInterfaces } from 'node:os';
 
 type Family = 'IPv4' | 'IPv6';
 
+/** Names of the bridge interfaces that container runtimes and hypervisors create. */
+const bridgeNamePattern = /^(docker|br-|virbr|lx[cd]br|podman|cni|bridge\d|vmnet|vboxnet)/;
+
 export interface InterfaceAddress {
   /** The name of the network interface. */
   readonly name?: string;
@@ -33,9 +36,10 @@ export function announcedAddress(
   ];
   // A link-local IPv6 address needs a zone, which gossip cannot carry.
   const candidates = addresses.filter(({ address }) => !/^fe[89ab].:/i.test(address));
-  return candidates.sort(
-    (a, b) => sortKeys.map((sortKey) => Number(sortKey(a)) - Number(sortKey(b))).find(Boolean) ?? 0,
-  )[0]?.address;
+  // The first key that differs decides the order.
+  const compare = (a: InterfaceAddress, b: InterfaceAddress): number =>
+    sortKeys.map((sortKey) => Number(sortKey(a)) - Number(sortKey(b))).find(Boolean) ?? 0;
+  return candidates.sort(compare)[0]?.address;
 }
 
 /**
@@ -51,10 +55,11 @@ export function otherAddresses(
   addresses: readonly InterfaceAddress[] = interfaceAddresses(),
 ): string[] {
   const announcedInterface = addresses.find(({ address }) => address === currentAddress);
+  // Accept IPv4 addresses unless they are link-local, and only unique local IPv6 addresses (fc00::/7).
   const isStable = ({ address, family }: InterfaceAddress): boolean =>
     family === 'IPv4' ? !address.startsWith('169.254.') : /^f[cd]..:/i.test(address);
   return addresses
-    .filter(({ name = '' }) => !/^(docker|br-|virbr|lx[cd]br|podman|cni|bridge\d|vmnet|vboxnet)/.test(name))
+    .filter(({ name = '' }) => !bridgeNamePattern.test(name))
     .filter(
       (candidate) =>
         isStable(candidate) &&
@@ -64,7 +69,7 @@ export function otherAddresses(
 }
 
 function interfaceAddresses(): InterfaceAddress[] {
-  const routes = { IPv4: defaultRoutes(routeTable('route')), IPv6: defaultRoutes(routeTable('ipv6_route')) };
+  const routes = { IPv4: defaultRoutes(readRouteTable('route')), IPv6: defaultRoutes(readRouteTable('ipv6_route')) };
   return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses
       .filter(({ internal }) => !internal)
@@ -78,13 +83,14 @@ export function defaultRoutes(table: string): Map<string, number> {
   for (const line of table.split('\n')) {
     const columns = line.trim().split(/\s+/);
     // A default route has an all-zero destination and a zero prefix length (IPv6) or mask (IPv4).
+    // IPv6 columns: 5 metric (hexadecimal), 9 interface. IPv4 columns: 0 interface, 1 destination, 6 metric, 7 mask.
     if (/^0{32} 00 /.test(line)) metrics.set(columns[9]!, Number.parseInt(columns[5]!, 16));
     else if (columns[1] === '00000000' && columns[7] === '00000000') metrics.set(columns[0]!, Number(columns[6]));
   }
   return metrics;
 }
 
-function routeTable(name: string): string {
+function readRouteTable(name: string): string {
   try {
     return readFileSync(`/proc/net/${name}`, 'utf8');
   } catch {

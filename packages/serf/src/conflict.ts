@@ -3,7 +3,7 @@ import type { SerfEvent } from './core/effects.js';
 import { sameEndpoint } from './core/members.js';
 import type { Endpoint } from './core/message.js';
 import { SerfError } from './errors.js';
-import { describe } from './host.js';
+import { describeEndpoint } from './host.js';
 import type { QueryHandle } from './query.js';
 import { decodeConflictResponse } from './wire/internal.js';
 import { WireError } from './wire/msgpack.js';
@@ -63,8 +63,8 @@ export class ConflictVote {
 
   onConflict(event: Extract<SerfEvent, { type: 'conflict' }>): void {
     const { name, mine, tags } = event;
-    const conflict = { name, mine, existing: describe(event.existing), other: describe(event.other) };
-    if (this.#shouldLog(`${name} ${conflict.other}`))
+    const conflict = { name, mine, existing: describeEndpoint(event.existing), other: describeEndpoint(event.other) };
+    if (this.#claimLogSlot(`${name} ${conflict.other}`))
       this.#setup.logger.warn(
         conflict,
         'member name seen at two addresses; either the member moved or two members share the name',
@@ -82,8 +82,11 @@ export class ConflictVote {
       });
   }
 
-  /** Whether to log this conflict now. If both members stay, it is reported again with every push/pull. */
-  #shouldLog(conflictKey: string): boolean {
+  /**
+   * Rate-limits logging: returns whether the conflict may be logged now, and if so, records that it was. If both
+   * members stay, the conflict is reported again with every state exchange.
+   */
+  #claimLogSlot(conflictKey: string): boolean {
     const nowMs = this.#setup.nowMs();
     for (const [loggedKey, atMs] of this.#loggedAtMs)
       if (nowMs - atMs >= relogIntervalMs) this.#loggedAtMs.delete(loggedKey);
@@ -97,12 +100,12 @@ export class ConflictVote {
     const { keepsName, onLost, isReachable, nowMs } = this.#setup;
     const startedAtMs = nowMs();
     for (;;) {
-      const fault = await this.#collectVotes(name);
+      const lossReason = await this.#collectVotes(name);
       // Check `keepsName` again, because its result may have changed during the vote.
-      if (fault === undefined || keepsName(report)) return;
+      if (lossReason === undefined || keepsName(report)) return;
       // The loop needs no delay, because each vote takes a few seconds.
       if ((await isReachable(other, name)) || nowMs() - startedAtMs >= detectionMs)
-        return onLost(new SerfError('conflict', fault));
+        return onLost(new SerfError('conflict', lossReason));
     }
   }
 
@@ -124,7 +127,8 @@ export class ConflictVote {
         logger.warn({ from: item.from, error: error.message }, 'failed to decode a name conflict vote');
       }
     }
-    if (answers === 0 ? !isNewcomer : matching >= Math.floor(answers / 2) + 1) {
+    const hasWon = answers === 0 ? !isNewcomer : matching >= Math.floor(answers / 2) + 1;
+    if (hasWon) {
       logger.info({ name, matching, answers }, 'won the name conflict vote; keeping the name');
       return undefined;
     }

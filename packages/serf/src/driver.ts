@@ -1,10 +1,10 @@
 import type { Clock, Logger } from '@dcache/base';
-import type { AddressChoice, ConnectionEnds } from './address-choice.js';
+import type { AddressSelector, ConnectionEnds } from './address-choice.js';
 import type { SerfEvent, StreamPing } from './core/effects.js';
 import type { Endpoint, PushPullState, SwimMessage } from './core/message.js';
 import type { SerfCore } from './core/serf.js';
 import { SerfError } from './errors.js';
-import { describe } from './host.js';
+import { describeEndpoint } from './host.js';
 import { PoolGuard, type PoolRule } from './pool-guard.js';
 import type { Transport } from './transport.js';
 import { type CachingCodec, encodeMessage } from './wire/codec.js';
@@ -18,7 +18,7 @@ export interface DriverSetup extends PacketOptions {
   readonly codec: CachingCodec;
   readonly transport: Transport;
   /** Undefined if this member's address was configured explicitly. */
-  readonly addressChoice: AddressChoice | undefined;
+  readonly addressSelector: AddressSelector | undefined;
   /** Decides whether a node belongs to this pool. If undefined, every node is accepted. */
   readonly poolRule: PoolRule | undefined;
   readonly clock: Clock;
@@ -59,6 +59,8 @@ const conflictPingTimeoutMs = 1_000;
 /** libuv reads at most this many datagrams in one turn. After that many, more may be waiting. */
 const datagramsPerTurn = 16;
 const maxDrainTurns = 64;
+/** The longest delay that `setTimeout` supports. */
+const maxTimerDelayMs = 0x7fff_ffff;
 
 /** Runs the core: passes time and messages to it, and processes its effects. Everything runs on the event loop. */
 export class Driver {
@@ -118,7 +120,8 @@ export class Driver {
       for (const fault of faults) this.onFault('packet', fault, from);
       this.run((core, nowMs) => {
         for (const message of messages)
-          if (message.type !== 'alive' || this.#poolGuard?.admits(message) !== false) core.step(nowMs, from, message);
+          if (message.type !== 'alive' || this.#poolGuard?.screenClaim(message) !== false)
+            core.step(nowMs, from, message);
       });
     } catch (error) {
       this.onFault('packet', error as Error, from);
@@ -146,6 +149,7 @@ export class Driver {
         }
         return encodeMessage({ type: 'ack', seqNo: message.seqNo });
       case 'user':
+        // The core does not use the sender's address for user messages, so pass a placeholder.
         this.run((core, nowMs) => core.step(nowMs, { addr: new Uint8Array(4), port: 0 }, message));
         return undefined;
       default:
@@ -157,14 +161,14 @@ export class Driver {
   onFault(channel: 'packet' | 'stream', error: Error, from?: Endpoint): void {
     if (channel === 'packet') this.counters.packetFaults++;
     else this.counters.streamFaults++;
-    const peer = from === undefined ? {} : { from: describe(from) };
+    const peer = from === undefined ? {} : { from: describeEndpoint(from) };
     this.#setup.logger.debug({ ...peer, error: error.message }, `dropped a ${channel}`);
   }
 
   /** Exchanges the complete state with a member. `isJoin` is false for periodic syncs. Rejects with a `SerfError`. */
   async pushPull(to: Endpoint, isJoin: boolean, options: PushPullOptions = {}): Promise<void> {
     const { ignoreOldEvents = false, signal, onResponse, onConnect, timeoutMs } = options;
-    const { transport, streamTimeoutMs, addressChoice = { pendingExchanges: 0 } } = this.#setup;
+    const { transport, streamTimeoutMs, addressSelector = { pendingExchanges: 0 } } = this.#setup;
     if (options.checksPool && this.#poolGuard) await this.#checkPool(this.#poolGuard, to, options);
     this.counters.streamsOut++;
     let isSent = false;
@@ -172,16 +176,16 @@ export class Driver {
       const state = this.#encodeLocalState(ends, isJoin);
       isSent = true;
       onConnect?.();
-      addressChoice.pendingExchanges++;
+      addressSelector.pendingExchanges++;
       return state;
     };
     const response = await transport
       .exchange(to, buildRequest, timeoutMs ?? 2 * streamTimeoutMs, signal)
       .finally(() => {
-        if (isSent) addressChoice.pendingExchanges--;
+        if (isSent) addressSelector.pendingExchanges--;
       });
     if (response.type !== 'push-pull')
-      throw new SerfError('protocol', `${describe(to)} responded to a push/pull with ${response.type}`);
+      throw new SerfError('protocol', `${describeEndpoint(to)} responded to a push/pull with ${response.type}`);
     if (this.#isStopped) throw new SerfError('not-running', 'the node has stopped');
     this.counters.pushPulls++;
     this.#merge(response.state, ignoreOldEvents, onResponse);
@@ -197,26 +201,26 @@ export class Driver {
     this.counters.streamsOut++;
     const reply = await transport.exchange(to, buildRequest, timeoutMs ?? 2 * streamTimeoutMs, signal);
     if (this.#isStopped) throw new SerfError('not-running', 'the node has stopped');
-    if (reply.type === 'push-pull' && guard.accepts(to, reply.state.nodes)) return;
+    if (reply.type === 'push-pull' && guard.acceptsMemberList(to, reply.state.nodes)) return;
     this.run((_, nowMs) => guard.failMembersAt(nowMs, to));
-    throw new SerfError('refused', `the node at ${describe(to)} belongs to another pool`);
+    throw new SerfError('refused', `the node at ${describeEndpoint(to)} belongs to another pool`);
   }
 
   /** Starts a push/pull that the application did not request. Never rejects. */
   #backgroundPushPull(to: Endpoint, isJoin: boolean): Promise<void> {
     return this.pushPull(to, isJoin, { checksPool: true }).catch((error: Error) =>
-      this.#setup.logger.debug({ to: describe(to), error: error.message }, 'push/pull failed'),
+      this.#setup.logger.debug({ to: describeEndpoint(to), error: error.message }, 'push/pull failed'),
     );
   }
 
   /** Encodes this member's state for a push/pull, after using the connection to correct a guessed address. */
   #encodeLocalState(ends: ConnectionEnds, isJoin: boolean): Uint8Array {
-    const { core, addressChoice, logger } = this.#setup;
-    const addr = this.#isStopped ? undefined : addressChoice?.choose(ends);
+    const { core, addressSelector, logger } = this.#setup;
+    const addr = this.#isStopped ? undefined : addressSelector?.choose(ends);
     if (addr) {
       this.run((_, nowMs) => core.setAddress(nowMs, addr));
       logger.info(
-        { address: describe(core.endpoint) },
+        { address: describeEndpoint(core.endpoint) },
         'advertising the local address of a connection with another host',
       );
     }
@@ -245,7 +249,7 @@ export class Driver {
       }
       for (const ping of streamPings) this.#streamPing(ping);
       for (const { to, node, join } of pushPulls) {
-        logger.debug({ node, to: describe(to) }, join ? 'trying to reach a failed member' : 'push/pull');
+        logger.debug({ node, to: describeEndpoint(to) }, join ? 'trying to reach a failed member' : 'push/pull');
         void this.#backgroundPushPull(to, join);
       }
       for (const event of events) {
@@ -308,7 +312,7 @@ export class Driver {
     this.#cancelTimer?.();
     this.#timerAtMs = dueAtMs + slackMs;
     // A timer can fire a fraction of a millisecond too early. A delay of less than one millisecond does not matter.
-    const delayMs = Math.min(0x7fff_ffff, Math.max(1, Math.ceil(dueAtMs - clock.monotonicMs())));
+    const delayMs = Math.min(maxTimerDelayMs, Math.max(1, Math.ceil(dueAtMs - clock.monotonicMs())));
     const tick = (): void => {
       this.#cancelTimer = undefined;
       if (this.nowMs - dueAtMs - slackMs > pauseThresholdMs) this.#drainSocketsThenTick(0);
@@ -329,10 +333,10 @@ export class Driver {
    */
   #drainSocketsThenTick(turn: number): void {
     const { transport } = this.#setup;
-    const receivedBefore = transport.received;
+    const receivedBefore = transport.receivedPacketCount;
     setImmediate(() => {
       if (this.#isStopped) return;
-      if (transport.received - receivedBefore >= datagramsPerTurn && turn < maxDrainTurns)
+      if (transport.receivedPacketCount - receivedBefore >= datagramsPerTurn && turn < maxDrainTurns)
         this.#drainSocketsThenTick(turn + 1);
       else this.run((core, nowMs) => core.tick(nowMs));
     });

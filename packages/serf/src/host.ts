@@ -13,6 +13,7 @@ export interface HostPort {
 
 /** Parses `host`, `host:port`, `[v6]`, `[v6]:port` or an IPv6 address without brackets. Undefined if it is invalid. */
 export function parseHostPort(text: string, defaultPort?: number): HostPort | undefined {
+  // Groups: 1 is a bracketed IPv6 address, 2 is any other host, and 3 is the port.
   const parts = /^(?:\[([^\]]*)\]|([^:]*))(?::(\d{1,5}))?$/.exec(text);
   if (parts === null) return parseAddress(text) === undefined ? undefined : { host: text, port: defaultPort };
   const host = parts[1] ?? parts[2] ?? '';
@@ -93,6 +94,7 @@ export function interfaceAddress(boundAddress: Uint8Array): Uint8Array {
   return addr;
 }
 
-export function describe(endpoint: Endpoint): string {
+/** Formats an endpoint as `host:port`. */
+export function describeEndpoint(endpoint: Endpoint): string {
   return formatEndpoint(endpoint.addr, endpoint.port);
 }

@@ -8,7 +8,7 @@ import { encodeConflictResponse, encodeKeyResponse, type KeyResponse } from './w
 /** Name prefix of Serf's internal queries, which are not passed to the application. */
 const prefix = '_serf_';
 
-export function isInternal(name: string): boolean {
+export function isInternalQuery(name: string): boolean {
   return name.startsWith(prefix);
 }
 
@@ -17,12 +17,13 @@ export interface InternalQueryContext {
   readonly keys: KeyManager;
   readonly logger: Logger;
   /** Maximum size of an encoded response. */
-  readonly responseBytes: number;
+  readonly maxResponseBytes: number;
 }
 
 /** Upper bound for the size of a response without its payload. */
 const responseOverheadBytes = 300;
 
+/** Responds to one of Serf's own queries: a ping, a name conflict vote or a key operation. */
 export function handleInternalQuery(query: IncomingQuery, context: InternalQueryContext): void {
   const { core, keys, logger } = context;
   switch (query.name) {
@@ -41,7 +42,7 @@ export function handleInternalQuery(query: IncomingQuery, context: InternalQuery
     case '_serf_remove-key':
     case '_serf_list-keys':
       keys.answer(query.name, query.payload).then(
-        (response) => respond(query, encodeToFit(response, context.responseBytes), logger),
+        (response) => respond(query, encodeToFit(response, context.maxResponseBytes), logger),
         (error: Error) => logger.warn({ query: query.name, error: error.message }, 'failed to respond to a key query'),
       );
       break;
@@ -51,13 +52,13 @@ export function handleInternalQuery(query: IncomingQuery, context: InternalQuery
 }
 
 /** Encodes a key response, dropping keys from the end until it fits. The response's message notes any truncation. */
-function encodeToFit(response: KeyResponse, responseBytes: number): Uint8Array {
+function encodeToFit(response: KeyResponse, maxResponseBytes: number): Uint8Array {
   let keyCount = response.keys.length;
   for (;;) {
     const message =
       keyCount === response.keys.length ? response.message : `truncated to ${keyCount} of ${response.keys.length}`;
     const payload = encodeKeyResponse({ ...response, keys: response.keys.slice(0, keyCount), message });
-    if (payload.length + responseOverheadBytes <= responseBytes || keyCount === 0) return payload;
+    if (payload.length + responseOverheadBytes <= maxResponseBytes || keyCount === 0) return payload;
     keyCount--;
   }
 }

@@ -7,13 +7,13 @@ import type { SerfEvent, UserEvent } from './core/effects.js';
 import type { Coordinate } from './core/message.js';
 import type { Member } from './core/roster.js';
 import { joinError, SerfError } from './errors.js';
-import { describe, resolveEndpoints } from './host.js';
-import { handleInternalQuery, isInternal } from './internal-query.js';
+import { describeEndpoint, resolveEndpoints } from './host.js';
+import { handleInternalQuery, isInternalQuery } from './internal-query.js';
 import { type JoinOptions, joinAddress } from './join.js';
 import type { KeyManager } from './keys.js';
 import { OpenQueries } from './open-queries.js';
 import { checkTags, type ResolvedOptions, resolveOptions, type SerfOptions } from './options.js';
-import { type IncomingQuery, incomingQuery, type QueryHandle, type QueryOptions } from './query.js';
+import { createIncomingQuery, type IncomingQuery, type QueryHandle, type QueryOptions } from './query.js';
 import { createRunningNode, type RunningNode } from './running-node.js';
 import { Seeker, type SeekOptions } from './seeker.js';
 import { collectStats, type SerfStats } from './stats.js';
@@ -127,7 +127,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       addresses,
       clock,
       random,
-      resolve: async (address) => (await resolveEndpoints(address, endpoint.port)).map(describe),
+      resolve: async (address) => (await resolveEndpoints(address, endpoint.port)).map(describeEndpoint),
       join: async (target, signal, onConnect) => {
         const { reached, faults } = await this.#join([target], { signal, onConnect, timeoutMs, checksPool });
         if (reached === 0) throw joinError(faults);
@@ -142,7 +142,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       onStop: () => this.#seekers.delete(seeker),
       // Never contact this member's alternative addresses. A pending exchange with itself would prevent a concurrent
       // first contact from correcting its guessed address.
-      isSelf: (target) => target === describe(endpoint) || this.otherAddresses.includes(target),
+      isSelf: (target) => target === describeEndpoint(endpoint) || this.otherAddresses.includes(target),
       isMember: (target) => core.roster.withStatus('alive').some((member) => addressOf(member) === target),
     });
     this.#seekers.add(seeker);
@@ -164,7 +164,7 @@ export class Serf extends EventEmitter<SerfEvents> {
 
   /** `host:port` at which other members reach this one. */
   get address(): string {
-    return describe(this.#requireStarted().endpoint);
+    return describeEndpoint(this.#requireStarted().endpoint);
   }
 
   /**
@@ -172,8 +172,8 @@ export class Serf extends EventEmitter<SerfEvents> {
    * that its first contact uses.
    */
   get otherAddresses(): readonly string[] {
-    const { addressChoice, endpoint } = this.#requireStarted();
-    return (addressChoice?.candidates ?? []).map(
+    const { addressSelector, endpoint } = this.#requireStarted();
+    return (addressSelector?.candidates ?? []).map(
       (host) => `${host.includes(':') ? `[${host}]` : host}:${endpoint.port}`,
     );
   }
@@ -231,7 +231,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       this.#onLeft = resolve;
       driver.run((_, nowMs) => core.leave(nowMs));
     });
-    this.#components?.snapshot?.left();
+    this.#components?.snapshot?.recordLeave();
     await this.#close('left');
   }
 
@@ -292,6 +292,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     const { core, driver, snapshot, endpoint } = node;
     this.#components = node;
     this.#state = 'running';
+    // An empty call processes the core's initial effects and starts its timer.
     driver.run(() => {});
     snapshot?.start({
       clock,
@@ -301,7 +302,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       name,
       isRunning: () => this.#state === 'running',
     });
-    logger.info({ name, address: describe(endpoint) }, 'gossip started');
+    logger.info({ name, address: describeEndpoint(endpoint) }, 'gossip started');
   }
 
   #onEvent(event: SerfEvent): void {
@@ -312,7 +313,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       case 'member-failed':
       case 'member-update':
       case 'member-reap':
-        snapshot?.memberChanged(event.type, event.member);
+        snapshot?.recordMemberEvent(event.type, event.member);
         if (event.type === 'member-leave' || event.type === 'member-failed')
           for (const seeker of this.#seekers) seeker.lost(addressOf(event.member));
         if (event.type === 'member-reap') this.#coordinates.delete(event.member.name);
@@ -330,11 +331,11 @@ export class Serf extends EventEmitter<SerfEvents> {
         this.#queries.onEvent(event);
         break;
       case 'conflict':
-        if (event.mine) this.#conflictingAddress = describe(event.other);
+        if (event.mine) this.#conflictingAddress = describeEndpoint(event.other);
         this.#vote.onConflict(event);
         break;
       case 'replaced': {
-        const message = `a newer instance of member ${this.#options.name} at ${describe(event.by)} has taken over its name`;
+        const message = `a newer instance of member ${this.#options.name} at ${describeEndpoint(event.by)} has taken over its name`;
         this.#loseName(new SerfError('conflict', message));
         break;
       }
@@ -349,14 +350,14 @@ export class Serf extends EventEmitter<SerfEvents> {
   #onQuery({ query }: Extract<SerfEvent, { type: 'query' }>): void {
     const { core, driver, keys } = this.#requireStarted();
     const limit = this.#options.timing.queryResponseSizeBytes;
-    const incoming = incomingQuery(query, (payload) => {
+    const incoming = createIncomingQuery(query, (payload) => {
       const size = core.sizeOfResponse(query, payload);
       if (size > limit)
         throw new SerfError('too-large', `the response to ${query.name} is ${size} bytes; the limit is ${limit}`);
       return driver.run((_, nowMs) => core.respond(nowMs, query.lTime, query.id, new Uint8Array(payload)));
     });
-    if (!isInternal(query.name)) this.emit('query', incoming);
-    else handleInternalQuery(incoming, { core, keys, logger: this.#options.logger, responseBytes: limit });
+    if (!isInternalQuery(query.name)) this.emit('query', incoming);
+    else handleInternalQuery(incoming, { core, keys, logger: this.#options.logger, maxResponseBytes: limit });
   }
 
   /** Waits until a change has been gossiped, but not longer than `broadcastTimeoutMs`. */
@@ -418,5 +419,5 @@ export class Serf extends EventEmitter<SerfEvents> {
 
 /** `ip:port` of a member. */
 function addressOf({ address, port }: Member): string {
-  return describe({ addr: parseAddress(address)!, port });
+  return describeEndpoint({ addr: parseAddress(address)!, port });
 }

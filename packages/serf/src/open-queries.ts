@@ -1,7 +1,7 @@
 import { utf8 } from '@dcache/base';
 import type { SerfEvent } from './core/effects.js';
 import { SerfError } from './errors.js';
-import { filtersOf, QueryHandle, type QueryOptions } from './query.js';
+import { QueryHandle, type QueryOptions, toQueryFilters } from './query.js';
 import type { RunningNode } from './running-node.js';
 
 /** An event for a query's handle: an ack, a response, or the end of the query. */
@@ -17,17 +17,18 @@ export class OpenQueries {
     this.#maxBytes = maxBytes;
   }
 
+  /** Validates and broadcasts a query. Returns the handle that yields its acks and responses. */
   send({ core, driver }: RunningNode, name: string, payload: Uint8Array | string, options: QueryOptions): QueryHandle {
     const { filters, timeoutMs = core.defaultQueryTimeoutMs, ack = false, relayFactor = 0 } = options;
     if (!Number.isInteger(relayFactor) || relayFactor < 0 || relayFactor > 255)
       throw new TypeError(`relayFactor must be an integer from 0 to 255, got ${relayFactor}`);
     if (!(timeoutMs > 0)) throw new TypeError(`timeoutMs must be a positive number, got ${timeoutMs}`);
     const bytes = typeof payload === 'string' ? utf8(payload) : new Uint8Array(payload);
-    const request = { name, payload: bytes, filters: filtersOf(filters), ack, relayFactor, timeoutMs };
+    const request = { name, payload: bytes, filters: toQueryFilters(filters), ack, relayFactor, timeoutMs };
     const size = core.sizeOfQuery(request);
     if (size > this.#maxBytes)
       throw new SerfError('too-large', `query ${name} is ${size} bytes; the limit is ${this.#maxBytes}`);
-    // The handle is registered before the query runs, because this member may respond to itself within the call.
+    // This member may respond to its own query. Register the handle inside `driver.run`, before events are delivered.
     let queryId = { lTime: 0, id: 0 };
     const handle = new QueryHandle(() => {
       this.#handles.delete(keyOf(queryId));

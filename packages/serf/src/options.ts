@@ -27,7 +27,7 @@ export interface SerfOptions extends Partial<Timing> {
   readonly bind?: string;
   /**
    * The address at which others reach this member: `host:port` or `host`. Default: the bind address. For `0.0.0.0`,
-   * the first address of an interface other than the loopback.
+   * the address of a non-loopback interface, preferably one with a default route.
    */
   readonly advertise?: string;
   /** Tags that all members see. At most 512 bytes encoded. Default none. */
@@ -113,7 +113,7 @@ export interface ResolvedOptions {
 }
 
 /** All options except for times and limits. */
-const names: Known<Omit<SerfOptions, keyof Timing>> = {
+const knownOptions: Known<Omit<SerfOptions, keyof Timing>> = {
   name: true,
   bind: true,
   advertise: true,
@@ -121,7 +121,6 @@ const names: Known<Omit<SerfOptions, keyof Timing>> = {
   keyring: true,
   keyringFile: true,
   snapshotPath: true,
-
   rejoinAfterLeave: true,
   keepsName: true,
   startOf: true,
@@ -137,7 +136,11 @@ const names: Known<Omit<SerfOptions, keyof Timing>> = {
 };
 
 /** Minimum values of the timing options. The default minimum is 1. */
-const minimum: Partial<Record<keyof Timing, number>> = { indirectChecks: 0, gossipToTheDeadMs: 0, packetBytes: 512 };
+const timingMinimums: Partial<Record<keyof Timing, number>> = {
+  indirectChecks: 0,
+  gossipToTheDeadMs: 0,
+  packetBytes: 512,
+};
 
 /**
  * Validates the options and fills in defaults. For an invalid option, throws a `TypeError` with its name, its value and
@@ -145,7 +148,7 @@ const minimum: Partial<Record<keyof Timing, number>> = { indirectChecks: 0, goss
  */
 export function resolveOptions(options: SerfOptions): ResolvedOptions {
   const timing = Object.fromEntries(Object.keys(lan()).map((name): [string, true] => [name, true]));
-  warnOfUnknownOptions('new Serf', options, { ...names, ...timing });
+  warnOfUnknownOptions('new Serf', options, { ...knownOptions, ...timing });
   const { name, tags = {}, label = '' } = options;
   if (typeof name !== 'string' || name.length < 1 || name.length > 128)
     throw new TypeError(`name must be a string of 1 to 128 characters, got ${JSON.stringify(name)}`);
@@ -193,7 +196,7 @@ function resolveTiming(options: SerfOptions): Timing {
   const timing: Record<string, number> = {};
   for (const key of Object.keys(defaults) as (keyof Timing)[]) {
     const value = options[key] ?? defaults[key];
-    const min = minimum[key] ?? 1;
+    const min = timingMinimums[key] ?? 1;
     if (typeof value !== 'number' || !Number.isFinite(value) || value < min)
       throw new TypeError(`${key} must be a number of at least ${min}, got ${String(value)}`);
     timing[key] = value;

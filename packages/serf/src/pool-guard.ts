@@ -2,7 +2,7 @@ import { equalBytes } from '@dcache/base';
 import { sameEndpoint } from './core/members.js';
 import type { Alive, Endpoint, NodeRow, Tags } from './core/message.js';
 import type { SerfCore } from './core/serf.js';
-import { describe } from './host.js';
+import { describeEndpoint } from './host.js';
 import { decodeTags } from './wire/codec.js';
 
 /** A member as another node lists it. */
@@ -23,7 +23,7 @@ export interface PoolRule {
 }
 
 /** Limits the connections that unverified announcements can open. */
-const maxChecks = 64;
+const maxConcurrentChecks = 64;
 
 /**
  * Prevents accidental merges. After a member has stopped, a process of another pool can get its address. That process
@@ -35,7 +35,7 @@ export class PoolGuard {
   readonly #check: (to: Endpoint) => Promise<void>;
   readonly #addressesBeingChecked = new Set<string>();
 
-  /** `check` exchanges the state with a node, if `accepts` approves of its members. It must not reject. */
+  /** `check` exchanges the state with a node, if `acceptsMemberList` approves of its members. It must not reject. */
   constructor(core: SerfCore, rule: PoolRule, check: (to: Endpoint) => Promise<void>) {
     this.#core = core;
     this.#rule = rule;
@@ -43,9 +43,11 @@ export class PoolGuard {
   }
 
   /** Whether the node that has sent this member list belongs to this pool. */
-  accepts(from: Endpoint, rows: readonly NodeRow[]): boolean {
+  acceptsMemberList(from: Endpoint, rows: readonly NodeRow[]): boolean {
     const members = rows.map(({ name, meta }) => ({ name, tags: decodeTags(meta) }));
-    return members.some((member) => this.#rule.isOwnMember(member)) || this.#rule.mayAdopt(describe(from), members);
+    return (
+      members.some((member) => this.#rule.isOwnMember(member)) || this.#rule.mayAdopt(describeEndpoint(from), members)
+    );
   }
 
   /**
@@ -59,15 +61,18 @@ export class PoolGuard {
         this.#core.step(nowMs, endpoint, { type: 'dead', node: row.name, incarnation: row.incarnation, from });
   }
 
-  /** Whether to process an announcement from a packet. If not, the announced node is asked directly. */
-  admits(claim: Alive): boolean {
+  /**
+   * Returns whether to process a gossiped alive claim. If the member is not known to belong to this pool, returns false
+   * and starts a background check that contacts the member directly.
+   */
+  screenClaim(claim: Alive): boolean {
     const record = this.#core.record(claim.node);
     if (record !== undefined && equalBytes(record.meta, claim.meta)) return true;
     // This member must refute the announcements of its own earlier run.
     if (sameEndpoint(claim, this.#core.endpoint)) return claim.node === this.#core.self.name;
     if (this.#rule.isOwnMember({ name: claim.node, tags: decodeTags(claim.meta) })) return true;
-    const address = describe(claim);
-    if (!this.#addressesBeingChecked.has(address) && this.#addressesBeingChecked.size < maxChecks) {
+    const address = describeEndpoint(claim);
+    if (!this.#addressesBeingChecked.has(address) && this.#addressesBeingChecked.size < maxConcurrentChecks) {
       this.#addressesBeingChecked.add(address);
       void this.#check(claim).then(() => this.#addressesBeingChecked.delete(address));
     }

@@ -101,7 +101,7 @@ export interface IncomingQuery {
   respond(payload: Uint8Array): void;
 }
 
-export function incomingQuery(query: QueryMessage, respond: (payload: Uint8Array) => boolean): IncomingQuery {
+export function createIncomingQuery(query: QueryMessage, respond: (payload: Uint8Array) => boolean): IncomingQuery {
   const { name, payload, sourceNode: from, lTime, timeoutMs } = query;
   return {
     name,
@@ -116,7 +116,7 @@ export function incomingQuery(query: QueryMessage, respond: (payload: Uint8Array
   };
 }
 
-export function filtersOf(filters: QueryOptions['filters']): QueryFilter[] {
+export function toQueryFilters(filters: QueryOptions['filters']): QueryFilter[] {
   const list: QueryFilter[] = [];
   if (filters?.nodes !== undefined && filters.nodes.length > 0) list.push({ kind: 'nodes', names: filters.nodes });
   for (const [tag, expression] of Object.entries(filters?.tags ?? {})) list.push({ kind: 'tag', tag, expression });

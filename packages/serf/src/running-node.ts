@@ -1,4 +1,4 @@
-import { AddressChoice } from './address-choice.js';
+import { AddressSelector } from './address-choice.js';
 import type { SerfEvent } from './core/effects.js';
 import type { Endpoint, Tags } from './core/message.js';
 import { SerfCore } from './core/serf.js';
@@ -23,7 +23,7 @@ export interface RunningNode {
   readonly snapshot: Snapshot | undefined;
   /** The address at which other members reach this one. */
   readonly endpoint: Endpoint;
-  readonly addressChoice: AddressChoice | undefined;
+  readonly addressSelector: AddressSelector | undefined;
 }
 
 export interface NodeSetup {
@@ -89,9 +89,10 @@ export async function createRunningNode({ options, codec, tags, onEvent, query }
       packetOverheadBytes: () => overheadBytes,
       nowMs: clock.monotonicMs(),
     });
-    const addressChoice = isGuessed ? new AddressChoice(core, configuredEndpoint.addr.length > 4) : undefined;
+    const acceptsIpv6 = configuredEndpoint.addr.length > 4;
+    const addressSelector = isGuessed ? new AddressSelector(core, acceptsIpv6) : undefined;
     driver = new Driver({
-      addressChoice,
+      addressSelector,
       poolRule: options.poolRule,
       keyring,
       label,
@@ -107,7 +108,7 @@ export async function createRunningNode({ options, codec, tags, onEvent, query }
     const memberCount = (): number => core.roster.count('alive');
     const keys = new KeyManager({ keyring, file: keyringFile, query, memberCount });
     if (snapshot !== undefined) core.restore(snapshot.clocks);
-    return { core, driver, transport, keys, snapshot, addressChoice, endpoint: core.endpoint };
+    return { core, driver, transport, keys, snapshot, addressSelector, endpoint: core.endpoint };
   } catch (error) {
     await transport.close();
     await snapshot?.close();

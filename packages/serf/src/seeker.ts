@@ -148,18 +148,19 @@ export class Seeker {
       cancelTimeout();
       abort.abort(new Error('peer discovery was stopped'));
     };
-    const error = await this.#reach(target, abort.signal, connectedEndpoints);
+    const error = await this.#joinEndpoints(target, abort.signal, connectedEndpoints);
     const fault = error?.message;
     cancelTimeout();
     if (this.#isStopped) return fault;
     if (fault === undefined) {
       target.state = 'reached';
       target.lastFault = '';
-      if (target.endpoints.some((endpoint) => target.lost.has(endpoint) && !isSelf(endpoint) && !isMember(endpoint)))
-        this.#scheduleRetry(target);
+      const isStillLost = (endpoint: string): boolean =>
+        target.lost.has(endpoint) && !isSelf(endpoint) && !isMember(endpoint);
+      if (target.endpoints.some(isStillLost)) this.#scheduleRetry(target);
       else {
         target.lost.clear();
-        this.#repeat(target);
+        this.#scheduleRepeat(target);
       }
       return undefined;
     }
@@ -196,7 +197,7 @@ export class Seeker {
   /**
    * Called when an address was reached. Schedules another attempt if the address may lead to another member next time.
    */
-  #repeat(target: Target): void {
+  #scheduleRepeat(target: Target): void {
     const { clock, random, repeatMs, firstWaitMs, isSelf, isMember } = this.#options;
     if (target.isSelf && repeatMs !== Number.POSITIVE_INFINITY) {
       this.#scheduleRetry(target);
@@ -223,7 +224,11 @@ export class Seeker {
   }
 
   /** Resolves a target and joins each endpoint that is not yet a member. Returns the error if it was not reached. */
-  async #reach(target: Target, signal: AbortSignal, connectedEndpoints: Set<string>): Promise<SerfError | undefined> {
+  async #joinEndpoints(
+    target: Target,
+    signal: AbortSignal,
+    connectedEndpoints: Set<string>,
+  ): Promise<SerfError | undefined> {
     const { resolve, join, isSelf, isMember, onFound, repeatMs } = this.#options;
     try {
       // Resolve the name again, because it may have another address now.

@@ -39,27 +39,29 @@ export class Snapshot {
   readonly #path: string;
   readonly #logger: Logger;
   #file: FileHandle;
-  #bytes: number;
+  #fileBytes: number;
   #pendingLines: string[] = [];
   #lastWrite: Promise<void> = Promise.resolve();
   #needsCompaction = false;
   #host: SnapshotHost | undefined;
-  #cancel: (() => void)[] = [];
+  #timerCancellers: (() => void)[] = [];
   #recordedClocks: ClockTimes = { member: 0, event: 0, query: 0 };
   #hasLeft = false;
   /** The `host:port` of each member that was alive in the previous run, by name. */
   readonly #previousMembers: ReadonlyMap<string, string>;
+  /** The Lamport times that the previous run recorded. */
   readonly clocks: ClockTimes;
 
-  private constructor(path: string, logger: Logger, file: FileHandle, bytes: number, replayed: Replayed) {
+  private constructor(path: string, logger: Logger, file: FileHandle, bytes: number, replayed: ReplayedState) {
     this.#path = path;
     this.#logger = logger;
     this.#file = file;
-    this.#bytes = bytes;
+    this.#fileBytes = bytes;
     this.#previousMembers = replayed.alive;
     this.clocks = replayed.clocks;
   }
 
+  /** Opens or creates the file and replays it. Returns undefined if no snapshot path is configured. */
   static async open(options: ResolvedOptions): Promise<Snapshot | undefined> {
     const { snapshotPath: path, rejoinAfterLeave, logger } = options;
     if (path === undefined) return undefined;
@@ -79,8 +81,8 @@ export class Snapshot {
   /** Starts recording, and contacts the members from the previous run in turn until a join succeeds. */
   start(host: SnapshotHost): void {
     this.#host = host;
-    this.#cancel = [
-      host.clock.every(clockCheckMs, () => this.#checkClocks()),
+    this.#timerCancellers = [
+      host.clock.every(clockCheckMs, () => this.#recordClocks()),
       host.clock.every(flushIntervalMs, () => this.#flush()),
     ];
     this.#rejoin(host).catch((error: Error) =>
@@ -88,21 +90,21 @@ export class Snapshot {
     );
   }
 
-  memberChanged(type: string, member: Member): void {
+  recordMemberEvent(type: string, member: Member): void {
     if (type === 'member-join' || type === 'member-update') this.#append(aliveLine(member));
     else if (type === 'member-leave' || type === 'member-failed') this.#append(`not-alive: ${member.name}`);
   }
 
   /** Called when this member leaves the pool gracefully. The next run does not rejoin. */
-  left(): void {
-    this.#checkClocks();
+  recordLeave(): void {
+    this.#recordClocks();
     this.#append('leave');
     this.#hasLeft = true;
   }
 
   async close(): Promise<void> {
-    for (const cancel of this.#cancel) cancel();
-    if (!this.#hasLeft) this.#checkClocks();
+    for (const cancel of this.#timerCancellers) cancel();
+    if (!this.#hasLeft) this.#recordClocks();
     this.#flush();
     await this.#lastWrite;
     await this.#file.close();
@@ -125,7 +127,7 @@ export class Snapshot {
     }
   }
 
-  #checkClocks(): void {
+  #recordClocks(): void {
     const currentClocks = this.#host?.clocks();
     if (currentClocks === undefined) return;
     // The clocks show the next time, so the last one seen is one less.
@@ -158,10 +160,10 @@ export class Snapshot {
 
   async #write(text: string): Promise<void> {
     await this.#file.appendFile(text);
-    this.#bytes += Buffer.byteLength(text);
+    this.#fileBytes += Buffer.byteLength(text);
     const members = this.#host?.alive() ?? [];
     const limit = Math.max(minCompactBytes, compactBytesPerMember * members.length);
-    if ((this.#bytes > limit || this.#needsCompaction) && !this.#hasLeft) await this.#compact(members);
+    if ((this.#fileBytes > limit || this.#needsCompaction) && !this.#hasLeft) await this.#compact(members);
   }
 
   /** Writes the current state to a new file, which then replaces the old one. */
@@ -180,7 +182,7 @@ export class Snapshot {
     await this.#file.close();
     await rename(`${this.#path}.compact`, this.#path);
     this.#file = await open(this.#path, 'a', 0o600);
-    this.#bytes = Buffer.byteLength(text);
+    this.#fileBytes = Buffer.byteLength(text);
     this.#needsCompaction = false;
   }
 }
@@ -190,13 +192,13 @@ function aliveLine(member: Member): string {
   return `alive: ${member.name} ${host}:${member.port}`;
 }
 
-interface Replayed {
+interface ReplayedState {
   readonly alive: ReadonlyMap<string, string>;
   readonly clocks: ClockTimes;
 }
 
 /** Reads the lines in order. Ignores an incomplete last line after a crash. */
-export function replay(text: string, rejoinAfterLeave: boolean): Replayed {
+export function replay(text: string, rejoinAfterLeave: boolean): ReplayedState {
   const alive = new Map<string, string>();
   const clocks = { member: 0, event: 0, query: 0 };
   const lines = text.split('\n');

@@ -12,9 +12,11 @@ export interface SerfStats extends Readonly<SwimCounters>, Readonly<DriverCounte
   readonly failed: number;
   /** 0 is healthy. With the default profiles, 7 is the worst value. */
   readonly healthScore: number;
+  /** The Lamport clocks for membership changes, user events and queries. */
   readonly memberTime: number;
   readonly eventTime: number;
   readonly queryTime: number;
+  /** Lengths of the gossip queues. Claims are alive, suspect and dead messages. Intents announce joins and leaves. */
   readonly queuedClaims: number;
   readonly queuedIntents: number;
   readonly queuedEvents: number;

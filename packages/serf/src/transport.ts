@@ -4,7 +4,7 @@ import type { Clock } from '@dcache/base';
 import { formatAddress, parseAddress } from './core/address.js';
 import type { Endpoint } from './core/message.js';
 import { type JoinReason, SerfError } from './errors.js';
-import { describe } from './host.js';
+import { describeEndpoint } from './host.js';
 import type { GuestProtocol } from './options.js';
 import { MismatchError, WireError } from './wire/msgpack.js';
 import type { PacketOptions } from './wire/packet.js';
@@ -45,7 +45,7 @@ export class Transport {
   #inboundStreams = 0;
   #inboundBytes = 0;
   /** Number of received packets. The driver uses it to detect whether more are waiting. */
-  received = 0;
+  receivedPacketCount = 0;
 
   constructor(setup: TransportSetup) {
     this.#setup = setup;
@@ -93,7 +93,7 @@ export class Transport {
     signal?: AbortSignal,
   ): Promise<StreamMessage> {
     return new Promise((resolve, reject) => {
-      const address = describe(to);
+      const address = describeEndpoint(to);
       const socket = createConnection({ host: formatAddress(to.addr), port: to.port, noDelay: true });
       this.#streams.add(socket);
       const reader = new StreamReader(this.#setup, maxStreamBytes, 'response');
@@ -182,7 +182,8 @@ export class Transport {
           // The system limit is lower. Use what is available.
         }
         socket.on('message', (bytes, remote) => {
-          this.received++;
+          this.receivedPacketCount++;
+          // Strip the zone from an IPv6 address such as `fe80::1%eth0`.
           const addr = parseAddress(remote.address.split('%')[0]!);
           if (addr !== undefined) this.#setup.onPacket({ addr, port: remote.port }, bytes);
         });

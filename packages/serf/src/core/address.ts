@@ -1,4 +1,4 @@
-/** Formats an address of 4 or 16 bytes. An IPv4 address in 16 bytes is formatted as IPv4. */
+/** Formats an address of 4 or 16 bytes. An IPv4-mapped address is formatted as IPv4. Returns '' for other lengths. */
 export function formatAddress(addr: Uint8Array): string {
   if (addr.length === 4) return addr.join('.');
   if (addr.length !== 16) return '';
@@ -50,10 +50,12 @@ function isMappedIpv4(addr: Uint8Array): boolean {
 function parseIpv4(text: string): Uint8Array | undefined {
   const parts = text.split('.');
   if (parts.length !== 4) return undefined;
+  // Map a malformed part to 256, so that it fails the range check.
   const bytes = parts.map((part) => (/^\d{1,3}$/.test(part) ? Number(part) : 256));
   return bytes.every((byte) => byte < 256) ? Uint8Array.from(bytes) : undefined;
 }
 
+/** Parses colon-separated 16-bit groups. A trailing IPv4 address counts as two groups. Undefined if invalid. */
 function parseGroups(text: string): number[] | undefined {
   if (text === '') return [];
   const groups: number[] = [];

@@ -52,7 +52,7 @@ test('a claim replaces an older claim about the same member', () => {
   queue.add(message('a'), 50, 'a');
   assert.equal(queue.length, 1);
   assert.equal(replaced, 1);
-  assert.ok(queue.holds('a'));
+  assert.ok(queue.hasSubject('a'));
   assert.deepEqual(take(queue, 1000), ['a']);
 });
 

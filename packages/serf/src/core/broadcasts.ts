@@ -44,7 +44,7 @@ export class BroadcastQueue {
   }
 
   /** Whether there is a claim about the subject in the queue. */
-  holds(subject: string): boolean {
+  hasSubject(subject: string): boolean {
     return this.#bySubject.has(subject);
   }
 
@@ -136,6 +136,7 @@ export class BroadcastQueue {
     this.#forget(broadcast);
   }
 
+  /** Completes the removal of a broadcast that is no longer in any tier. */
   #forget(broadcast: Broadcast): void {
     if (broadcast.subject !== undefined && this.#bySubject.get(broadcast.subject) === broadcast)
       this.#bySubject.delete(broadcast.subject);

@@ -3,7 +3,7 @@ import { transmitLimit } from './broadcasts.js';
 import { maxMetaBytes } from './config.js';
 import type { SwimContext } from './context.js';
 import { expectedConfirmations, minSuspicionMs, Suspicion } from './lifeguard.js';
-import { areVersionsSane, isUp, type NodeRecord, protocolMax, sameEndpoint } from './members.js';
+import { areVersionsValid, isUp, type NodeRecord, protocolMax, sameEndpoint } from './members.js';
 import { type Alive, type Claim, type Dead, type NodeRow, NodeState, type Suspect } from './message.js';
 
 /** The highest incarnation. It could not be refuted, so claims with it are ignored. */
@@ -35,7 +35,7 @@ export class Claims {
   /** Announces that this member is leaving. `done` is called when the message has reached its retransmit limit. */
   announceLeave(done: () => void): Dead {
     const { self } = this.#context;
-    this.#context.leaving = true;
+    this.#context.hasAnnouncedLeave = true;
     this.#setState(self, NodeState.left);
     const claim: Dead = { type: 'dead', incarnation: self.incarnation, node: self.name, from: self.name };
     this.#broadcast(claim, self.name, done);
@@ -47,11 +47,11 @@ export class Claims {
    * Applies a claim that a member is alive, which may add the member, revive it, or change its tags or address. A claim
    * about this member is never applied. It is refuted if it is current but does not match the local record.
    */
-  alive(claim: Alive): void {
-    const { table, self, leaving, delegate, timing } = this.#context;
+  handleAlive(claim: Alive): void {
+    const { table, self, hasAnnouncedLeave, delegate, timing } = this.#context;
     const isSelf = claim.node === self.name;
-    if (isSelf && leaving) return;
-    if (!areVersionsSane(claim.vsn) || claim.meta.length > maxMetaBytes || claim.node === '') {
+    if (isSelf && hasAnnouncedLeave) return;
+    if (!areVersionsValid(claim.vsn) || claim.meta.length > maxMetaBytes || claim.node === '') {
       this.#context.counters.claimsRefused++;
       return;
     }
@@ -70,7 +70,7 @@ export class Claims {
       // Serf reserves the name of a dead member for another 30 seconds. A server that restarts elsewhere cannot wait
       // that long.
       const isFree = record.state === NodeState.left || record.state === NodeState.dead;
-      if (!isFree && !this.#replaces(claim, record)) return;
+      if (!isFree && !this.#resolveNameConflict(claim, record)) return;
       hasNewAddress = true;
     }
     if (!isSelf && claim.incarnation <= record.incarnation && !hasNewAddress) return;
@@ -96,8 +96,11 @@ export class Claims {
     else if (hasChanged) delegate.onUpdate(record);
   }
 
-  /** Whether a member at another address takes over a known name, because it was started later. */
-  #replaces(claim: Alive, record: NodeRecord): boolean {
+  /**
+   * Handles a claim to a known name from another address. Returns true if the claimant takes over the record because it
+   * started later. Reports a conflict if the start order is unknown.
+   */
+  #resolveNameConflict(claim: Alive, record: NodeRecord): boolean {
     const { self, delegate } = this.#context;
     const order = delegate.compareStarts(claim, record);
     if (order === 0) {
@@ -113,10 +116,10 @@ export class Claims {
   }
 
   /**
-   * The member that a claim is about. Undefined if the member is unknown or the claim is outdated. If this member is
-   * the subject, its refutation is sent again.
+   * Returns the member that a claim is about, or undefined if the member is unknown or the claim is outdated. An
+   * outdated claim about this member makes it resend its refutation.
    */
-  #findSubject(claim: Suspect | Dead): NodeRecord | undefined {
+  #admitClaim(claim: Suspect | Dead): NodeRecord | undefined {
     const record = this.#context.table.get(claim.node);
     if (record === undefined || claim.incarnation >= record.incarnation) return record;
     this.#repeatRefutation(record);
@@ -124,13 +127,13 @@ export class Claims {
   }
 
   /** Starts a suspicion, or confirms an existing one. If this member is the suspect, it refutes the claim instead. */
-  suspect(claim: Suspect): void {
+  handleSuspect(claim: Suspect): void {
     const { table, self, timing } = this.#context;
-    const record = this.#findSubject(claim);
+    const record = this.#admitClaim(claim);
     if (record === undefined) return;
     if (record.suspicion !== undefined) {
       if (record.suspicion.confirm(claim.from)) {
-        this.#armSuspicion(record);
+        this.#scheduleSuspicionExpiry(record);
         this.#broadcast(claim, claim.node);
       }
       return;
@@ -144,7 +147,7 @@ export class Claims {
     record.incarnation = claim.incarnation;
     this.#setState(record, NodeState.suspect);
     // Members that are gone cannot confirm the suspicion, so counting them would extend it to its maximum.
-    const upCount = table.countAlive();
+    const upCount = table.countUp();
     const minMs = minSuspicionMs(timing.suspicionMult, upCount, timing.probeIntervalMs);
     record.suspicion = new Suspicion(
       claim.from,
@@ -155,20 +158,20 @@ export class Claims {
     );
     this.#context.suspects.add(record);
     this.#context.counters.suspicionsRaised++;
-    this.#armSuspicion(record);
+    this.#scheduleSuspicionExpiry(record);
   }
 
   /**
    * Marks a member as dead, or as left if it sent the claim itself. If another address has recently claimed the same
    * name, that claim now takes effect.
    */
-  dead(claim: Dead): void {
-    const { self, leaving, delegate } = this.#context;
-    const record = this.#findSubject(claim);
+  handleDead(claim: Dead): void {
+    const { self, hasAnnouncedLeave, delegate } = this.#context;
+    const record = this.#admitClaim(claim);
     if (record === undefined) return;
     if (record.state === NodeState.dead || record.state === NodeState.left) return;
     if (record === self) {
-      if (!leaving) this.#refute(claim.incarnation);
+      if (!hasAnnouncedLeave) this.#refute(claim.incarnation);
       return;
     }
     this.#endSuspicion(record);
@@ -179,7 +182,7 @@ export class Claims {
     const { pendingClaim } = record;
     record.pendingClaim = undefined;
     const { nowMs, timing } = this.#context;
-    if (pendingClaim && nowMs - pendingClaim.heardMs <= timing.gossipToTheDeadMs) this.alive(pendingClaim.claim);
+    if (pendingClaim && nowMs - pendingClaim.heardMs <= timing.gossipToTheDeadMs) this.handleAlive(pendingClaim.claim);
   }
 
   /**
@@ -192,9 +195,9 @@ export class Claims {
       if (incarnation >= maxIncarnation) continue;
       if (row.state === NodeState.alive) {
         const { addr, port, meta, vsn } = row;
-        this.alive({ type: 'alive', node, incarnation, addr, port, meta, vsn });
-      } else if (row.state === NodeState.left) this.dead({ type: 'dead', node, incarnation, from: node });
-      else this.suspect({ type: 'suspect', node, incarnation, from: self.name });
+        this.handleAlive({ type: 'alive', node, incarnation, addr, port, meta, vsn });
+      } else if (row.state === NodeState.left) this.handleDead({ type: 'dead', node, incarnation, from: node });
+      else this.handleSuspect({ type: 'suspect', node, incarnation, from: self.name });
     }
   }
 
@@ -203,16 +206,16 @@ export class Claims {
       this.#context.counters.claimsRefused++;
       return;
     }
-    if (claim.type === 'alive') this.alive(claim);
-    else if (claim.type === 'suspect') this.suspect(claim);
-    else this.dead(claim);
+    if (claim.type === 'alive') this.handleAlive(claim);
+    else if (claim.type === 'suspect') this.handleSuspect(claim);
+    else this.handleDead(claim);
   }
 
   /** Extends all suspicions by the length of a process pause, during which no refutation could be received. */
   postponeSuspicions(durationMs: number): void {
     for (const record of this.#context.suspects) {
       record.suspicion!.postpone(durationMs);
-      this.#armSuspicion(record);
+      this.#scheduleSuspicionExpiry(record);
     }
   }
 
@@ -220,32 +223,32 @@ export class Claims {
    * A suspected member responded to a ping, so it is alive and its refutation was lost. It remains suspect, but the
    * suspicion does not expire. If the refutation still does not arrive, a push/pull fetches the member's incarnation.
    */
-  heardFrom(suspicion: Suspicion, record: NodeRecord): void {
+  onSuspectResponded(suspicion: Suspicion, record: NodeRecord): void {
     if (record.suspicion !== suspicion) return;
     const { nowMs, effects, counters, timing } = this.#context;
     counters.suspicionsHeld++;
     const isStuck = suspicion.restart(nowMs, timing.probeIntervalMs);
-    this.#armSuspicion(record);
+    this.#scheduleSuspicionExpiry(record);
     if (isStuck) effects.pushPull({ to: { addr: record.addr, port: record.port }, node: record.name, join: false });
   }
 
   /** Removes members that died or left more than `gossipToTheDeadMs` ago. */
   forgetDead(): void {
     const { table, nowMs, timing } = this.#context;
-    table.remove(
+    table.removeWhere(
       (record) =>
         record !== this.#context.self && !isUp(record) && nowMs - record.stateChangeMs > timing.gossipToTheDeadMs,
     );
   }
 
-  #armSuspicion(record: NodeRecord): void {
+  #scheduleSuspicionExpiry(record: NodeRecord): void {
     const { timers } = this.#context;
     const suspicion = record.suspicion!;
     timers.cancel(record.suspicionTimer);
     record.suspicionTimer = timers.at(suspicion.deadlineMs, () => {
       if (record.suspicion !== suspicion) return;
       this.#context.counters.suspicionsExpired++;
-      this.dead({
+      this.handleDead({
         type: 'dead',
         node: record.name,
         incarnation: record.incarnation,
@@ -278,9 +281,9 @@ export class Claims {
    * refutation, and the others may have stopped retransmitting it.
    */
   #repeatRefutation(record: NodeRecord): void {
-    const { self, leaving, queue } = this.#context;
-    if (record !== self || leaving || self.state !== NodeState.alive) return;
-    if (!queue.holds(self.name)) this.#broadcastSelf();
+    const { self, hasAnnouncedLeave, queue } = this.#context;
+    if (record !== self || hasAnnouncedLeave || self.state !== NodeState.alive) return;
+    if (!queue.hasSubject(self.name)) this.#broadcastSelf();
   }
 
   #broadcastSelf(done?: () => void): void {
@@ -300,6 +303,7 @@ export class Claims {
   }
 }
 
+/** Creates the record of a new member. It starts as dead, so that the first alive claim is reported as a join. */
 export function newRecord(name: string, nowMs: number): NodeRecord {
   return {
     name,
@@ -317,7 +321,7 @@ export function newRecord(name: string, nowMs: number): NodeRecord {
 }
 
 /** Number of times that a claim is sent in this pool. */
-export function claimLimit(context: SwimContext): number {
+export function claimTransmitLimit(context: SwimContext): number {
   return transmitLimit(context.timing.retransmitMult, context.table.size);
 }
 

@@ -26,6 +26,7 @@ export interface SwimDelegate {
   compareStarts(other: Alive, existing: NodeRecord): number;
   /** A later instance of this member has taken over its name. */
   onReplaced(other: Alive): void;
+  /** Delivers an upper-layer message. `raw` is its received encoding, which can be forwarded unchanged. */
   onUser(body: SerfMessage, raw: Uint8Array | undefined): void;
   /** A direct probe was acknowledged in time. */
   onRoundTrip(record: NodeRecord, rttMs: number, coordinate: Coordinate): void;
@@ -64,6 +65,7 @@ export interface SwimContext {
   readonly random: Random;
   readonly timers: Timers;
   readonly table: MemberTable;
+  /** This member's local health score, which slows down its probes when it may itself be at fault. */
   readonly awareness: Awareness;
   readonly queue: BroadcastQueue;
   readonly effects: EffectSink;
@@ -75,7 +77,7 @@ export interface SwimContext {
   /** Set before this member leaves. Gossip then also goes to members that have just left. */
   isDeparting: boolean;
   /** Whether this member has announced that it left. */
-  leaving: boolean;
+  hasAnnouncedLeave: boolean;
 }
 
 /** Overhead for each message in a compound packet. */

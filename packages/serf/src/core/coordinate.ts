@@ -5,10 +5,12 @@ import type { Coordinate } from './message.js';
 const dimensions = 8;
 const maxError = 1.5;
 const minHeight = 1e-5;
+/** The maximum influence of one sample on the error estimate and on the position (Vivaldi's c_e and c_c). */
 const errorWeight = 0.25;
 const forceWeight = 0.25;
 const adjustmentWindow = 20;
 const latencySamples = 3;
+/** Scales the pull towards the origin, which is (distance / gravityRho)². */
 const gravityRho = 150;
 const epsilon = 1e-6;
 /** A longer round trip is treated as an error and not as a distance. */
@@ -46,10 +48,10 @@ export class CoordinateClient {
   /** Adjusts this member's coordinate with a round-trip sample. Ignores an invalid sample and returns false. */
   update(name: string, other: Coordinate, rttSeconds: number): boolean {
     if (!isValidCoordinate(other) || !(rttSeconds >= 0 && rttSeconds <= maxRttSeconds)) return false;
-    const rtt = Math.max(epsilon, this.#median(name, rttSeconds));
+    const rtt = Math.max(epsilon, this.#recordSample(name, rttSeconds));
     let coordinate = this.#applyVivaldiStep(this.#coordinate, other, rtt);
-    coordinate = this.#adjust(coordinate, other, rtt);
-    coordinate = this.#towardsOrigin(coordinate);
+    coordinate = this.#updateAdjustment(coordinate, other, rtt);
+    coordinate = this.#applyGravity(coordinate);
     this.#coordinate = isValidCoordinate(coordinate) ? coordinate : origin;
     return true;
   }
@@ -60,7 +62,7 @@ export class CoordinateClient {
   }
 
   /** Records a sample and returns the median of the member's recent samples, which filters out spikes. */
-  #median(name: string, rtt: number): number {
+  #recordSample(name: string, rtt: number): number {
     let samples = this.#samples.get(name);
     if (samples === undefined) {
       if (this.#samples.size >= maxSampledMembers) return rtt;
@@ -111,7 +113,7 @@ export class CoordinateClient {
   }
 
   /** Updates the adjustment term, which compensates for the average error of recent distance estimates. */
-  #adjust(coordinate: Coordinate, other: Coordinate, rtt: number): Coordinate {
+  #updateAdjustment(coordinate: Coordinate, other: Coordinate, rtt: number): Coordinate {
     this.#adjustments[this.#adjustmentIndex] = rtt - rawDistance(coordinate, other);
     this.#adjustmentIndex = (this.#adjustmentIndex + 1) % adjustmentWindow;
     const sum = this.#adjustments.reduce((total, sample) => total + sample, 0);
@@ -119,7 +121,7 @@ export class CoordinateClient {
   }
 
   /** Moves the coordinate slightly towards the origin, so that the whole pool does not drift away. */
-  #towardsOrigin(coordinate: Coordinate): Coordinate {
+  #applyGravity(coordinate: Coordinate): Coordinate {
     const distance = estimateRttSeconds(origin, coordinate);
     return this.#applyForce(coordinate, origin, -1 * (distance / gravityRho) ** 2);
   }

@@ -20,14 +20,15 @@ export interface SerfDelegateSetup {
   readonly roster: Roster;
   readonly intents: Intents;
   readonly events: UserEvents;
-  /** A getter, because the lower layer reports to this object and is created before the query handler. */
+  /** A getter, because the SWIM layer reports to this object and is created before the query handler. */
   readonly queries: () => QueryHandler;
+  /** Reads a member's start time from its tags. Returns undefined if they do not contain it. */
   readonly startOf: (tags: Tags) => number | undefined;
   /** Undefined if acks have no coordinates. */
   readonly coordinates: CoordinateClient | undefined;
 }
 
-/** Receives the callbacks of the lower layer, and passes each to the responsible part of the upper layer. */
+/** Receives the callbacks of the SWIM membership layer, and dispatches them to the components of the Serf layer. */
 export class SerfDelegate implements SwimDelegate {
   readonly #setup: SerfDelegateSetup;
   /** Number of relayed responses. */

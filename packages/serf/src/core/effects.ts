@@ -22,13 +22,16 @@ export interface StreamPing {
 export interface PushPull {
   readonly to: Endpoint;
   readonly node: string;
+  /** Whether the exchange is a join or a reconnection, as opposed to a routine sync. */
   readonly join: boolean;
 }
 
 export interface UserEvent {
   readonly name: string;
   readonly payload: Uint8Array;
+  /** The event's Lamport time. */
   readonly lTime: number;
+  /** Whether a listener may skip all but the newest of several events with this name. */
   readonly coalesce: boolean;
 }
 

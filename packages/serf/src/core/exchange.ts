@@ -4,7 +4,7 @@ import type { QueryHandler } from './query-handler.js';
 import type { Roster } from './roster.js';
 import type { UserEvents } from './user-events.js';
 
-/** The parts of the upper layer whose state a push/pull exchanges. */
+/** The Serf components whose state two members exchange in a push/pull (a full state sync). */
 export interface UpperLayer {
   readonly roster: Roster;
   readonly intents: Intents;

@@ -1,4 +1,4 @@
-import { claimLimit, supportsChecksum } from './claims.js';
+import { claimTransmitLimit, supportsChecksum } from './claims.js';
 import {
   checksumBytes,
   compoundHeaderBytes,
@@ -62,7 +62,7 @@ export class Gossip {
   /** Sends only this message to all other members that are up, or to a random subset of a large pool. */
   sendToPeers(message: SwimMessage): void {
     const { self, table, effects } = this.#context;
-    for (const record of table.draw(maxDirectReceivers, (other) => other !== self && isUp(other)))
+    for (const record of table.sample(maxDirectReceivers, (other) => other !== self && isUp(other)))
       effects.send(record, [message], supportsChecksum(record));
   }
 
@@ -79,7 +79,7 @@ export class Gossip {
    * Schedules the next gossip round. Call it whenever messages may have been queued. With an empty queue, no timer
    * wakes the process.
    */
-  plan(): void {
+  scheduleRound(): void {
     // A member without peers keeps its messages queued.
     if (this.#isScheduled || this.#isStopped || !this.#hasQueued || this.#context.table.size === 1) return;
     this.#isScheduled = true;
@@ -95,7 +95,7 @@ export class Gossip {
     if (this.#isStopped) return;
     const { timing, table, effects } = this.#context;
     this.#nextRoundAtMs += timing.gossipIntervalMs;
-    for (const record of table.draw(timing.gossipNodes, this.#isGossipTarget)) {
+    for (const record of table.sample(timing.gossipNodes, this.#isGossipTarget)) {
       const messages: SwimMessage[] = [];
       this.#fillPacket(messages, this.#budgetBytes);
       if (messages.length === 0) return;
@@ -106,7 +106,13 @@ export class Gossip {
   /** Adds claims first, then messages of the upper layer if there is space. */
   #fillPacket(into: SwimMessage[], budgetBytes: number): void {
     const { queue, delegate } = this.#context;
-    const usedBytes = queue.take(into, budgetBytes, compoundPartBytes, claimLimit(this.#context), maxCompoundParts);
+    const usedBytes = queue.take(
+      into,
+      budgetBytes,
+      compoundPartBytes,
+      claimTransmitLimit(this.#context),
+      maxCompoundParts,
+    );
     if (delegate.hasBroadcasts)
       delegate.takeBroadcasts(into, budgetBytes - usedBytes, compoundPartBytes, maxCompoundParts);
   }
@@ -115,7 +121,7 @@ export class Gossip {
     if (this.#isStopped) return;
     const { timers, timing, nowMs, table, self, effects } = this.#context;
     timers.at(nowMs + timing.pushPullIntervalMs * pushPullScale(table.size), () => this.#pushPull());
-    const [partner] = table.draw(1, (record) => record !== self && record.state === NodeState.alive);
+    const [partner] = table.sample(1, (record) => record !== self && record.state === NodeState.alive);
     if (partner !== undefined) effects.pushPull({ to: endpointOf(partner), node: partner.name, join: false });
   }
 }

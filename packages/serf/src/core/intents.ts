@@ -26,7 +26,7 @@ export class Intents {
     this.#setup = setup;
   }
 
-  /** Processes a received intent, and passes it on if it is new. */
+  /** Processes a received intent, and rebroadcasts it if it is new. `raw` is its received encoding, if available. */
   receive(intent: JoinIntent | LeaveIntent, raw: Uint8Array | undefined): void {
     const { queues } = this.#setup;
     if (this.apply(intent)) queues.add(queues.intents, intent, raw);

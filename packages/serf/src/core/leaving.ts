@@ -4,7 +4,7 @@ import type { LeaveIntent } from './message.js';
 import type { Swim } from './swim.js';
 import type { Timers } from './timers.js';
 
-export interface LeavingSetup {
+export interface GracefulLeaveSetup {
   readonly timing: Timing;
   readonly timers: Timers;
   readonly swim: Swim;
@@ -17,18 +17,18 @@ export interface LeavingSetup {
 }
 
 /**
- * Leaves the pool gracefully, so that others report "left" and not "failed". First sends the leave intent of the upper
- * layer, then the death message of the lower layer. Then responds to pings for some time, while the messages spread.
+ * Leaves the pool gracefully, so that others report "left" and not "failed". First sends the leave intent of the Serf
+ * layer, then the death message of the SWIM layer. Then responds to pings for some time, while the messages spread.
  * Each step has a time limit.
  *
  * A member that processes the death message before the intent reports a failure. Gossip alone has no order, so the
  * intent is also sent directly, at least one gossip interval before the death message.
  */
-export class Leaving {
-  readonly #setup: LeavingSetup;
+export class GracefulLeave {
+  readonly #setup: GracefulLeaveSetup;
   #hasStarted = false;
 
-  constructor(setup: LeavingSetup) {
+  constructor(setup: GracefulLeaveSetup) {
     this.#setup = setup;
   }
 
@@ -40,10 +40,11 @@ export class Leaving {
     if (this.#hasStarted) return;
     this.#hasStarted = true;
     const { swim, effects, timing, timers, announceIntent } = this.#setup;
-    swim.depart();
+    swim.prepareToLeave();
     const isAlone = !swim.hasPeers;
     const finish = (): void => effects.event({ type: 'left' });
     const announceDeath = (): void => swim.leave(isAlone ? () => {} : linger);
+    // Each of these steps runs when the previous message has been gossiped or has timed out, whichever comes first.
     const linger = once(() => timers.at(timers.nowMs + timing.leavePropagateDelayMs, finish));
     const afterIntent = once(() => {
       timers.at(timers.nowMs + timing.broadcastTimeoutMs, linger);

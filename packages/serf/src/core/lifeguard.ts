@@ -50,6 +50,7 @@ export function minSuspicionMs(suspicionMult: number, nodeCount: number, interva
 
 /** Number of confirmations that reduce a suspicion to its minimum. 0 if the pool is too small to provide them. */
 export function expectedConfirmations(suspicionMult: number, nodeCount: number): number {
+  // The formula is memberlist's. Two members cannot confirm a suspicion: the suspect and the first accuser.
   const confirmationCount = suspicionMult - 2;
   return nodeCount - 2 < confirmationCount ? 0 : confirmationCount;
 }

@@ -16,14 +16,14 @@ test('a random selection has different members with equal probability, and finds
   const members = table(10);
   const drawn = new Map<string, number>();
   for (let i = 0; i < 3000; i++) {
-    const names = members.draw(3, (record) => record.name !== 'm0').map((record) => record.name);
+    const names = members.sample(3, (record) => record.name !== 'm0').map((record) => record.name);
     assert.equal(new Set(names).size, 3);
     for (const name of names) drawn.set(name, (drawn.get(name) ?? 0) + 1);
   }
   assert.equal(drawn.has('m0'), false);
   for (const count of drawn.values()) assert.ok(count > 850 && count < 1150, `${count} of about 1000`);
   assert.deepEqual(
-    members.draw(5, (record) => record.name === 'm7').map((record) => record.name),
+    members.sample(5, (record) => record.name === 'm7').map((record) => record.name),
     ['m7'],
   );
 });
@@ -54,9 +54,9 @@ test('every member is probed once in a round, and the order changes with each ro
 
 test('a removed member is removed from all orders', () => {
   const members = table(5);
-  members.remove((record) => record.name === 'm2');
+  members.removeWhere((record) => record.name === 'm2');
   assert.equal(members.size, 4);
-  assert.equal(members.draw(10, () => true).length, 4);
+  assert.equal(members.sample(10, () => true).length, 4);
   const names = Array.from(
     { length: 12 },
     () =>
@@ -91,14 +91,14 @@ test('timers run in the order of their time, then of scheduling; cancelled ones 
   });
   timers.at(20, () => ran.push('b'));
   timers.cancel(timers.at(15, () => ran.push('never')));
-  assert.equal(timers.nextMs, 10);
+  assert.equal(timers.nextDueAtMs, 10);
   timers.run(5);
   assert.deepEqual(ran, []);
   timers.run(25);
   assert.deepEqual(ran, ['a', 'b', 'late']);
   timers.run(30);
   assert.deepEqual(ran, ['a', 'b', 'late', 'c']);
-  assert.equal(timers.nextMs, Number.POSITIVE_INFINITY);
+  assert.equal(timers.nextDueAtMs, Number.POSITIVE_INFINITY);
 });
 
 test('cancelled timers are removed from memory, and the others stay in order', () => {

@@ -15,6 +15,7 @@ export interface NodeRecord extends Endpoint {
   /** The version of the member's state. Only the member itself increments it. Claims with a lower value are stale. */
   incarnation: number;
   state: NodeState;
+  /** When `state` last changed. */
   stateChangeMs: number;
   /** Set if and only if `state` is suspect. */
   suspicion: Suspicion | undefined;
@@ -26,6 +27,7 @@ export interface NodeRecord extends Endpoint {
 
 export interface PendingClaim {
   readonly claim: Alive;
+  /** When the claim was received. */
   readonly heardMs: number;
 }
 
@@ -56,7 +58,7 @@ export function protocolMax(record: { readonly vsn: Uint8Array }): number {
 }
 
 /** Whether the versions of the membership layer are valid: none is 0, and the range is not empty. */
-export function areVersionsSane(vsn: Uint8Array): boolean {
+export function areVersionsValid(vsn: Uint8Array): boolean {
   return vsn.length === 6 && vsn[0] !== 0 && vsn[1] !== 0 && vsn[0]! <= vsn[1]!;
 }
 
@@ -71,7 +73,7 @@ export function sameEndpoint(a: Endpoint, b: Endpoint): boolean {
 export class MemberTable {
   readonly #byName = new Map<string, NodeRecord>();
   readonly #probeOrder: NodeRecord[] = [];
-  readonly #drawOrder: NodeRecord[] = [];
+  readonly #sampleOrder: NodeRecord[] = [];
   readonly #random: Random;
   #probeIndex = 0;
 
@@ -100,7 +102,7 @@ export class MemberTable {
     const index = this.#random.below(this.#probeOrder.length + 1);
     this.#probeOrder.push(this.#probeOrder[index] ?? record);
     this.#probeOrder[index] = record;
-    this.#drawOrder.push(record);
+    this.#sampleOrder.push(record);
   }
 
   /**
@@ -121,7 +123,7 @@ export class MemberTable {
   }
 
   /** Removes the members for which `isGone` is true. */
-  remove(isGone: (record: NodeRecord) => boolean): void {
+  removeWhere(isGone: (record: NodeRecord) => boolean): void {
     let hasRemoved = false;
     for (const record of this.#byName.values()) {
       if (!isGone(record)) continue;
@@ -129,7 +131,7 @@ export class MemberTable {
       hasRemoved = true;
     }
     if (!hasRemoved) return;
-    for (const list of [this.#probeOrder, this.#drawOrder]) {
+    for (const list of [this.#probeOrder, this.#sampleOrder]) {
       const survivors = list.filter((record) => this.#byName.get(record.name) === record);
       list.length = 0;
       for (const record of survivors) list.push(record);
@@ -137,9 +139,9 @@ export class MemberTable {
   }
 
   /** A random set of up to `count` members for which `isEligible` is true. */
-  draw(count: number, isEligible: (record: NodeRecord) => boolean): NodeRecord[] {
+  sample(count: number, isEligible: (record: NodeRecord) => boolean): NodeRecord[] {
     const sample: NodeRecord[] = [];
-    const order = this.#drawOrder;
+    const order = this.#sampleOrder;
     // A partial Fisher-Yates shuffle. It has no bias, and finds every suitable member if necessary.
     for (let i = 0; i < order.length && sample.length < count; i++) {
       const j = i + this.#random.below(order.length - i);
@@ -151,10 +153,11 @@ export class MemberTable {
     return sample;
   }
 
-  countAlive(): number {
-    let aliveCount = 0;
-    for (const record of this.#byName.values()) if (isUp(record)) aliveCount++;
-    return aliveCount;
+  /** Counts the members that are alive or suspect. */
+  countUp(): number {
+    let upCount = 0;
+    for (const record of this.#byName.values()) if (isUp(record)) upCount++;
+    return upCount;
   }
 
   rows(): NodeRow[] {

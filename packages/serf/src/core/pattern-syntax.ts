@@ -43,6 +43,7 @@ export function isWord(code: number | undefined): boolean {
 }
 
 const isDigit: CharacterTest = (code) => code >= 48 && code <= 57;
+/** RE2's `\s`: space, tab, line feed, form feed and carriage return, but not vertical tab. */
 const isSpace: CharacterTest = (code) => code === 32 || (code >= 9 && code <= 13 && code !== 11);
 const not =
   (matches: CharacterTest): CharacterTest =>
@@ -52,12 +53,12 @@ const within =
   (low: number, high: number): CharacterTest =>
   (code) =>
     code >= low && code <= high;
-const either =
+const anyOf =
   (choices: readonly CharacterTest[]): CharacterTest =>
   (code) =>
     choices.some((matches) => matches(code));
 
-const classes: Readonly<Record<string, CharacterTest>> = {
+const shorthandClasses: Readonly<Record<string, CharacterTest>> = {
   d: isDigit,
   D: not(isDigit),
   w: isWord,
@@ -67,7 +68,7 @@ const classes: Readonly<Record<string, CharacterTest>> = {
 };
 
 /** POSIX character classes. Each pair of characters is an inclusive range. */
-const posix: Readonly<Record<string, string>> = {
+const posixClasses: Readonly<Record<string, string>> = {
   alnum: '09AZaz',
   alpha: 'AZaz',
   ascii: '\x00\x7f',
@@ -84,7 +85,7 @@ const posix: Readonly<Record<string, string>> = {
   xdigit: '09AFaf',
 };
 
-const controls: Readonly<Record<string, number>> = { a: 7, f: 12, t: 9, n: 10, r: 13, v: 11 };
+const controlEscapes: Readonly<Record<string, number>> = { a: 7, f: 12, t: 9, n: 10, r: 13, v: 11 };
 
 class Parser {
   readonly #text: string[];
@@ -130,6 +131,7 @@ class Parser {
     }
   }
 
+  /** Parses `*`, `+`, `?`, `{n}`, `{n,}` or `{n,m}` into [min, max]. Returns undefined if none of them follows. */
   #parseCounts(): [number, number] | undefined {
     if (this.#consume('*')) return [0, Number.POSITIVE_INFINITY];
     if (this.#consume('+')) return [1, Number.POSITIVE_INFINITY];
@@ -138,7 +140,8 @@ class Parser {
     if (counts === null) return undefined;
     this.#at += counts[0].length;
     const min = Number(counts[1]);
-    const max = counts[2] === undefined ? min : counts[3] === '' ? Number.POSITIVE_INFINITY : Number(counts[3]);
+    let max = min;
+    if (counts[2] !== undefined) max = counts[3] === '' ? Number.POSITIVE_INFINITY : Number(counts[3]);
     if (min > maxRepeat || (max !== Number.POSITIVE_INFINITY && max > maxRepeat) || max < min)
       throw new PatternError(`invalid repeat count ${counts[0]}`);
     return [min, max];
@@ -176,7 +179,7 @@ class Parser {
       if (this.#consume('P') || this.#peek() === '<') {
         if (!this.#consume('<')) throw new PatternError('missing group name after (?P');
         while (this.#next() !== '>');
-      } else if (this.#setFlags()) return undefined;
+      } else if (this.#parseFlags()) return undefined;
     }
     const inner = this.#parseChoices();
     if (!this.#consume(')')) throw new PatternError('missing closing )');
@@ -185,7 +188,7 @@ class Parser {
   }
 
   /** Reads `i-s:` or `i-s)`. Returns true for the latter, whose flags apply to the rest of the surrounding group. */
-  #setFlags(): boolean {
+  #parseFlags(): boolean {
     let isOn = true;
     for (;;) {
       const flag = this.#next();
@@ -206,10 +209,11 @@ class Parser {
     if (character === 'A') return { kind: 'anchor', anchor: 'text-start' };
     if (character === 'z') return { kind: 'anchor', anchor: 'text-end' };
     if (character === 'Q') return this.#parseQuoted();
-    const set = this.#escapedSet(character);
-    return set === undefined ? this.#literal(this.#escapedCode(character)) : { kind: 'character', matches: set };
+    const set = this.#parseEscapedClass(character);
+    return set === undefined ? this.#literal(this.#parseEscapedCode(character)) : { kind: 'character', matches: set };
   }
 
+  /** Parses the literal text between `\Q` and `\E`. */
   #parseQuoted(): Pattern {
     const parts: Pattern[] = [];
     while (this.#peek() !== undefined && !(this.#peek() === '\\' && this.#text[this.#at + 1] === 'E'))
@@ -218,8 +222,11 @@ class Parser {
     return { kind: 'sequence', parts };
   }
 
-  #escapedSet(character: string): CharacterTest | undefined {
-    const shorthandClass = Object.hasOwn(classes, character) ? classes[character] : undefined;
+  /**
+   * Parses a class such as `\d` or `\p{Greek}`, given the character after the backslash. Undefined if it is no class.
+   */
+  #parseEscapedClass(character: string): CharacterTest | undefined {
+    const shorthandClass = Object.hasOwn(shorthandClasses, character) ? shorthandClasses[character] : undefined;
     if (shorthandClass !== undefined) return shorthandClass;
     if (character !== 'p' && character !== 'P') return undefined;
     let name = this.#next();
@@ -232,9 +239,10 @@ class Parser {
     return isNegated ? not(hasProperty) : hasProperty;
   }
 
-  #escapedCode(character: string): number {
-    if (Object.hasOwn(controls, character)) return controls[character]!;
+  #parseEscapedCode(character: string): number {
+    if (Object.hasOwn(controlEscapes, character)) return controlEscapes[character]!;
     if (character === 'x') {
+      // Either `\x{10FFFF}` or `\x7F`.
       const digits = /^(?:\{([0-9a-fA-F]{1,6})\}|([0-9a-fA-F]{2}))/.exec(
         this.#text.slice(this.#at, this.#at + 8).join(''),
       );
@@ -253,7 +261,7 @@ class Parser {
     const choices: CharacterTest[] = [];
     for (let isFirst = true; isFirst || this.#peek() !== ']'; isFirst = false) choices.push(this.#parseSetMember());
     this.#at++;
-    const folded = this.#foldCase(either(choices));
+    const folded = this.#foldCase(anyOf(choices));
     return isNegated ? not(folded) : folded;
   }
 
@@ -262,25 +270,25 @@ class Parser {
     const character = this.#next();
     if (character === '[' && this.#peek() === ':') {
       const name = /^:(\^?)([a-z]+):\]/.exec(this.#text.slice(this.#at, this.#at + 12).join(''));
-      const ranges = name !== null && Object.hasOwn(posix, name[2]!) ? posix[name[2]!]! : undefined;
+      const ranges = name !== null && Object.hasOwn(posixClasses, name[2]!) ? posixClasses[name[2]!]! : undefined;
       if (name === null || ranges === undefined) throw new PatternError('unknown character class name after [:');
       this.#at += name[0].length;
       const pairs = Array.from({ length: ranges.length / 2 }, (_, i) =>
         within(ranges.charCodeAt(2 * i), ranges.charCodeAt(2 * i + 1)),
       );
-      return name[1] === '^' ? not(either(pairs)) : either(pairs);
+      return name[1] === '^' ? not(anyOf(pairs)) : anyOf(pairs);
     }
     let low: number;
     if (character === '\\') {
       const escaped = this.#next();
-      const set = this.#escapedSet(escaped);
+      const set = this.#parseEscapedClass(escaped);
       if (set !== undefined) return set;
-      low = this.#escapedCode(escaped);
+      low = this.#parseEscapedCode(escaped);
     } else low = character.codePointAt(0)!;
     if (this.#peek() !== '-' || this.#text[this.#at + 1] === ']') return within(low, low);
     this.#at++;
     const end = this.#next();
-    const high = end === '\\' ? this.#escapedCode(this.#next()) : end.codePointAt(0)!;
+    const high = end === '\\' ? this.#parseEscapedCode(this.#next()) : end.codePointAt(0)!;
     if (high < low) throw new PatternError('character range is out of order');
     return within(low, high);
   }

@@ -12,7 +12,7 @@ import { UnknownMembers } from './unknown-members.js';
 interface Probe {
   readonly seqNo: number;
   readonly target: NodeRecord;
-  readonly sentMs: number;
+  readonly sentAtMs: number;
   readonly timers: Timer[];
   /** Number of helpers that send a nack if the target does not respond. */
   nacksExpected: number;
@@ -38,6 +38,9 @@ interface SuspectPing {
  * Maximum number of concurrent indirect probes. Further requests are ignored, because their senders also asked others.
  */
 const maxRelayedProbes = 4096;
+/** The protocol versions that introduced pings over a stream, and nacks. */
+const streamPingVersion = 3;
+const nackVersion = 4;
 
 /**
  * Failure detection. Pings one member at each interval. Without an ack, asks some other members to ping it, and also
@@ -74,7 +77,7 @@ export class Prober {
   }
 
   /** When the next round begins. */
-  get roundMs(): number {
+  get nextRoundAtMs(): number {
     return this.#nextRoundAtMs;
   }
 
@@ -85,7 +88,7 @@ export class Prober {
   }
 
   /** Cancels the current probe after a pause of this process, because the missing ack says nothing about the target. */
-  abandon(): void {
+  cancelProbe(): void {
     if (this.#probe !== undefined) this.#finish();
   }
 
@@ -98,7 +101,7 @@ export class Prober {
       ping.source ?? from,
       coordinate === undefined ? { type: 'ack', seqNo } : { type: 'ack', seqNo, coordinate },
     );
-    if (!this.#isStopped) this.#unknownMembers.notice(ping);
+    if (!this.#isStopped) this.#unknownMembers.onPing(ping);
   }
 
   onIndirectPing(request: IndirectPing, from: Endpoint): void {
@@ -128,13 +131,13 @@ export class Prober {
     const suspectPing = this.#suspectPings.get(ack.seqNo);
     if (suspectPing !== undefined) {
       this.#suspectPings.delete(ack.seqNo);
-      this.#claims.heardFrom(suspectPing.suspicion, suspectPing.record);
+      this.#claims.onSuspectResponded(suspectPing.suspicion, suspectPing.record);
       return;
     }
     const probe = this.#probe;
     if (probe === undefined || probe.seqNo !== ack.seqNo) return;
     if (!probe.indirect && ack.coordinate !== undefined)
-      this.#context.delegate.onRoundTrip(probe.target, this.#context.nowMs - probe.sentMs, ack.coordinate);
+      this.#context.delegate.onRoundTrip(probe.target, this.#context.nowMs - probe.sentAtMs, ack.coordinate);
     this.#succeed();
   }
 
@@ -164,7 +167,7 @@ export class Prober {
    * Schedules pings to suspected members. Call it whenever there may be new suspects. With no suspects, no timer wakes
    * the process.
    */
-  plan(): void {
+  scheduleSuspectPings(): void {
     const { timers, timing, nowMs, suspects } = this.#context;
     if (this.#hasSuspectTimer || this.#isStopped || suspects.size === 0) return;
     this.#hasSuspectTimer = true;
@@ -209,7 +212,7 @@ export class Prober {
     const probe: Probe = {
       seqNo,
       target,
-      sentMs: nowMs,
+      sentAtMs: nowMs,
       timers: [],
       nacksExpected: 0,
       nacks: 0,
@@ -237,12 +240,12 @@ export class Prober {
     const { table, self, timing, nowMs, effects } = this.#context;
     const { seqNo, target } = probe;
     probe.indirect = true;
-    const helpers = table.draw(
+    const helpers = table.sample(
       timing.indirectChecks,
       (record) => record !== self && record !== target && record.state === NodeState.alive,
     );
     for (const helper of helpers) {
-      const nack = protocolMax(helper) >= 4;
+      const nack = protocolMax(helper) >= nackVersion;
       if (nack) probe.nacksExpected++;
       this.#gossip.sendDirect(endpointOf(helper), {
         type: 'indirect-ping',
@@ -254,7 +257,7 @@ export class Prober {
         sourceNode: self.name,
       });
     }
-    if (protocolMax(target) >= 3)
+    if (protocolMax(target) >= streamPingVersion)
       effects.streamPing({ to: endpointOf(target), node: target.name, seqNo, timeoutMs: deadlineMs - nowMs });
   }
 
@@ -270,10 +273,16 @@ export class Prober {
     counters.probesFailed++;
     // If helpers do not even send a nack, this member itself may have a network problem (Lifeguard §IV-A).
     awareness.apply(nacksExpected > 0 ? nacksExpected - nacks : 1);
-    this.#claims.suspect({ type: 'suspect', incarnation: target.incarnation, node: target.name, from: self.name });
+    this.#claims.handleSuspect({
+      type: 'suspect',
+      incarnation: target.incarnation,
+      node: target.name,
+      from: self.name,
+    });
     this.#finish();
   }
 
+  /** Ends the current probe, and starts the next one if its round has already begun. */
   #finish(): void {
     this.#endProbe();
     if (!this.#isRoundPending) return;

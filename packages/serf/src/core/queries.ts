@@ -1,10 +1,10 @@
-import type { QueryFilter, QueryMessage, QueryResponse, Tags } from './message.js';
+import { type QueryFilter, QueryFlag, type QueryMessage, type QueryResponse, type Tags } from './message.js';
 import { matchesPattern } from './pattern.js';
 
 /** Maximum number of queries remembered per Lamport time. */
 const maxIdsPerSlot = 1024;
 
-/** Remembers the queries of the latest Lamport times, like `EventBuffer` for events. */
+/** Remembers the queries of the latest Lamport times, to detect duplicates. A ring buffer indexed by Lamport time. */
 export class QueryBuffer {
   readonly #slots: ({ readonly lTime: number; readonly ids: Set<number> } | undefined)[];
   #minTime = 0;
@@ -86,7 +86,7 @@ export class PendingQueries {
   record(response: QueryResponse): 'ack' | 'response' | undefined {
     const pending = this.#byTime.get(response.lTime);
     if (pending === undefined || pending.id !== response.id) return undefined;
-    const isAck = (response.flags & 1) !== 0;
+    const isAck = (response.flags & QueryFlag.ack) !== 0;
     const responders = isAck ? pending.acks : pending.responses;
     if (responders.has(response.from) || responders.size >= maxResponders) return undefined;
     responders.add(response.from);

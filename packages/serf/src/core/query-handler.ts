@@ -64,7 +64,7 @@ export class QueryHandler {
   /** `gossipIntervalMs · queryTimeoutMult · ceil(log10(n + 1))`, where n is the number of live members. */
   get defaultTimeoutMs(): number {
     const { timing, swim } = this.#setup;
-    const aliveCount = swim.table.countAlive();
+    const aliveCount = swim.table.countUp();
     return timing.gossipIntervalMs * timing.queryTimeoutMult * Math.ceil(Math.log10(aliveCount + 1));
   }
 
@@ -91,6 +91,7 @@ export class QueryHandler {
     };
   }
 
+  /** Broadcasts a query. Returns its Lamport time and its random 31-bit ID, which together identify it. */
   send(request: QueryRequest): { readonly lTime: number; readonly id: number } {
     const { timers, effects, random } = this.#setup;
     const lTime = this.clock.next();
@@ -115,7 +116,7 @@ export class QueryHandler {
     if (!this.#buffer.add(query, this.clock.time)) return;
     if ((flags & QueryFlag.noBroadcast) === 0) queues.add(queues.queries, query, raw);
     if (!filtersMatch(query.filters, swim.self.name, tags())) return;
-    if ((flags & QueryFlag.ack) !== 0) this.#respond(query, QueryFlag.ack, noBytes);
+    if ((flags & QueryFlag.ack) !== 0) this.#sendResponse(query, QueryFlag.ack, noBytes);
     if (this.#answerableQueries.size >= maxOpenQueries) return;
     const key = `${lTime}:${id}`;
     const deadlineMs = timers.nowMs + query.timeoutMs;
@@ -124,12 +125,13 @@ export class QueryHandler {
     effects.event({ type: 'query', query, deadlineMs });
   }
 
+  /** Responds to a received query. Returns false if it has expired or was already answered. */
   respond(lTime: number, id: number, payload: Uint8Array): boolean {
     const key = `${lTime}:${id}`;
     const query = this.#answerableQueries.get(key);
     if (query === undefined) return false;
     this.#answerableQueries.delete(key);
-    this.#respond(query, 0, payload);
+    this.#sendResponse(query, 0, payload);
     return true;
   }
 
@@ -140,7 +142,7 @@ export class QueryHandler {
     else if (kind === 'response') this.#setup.effects.event({ type: 'query-response', lTime, id, from, payload });
   }
 
-  #respond(query: QueryMessage, flags: number, payload: Uint8Array): void {
+  #sendResponse(query: QueryMessage, flags: number, payload: Uint8Array): void {
     const { lTime, id, origin, relayFactor, sourceNode } = query;
     const { swim, effects } = this.#setup;
     const response: QueryResponse = { type: 'query-response', lTime, id, from: swim.self.name, flags, payload };
@@ -161,8 +163,9 @@ export class QueryHandler {
     if (swim.table.size < relayFactor + 1) return;
     const relay = { type: 'relay', destination, destinationName, response } as const;
     const message = { type: 'user', body: relay } as const;
+    // The limit does not include the SWIM type byte.
     if (codec.sizeOf(message) - 1 > timing.queryResponseSizeBytes) return;
-    const helpers = swim.table.draw(
+    const helpers = swim.table.sample(
       relayFactor,
       (record) =>
         record !== swim.self &&

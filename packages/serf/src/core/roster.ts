@@ -30,14 +30,14 @@ interface Row {
   endpoint: Endpoint;
   /** Lamport time of the newest intent for this member. */
   statusLTime: number;
-  /** When the member left or failed. */
-  goneMs: number;
+  /** When the member left or failed, or 0 if it has not. */
+  goneAtMs: number;
 }
 
 interface Intent {
   readonly kind: 'join' | 'leave';
   readonly lTime: number;
-  readonly heardMs: number;
+  readonly receivedAtMs: number;
 }
 
 /** Maximum number of intents about unknown members. */
@@ -109,7 +109,7 @@ export class Roster {
     }
     if (row === undefined && this.#rows.size >= 2 * this.#timing.maxMembers) this.#evictDeparted();
     const member = makeMember(record, tags, status);
-    this.#rows.set(record.name, { member, endpoint: endpointOf(record), statusLTime, goneMs: 0 });
+    this.#rows.set(record.name, { member, endpoint: endpointOf(record), statusLTime, goneAtMs: 0 });
     this.#emit({ type: 'member-join', member });
   }
 
@@ -128,7 +128,7 @@ export class Roster {
     if (row.member.status === 'leaving') this.#markLeft(row, nowMs);
     else if (row.member.status === 'alive') {
       row.member = { ...row.member, status: 'failed' };
-      row.goneMs = nowMs;
+      row.goneAtMs = nowMs;
       this.#emit({ type: 'member-failed', member: row.member });
     }
   }
@@ -137,7 +137,7 @@ export class Roster {
   join(intent: JoinIntent, nowMs: number): boolean {
     const row = this.#rows.get(intent.node);
     if (row === undefined)
-      return this.#bufferIntent(intent.node, { kind: 'join', lTime: intent.lTime, heardMs: nowMs });
+      return this.#bufferIntent(intent.node, { kind: 'join', lTime: intent.lTime, receivedAtMs: nowMs });
     if (intent.lTime <= row.statusLTime) return false;
     row.statusLTime = intent.lTime;
     if (row.member.status === 'leaving') row.member = { ...row.member, status: 'alive' };
@@ -148,7 +148,7 @@ export class Roster {
   leave(intent: LeaveIntent, nowMs: number): boolean {
     const row = this.#rows.get(intent.node);
     if (row === undefined)
-      return this.#bufferIntent(intent.node, { kind: 'leave', lTime: intent.lTime, heardMs: nowMs });
+      return this.#bufferIntent(intent.node, { kind: 'leave', lTime: intent.lTime, receivedAtMs: nowMs });
     if (intent.lTime <= row.statusLTime) return false;
     row.statusLTime = intent.lTime;
     if (row.member.status === 'alive') row.member = { ...row.member, status: 'leaving' };
@@ -172,13 +172,13 @@ export class Roster {
   /** Removes members that left or failed long ago, and expired intents about unknown members. */
   reap(nowMs: number): void {
     const { reconnectTimeoutMs, tombstoneTimeoutMs, recentIntentTimeoutMs } = this.#timing;
-    for (const [name, { member, goneMs }] of this.#rows) {
-      const goneForMs = nowMs - goneMs;
+    for (const [name, { member, goneAtMs }] of this.#rows) {
+      const goneForMs = nowMs - goneAtMs;
       if (member.status === 'failed' && goneForMs > reconnectTimeoutMs) this.erase(name);
       else if (member.status === 'left' && goneForMs > tombstoneTimeoutMs) this.erase(name);
     }
     for (const [name, intent] of this.#intents)
-      if (nowMs - intent.heardMs > recentIntentTimeoutMs) this.#intents.delete(name);
+      if (nowMs - intent.receivedAtMs > recentIntentTimeoutMs) this.#intents.delete(name);
   }
 
   /** Removes the oldest quarter of the departed members, because new names can arrive faster than old ones expire. */
@@ -186,13 +186,13 @@ export class Roster {
     const departedRows = Array.from(this.#rows).filter(
       ([, { member }]) => member.status === 'failed' || member.status === 'left',
     );
-    departedRows.sort(([, a], [, b]) => a.goneMs - b.goneMs);
+    departedRows.sort(([, a], [, b]) => a.goneAtMs - b.goneAtMs);
     for (const [name] of departedRows.slice(0, Math.ceil(departedRows.length / 4))) this.erase(name);
   }
 
   #markLeft(row: Row, nowMs: number): void {
     row.member = { ...row.member, status: 'left' };
-    row.goneMs = nowMs;
+    row.goneAtMs = nowMs;
     this.#emit({ type: 'member-leave', member: row.member });
   }
 
@@ -208,7 +208,7 @@ export class Roster {
   #takeRecentIntent(name: string, nowMs: number): Intent | undefined {
     const intent = this.#intents.get(name);
     this.#intents.delete(name);
-    const isRecent = intent !== undefined && nowMs - intent.heardMs <= this.#timing.recentIntentTimeoutMs;
+    const isRecent = intent !== undefined && nowMs - intent.receivedAtMs <= this.#timing.recentIntentTimeoutMs;
     return isRecent ? intent : undefined;
   }
 }

@@ -3,7 +3,7 @@ import type { Timing } from './config.js';
 import type { MessageCodec } from './context.js';
 import type { SerfMessage, SwimMessage, User } from './message.js';
 
-/** The three queues of the upper layer, in order of priority: intents, queries, events. */
+/** Serf's gossip queues, in order of priority: join and leave intents, queries, and user events. */
 export class SerfQueues {
   readonly intents: BroadcastQueue = new BroadcastQueue();
   readonly queries: BroadcastQueue = new BroadcastQueue();
@@ -20,6 +20,10 @@ export class SerfQueues {
     return this.intents.length === 0 && this.queries.length === 0 && this.events.length === 0;
   }
 
+  /**
+   * Queues a message. `raw` is its received encoding, which is forwarded unchanged. `done` is called when the message
+   * leaves the queue.
+   */
   add(queue: BroadcastQueue, body: SerfMessage, raw?: Uint8Array, done?: () => void): void {
     const message: User = raw === undefined ? { type: 'user', body } : { type: 'user', body, raw };
     queue.add(message, this.#codec.sizeOf(message), undefined, done);
@@ -27,6 +31,10 @@ export class SerfQueues {
     if (queue.length > 2 * this.#timing.maxQueueDepth) queue.prune(this.#timing.maxQueueDepth);
   }
 
+  /**
+   * Appends as many messages to `into` as fit in `budgetBytes`, allowing `overheadBytes` per message. `memberCount`
+   * determines how often each message is retransmitted.
+   */
   take(
     into: SwimMessage[],
     budgetBytes: number,

@@ -6,7 +6,7 @@ import { SerfDelegate } from './delegate.js';
 import { EffectSink, type Effects } from './effects.js';
 import { makeSerfState, mergeSerfState, type UpperLayer } from './exchange.js';
 import { Intents } from './intents.js';
-import { Leaving } from './leaving.js';
+import { GracefulLeave } from './leaving.js';
 import type { NodeRecord } from './members.js';
 import type { Coordinate, Endpoint, PushPullState, SwimMessage, Tags } from './message.js';
 import { QueryHandler, type QueryRequest } from './query-handler.js';
@@ -59,7 +59,7 @@ export class SerfCore {
   readonly #events: UserEvents;
   readonly #queries: QueryHandler;
   readonly #coordinates: CoordinateClient;
-  readonly #leaving: Leaving;
+  readonly #leaving: GracefulLeave;
   readonly #delegate: SerfDelegate;
   readonly #swim: Swim;
   #tags: Tags;
@@ -85,7 +85,7 @@ export class SerfCore {
     this.#delegate = this.#createDelegate(setup);
     this.#swim = this.#createSwim(setup);
     this.#queries = this.#createQueryHandler(setup);
-    this.#leaving = new Leaving({
+    this.#leaving = new GracefulLeave({
       timing,
       timers: this.#timers,
       swim: this.#swim,
@@ -155,14 +155,15 @@ export class SerfCore {
 
   /** Returns the deadline for the next `tick`. Call it after every call to another method. */
   planTick(): number {
-    this.#swim.plan();
-    return this.#timers.nextMs;
+    this.#swim.schedulePendingWork();
+    return this.#timers.nextDueAtMs;
   }
 
   /** How long the next `tick` may be delayed. Only the start of a probe round tolerates a delay. */
   get slackMs(): number {
-    const { nextMs, secondMs } = this.#timers;
-    return nextMs === this.#swim.roundMs ? Math.min(secondMs - nextMs, this.#timing.probeTimeoutMs / 2) : 0;
+    const { nextDueAtMs, secondDueAtMs } = this.#timers;
+    if (nextDueAtMs !== this.#swim.nextProbeAtMs) return 0;
+    return Math.min(secondDueAtMs - nextDueAtMs, this.#timing.probeTimeoutMs / 2);
   }
 
   /**
@@ -170,9 +171,9 @@ export class SerfCore {
    * other members. Process received messages before the tick.
    */
   tick(nowMs: number): void {
-    const lateMs = nowMs - this.#timers.nextMs;
+    const lateMs = nowMs - this.#timers.nextDueAtMs;
     this.#setTime(nowMs);
-    if (lateMs > this.#timing.probeTimeoutMs) this.#swim.stalled(lateMs);
+    if (lateMs > this.#timing.probeTimeoutMs) this.#swim.onProcessPause(lateMs);
     this.#timers.run(nowMs);
   }
 
@@ -184,7 +185,7 @@ export class SerfCore {
   /** The member responded to a ping over a stream. */
   streamAck(nowMs: number, seqNo: number): void {
     this.#setTime(nowMs);
-    this.#swim.streamAck(seqNo);
+    this.#swim.onStreamAck(seqNo);
   }
 
   get hasEffects(): boolean {
@@ -205,7 +206,7 @@ export class SerfCore {
 
   /** Describes a protocol version that prevents a merge. Undefined if all are compatible. */
   incompatible(state: PushPullState): string | undefined {
-    return this.#swim.incompatible(state.nodes);
+    return this.#swim.findIncompatibility(state.nodes);
   }
 
   /** Merges the state of another member. If `ignoreOldEvents` is set, events from before the join are not delivered. */
@@ -254,6 +255,7 @@ export class SerfCore {
 
   /** Size of the encoded query, without the type byte of the lower layer. */
   sizeOfQuery(request: QueryRequest): number {
+    // Use the largest possible ID, which has the longest encoding.
     const body = this.#queries.build(request, this.#queries.clock.time, 0x7fff_ffff);
     return this.#setup.codec.sizeOf({ type: 'user', body }) - 1;
   }

@@ -16,6 +16,7 @@ export interface SwimSetup {
   readonly endpoint: Endpoint;
   /** Encoded tags. */
   readonly meta: Uint8Array;
+  /** The protocol versions that this member announces, in six bytes. See `readVersions`. */
   readonly vsn: Uint8Array;
   readonly timing: Timing;
   readonly codec: MessageCodec;
@@ -71,7 +72,7 @@ export class Swim {
       },
       suspects: new Set(),
       isDeparting: false,
-      leaving: false,
+      hasAnnouncedLeave: false,
     };
     this.#claims = new Claims(this.#context);
     this.#gossip = new Gossip(this.#context);
@@ -124,17 +125,17 @@ export class Swim {
   }
 
   /** Schedules pending gossip and pings. Call it before reading the next timer's deadline. */
-  plan(): void {
-    this.#gossip.plan();
-    this.#prober.plan();
+  schedulePendingWork(): void {
+    this.#gossip.scheduleRound();
+    this.#prober.scheduleSuspectPings();
   }
 
   /** When the next round of probes begins. */
-  get roundMs(): number {
-    return this.#prober.roundMs;
+  get nextProbeAtMs(): number {
+    return this.#prober.nextRoundAtMs;
   }
 
-  streamAck(seqNo: number): void {
+  onStreamAck(seqNo: number): void {
     this.#prober.onStreamAck(seqNo);
   }
 
@@ -142,11 +143,11 @@ export class Swim {
    * Handles a process pause of `durationMs`. Responses missed during the pause say nothing about other members, so this
    * cancels the current probe, extends suspicions and lowers the local health.
    */
-  stalled(durationMs: number): void {
+  onProcessPause(durationMs: number): void {
     this.#context.counters.stalls++;
     this.#context.awareness.apply(1);
     this.#claims.postponeSuspicions(durationMs);
-    this.#prober.abandon();
+    this.#prober.cancelProbe();
   }
 
   merge(rows: readonly NodeRow[]): void {
@@ -158,7 +159,7 @@ export class Swim {
   }
 
   /** Marks this member as leaving. Call it before the first message about the leave. */
-  depart(): void {
+  prepareToLeave(): void {
     this.#context.isDeparting = true;
   }
 
@@ -181,8 +182,9 @@ export class Swim {
   }
 
   /** Describes the member of a push/pull that uses an incompatible protocol version. Undefined if there is none. */
-  incompatible(rows: readonly NodeRow[]): string | undefined {
+  findIncompatibility(rows: readonly NodeRow[]): string | undefined {
     const localRows = this.table.rows();
+    // Find the version ranges that all live members support, then check each member's current versions against them.
     let lowestProtocol = 0;
     let highestProtocol = 255;
     let lowestDelegate = 0;

@@ -14,7 +14,7 @@ test('calls run in the order of their time, then of scheduling, and not after th
   timers.cancel(cancelled);
   timers.run(20);
   assert.deepEqual(ran, ['a', 'b', 'c']);
-  assert.equal(timers.nextMs, 30);
+  assert.equal(timers.nextDueAtMs, 30);
 });
 
 test('a cancelled call does not wake the process', () => {
@@ -22,12 +22,12 @@ test('a cancelled call does not wake the process', () => {
   const [first, second] = [10, 20].map((atMs) => timers.at(atMs, () => {}));
   timers.at(30, () => {});
   timers.cancel(second);
-  assert.equal(timers.nextMs, 10);
+  assert.equal(timers.nextDueAtMs, 10);
   timers.cancel(first);
-  assert.equal(timers.nextMs, 30);
+  assert.equal(timers.nextDueAtMs, 30);
   const last = timers.at(40, () => {});
   timers.cancel(last);
   timers.run(30);
-  assert.equal(timers.nextMs, Number.POSITIVE_INFINITY);
+  assert.equal(timers.nextDueAtMs, Number.POSITIVE_INFINITY);
   assert.equal(timers.size, 0);
 });

@@ -33,12 +33,12 @@ export class Timers {
   }
 
   /** Time of the next call, or Infinity. */
-  get nextMs(): number {
+  get nextDueAtMs(): number {
     return this.#heap[0]?.atMs ?? Number.POSITIVE_INFINITY;
   }
 
   /** A lower bound on when the second call is due. */
-  get secondMs(): number {
+  get secondDueAtMs(): number {
     return Math.min(this.#heap[1]?.atMs ?? Number.POSITIVE_INFINITY, this.#heap[2]?.atMs ?? Number.POSITIVE_INFINITY);
   }
 

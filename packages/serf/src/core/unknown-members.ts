@@ -23,8 +23,8 @@ export class UnknownMembers {
     this.#context.timers.cancel(this.#timer);
   }
 
-  /** Checks whether a ping comes from an unknown member. Call it for each received ping. */
-  notice({ node, source, sourceNode }: Ping): void {
+  /** Schedules a state exchange with the sender if it is unknown. Call it for each received ping. */
+  onPing({ node, source, sourceNode }: Ping): void {
     const { table, timers, timing, nowMs, effects } = this.#context;
     if (this.#timer !== undefined || node === '' || source === undefined || !sourceNode) return;
     const isUnknown = (): boolean => table.get(sourceNode) === undefined && table.size < timing.maxMembers;

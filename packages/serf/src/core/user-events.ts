@@ -24,6 +24,9 @@ export class UserEvents {
     this.receive({ type: 'user-event', lTime: this.clock.next(), name, payload, coalesce }, undefined);
   }
 
+  /**
+   * Delivers and rebroadcasts an event, unless it is a duplicate or too old. `raw` is its received encoding, if any.
+   */
   receive(event: UserEventMessage, raw: Uint8Array | undefined): void {
     const { lTime, name, payload, coalesce } = event;
     this.clock.witness(lTime);
@@ -32,10 +35,12 @@ export class UserEvents {
     this.#queues.add(this.#queues.events, event, raw);
   }
 
+  /** Drops events with an earlier Lamport time from now on. */
   ignoreBefore(lTime: number): void {
     this.#buffer.ignoreBefore(lTime);
   }
 
+  /** The recent events, grouped by Lamport time, for a state exchange with another member. */
   slots(): readonly (EventSlot | undefined)[] {
     return this.#buffer.slots();
   }

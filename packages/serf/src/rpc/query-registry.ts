@@ -8,7 +8,8 @@ export class QueryRegistry {
   readonly #idByQuery = new WeakMap<IncomingQuery, number>();
   #nextId = 1;
 
-  idOf(query: IncomingQuery): number {
+  /** Returns the query's ID, assigning one if the query is new. */
+  register(query: IncomingQuery): number {
     const existingId = this.#idByQuery.get(query);
     if (existingId !== undefined) return existingId;
     const id = this.#nextId++;

@@ -9,7 +9,8 @@ import { MsgpackWriter } from '../wire/msgpack.js';
 
 /** Responses of the agent's RPC: a header {Error, Seq}, followed by a body for some commands. */
 
-export function header(seq: number, error = ''): MsgpackWriter {
+/** Creates a writer that contains the reply header for request `seq`. An empty `error` means success. */
+export function startReply(seq: number, error = ''): MsgpackWriter {
   return new MsgpackWriter().map(2).text('Error').text(error).text('Seq').int(seq);
 }
 

@@ -21,12 +21,14 @@ interface RpcBody {
   coalesce: boolean;
   replay: boolean;
   requestAck: boolean;
+  /** For `stop`: the sequence number of the request that opened the stream. */
   stop: number;
   id: number;
   relayFactor: number;
   /** In nanoseconds. */
-  timeout: number;
+  timeoutNs: number;
   payload: Uint8Array;
+  /** For `join`: the addresses of existing members. */
   existing: string[];
   deleteTags: string[];
   filterNodes: string[];
@@ -34,7 +36,7 @@ interface RpcBody {
   filterTags: Map<string, string>;
 }
 
-const withoutBody: ReadonlySet<string> = new Set(['members', 'list-keys', 'stats', 'leave']);
+const commandsWithoutBody: ReadonlySet<string> = new Set(['members', 'list-keys', 'stats', 'leave']);
 /** Maximum number of elements of a list or map in a request. */
 const maxElements = 4096;
 /** Maximum size of a request. */
@@ -76,10 +78,11 @@ function readRequest(reader: MsgpackReader): RpcRequest {
     return true;
   });
   const body = emptyBody();
-  if (!withoutBody.has(command)) reader.struct((key) => readField(reader, key, body));
+  if (!commandsWithoutBody.has(command)) reader.struct((key) => readField(reader, key, body));
   return { command, seq, body };
 }
 
+/** Reads the value of `key` into `body`. Returns false for an unknown key, whose value is then skipped. */
 function readField(reader: MsgpackReader, key: string, body: RpcBody): boolean {
   switch (key) {
     case 'Version':
@@ -128,7 +131,7 @@ function readField(reader: MsgpackReader, key: string, body: RpcBody): boolean {
       body.relayFactor = reader.uint(255);
       return true;
     case 'Timeout':
-      body.timeout = reader.int();
+      body.timeoutNs = reader.int();
       return true;
     case 'Payload':
       body.payload = new Uint8Array(reader.raw());
@@ -170,7 +173,7 @@ function emptyBody(): RpcBody {
     stop: 0,
     id: 0,
     relayFactor: 0,
-    timeout: 0,
+    timeoutNs: 0,
     payload: new Uint8Array(0),
     existing: [],
     deleteTags: [],

@@ -6,7 +6,7 @@ import type { KeyReport } from '../keys.js';
 import type { Serf } from '../node.js';
 import type { MsgpackWriter } from '../wire/msgpack.js';
 import type { QueryRegistry } from './query-registry.js';
-import { header, writeCoordinateReply, writeKeyReport, writeMembers, writeSections } from './reply.js';
+import { startReply, writeCoordinateReply, writeKeyReport, writeMembers, writeSections } from './reply.js';
 import { RequestReader, type RpcRequest } from './request.js';
 import { EventStream, LogStream, type RpcStream } from './streams.js';
 
@@ -58,12 +58,12 @@ export class RpcSession {
   #onRequest(request: RpcRequest): void {
     const { seq } = request;
     if (this.#pendingRequestCount >= maxPendingRequests) {
-      this.#send(header(seq, 'Too many pending requests'));
+      this.#send(startReply(seq, 'Too many pending requests'));
       return;
     }
     this.#pendingRequestCount++;
     this.#handle(request)
-      .catch((error: Error) => this.#send(header(seq, error.message)))
+      .catch((error: Error) => this.#send(startReply(seq, error.message)))
       .finally(() => {
         this.#pendingRequestCount--;
       });
@@ -75,50 +75,50 @@ export class RpcSession {
       if (this.#isHandshakeDone) throw new Error('Handshake already performed');
       if (body.version !== rpcVersion) throw new Error('Unsupported IPC version');
       this.#isHandshakeDone = true;
-      this.#send(header(seq));
+      this.#send(startReply(seq));
       return;
     }
     if (!this.#isHandshakeDone) throw new Error('Handshake required');
     if (command === 'auth') {
       if (authKey !== undefined && !sameSecret(body.authKey, authKey)) throw new Error('Invalid authentication token');
       this.#isAuthenticated = true;
-      this.#send(header(seq));
+      this.#send(startReply(seq));
       return;
     }
     if (!this.#isAuthenticated) throw new Error('Authentication required');
 
     switch (command) {
       case 'members':
-        this.#send(writeMembers(header(seq).map(1).text('Members'), serf.members()));
+        this.#send(writeMembers(startReply(seq).map(1).text('Members'), serf.members()));
         break;
       case 'members-filtered': {
         const members = serf.members().filter((member) => matchesFilters(member, body));
-        this.#send(writeMembers(header(seq).map(1).text('Members'), members));
+        this.#send(writeMembers(startReply(seq).map(1).text('Members'), members));
         break;
       }
       case 'event':
         serf.userEvent(body.name, body.payload, { coalesce: body.coalesce });
-        this.#send(header(seq));
+        this.#send(startReply(seq));
         break;
       case 'force-leave':
         await serf.forceLeave(body.node, { prune: body.prune });
-        this.#send(header(seq));
+        this.#send(startReply(seq));
         break;
       case 'join': {
         const joinedCount = await serf.join(body.existing, { replay: body.replay });
-        this.#send(header(seq).map(1).text('Num').int(joinedCount));
+        this.#send(startReply(seq).map(1).text('Num').int(joinedCount));
         break;
       }
       case 'leave':
         await serf.leave();
-        this.#send(header(seq));
+        this.#send(startReply(seq));
         break;
       case 'tags': {
         const tags = new Map(serf.tags);
         for (const tag of body.deleteTags) tags.delete(tag);
         for (const [tag, value] of body.tags) tags.set(tag, value);
         await serf.setTags(tags);
-        this.#send(header(seq));
+        this.#send(startReply(seq));
         break;
       }
       case 'query':
@@ -128,25 +128,25 @@ export class RpcSession {
         const query = queries.get(body.id);
         if (query === undefined) throw new Error('Invalid query ID');
         query.respond(body.payload);
-        this.#send(header(seq));
+        this.#send(startReply(seq));
         break;
       }
       case 'stream':
         this.#openStream(
           seq,
-          () => new EventStream(serf, body.type, queries, (write) => this.#send(write(header(seq)))),
+          () => new EventStream(serf, body.type, queries, (write) => this.#send(write(startReply(seq)))),
         );
         break;
       case 'monitor':
         this.#openStream(
           seq,
-          () => new LogStream(serf, (line) => this.#send(header(seq).map(1).text('Log').text(line))),
+          () => new LogStream(serf, (line) => this.#send(startReply(seq).map(1).text('Log').text(line))),
         );
         break;
       case 'stop':
         this.#streams.get(body.stop)?.stop();
         this.#streams.delete(body.stop);
-        this.#send(header(seq));
+        this.#send(startReply(seq));
         break;
       case 'install-key':
         this.#sendReport(seq, await serf.keys.install(body.key));
@@ -161,10 +161,10 @@ export class RpcSession {
         this.#sendReport(seq, await serf.keys.list());
         break;
       case 'stats':
-        this.#send(writeSections(header(seq), statsSections(serf)));
+        this.#send(writeSections(startReply(seq), statsSections(serf)));
         break;
       case 'get-coordinate':
-        this.#send(writeCoordinateReply(header(seq), serf.coordinate(body.node)));
+        this.#send(writeCoordinateReply(startReply(seq), serf.coordinate(body.node)));
         break;
       default:
         throw new Error('Unsupported command');
@@ -182,23 +182,23 @@ export class RpcSession {
       filters: { nodes: body.filterNodes, tags: Object.fromEntries(body.filterTags) },
       ack: body.requestAck,
       relayFactor: body.relayFactor,
-      ...(body.timeout > 0 ? { timeoutMs: body.timeout / nsPerMs } : {}),
+      ...(body.timeoutNs > 0 ? { timeoutMs: body.timeoutNs / nsPerMs } : {}),
     });
     this.#socket.once('close', () => handle.close());
-    this.#send(header(seq));
+    this.#send(startReply(seq));
     for await (const item of handle) {
-      const out = header(seq).map(3).text('From').text(item.from).text('Payload');
+      const out = startReply(seq).map(3).text('From').text(item.from).text('Payload');
       if (item.type === 'response') out.bytes(item.payload);
       else out.nil();
       this.#send(out.text('Type').text(item.type));
     }
-    this.#send(header(seq).map(3).text('From').text('').text('Payload').nil().text('Type').text('done'));
+    this.#send(startReply(seq).map(3).text('From').text('').text('Payload').nil().text('Type').text('done'));
   }
 
   #openStream(seq: number, make: () => RpcStream): void {
     if (this.#streams.has(seq)) throw new Error('Stream with given sequence exists');
     if (this.#streams.size >= maxStreams) throw new Error(`A client can open at most ${maxStreams} streams`);
-    this.#send(header(seq));
+    this.#send(startReply(seq));
     this.#streams.set(seq, make());
   }
 
@@ -207,7 +207,7 @@ export class RpcSession {
     const error = isComplete
       ? ''
       : `${report.errors} of ${report.nodes} members reported a failure, ${report.answers} responded`;
-    this.#send(writeKeyReport(header(seq, error), report));
+    this.#send(writeKeyReport(startReply(seq, error), report));
   }
 
   #send(out: MsgpackWriter): void {

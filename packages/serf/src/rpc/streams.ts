@@ -38,7 +38,7 @@ export class EventStream implements RpcStream {
       if (isWanted('user', event.name)) send((out) => writeUserEvent(out, event));
     });
     this.#subscriptions.add('query', (query: IncomingQuery) => {
-      if (isWanted('query', query.name)) send((out) => writeQuery(out, queries.idOf(query), query));
+      if (isWanted('query', query.name)) send((out) => writeQuery(out, queries.register(query), query));
     });
   }
 
@@ -76,6 +76,7 @@ class Subscriptions {
 
   add<Kind extends keyof SerfEvents>(kind: Kind, listener: (value: SerfEvents[Kind][0]) => void): void {
     const call = (...values: unknown[]): void => listener(values[0] as SerfEvents[Kind][0]);
+    // TypeScript cannot match a generic event name to its listener type, so cast it to one concrete name.
     this.#serf.on(kind as string as 'user', call);
     this.#unsubscribers.push(() => this.#serf.off(kind as string as 'user', call));
   }

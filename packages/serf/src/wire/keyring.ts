@@ -76,6 +76,7 @@ export class Keyring {
     this.#keys = this.#keys.filter((installedKey) => !equalBytes(installedKey, key));
   }
 
+  /** Encrypts with the primary key. `aad` is additional data that is authenticated, but not included in the result. */
   encrypt(plaintext: Uint8Array, aad: Uint8Array = noAad): Uint8Array {
     const nonce = randomBytes(nonceBytes);
     const cipher = createCipheriv(algorithm(this.primary), this.primary, nonce, { authTagLength: tagBytes });
@@ -101,12 +102,12 @@ export class Keyring {
 export function parseKey(text: string): Uint8Array {
   const key = Buffer.from(text, 'base64');
   if (withoutPadding(key.toString('base64')) !== withoutPadding(text.trim()))
-    throw new SerfError('keyring', `the key is not valid base64; ${keyForm}`);
-  if (!isKeyLength(key.length)) throw new SerfError('keyring', `the key is ${key.length} bytes; ${keyForm}`);
+    throw new SerfError('keyring', `the key is not valid base64; ${keyFormatHint}`);
+  if (!isKeyLength(key.length)) throw new SerfError('keyring', `the key is ${key.length} bytes; ${keyFormatHint}`);
   return new Uint8Array(key);
 }
 
-const keyForm = 'it must be 16, 24 or 32 bytes in base64';
+const keyFormatHint = 'it must be 16, 24 or 32 bytes in base64';
 
 function isKeyLength(bytes: number): boolean {
   return bytes === 16 || bytes === 24 || bytes === 32;
@@ -134,7 +135,8 @@ function unpad(plaintext: Uint8Array): Uint8Array {
 }
 
 function algorithm(key: Uint8Array): 'aes-128-gcm' | 'aes-192-gcm' | 'aes-256-gcm' {
-  return key.length === 16 ? 'aes-128-gcm' : key.length === 24 ? 'aes-192-gcm' : 'aes-256-gcm';
+  if (key.length === 16) return 'aes-128-gcm';
+  return key.length === 24 ? 'aes-192-gcm' : 'aes-256-gcm';
 }
 
 /** Removes Base64 padding, which is at most two characters. */

@@ -9,6 +9,7 @@ import { WireError } from './msgpack.js';
  */
 const clearCode = 256;
 const endCode = 257;
+const minWidth = 9;
 const maxWidth = 12;
 const maxCode = (1 << maxWidth) - 1;
 
@@ -20,8 +21,8 @@ export function lzwEncode(input: Uint8Array): Uint8Array {
   const dictionary = new Map<number, number>();
   // `high` is the highest code in use. When it reaches `overflow`, codes become one bit wider.
   let high = endCode;
-  let width = 9;
-  let overflow = 512;
+  let width = minWidth;
+  let overflow = 1 << minWidth;
   /**
    * Allocates the next code, in step with the decoder. If the table is full, emits a clear code, resets the table and
    * returns false.
@@ -35,8 +36,8 @@ export function lzwEncode(input: Uint8Array): Uint8Array {
     if (high < maxCode) return true;
     bits.write(clearCode, maxWidth);
     high = endCode;
-    width = 9;
-    overflow = 512;
+    width = minWidth;
+    overflow = 1 << minWidth;
     dictionary.clear();
     return false;
   };
@@ -73,8 +74,9 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
   const suffix = new Uint8Array(maxCode + 1);
   const expanded = new Uint8Array(maxCode + 1);
   let high = endCode;
-  let width = 9;
-  let overflow = 512;
+  let width = minWidth;
+  let overflow = 1 << minWidth;
+  // -1 if the next code defines no table entry: at the start, after a clear code, and while the table is full.
   let previousCode = -1;
   let bitBuffer = 0;
   let bitCount = 0;
@@ -90,8 +92,8 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
 
     if (code === clearCode) {
       high = endCode;
-      width = 9;
-      overflow = 512;
+      width = minWidth;
+      overflow = 1 << minWidth;
       previousCode = -1;
       continue;
     }

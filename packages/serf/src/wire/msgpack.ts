@@ -289,6 +289,7 @@ export class MsgpackReader {
       throw new WireError(`values are nested more than ${maxDepth} levels deep at offset ${this.#at}`);
     if (++this.#skippedValueCount > maxSkipped)
       throw new WireError(`message has more than ${maxSkipped} unrecognized values`);
+    // The branches handle, in order: fixints, maps, arrays, strings and binary, nil and booleans, floats, and integers.
     const type = this.#peek();
     if (type < 0x80 || type >= 0xe0) this.#at++;
     else if (type <= 0x8f || type === 0xde || type === 0xdf) {
@@ -299,7 +300,7 @@ export class MsgpackReader {
     else if (type === 0xc0 || type === 0xc2 || type === 0xc3) this.#at++;
     else if (type === 0xca || type === 0xcb) this.float();
     else if ((type >= 0xcc && type <= 0xcf) || (type >= 0xd0 && type <= 0xd3)) {
-      // The value is not used, so it may exceed 2^53.
+      // The value is not used, so it may exceed 2^53. The type's low two bits select 1, 2, 4 or 8 bytes.
       this.#advance(1 + 2 ** (type & 0x03));
     } else throw this.#unexpected('a value', type);
   }
@@ -310,6 +311,7 @@ export class MsgpackReader {
     return this.#bytes[this.#at]!;
   }
 
+  /** Consumes `length` bytes and returns their offset. */
   #advance(length: number): number {
     if (this.#bytes.length - this.#at < length)
       throw new TruncatedError(

@@ -30,6 +30,8 @@ const minCompressBytes = 128;
 const maxDepth = 8;
 /** More parts cause an error in Serf 0.9.4. */
 const maxParts = 127;
+/** The type byte and the CRC-32. */
+const checksumBytes = 5;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /** The messages decoded from a datagram, and an error for each part that could not be decoded. */
@@ -49,7 +51,7 @@ export function encodePacket(
     if (compressed.length < packet.length) packet = compressed;
   }
   if (options.checksum) {
-    packet = new ByteWriter(packet.length + 5).u8(MessageType.crc).u32(crc32(packet)).raw(packet).finish();
+    packet = new ByteWriter(packet.length + checksumBytes).u8(MessageType.crc).u32(crc32(packet)).raw(packet).finish();
   }
   const { keyring, label } = options;
   if (keyring !== undefined) packet = keyring.encrypt(packet, label);
@@ -65,13 +67,13 @@ export function decodePacket(datagram: Uint8Array, options: PacketOptions): Deco
   const { keyring, label } = options;
   let packet = stripLabel(datagram, label);
   if (keyring !== undefined) packet = keyring.decrypt(packet, label);
-  if (packet.length >= 5 && packet[0] === MessageType.crc) {
+  if (packet.length >= checksumBytes && packet[0] === MessageType.crc) {
     const expectedCrc = new DataView(packet.buffer, packet.byteOffset).getUint32(1);
-    packet = packet.subarray(5);
+    packet = packet.subarray(checksumBytes);
     const actualCrc = crc32(packet);
     if (expectedCrc !== actualCrc) throw new WireError(`checksum mismatch: expected ${expectedCrc}, got ${actualCrc}`);
   }
-  const state = { messages: [] as SwimMessage[], faults: [] as WireError[], leftBytes: maxDecompressedBytes };
+  const state = { messages: [] as SwimMessage[], faults: [] as WireError[], remainingBytes: maxDecompressedBytes };
   unpack(packet, 0, state);
   return state;
 }
@@ -95,7 +97,8 @@ export function stripLabel(bytes: Uint8Array, label: Uint8Array): Uint8Array {
 interface UnpackState {
   readonly messages: SwimMessage[];
   readonly faults: WireError[];
-  leftBytes: number;
+  /** How many more bytes this datagram may decompress to. */
+  remainingBytes: number;
 }
 
 function unpack(bytes: Uint8Array, depth: number, into: UnpackState): void {
@@ -103,8 +106,8 @@ function unpack(bytes: Uint8Array, depth: number, into: UnpackState): void {
     if (depth > maxDepth) throw new WireError(`messages are nested more than ${maxDepth} levels deep`);
     if (bytes[0] === MessageType.compound) unpackCompound(bytes, depth, into);
     else if (bytes[0] === MessageType.compress) {
-      const { message } = decompressMessage(bytes, into.leftBytes);
-      into.leftBytes -= message.length;
+      const { message } = decompressMessage(bytes, into.remainingBytes);
+      into.remainingBytes -= message.length;
       unpack(message, depth + 1, into);
     } else into.messages.push(decodeMessage(bytes));
   } catch (error) {

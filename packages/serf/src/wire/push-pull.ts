@@ -5,6 +5,8 @@ import { SerfType } from './serf-message.js';
 import { decodeRow, encodeRow, MessageType } from './swim-message.js';
 
 /*
+ * The encoding of a push/pull, in which two members exchange their complete state. The "user state" is Serf's part.
+ *
  *     06 │ map {Join, Nodes, UserStateLen} │ Nodes × map {Addr, Incarnation, Meta, Name, Port, State, Vsn} │ user state
  *     user state: 02 │ map {EventLTime, Events, LTime, LeftMembers, QueryLTime, StatusLTimes}
  */
@@ -29,6 +31,7 @@ export function encodePushPull(state: PushPullState): Uint8Array {
  * complete.
  */
 export class PushPullReader {
+  /** The offset at which to resume. Starts after the type byte. */
   #at = 1;
   #header: { readonly join: boolean; readonly nodes: number; readonly userBytes: number } | undefined;
   readonly #rows: NodeRow[] = [];
@@ -42,8 +45,8 @@ export class PushPullReader {
   read(bytes: Uint8Array): { readonly state: PushPullState; readonly length: number } | undefined {
     const reader = new MsgpackReader(bytes, this.#at);
     try {
-      this.#header ??= this.#advance(reader, readHeader(reader));
-      while (this.#rows.length < this.#header.nodes) this.#rows.push(this.#advance(reader, decodeRow(reader)));
+      this.#header ??= this.#checkpoint(reader, readHeader(reader));
+      while (this.#rows.length < this.#header.nodes) this.#rows.push(this.#checkpoint(reader, decodeRow(reader)));
       const user = reader.verbatim(this.#header.userBytes);
       const { join } = this.#header;
       const state: PushPullState =
@@ -53,18 +56,19 @@ export class PushPullReader {
       return { state, length: reader.offset };
     } catch (error) {
       // The length of the user state is known. If all its bytes are there, an incomplete value is an error.
-      if (!(error instanceof TruncatedError) || this.#hasAll(bytes)) throw error;
+      if (!(error instanceof TruncatedError) || this.#hasAllBytes(bytes)) throw error;
       this.#neededBytes = error.neededBytes;
       return undefined;
     }
   }
 
-  #hasAll(bytes: Uint8Array): boolean {
+  #hasAllBytes(bytes: Uint8Array): boolean {
     const header = this.#header;
     return header !== undefined && this.#rows.length === header.nodes && bytes.length - this.#at >= header.userBytes;
   }
 
-  #advance<Value>(reader: MsgpackReader, value: Value): Value {
+  /** Saves the reader's position after `value` was read completely, so that the next call resumes there. */
+  #checkpoint<Value>(reader: MsgpackReader, value: Value): Value {
     this.#at = reader.offset;
     return value;
   }

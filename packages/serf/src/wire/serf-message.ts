@@ -18,9 +18,12 @@ export const SerfType = {
   relay: 9,
 } as const;
 
-const u8 = 0xff;
-const u16 = 0xffff;
-const u32 = 0xffff_ffff;
+/** The first byte of an encoded query filter. */
+const FilterType = { nodes: 0, tag: 1 } as const;
+
+const maxUint8 = 0xff;
+const maxUint16 = 0xffff;
+const maxUint32 = 0xffff_ffff;
 const nsPerMs = 1_000_000;
 const noBytes: Uint8Array = new Uint8Array(0);
 /** Maximum number of filters in a query, and of names in a filter. */
@@ -130,13 +133,13 @@ function decodeQuery(reader: MsgpackReader): QueryMessage {
   reader.struct((key) => {
     if (key === 'Addr') addr = reader.raw();
     else if (key === 'Filters') filters = decodeFilters(reader);
-    else if (key === 'Flags') flags = reader.uint(u32);
-    else if (key === 'ID') id = reader.uint(u32);
+    else if (key === 'Flags') flags = reader.uint(maxUint32);
+    else if (key === 'ID') id = reader.uint(maxUint32);
     else if (key === 'LTime') lTime = reader.uint(maxLamportTime);
     else if (key === 'Name') name = reader.text();
     else if (key === 'Payload') payload = reader.raw();
-    else if (key === 'Port') port = reader.uint(u16);
-    else if (key === 'RelayFactor') relayFactor = reader.uint(u8);
+    else if (key === 'Port') port = reader.uint(maxUint16);
+    else if (key === 'RelayFactor') relayFactor = reader.uint(maxUint8);
     else if (key === 'SourceNode') sourceNode = reader.text();
     else if (key === 'Timeout') timeoutMs = Math.min(maxQueryTimeoutMs, Math.max(0, reader.int() / nsPerMs));
     else return false;
@@ -161,10 +164,10 @@ function decodeQuery(reader: MsgpackReader): QueryMessage {
 function encodeFilter(filter: QueryFilter): Uint8Array {
   const out = new MsgpackWriter();
   if (filter.kind === 'nodes') {
-    out.u8(0).array(filter.names.length);
+    out.u8(FilterType.nodes).array(filter.names.length);
     for (const name of filter.names) out.text(name);
   } else if (filter.kind === 'tag') {
-    out.u8(1).map(2).text('Expr').text(filter.expression).text('Tag').text(filter.tag);
+    out.u8(FilterType.tag).map(2).text('Expr').text(filter.expression).text('Tag').text(filter.tag);
   } else throw new WireError('a filter of unknown type cannot be encoded, only forwarded');
   return out.copy();
 }
@@ -177,12 +180,12 @@ function decodeFilters(reader: MsgpackReader): QueryFilter[] {
 
 function decodeFilter(bytes: Uint8Array): QueryFilter {
   const reader = new MsgpackReader(bytes, 1);
-  if (bytes[0] === 0) {
+  if (bytes[0] === FilterType.nodes) {
     const length = reader.array();
     if (length > maxFilterNames) throw new WireError(`filter has ${length} names; the limit is ${maxFilterNames}`);
     return { kind: 'nodes', names: Array.from({ length }, () => reader.text()) };
   }
-  if (bytes[0] !== 1) return { kind: 'unknown' };
+  if (bytes[0] !== FilterType.tag) return { kind: 'unknown' };
   let tag = '';
   let expression = '';
   reader.struct((key) => {
@@ -206,9 +209,9 @@ function decodeResponse(reader: MsgpackReader): QueryResponse {
   let lTime = 0;
   let payload = noBytes;
   reader.struct((key) => {
-    if (key === 'Flags') flags = reader.uint(u32);
+    if (key === 'Flags') flags = reader.uint(maxUint32);
     else if (key === 'From') from = reader.text();
-    else if (key === 'ID') id = reader.uint(u32);
+    else if (key === 'ID') id = reader.uint(maxUint32);
     else if (key === 'LTime') lTime = reader.uint(maxLamportTime);
     else if (key === 'Payload') payload = reader.raw();
     else return false;
@@ -234,7 +237,7 @@ function decodeRelay(reader: MsgpackReader, bytes: Uint8Array): Relay {
     if (key === 'DestAddr')
       reader.struct((part) => {
         if (part === 'IP') addr = reader.raw();
-        else if (part === 'Port') port = reader.uint(u16);
+        else if (part === 'Port') port = reader.uint(maxUint16);
         else return false;
         return true;
       });

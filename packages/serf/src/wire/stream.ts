@@ -2,6 +2,7 @@ import { ByteWriter } from '@dcache/base';
 import type { PushPullState, SwimMessage } from '../core/message.js';
 import { decodeMessage } from './codec.js';
 import { compressMessage, decompressMessage } from './compress.js';
+import { encryptionOverheadBytes } from './keyring.js';
 import { MismatchError, MsgpackReader, MsgpackWriter, TruncatedError, WireError } from './msgpack.js';
 import { encodeLabel, type PacketOptions, stripLabel } from './packet.js';
 import { PushPullReader } from './push-pull.js';
@@ -21,6 +22,8 @@ export type StreamMessage =
   /** The peer rejected the request for the given reason. */
   | { readonly type: 'error'; readonly error: string };
 
+/** The type byte and the length that precede an encrypted ("sealed") message. */
+const sealedHeaderBytes = 5;
 const maxSealedBytes = 20 * 1024 * 1024;
 const maxDecompressedBytes = 40 * 1024 * 1024;
 /** Maximum size of pings, acks and rejections. */
@@ -41,9 +44,8 @@ export function encodeStream(
   const out = new ByteWriter(plain.length + 64);
   if (part === 'request') out.raw(encodeLabel(label));
   if (keyring === undefined) return out.raw(plain).finish();
-  // Encryption adds a version byte, a 12-byte nonce and a 16-byte tag.
-  const sealedBytes = plain.length + 29;
-  const head = new ByteWriter(5).u8(MessageType.encrypt).u32(sealedBytes).finish();
+  const sealedBytes = plain.length + encryptionOverheadBytes;
+  const head = new ByteWriter(sealedHeaderBytes).u8(MessageType.encrypt).u32(sealedBytes).finish();
   return out
     .raw(head)
     .raw(keyring.encrypt(plain, Buffer.concat([head, label])))
@@ -109,13 +111,13 @@ export class StreamReader {
     if (bytes[0] === MessageType.encrypt) {
       if (keyring === undefined)
         throw new MismatchError('key', 'Remote state is encrypted and encryption is not configured');
-      if (bytes.length < 5) return undefined;
+      if (bytes.length < sealedHeaderBytes) return undefined;
       const sealedBytes = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
       if (sealedBytes > maxSealedBytes)
         throw new WireError(`encrypted message is ${sealedBytes} bytes; the limit is ${maxSealedBytes}`);
-      if (bytes.length < 5 + sealedBytes) return undefined;
-      const aad = Buffer.concat([bytes.subarray(0, 5), label]);
-      return readWhole(keyring.decrypt(bytes.subarray(5, 5 + sealedBytes), aad));
+      if (bytes.length < sealedHeaderBytes + sealedBytes) return undefined;
+      const aad = Buffer.concat([bytes.subarray(0, sealedHeaderBytes), label]);
+      return readWhole(keyring.decrypt(bytes.subarray(sealedHeaderBytes, sealedHeaderBytes + sealedBytes), aad));
     }
     if (keyring !== undefined)
       throw new MismatchError('key', 'Encryption is configured but remote state is not encrypted');
@@ -128,13 +130,8 @@ export class StreamReader {
     // A label with the wrong length can be detected from the second byte.
     const headBytes = label.length === 0 ? 0 : 2 + label.length;
     if (headBytes > 0 && bufferedBytes.length < 2) return undefined;
-    if (
-      headBytes > 0 &&
-      bufferedBytes[0] === MessageType.label &&
-      bufferedBytes[1] === label.length &&
-      bufferedBytes.length <= headBytes
-    )
-      return undefined;
+    const hasExpectedPrefix = bufferedBytes[0] === MessageType.label && bufferedBytes[1] === label.length;
+    if (headBytes > 0 && hasExpectedPrefix && bufferedBytes.length <= headBytes) return undefined;
     return stripLabel(bufferedBytes, label);
   }
 

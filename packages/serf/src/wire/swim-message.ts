@@ -22,8 +22,8 @@ export const MessageType = {
   label: 244,
 } as const;
 
-const u16 = 0xffff;
-const u32 = 0xffff_ffff;
+const maxUint16 = 0xffff;
+const maxUint32 = 0xffff_ffff;
 const noBytes: Uint8Array = new Uint8Array(0);
 /** Maximum length of a name. The host name of an agent is shorter than 256 bytes. */
 export const maxNameBytes = 1024;
@@ -89,7 +89,7 @@ export function decodeSwim(bytes: Uint8Array): MembershipMessage {
       let seqNo = 0;
       reader.struct((key) => {
         if (key !== 'SeqNo') return false;
-        seqNo = reader.uint(u32);
+        seqNo = reader.uint(maxUint32);
         return true;
       });
       return { type: 'nack', seqNo };
@@ -120,8 +120,8 @@ export function decodeRow(reader: MsgpackReader): NodeRow {
     else if (key === 'Addr') addr = new Uint8Array(reader.raw());
     else if (key === 'Meta') meta = new Uint8Array(reader.raw());
     else if (key === 'Vsn') vsn = new Uint8Array(reader.raw());
-    else if (key === 'Port') port = reader.uint(u16);
-    else if (key === 'Incarnation') incarnation = reader.uint(u32);
+    else if (key === 'Port') port = reader.uint(maxUint16);
+    else if (key === 'Incarnation') incarnation = reader.uint(maxUint32);
     else if (key === 'State') state = reader.uint(3);
     else return false;
     return true;
@@ -144,8 +144,8 @@ function decodePing(reader: MsgpackReader): MembershipMessage {
   const source = new SourceReader(reader);
   reader.struct((key) => {
     if (key === 'Node') node = reader.text();
-    else if (key === 'SeqNo') seqNo = reader.uint(u32);
-    else return source.field(key);
+    else if (key === 'SeqNo') seqNo = reader.uint(maxUint32);
+    else return source.readField(key);
     return true;
   });
   return { type: 'ping', seqNo, node, ...source.fields() };
@@ -160,11 +160,11 @@ function decodeIndirectPing(reader: MsgpackReader): MembershipMessage {
   const source = new SourceReader(reader);
   reader.struct((key) => {
     if (key === 'Node') node = reader.text();
-    else if (key === 'SeqNo') seqNo = reader.uint(u32);
+    else if (key === 'SeqNo') seqNo = reader.uint(maxUint32);
     else if (key === 'Nack') nack = reader.bool();
-    else if (key === 'Port') port = reader.uint(u16);
+    else if (key === 'Port') port = reader.uint(maxUint16);
     else if (key === 'Target') addr = new Uint8Array(reader.raw());
-    else return source.field(key);
+    else return source.readField(key);
     return true;
   });
   if (addr.length !== 4 && addr.length !== 16)
@@ -176,7 +176,7 @@ function decodeAck(reader: MsgpackReader): MembershipMessage {
   let seqNo = 0;
   let payload = noBytes;
   reader.struct((key) => {
-    if (key === 'SeqNo') seqNo = reader.uint(u32);
+    if (key === 'SeqNo') seqNo = reader.uint(maxUint32);
     else if (key === 'Payload') payload = reader.raw();
     else return false;
     return true;
@@ -192,7 +192,7 @@ function decodeAccusation(reader: MsgpackReader, type: 'suspect' | 'dead'): Clai
   reader.struct((key) => {
     if (key === 'Node') node = reader.text();
     else if (key === 'From') from = reader.text();
-    else if (key === 'Incarnation') incarnation = reader.uint(u32);
+    else if (key === 'Incarnation') incarnation = reader.uint(maxUint32);
     else return false;
     return true;
   });
@@ -216,9 +216,9 @@ class SourceReader {
     this.#reader = reader;
   }
 
-  field(key: string): boolean {
+  readField(key: string): boolean {
     if (key === 'SourceAddr') this.#addr = new Uint8Array(this.#reader.raw());
-    else if (key === 'SourcePort') this.#port = this.#reader.uint(u16);
+    else if (key === 'SourcePort') this.#port = this.#reader.uint(maxUint16);
     else if (key === 'SourceNode') this.#node = this.#reader.text();
     else return false;
     return true;

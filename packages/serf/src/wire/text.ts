@@ -10,19 +10,20 @@ export function decodeText(bytes: Uint8Array): string {
   if (bytes.length <= 24) {
     let ascii = '';
     for (const byte of bytes) {
-      if (byte >= 0x80) return decodeLong(bytes);
+      if (byte >= 0x80) return decodeGeneral(bytes);
       ascii += String.fromCharCode(byte);
     }
     return ascii;
   }
-  return decodeLong(bytes);
+  return decodeGeneral(bytes);
 }
 
+/** Encodes UTF-8, restoring the invalid bytes that `decodeText` escaped as lone surrogates. */
 export function encodeText(text: string): Uint8Array {
   return /[\udc80-\udcff]/.test(text) ? encodeEscaped(text) : utf8(text);
 }
 
-function decodeLong(bytes: Uint8Array): string {
+function decodeGeneral(bytes: Uint8Array): string {
   return tryFromUtf8(bytes) ?? decodeEscaped(bytes);
 }
 
@@ -30,7 +31,7 @@ function decodeEscaped(bytes: Uint8Array): string {
   let text = '';
   for (let at = 0; at < bytes.length; ) {
     const byte = bytes[at]!;
-    const length = byte < 0x80 ? 1 : byte < 0xc2 ? 0 : byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : byte < 0xf5 ? 4 : 0;
+    const length = sequenceLength(byte);
     const character = length === 0 ? undefined : tryFromUtf8(bytes.subarray(at, at + length));
     if (character === undefined || at + length > bytes.length) {
       text += String.fromCharCode(0xdc00 + byte);
@@ -41,6 +42,15 @@ function decodeEscaped(bytes: Uint8Array): string {
     }
   }
   return text;
+}
+
+/** The length of the UTF-8 sequence that starts with this byte, or 0 if no valid sequence does. */
+function sequenceLength(leadByte: number): number {
+  if (leadByte < 0x80) return 1;
+  if (leadByte < 0xc2) return 0;
+  if (leadByte < 0xe0) return 2;
+  if (leadByte < 0xf0) return 3;
+  return leadByte < 0xf5 ? 4 : 0;
 }
 
 function encodeEscaped(text: string): Uint8Array {
