@@ -17,7 +17,7 @@ const unitBugs = [
     story: "the client sends its secret to the address in another user's entry",
     file: 'base/dist/files/local-nodes.js',
     test: 'base/dist/files/local-nodes.medium.test.js',
-    edits: [['(isOwn || hasSecret(entry, secret))', 'true']],
+    edits: [['(isOwn || provesSecret(entry, secret))', 'true']],
   },
   {
     name: 'swaps-the-kinds-of-disks',

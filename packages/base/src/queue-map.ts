@@ -3,7 +3,7 @@
 // classes avoid that by reusing one iterator.
 
 /** Finds the oldest key of a collection. It must be told of each deletion. */
-class Front<Key> {
+class OldestKeyCursor<Key> {
   #keys: Iterator<Key> | undefined;
   #oldest: Key | undefined;
   #deletions = 0;
@@ -19,7 +19,7 @@ class Front<Key> {
     return this.#oldest;
   }
 
-  deleted(key: Key, size: number): void {
+  onDelete(key: Key, size: number): void {
     if (this.#keys === undefined) return;
     if (key === this.#oldest) this.#oldest = undefined;
     // An idle iterator retains all earlier hash tables and their values. Discard it once enough deletions have
@@ -35,10 +35,10 @@ class Front<Key> {
 
 /** A `Map` that finds its oldest entry in amortized constant time. */
 export class QueueMap<Key extends string | number | object, Value> extends Map<Key, Value> {
-  readonly #front = new Front<Key>();
+  readonly #cursor = new OldestKeyCursor<Key>();
 
   oldestKey(): Key | undefined {
-    return this.#front.oldest(this);
+    return this.#cursor.oldest(this);
   }
 
   /** Like `entries`, but optimized for loops that usually delete the current entry or stop. */
@@ -46,6 +46,7 @@ export class QueueMap<Key extends string | number | object, Value> extends Map<K
     for (let key = this.oldestKey(); key !== undefined; key = this.oldestKey()) {
       yield [key, this.get(key)!];
       if (this.oldestKey() !== key) continue;
+      // The caller kept this entry, so continue with an ordinary iterator.
       for (const entry of this) if (entry[0] !== key) yield entry;
       return;
     }
@@ -53,22 +54,22 @@ export class QueueMap<Key extends string | number | object, Value> extends Map<K
 
   override delete(key: Key): boolean {
     if (!super.delete(key)) return false;
-    this.#front.deleted(key, this.size);
+    this.#cursor.onDelete(key, this.size);
     return true;
   }
 
   override clear(): void {
     super.clear();
-    this.#front.reset();
+    this.#cursor.reset();
   }
 }
 
 /** A `Set` that finds its oldest item in amortized constant time. */
 export class QueueSet<Item extends string | number | object> extends Set<Item> {
-  readonly #front = new Front<Item>();
+  readonly #cursor = new OldestKeyCursor<Item>();
 
   oldest(): Item | undefined {
-    return this.#front.oldest(this);
+    return this.#cursor.oldest(this);
   }
 
   /** Deletes the oldest items until at most `maxSize` remain. */
@@ -78,12 +79,12 @@ export class QueueSet<Item extends string | number | object> extends Set<Item> {
 
   override delete(item: Item): boolean {
     if (!super.delete(item)) return false;
-    this.#front.deleted(item, this.size);
+    this.#cursor.onDelete(item, this.size);
     return true;
   }
 
   override clear(): void {
     super.clear();
-    this.#front.reset();
+    this.#cursor.reset();
   }
 }

@@ -18,6 +18,7 @@ export class SeededRandom implements Random {
   }
 
   next(): number {
+    // Combine 32 and 21 random bits into a 53-bit integer, and divide it by 2^53.
     return (this.#u32() * 0x20_0000 + (this.#u32() >>> 11)) / 0x20_0000_0000_0000;
   }
 

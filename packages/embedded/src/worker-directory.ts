@@ -3,7 +3,7 @@ import { lstat, mkdir, readdir, readFile, readlink, rm, writeFile } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { StartError, settingName } from '@dcache/base';
-import { isRunning } from '@dcache/base/local-nodes';
+import { isProcessRunning } from '@dcache/base/local-nodes';
 import { nodeFileSystem } from '@dcache/raft';
 
 /**
@@ -34,7 +34,7 @@ export async function workerDirectory(listen: string | undefined): Promise<strin
     );
   const namespace = await readlink('/proc/self/ns/pid').catch(() => '');
   for (const name of await readdir(parent))
-    if (!isRunning(Number.parseInt(name, 10))) await removeUnused(join(parent, name), namespace).catch(() => {});
+    if (!isProcessRunning(Number.parseInt(name, 10))) await removeUnused(join(parent, name), namespace).catch(() => {});
   // One PM2 daemon runs several applications.
   const application = JSON.stringify([process.cwd(), process.env['pm_id'] && process.env['name'], listen]);
   const path = join(parent, `${process.ppid}-${createHash('sha256').update(application).digest('hex').slice(0, 16)}`);

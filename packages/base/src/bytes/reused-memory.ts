@@ -9,9 +9,9 @@
  * therefore overwrite memory as soon as it is released, so that a stale view fails the first test that uses it.
  */
 
-const isChecked = globalThis.process?.env?.['OVERWRITE_REUSED_MEMORY'] === '1';
+const shouldOverwrite = globalThis.process?.env?.['OVERWRITE_REUSED_MEMORY'] === '1';
 
 /** Declares that the first `length` bytes may be reused. In tests, this overwrites them; otherwise, it does nothing. */
 export function markReusable(bytes: Uint8Array, length?: number): void {
-  if (isChecked) bytes.fill(0xdb, 0, length);
+  if (shouldOverwrite) bytes.fill(0xdb, 0, length);
 }

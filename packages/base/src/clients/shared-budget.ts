@@ -24,6 +24,8 @@ const tickMs = 1_000;
  * memory.
  */
 const minEvictionDivisor = 16_384;
+/** How many shares may exceed the limit at a time: the one that has waited longest, and the most recent arrival. */
+const maxOverLimitShares = 2;
 
 /**
  * Memory that all clients of a server share. A client may hold as many bytes as are free for the others (the dynamic
@@ -80,7 +82,6 @@ export class SharedBudget {
   }
 
   /** Records that a share's size changed by `bytes`. Only `Share` calls this method, `fits`, `wait` and `closed`. */
-
   changed(share: Share, bytes: number): void {
     this.#usedBytes += bytes;
     if (share.bytes > 0) this.#holders.add(share);
@@ -89,16 +90,19 @@ export class SharedBudget {
     if (this.#usedBytes * 2 > this.#maxBytes) this.#startTicks();
   }
 
+  /** Whether the share would still hold no more than remains free. Anything fits into an unused budget. */
   fits(share: Share, bytes: number): boolean {
     return this.#usedBytes === 0 || share.bytes + bytes <= this.#maxBytes - this.#usedBytes - bytes;
   }
 
+  /** Queues a share that has a pending reservation. */
   wait(share: Share): void {
     this.#waiting.add(share);
     this.#startTicks();
     this.#admitSoon();
   }
 
+  /** Removes a closed share from the queue. */
   closed(share: Share): void {
     this.#waiting.delete(share);
   }
@@ -126,10 +130,10 @@ export class SharedBudget {
       share.admit();
       if (!share.next) this.#waiting.delete(share);
     }
-    if (this.#waiting.size === 0 || this.#overLimit.size >= 2) return;
+    if (this.#waiting.size === 0 || this.#overLimit.size >= maxOverLimitShares) return;
     const eligible = [...this.#waiting].filter((share) => !this.#overLimit.has(share) && this.#isMakingProgress(share));
     for (const share of new Set([eligible[0], eligible.at(-1)])) {
-      if (!share || this.#overLimit.size >= 2) continue;
+      if (!share || this.#overLimit.size >= maxOverLimitShares) continue;
       this.#overLimit.add(share);
       share.admit();
       if (!share.next) this.#waiting.delete(share);

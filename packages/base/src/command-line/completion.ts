@@ -24,7 +24,8 @@ export const completionShells: readonly string[] = ['bash', 'zsh', 'fish'];
  * after a command. If the values of a flag are unknown, completes file names.
  */
 export function completionScript(shell: string, program: CompletedCommand): string {
-  return shell === 'fish' ? fishScript(program) : shell === 'zsh' ? zshScript(program) : bashScript(program);
+  if (shell === 'fish') return fishScript(program);
+  return shell === 'zsh' ? zshScript(program) : bashScript(program);
 }
 
 /** Puts text in single quotes. Works in all these shells. */
@@ -85,7 +86,8 @@ complete -o default -F _${identifier(name)} ${name}
 function zshScript(program: CompletedCommand): string {
   const { name, commands } = program;
   const spec = ({ name: flag, description, takesValue, choices }: CompletedFlag): string => {
-    const value = !takesValue ? '' : choices.length > 0 ? `:value:(${choices.join(' ')})` : ':value:_files';
+    const valueSpec = choices.length > 0 ? `:value:(${choices.join(' ')})` : ':value:_files';
+    const value = takesValue ? valueSpec : '';
     return `    ${quote(`${flag}[${description.replace(/[[\]:\\]/g, '\\$&')}]${value}`)}`;
   };
   const flagSpecs = allFlags(program).map((flag) => `${spec(flag)} \\`);
@@ -110,7 +112,8 @@ compdef _${identifier(name)} ${name}
 function fishScript(program: CompletedCommand): string {
   const { name, flags, commands } = program;
   const flagLine = (condition: string, { name: flag, description, takesValue, choices }: CompletedFlag): string => {
-    const value = !takesValue ? '' : choices.length > 0 ? ` -x -a ${quote(choices.join(' '))}` : ' -r -F';
+    const valueSpec = choices.length > 0 ? ` -x -a ${quote(choices.join(' '))}` : ' -r -F';
+    const value = takesValue ? valueSpec : '';
     return `complete -c ${name}${condition} -l ${flag.replace(/^--/, '')} -d ${quote(description)}${value}`;
   };
   return [

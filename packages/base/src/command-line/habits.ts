@@ -3,8 +3,10 @@
  * programs.
  */
 
+/** The subcommands of `dcache`. */
 export const serverCommands: readonly string[] = ['run', 'dev', 'certificate', 'config'];
 
+/** The subcommands of `dcache-client`. */
 export const clientCommands: readonly string[] =
   `get set delete increment touch scan watch delete-prefix redis ui servers status
   transfer-leadership leave snapshot-save snapshot-restore backup-list backup-check backup-restore import export bench`.split(
@@ -27,7 +29,8 @@ export const serverFlags: readonly string[] =
   auth-token-file metrics-token insecure slow-request log-level log-format conf`.split(/\s+/);
 
 /**
- * Maps other programs' flags to our equivalents. Each of our programs suggests the first equivalent that it supports.
+ * Maps other programs' flags to our equivalents. Both sides are space-separated lists of names. Each of our programs
+ * suggests the first equivalent that it supports.
  */
 export const flagHabits: readonly (readonly [theirs: string, ours: string])[] = [
   ['maxmemory quota-backend-bytes', 'max-bytes'],

@@ -8,7 +8,7 @@ import {
   serverCommands,
   serverFlags,
 } from './habits.js';
-import { similar } from './similar.js';
+import { closestName } from './similar.js';
 
 /** The parts of a `commander` command that these functions use. */
 export interface ParsedCommand {
@@ -49,10 +49,10 @@ export function withFlagAdvice(error: string, program: ParsedCommand): string {
 }
 
 /** Suggests one of this command's flags for an extra argument, such as `EX` in Redis's `SET`. */
-export function flagForWord(word: string, { options }: ParsedCommand): string | undefined {
-  const flags = (/^[-+]?\d+$/.test(word) ? ['by'] : equivalentsOf(flagHabits, word.toLowerCase())).map(
-    (name) => `--${name}`,
-  );
+export function suggestFlagForArgument(word: string, { options }: ParsedCommand): string | undefined {
+  // A stray integer was probably meant as the amount of an increment.
+  const names = /^[-+]?\d+$/.test(word) ? ['by'] : equivalentsOf(flagHabits, word.toLowerCase());
+  const flags = names.map((name) => `--${name}`);
   return flags.find((flag) => options.some(({ long }) => long === flag));
 }
 
@@ -61,7 +61,7 @@ export function clientCommandAdvice(word: string): string {
   const lower = word.toLowerCase();
   if (serverCommands.includes(word)) return `it is a server command: dcache ${word}`;
   if (lower === 'help' || lower === 'version') return `use --${lower}`;
-  const suggestion = equivalentsOf(commandHabits, lower)[0] ?? similar(lower, [...clientCommands, 'completion']);
+  const suggestion = equivalentsOf(commandHabits, lower)[0] ?? closestName(lower, [...clientCommands, 'completion']);
   if (suggestion === undefined)
     return 'see --help; to run a Redis command, prefix it with redis: dcache-client redis HGETALL key';
   return `did you mean ${suggestion}?`;
@@ -82,13 +82,14 @@ export function serverCommandAdvice(word: string): string | undefined {
  * The program would otherwise do nothing and exit with code 0. `commands` lists the commands that it parses without
  * `commander`.
  */
-export function helpMistake(
+export function detectMisusedHelpFlag(
   args: readonly string[],
   program: ParsedCommand,
   commands: readonly string[] = [],
 ): string | undefined {
   const leadingArgs = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
   const valueFlags = optionsOf(program).flatMap(({ long, required }) => (required ? long : []));
+  // Skip the values of flags.
   const words = leadingArgs.filter((_, at) => !valueFlags.includes(leadingArgs[at - 1] ?? ''));
   const flag = words.find((word) => ['-h', '--help', '-V', '--version'].includes(word));
   const names = [...commands, ...program.commands.map((command) => command.name())];

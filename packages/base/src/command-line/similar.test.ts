@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { similar } from './similar.js';
+import { closestName } from './similar.js';
 
 const names = ['get', 'set', 'delete', 'servers', 'status', 'snapshot-save', 'snapshot-restore', 'leave'];
 
@@ -15,13 +15,13 @@ test('a typing error leads to the intended command', () => {
     'snapshot-sav': 'snapshot-save',
     'snapshot-rstor': 'snapshot-restore',
   };
-  for (const [given, name] of Object.entries(meant)) assert.equal(similar(given, names), name, given);
+  for (const [given, name] of Object.entries(meant)) assert.equal(closestName(given, names), name, given);
 });
 
 test('a word that resembles no name, or two, gives no suggestion', () => {
-  for (const given of ['', 'x', 'bench', 'put', 'snapshot-']) assert.equal(similar(given, names), undefined, given);
+  for (const given of ['', 'x', 'bench', 'put', 'snapshot-']) assert.equal(closestName(given, names), undefined, given);
 });
 
 test('a very long word takes little time', () => {
-  assert.equal(similar('x'.repeat(100_000), names), undefined);
+  assert.equal(closestName('x'.repeat(100_000), names), undefined);
 });

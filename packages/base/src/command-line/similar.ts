@@ -2,7 +2,7 @@
  * Returns the name that the user probably meant. If some names start with `input`, this is the name that is a prefix of
  * all of them, if any. Otherwise, it is the name with the fewest typos.
  */
-export function similar(input: string, names: readonly string[]): string | undefined {
+export function closestName(input: string, names: readonly string[]): string | undefined {
   const completions = names.filter((name) => input.length > 1 && name.startsWith(input));
   if (completions.length > 0) return completions.find((name) => completions.every((other) => other.startsWith(name)));
   const [nearest] = names

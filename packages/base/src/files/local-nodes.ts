@@ -38,8 +38,9 @@ export async function registerNode(entry: LocalNodeEntry): Promise<string | unde
       const directory = join(parent, `${prefix}${process.getuid?.() ?? 'user'}`);
       await mkdir(directory, { mode: 0o700 }).catch(() => {});
       if (!(await isOwnDirectory(directory))) continue;
+      // Remove the entries of processes that have exited. File names start with the process ID.
       for (const name of await readdir(directory))
-        if (!isRunning(Number.parseInt(name, 10))) await rm(join(directory, name), { force: true });
+        if (!isProcessRunning(Number.parseInt(name, 10))) await rm(join(directory, name), { force: true });
       const path = join(directory, `${entry.pid}-${randomBytes(4).toString('hex')}`);
       await writeFile(path, JSON.stringify(entry), { flag: 'wx', mode: 0o600 });
       return path;
@@ -60,17 +61,18 @@ export async function registeredNodes(secret: string | undefined): Promise<Local
       const isOwn = await isOwnDirectory(directory);
       for (const path of await pathsIn(directory, '')) {
         const entry = await readEntry(path);
-        if (entry && isRunning(entry.pid) && (isOwn || hasSecret(entry, secret))) entries.push(entry);
+        if (entry && isProcessRunning(entry.pid) && (isOwn || provesSecret(entry, secret))) entries.push(entry);
       }
     }
   return entries;
 }
 
-export function hasSecret(entry: LocalNodeEntry, secret: string | undefined): boolean {
+/** Whether the entry contains a proof that its author knows `secret`. */
+export function provesSecret(entry: LocalNodeEntry, secret: string | undefined): boolean {
   return secret !== undefined && entry.proofs.includes(proofOf(secret, entry));
 }
 
-export function isRunning(pid: number): boolean {
+export function isProcessRunning(pid: number): boolean {
   try {
     return process.kill(pid, 0);
   } catch (error) {

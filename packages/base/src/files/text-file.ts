@@ -46,7 +46,7 @@ const readRemedies: Readonly<Record<string, string>> = {
 /**
  * Creates the error for an unreadable file, with a suggested fix. `name` is the setting, as in "--conf dcache.yaml".
  */
-export function unreadableFile(name: string, cause: NodeJS.ErrnoException): ArgumentError {
+export function unreadableFileError(name: string, cause: NodeJS.ErrnoException): ArgumentError {
   const remedy = readRemedies[cause.code ?? ''] ?? fileRemedy(cause);
   return new ArgumentError(`${name} cannot be read: ${cause.message}; ${remedy}`, { cause });
 }
@@ -59,7 +59,7 @@ export function readTextFile(path: string, name: string): string {
   try {
     bytes = readSmallFile(path, maxTextBytes);
   } catch (error) {
-    throw unreadableFile(name, error as Error);
+    throw unreadableFileError(name, error as Error);
   }
   return withLineFeeds(secretText(bytes, name));
 }
@@ -92,6 +92,7 @@ export function readSecretFile(path: string, name: string, warn: (text: string) 
   const isSingle = hasOnlySecrets && lines.length === 1 && lines[0]!.words.length === 1;
   const secrets = lines.flatMap(({ number, words }) => {
     const location = `${name} line ${number}`;
+    // A comment starts at a word that begins with `#` or `;`, or that has no letter or digit, such as `//`.
     const commentIndex = words.findIndex((word) => /^[#;]|^[^a-z\d]+$/i.test(word));
     if (commentIndex >= 0 && isSingle)
       warn(`${location} looks like a comment, but is used as the secret because the file contains nothing else`);

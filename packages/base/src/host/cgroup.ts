@@ -10,17 +10,19 @@ type ReadFile = (path: string) => string;
  */
 export function cgroupBytes(read: ReadFile, reportedBytes: number): number {
   const groups = read('/proc/self/cgroup');
-  const v1 = /^\d+:(?:[^:\n]*,)?memory(?:,[^:\n]*)?:(.*)$/m.exec(groups)?.[1];
-  const v2 = /^0::(.*)$/m.exec(groups)?.[1] ?? '';
-  const directories = v1 === undefined ? ancestry('/sys/fs/cgroup', v2) : ancestry('/sys/fs/cgroup/memory', v1);
-  const values = (name: string, pattern = /^(\d+)/): number[] =>
+  // Each line is `ID:CONTROLLERS:PATH`. On v1, use the line for the memory controller. The v2 line is `0::PATH`.
+  const v1Path = /^\d+:(?:[^:\n]*,)?memory(?:,[^:\n]*)?:(.*)$/m.exec(groups)?.[1];
+  const v2Path = /^0::(.*)$/m.exec(groups)?.[1] ?? '';
+  const directories =
+    v1Path === undefined ? ancestry('/sys/fs/cgroup', v2Path) : ancestry('/sys/fs/cgroup/memory', v1Path);
+  const readLimits = (name: string, pattern = /^(\d+)/): number[] =>
     directories.map((directory) => Number(pattern.exec(read(`${directory}/${name}`))?.[1]));
-  if (v1 === undefined) return lowest([reportedBytes, ...values('memory.max'), ...values('memory.high')]);
+  if (v1Path === undefined) return lowest([reportedBytes, ...readLimits('memory.max'), ...readLimits('memory.high')]);
   return lowest([
-    values('memory.soft_limit_in_bytes').includes(reportedBytes) ? 0 : reportedBytes,
-    ...values('memory.limit_in_bytes'),
+    readLimits('memory.soft_limit_in_bytes').includes(reportedBytes) ? 0 : reportedBytes,
+    ...readLimits('memory.limit_in_bytes'),
     // This includes the ancestors that a container cannot see.
-    ...values('memory.stat', /^hierarchical_memory_limit (\d+)/m),
+    ...readLimits('memory.stat', /^hierarchical_memory_limit (\d+)/m),
   ]);
 }
 
@@ -33,6 +35,7 @@ function ancestry(mountPoint: string, path: string): string[] {
   return names.map((_, depth) => names.slice(0, depth + 1).join('/'));
 }
 
+/** The lowest limit, ignoring 0 and NaN (unset or unreadable). Infinity if none remains. */
 function lowest(limits: readonly number[]): number {
   return Math.min(...limits.filter((bytes) => bytes > 0));
 }

@@ -9,6 +9,7 @@ import { chmod, rm } from 'node:fs/promises';
 import { type AddressInfo, connect, createServer, type NetConnectOpts, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 
+/** The owner's two ports: `clients` for cache clients, and `questions` for control queries from other processes. */
 export type BridgeName = 'clients' | 'questions';
 
 export const socketName = (name: BridgeName): string => `lock.${name}.sock`;

@@ -1,7 +1,7 @@
 /** Measures the host and the heap. `limits.ts` derives all sizes from the result. */
 
 import { cgroupBytes } from './cgroup.js';
-import { budgetOf, type Host, type HostLimits, limitsFor, shareOf } from './limits.js';
+import { type Host, type HostLimits, heapBudgetOf, limitsFor, shareOf } from './limits.js';
 
 /** Loaded on demand, because most users of this package never need it. */
 const v8 = () => process.getBuiltinModule('node:v8');
@@ -13,7 +13,7 @@ let limits: HostLimits | undefined;
 let ownsHeap = false;
 let collect: ((options?: object) => void) | undefined;
 
-/** Returns the host's limits, measured on this thread's first call. */
+/** Returns the host's memory and heap sizes, measured on this thread's first call. */
 export function currentHost(): Host {
   host ??= { memoryBytes: Math.min(containerBytes(), machineBytes()), heapBytes: oldHeapBytes() };
   return host;
@@ -47,13 +47,14 @@ function oldHeapBytes(): number {
   const mib = 1_048_576;
   const youngMib = process.getBuiltinModule('node:worker_threads').resourceLimits?.maxYoungGenerationSizeMb ?? 0;
   const flags = `${process.env['NODE_OPTIONS']} ${process.execArgv.join(' ')}`;
+  // The greedy `.*` selects the flag's last occurrence, which is the one that takes effect.
   const configuredMib = Number(/.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1]) || Number.POSITIVE_INFINITY;
   return Math.max(32 * mib, Math.min(configuredMib * mib, v8().getHeapStatistics().heap_size_limit - youngMib * mib));
 }
 
 /** @deprecated Add the size to `limitsFor`, whose test checks how the sizes relate. */
 export function memoryShare(fraction: number, maxBytes: number = Number.POSITIVE_INFINITY): number {
-  return shareOf(budgetOf(currentHost()))(fraction, maxBytes);
+  return shareOf(heapBudgetOf(currentHost()))(fraction, maxBytes);
 }
 
 /** Declares that this thread runs nothing but a node, so all heap usage can be attributed to the node. */

@@ -6,6 +6,7 @@ export interface Address {
 
 /** Parses `host:port`. Returns undefined for anything else. Port 0 is valid and means any free port. */
 export function parseAddress(text: string): Address | undefined {
+  // Groups: 1 is a bracketed IPv6 address, 2 is any other host, and 3 is the port.
   const parts = /^(?:\[([0-9a-fA-F:.]+)\]|([^\s:[\]/]+)):(\d{1,5})$/.exec(text);
   const port = Number(parts?.[3]);
   const host = parts?.[1] ?? parts?.[2];

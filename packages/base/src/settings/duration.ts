@@ -30,17 +30,17 @@ const unitAliases: Readonly<Record<string, string>> = {
 export function durationMs(text: string): number | undefined {
   const trimmed = text.trim();
   const sign = trimmed.startsWith('-') ? -1 : 1;
-  const parts = sign < 0 ? trimmed.slice(1) : trimmed;
-  if (/^\d+(?:\.\d+)?$/.test(parts)) return sign * Number(parts);
-  const part = /(\d+(?:\.\d+)?)\s*([a-z]+)\s*/y;
-  let sum = 0;
-  while (part.lastIndex < parts.length) {
-    const [, number, word = ''] = part.exec(parts) ?? [];
+  const unsignedText = sign < 0 ? trimmed.slice(1) : trimmed;
+  if (/^\d+(?:\.\d+)?$/.test(unsignedText)) return sign * Number(unsignedText);
+  const componentPattern = /(\d+(?:\.\d+)?)\s*([a-z]+)\s*/y;
+  let totalMs = 0;
+  while (componentPattern.lastIndex < unsignedText.length) {
+    const [, number, word = ''] = componentPattern.exec(unsignedText) ?? [];
     const unit = Object.hasOwn(unitAliases, word) ? unitAliases[word]! : word;
     if (!Object.hasOwn(unitMs, unit)) return undefined;
-    sum += Number(number) * unitMs[unit]!;
+    totalMs += Number(number) * unitMs[unit]!;
   }
-  return parts === '' ? undefined : sign * sum;
+  return unsignedText === '' ? undefined : sign * totalMs;
 }
 
 /** The `usualMs` to pass to `missingUnitWarning` for a TTL. */

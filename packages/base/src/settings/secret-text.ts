@@ -7,6 +7,7 @@
 export function secretText(bytes: Uint8Array, name: string): string {
   const [first, second] = bytes;
   if (first === 0xff && second === 0xfe) return new TextDecoder('utf-16le').decode(bytes);
+  // For big-endian input, swap each pair of bytes.
   if (first === 0xfe && second === 0xff && bytes.length % 2 === 0)
     return new TextDecoder('utf-16le').decode(bytes.map((_, at) => bytes[at ^ 1]!));
   if (bytes.includes(0))
@@ -16,11 +17,13 @@ export function secretText(bytes: Uint8Array, name: string): string {
   return new TextDecoder().decode(bytes);
 }
 
+/** Matches the ways in which users might spell a token's permission. */
 const permission = '(?:read(?:er|[-_]?only)?|ro|write(?:r)?|read[-_]?write|rw)';
 /** Excludes the characters that random base64 and base64url tokens consist of, except for padding. */
 const separator = '[:=,;|#@>()[\\]{}]';
 
-const nearMisses: readonly (readonly [pattern: RegExp, fault: string])[] = [
+/** Common mistakes in a token file, such as `read:TOKEN`, `TOKEN:rw`, `"TOKEN"`, `<token>` or `token=TOKEN`. */
+const tokenMistakes: readonly (readonly [pattern: RegExp, fault: string])[] = [
   [new RegExp(`^[[(<]?${permission}${separator}+[^=]`, 'i'), 'has no space between the permission and the token'],
   [new RegExp(`${separator}${permission}[\\])>]?$`, 'i'), 'has a permission after the token'],
   [/^[[{]?["'`]|["'`][\]},;]?$/, 'has quotes, which would become part of the token; remove them'],
@@ -32,7 +35,7 @@ const nearMisses: readonly (readonly [pattern: RegExp, fault: string])[] = [
 
 /** Describes a likely mistake in a token, such as stray quotes. Returns undefined if the token looks fine. */
 export function tokenMistake(word: string): string | undefined {
-  return nearMisses.find(([pattern]) => pattern.test(word))?.[1];
+  return tokenMistakes.find(([pattern]) => pattern.test(word))?.[1];
 }
 
 /** Messages use this placeholder to show the format of a URL, so it is not redacted. */

@@ -37,12 +37,12 @@ interface SystemError extends Error {
   readonly syscall?: unknown;
 }
 
-const isFull = ({ code }: SystemError): boolean => code === 'ENOSPC' || code === 'EDQUOT';
+const isDiskFull = ({ code }: SystemError): boolean => code === 'ENOSPC' || code === 'EDQUOT';
 
 /** Suggests a fix for a file system error. */
 export function fileRemedy(error: SystemError): string {
   const { code, syscall } = error;
-  if (isFull(error)) return 'delete other files on that volume, or choose a larger one';
+  if (isDiskFull(error)) return 'delete other files on that volume, or choose a larger one';
   if (syscall === 'link' && ['ENOTSUP', 'EPERM', 'ENOSYS', 'EISDIR'].includes(String(code)))
     return 'the volume does not support hard links (SMB and FAT do not); choose a directory on a volume that does';
   if (code === 'EACCES' || code === 'EPERM') return 'grant this user access, or choose another path';
@@ -58,7 +58,7 @@ export function fileRemedy(error: SystemError): string {
 export function fileError(summary: string, cause: SystemError): StartError {
   const knownCode = startErrorCodes.find((code) => code === cause.code);
   const message = `${summary}: ${cause.message}${knownCode ? '' : `; ${fileRemedy(cause)}`}`;
-  return new StartError(knownCode ?? (isFull(cause) ? 'disk-full' : 'io'), message, { cause });
+  return new StartError(knownCode ?? (isDiskFull(cause) ? 'disk-full' : 'io'), message, { cause });
 }
 
 /** Ensures that a startup error has a code. Every entry point passes its startup errors through this function. */

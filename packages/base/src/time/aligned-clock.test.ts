@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { toBeat, withBeat } from './aligned-clock.js';
+import { alignToBeat, withBeat } from './aligned-clock.js';
 import type { Clock } from './clock.js';
 
 test('periodic timers fire together, also if they are a little early or late', () => {
   /** When a timer fires that starts at `nowMs`. */
-  const fires = (nowMs: number, delayMs: number): number => nowMs + toBeat(nowMs, delayMs);
+  const fires = (nowMs: number, delayMs: number): number => nowMs + alignToBeat(nowMs, delayMs);
   for (const nowMs of [1_000, 1_003, 1_100, 1_179])
     assert.deepEqual(
       [200, 1_000, 5_000].map((delayMs) => Math.floor(fires(nowMs, delayMs))),
@@ -14,7 +14,7 @@ test('periodic timers fire together, also if they are a little early or late', (
     );
   assert.equal(fires(1_500, 2_000), 3_000, 'whole seconds fire at whole seconds');
   assert.equal(fires(1_199, 200), 1_400, 'one that was early does not fire twice');
-  for (const delayMs of [0, 50, 300]) assert.equal(toBeat(1_003, delayMs), delayMs, 'other intervals are exact');
+  for (const delayMs of [0, 50, 300]) assert.equal(alignToBeat(1_003, delayMs), delayMs, 'other intervals are exact');
 });
 
 /** A clock with a beat. `pass` advances the time, and returns when timers of the underlying clock have fired. */

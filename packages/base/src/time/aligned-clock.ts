@@ -13,7 +13,7 @@ const stepsMs = [1_000, 400, beatMs];
 const earlyToleranceMs = 20;
 
 /** Shortens `delayMs` by less than one step, so that it ends at a multiple of one of `stepsMs`. */
-export function toBeat(nowMs: number, delayMs: number): number {
+export function alignToBeat(nowMs: number, delayMs: number): number {
   const stepMs = stepsMs.find((step) => delayMs % step === 0);
   if (delayMs === 0 || stepMs === undefined) return delayMs;
   const endMs = Math.floor((nowMs + delayMs + earlyToleranceMs) / stepMs) * stepMs;
@@ -39,7 +39,7 @@ class SharedBeat implements Beat {
   }
 
   align(delayMs: number): number {
-    return toBeat(this.#nowMs(), delayMs);
+    return alignToBeat(this.#nowMs(), delayMs);
   }
 
   near(delayMs: number, run: () => void): () => void {

@@ -46,6 +46,8 @@ export class Pulse {
     this.stop();
     this.#isSlow = this.#quietCalls >= quietAfter;
     const requestedMs = this.#isSlow ? quietMs(this.#quietCalls) : intervalMs;
+    // While idle, use the clock's shared timer (`beat`) if the interval allows it, so that the process wakes less
+    // often.
     const beat = this.#isSlow && clock.beat && requestedMs % clock.beat.intervalMs === 0 ? clock.beat : undefined;
     const delayMs = beat?.align(requestedMs) ?? requestedMs;
     const call = (): void => {

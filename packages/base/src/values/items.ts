@@ -49,16 +49,16 @@ export function readItem(reader: ByteReader, type: CollectionType): Item {
 }
 
 /** NaN has no place in the order of a sorted set. */
-const notNumber = 'a score is not a number';
+const nanScoreMessage = 'a score is not a number';
 
 /** Writes a sorted set score. Throws a `BytesError` for NaN. */
 export function writeScore(writer: ByteWriter, score: number): void {
-  if (Number.isNaN(score)) throw new BytesError(notNumber);
+  if (Number.isNaN(score)) throw new BytesError(nanScoreMessage);
   writer.f64(score);
 }
 
 export function readScore(reader: ByteReader): number {
   const score = reader.f64();
-  if (Number.isNaN(score)) reader.invalid(notNumber);
+  if (Number.isNaN(score)) reader.invalid(nanScoreMessage);
   return score;
 }

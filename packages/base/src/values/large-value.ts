@@ -52,10 +52,10 @@ export interface WithValue {
 
 /** Returns an object with the given fields and a `value` that is copied on demand. */
 export function withLarge<Fields extends object>(large: LargeValue, fields: Fields): Fields & WithValue {
-  return Object.assign(new OnDemand(large), fields);
+  return Object.assign(new LazyValue(large), fields);
 }
 
-class OnDemand implements WithValue {
+class LazyValue implements WithValue {
   readonly large: LargeValue;
 
   constructor(large: LargeValue) {

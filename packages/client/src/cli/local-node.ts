@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { resolve } from 'node:path';
 import { ArgumentError } from '@dcache/base';
 import { askAt, isInOtherContainer, type Owner, ownerOf } from '@dcache/base/data-directory';
-import { hasSecret, type LocalNodeEntry, registeredNodes } from '@dcache/base/local-nodes';
+import { type LocalNodeEntry, provesSecret, registeredNodes } from '@dcache/base/local-nodes';
 import { readSecretFile } from '@dcache/base/text-file';
 import type { NodeStatus } from '@dcache/protocol';
 import type { Action, Connection } from '../command-line/command-line.js';
@@ -156,7 +156,7 @@ async function matchingNodes(connection: Connection): Promise<RunningNode[]> {
   const { secret, dataDir, backup } = shell;
   const criteria: ((node: LocalNodeEntry) => boolean)[] = [
     (node) => isSameDirectory(node.dataDir, dataDir),
-    (node) => hasSecret(node, secret),
+    (node) => provesSecret(node, secret),
     (node) => !!backup && node.backup === backup,
     (node) => isSameDirectory(node.cwd, '.'),
   ];

@@ -1,6 +1,6 @@
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { hasSecret, type LocalNodeEntry } from '@dcache/base/local-nodes';
+import { type LocalNodeEntry, provesSecret } from '@dcache/base/local-nodes';
 
 /** What the command's environment reveals about its application. */
 export interface Shell {
@@ -21,7 +21,7 @@ export function evidenceFor(node: LocalNodeEntry, { dataDir, backup, secret }: S
   // A shell in a container inherits the application's variables, but may have a different working directory.
   if (dataDir && (existsSync(dataDir) || node.dataDir !== resolve(node.cwd ?? '', dataDir))) return 'other';
   if (dataDir || backup) return backup && node.backup === backup ? 'proven' : 'possible';
-  return isSameDirectory(node.cwd, '.') && (secret === undefined || hasSecret(node, secret)) ? 'proven' : 'possible';
+  return isSameDirectory(node.cwd, '.') && (secret === undefined || provesSecret(node, secret)) ? 'proven' : 'possible';
 }
 
 /** Whether two paths are equal, or lead to the same directory through links or mounts. */

@@ -3,7 +3,7 @@ import {
   clientCommandAdvice,
   completionScript,
   completionShells,
-  flagForWord,
+  suggestFlagForArgument,
   withFlagAdvice,
   withoutSecrets,
 } from '@dcache/base';
@@ -183,7 +183,7 @@ function createProgram(version: string, onAction: OnAction): Command {
       const { args: actualArgs, registeredArguments: declaredArgs } = command;
       const excess = declaredArgs.at(-1)?.variadic ? undefined : actualArgs[declaredArgs.length];
       if (command === program || excess === undefined) return;
-      const flag = flagForWord(excess, command);
+      const flag = suggestFlagForArgument(excess, command);
       const advice = flag ? `use ${flag}` : `usage: dcache-client ${command.name()} ${command.usage()}`;
       program.error(`error: unexpected argument '${excess}'; ${advice}`);
     })

@@ -1,4 +1,4 @@
-import { helpMistake } from '@dcache/base';
+import { detectMisusedHelpFlag } from '@dcache/base';
 import type { Command } from 'commander';
 
 /**
@@ -6,7 +6,7 @@ import type { Command } from 'commander';
  */
 export function normalizeArguments(args: readonly string[], program: Command): string[] {
   const normalized = withTwoDashes(withLiteralRedisCommand(args, program), program);
-  const mistake = helpMistake(normalized, program);
+  const mistake = detectMisusedHelpFlag(normalized, program);
   if (mistake) program.error(mistake);
   return normalized;
 }

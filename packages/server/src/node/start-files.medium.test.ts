@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { unreadableFile } from '@dcache/base/text-file';
+import { unreadableFileError } from '@dcache/base/text-file';
 import { temporaryDirectory } from '@dcache/testing';
 import { readConfigFile } from '../settings/config-file.js';
 import { Server } from './server.js';
@@ -34,5 +34,5 @@ test('a missing file, a directory and an empty file fail the start with a code, 
 test('the error for a file without read permission has a remedy', () => {
   // Tests may run as root, which can read every file.
   const denied = Object.assign(new Error('permission denied'), { code: 'EACCES' });
-  assert.match(unreadableFile('--conf a.json', denied).message, /permission denied; grant this user read access/);
+  assert.match(unreadableFileError('--conf a.json', denied).message, /permission denied; grant this user read access/);
 });

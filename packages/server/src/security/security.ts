@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import type { Clock, Logger } from '@dcache/base';
-import { unreadableFile } from '@dcache/base/text-file';
+import { unreadableFileError } from '@dcache/base/text-file';
 import { Keyring } from '@dcache/serf';
 import type { ResolvedOptions } from '../settings/options.js';
 import { checkBindings } from './binding.js';
@@ -118,7 +118,7 @@ function readKeyring(file: string): string[] | undefined {
     text = readFileSync(file, 'utf8');
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
-    throw unreadableFile(`--keyring-file ${file}`, error as Error);
+    throw unreadableFileError(`--keyring-file ${file}`, error as Error);
   }
   try {
     const parsed: unknown = JSON.parse(text);

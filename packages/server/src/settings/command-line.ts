@@ -2,7 +2,7 @@ import {
   type CompletedCommand,
   completionScript,
   completionShells,
-  helpMistake,
+  detectMisusedHelpFlag,
   serverCommandAdvice,
   withFlagAdvice,
   withoutSecrets,
@@ -144,7 +144,7 @@ export function newProgram(name: string, afterHelp: string): Command {
  * may accompany `--help`.
  */
 export function parseArguments(program: Command, args: readonly string[], commands?: readonly string[]): void {
-  const mistake = helpMistake(args, program, commands);
+  const mistake = detectMisusedHelpFlag(args, program, commands);
   if (mistake) program.error(mistake);
   program.parse(args, { from: 'user' });
 }

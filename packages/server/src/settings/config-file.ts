@@ -1,5 +1,5 @@
 import { basename, extname } from 'node:path';
-import { decodeText, readSmallFile, unreadableFile } from '@dcache/base/text-file';
+import { decodeText, readSmallFile, unreadableFileError } from '@dcache/base/text-file';
 import type { Dotenv } from './dotenv.js';
 import type { SourceValues } from './effective.js';
 import { readEnvironment } from './environment.js';
@@ -87,7 +87,7 @@ export async function readConfigFile(path: string): Promise<FileValues> {
   try {
     bytes = readSmallFile(path);
   } catch (error) {
-    throw unreadableFile(`--conf ${path}`, error as Error);
+    throw unreadableFileError(`--conf ${path}`, error as Error);
   }
   const text = decodeText(bytes);
   if (text === undefined) throw new TypeError(`--conf ${path} is not a UTF-8 text file; save it as UTF-8`);
