@@ -16,11 +16,11 @@ import { decompress, maxDecompressedBytes } from './compression.js';
 import { u32 } from './core/frame.js';
 import type { Stream } from './core/stream.js';
 import { afterDueTimers, type HasDeadline } from './deadlines.js';
-import type { Message } from './message-reader.js';
+import { type Message, prefixBytes } from './message-reader.js';
 import type { CallMetadata } from './metadata.js';
 import { RequestReader } from './request-reader.js';
 import { RequestStream, type RequestStreamHost } from './request-stream.js';
-import { type Postponed, ResponsePostponed } from './response-budget.js';
+import { type PostponedCall, ResponsePostponed } from './response-budget.js';
 import type { Route } from './service.js';
 import type { StatusError } from './status.js';
 
@@ -34,7 +34,7 @@ export const initialWindow = 65_535;
 const streamWindow = 983_040;
 
 /** One call, from its headers to its status. It decodes the messages, calls the handler and sends the response. */
-export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestStreamHost {
+export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, RequestStreamHost {
   /** The deadline on the server's monotonic clock, or `Infinity` if the client set none. */
   readonly deadlineMs: number;
   readonly #host: CallHost;
@@ -105,17 +105,17 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   onData(chunk: Buffer, start: number, end: number, isEnd: boolean): void {
     if (this.#isOver) return;
     const length = end - start;
-    // Fast path: one complete message that ends the body. Nearly every call is like this.
+    // Fast path: one complete, uncompressed message that ends the body. Nearly every call is like this.
     if (
       isEnd &&
       !this.#reader &&
       !this.#requestStream &&
-      length >= 5 &&
+      length >= prefixBytes &&
       chunk[start] === 0 &&
-      u32(chunk, start + 1) === length - 5 &&
-      length - 5 <= this.#host.maxMessageBytes
+      u32(chunk, start + 1) === length - prefixBytes &&
+      length - prefixBytes <= this.#host.maxMessageBytes
     )
-      return this.#dispatch(chunk.subarray(start + 5, end));
+      return this.#dispatch(chunk.subarray(start + prefixBytes, end));
     const bytes = chunk.subarray(start, end);
     if (this.#requestStream) return this.#requestStream.push(bytes, isEnd);
     const messages = this.read(bytes);
@@ -159,7 +159,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
       this.#requestBytes = messageBytes;
       reader.reserve(() => connection.consume(this.#stream, messageBytes));
     };
-    if (requests.enter(messageBytes)) return start();
+    if (requests.tryAcquire(messageBytes)) return start();
     this.#isWaitingForBudget = true;
     reader.isPaused = true;
     requests.wait(messageBytes, 0, () => {
@@ -216,7 +216,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     if (this.#isOver) return true;
     const isFirst = !this.#hasResponded;
     this.#hasResponded = true;
-    return sendMessage(this.#host, this.#stream, message, isFirst) && !this.#host.waitsForDrain(this);
+    return sendMessage(this.#host, this.#stream, message, isFirst) && !this.#host.waitForDrainIfFull(this);
   }
 
   end(error: StatusError | undefined): void {
@@ -226,7 +226,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   }
 
   #failureHeaders(error: StatusError): readonly string[] {
-    return this.#host.failure(error, this.#route.method.path);
+    return this.#host.grpcErrorHeaders(error, this.#route.method.path);
   }
 
   get budget(): SharedBudget {
@@ -253,11 +253,12 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     return undefined;
   }
 
+  /** Serves a complete request, as soon as its client's request budget admits it. */
   #dispatch(bytes: Buffer): void {
     if (this.#isOver) return;
     this.#reader?.release();
     if (this.#requestBytes > 0) return this.#serve(bytes);
-    if (this.#host.requests.enter(bytes.length)) {
+    if (this.#host.requests.tryAcquire(bytes.length)) {
       this.#requestBytes = bytes.length;
       this.#serve(bytes);
     } else this.#acquireBudget(bytes.length, bytes.length, () => this.#serve(bytes));
@@ -272,10 +273,11 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
       run();
       return true;
     };
-    if (this.#host.requests.enter(bytes)) start();
+    if (this.#host.requests.tryAcquire(bytes)) start();
     else this.#host.requests.wait(bytes, heldBytes, start);
   }
 
+  /** Decodes the request and runs the handler, or postpones the handler if its response might not fit in memory. */
   #serve(bytes: Buffer): void {
     const { method } = this.#route;
     const request = this.decode(bytes);
@@ -288,7 +290,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     const call = new UnaryCall(request, this.#metadata, this, this.deadlineMs);
     this.#unaryCall = call;
     const { responses } = this.#host;
-    const reservedBytes = this.#route.isRepeatable ? responses.reserve() : 0;
+    const reservedBytes = this.#route.isRepeatable ? responses.reserveEstimate() : 0;
     if (reservedBytes === undefined) {
       responses.postpone(this);
       return;
@@ -297,12 +299,12 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     this.#runHandler();
   }
 
-  /** See `UnaryCall`. */
+  /** Reserves memory for a response of this size. Throws `ResponsePostponed` if there is not enough. */
   admit(bytes: number): void {
     const moreBytes = bytes - this.#reservedBytes;
     // A retried call already has memory reserved for its response.
     if (this.#isPostponed || moreBytes <= 0) return;
-    if (!this.#host.responses.take(moreBytes)) throw new ResponsePostponed(bytes);
+    if (!this.#host.responses.tryReserve(moreBytes)) throw new ResponsePostponed(bytes);
     this.#reservedBytes = bytes;
   }
 
@@ -328,6 +330,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     }
   }
 
+  /** Releases the memory reserved for the response, once the handler has responded or failed. */
   #settle(): void {
     const onSettled = this.#onSettled;
     this.#onSettled = undefined;
@@ -337,7 +340,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   }
 
   /** Whether the client has stopped waiting for the response. */
-  get isGone(): boolean {
+  get isCancelled(): boolean {
     return this.#unaryCall?.cancelled ?? true;
   }
 
@@ -367,7 +370,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
   #respond(error: StatusError | null | undefined, response: unknown, hasMemory: boolean): boolean {
     const { responses } = this.#host;
     if (error || this.#isOver || this.#unaryCall?.cancelled) {
-      if (error) responses.learn(0);
+      if (error) responses.updateEstimate(0);
       this.end(error ?? undefined);
       return true;
     }
@@ -379,8 +382,8 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
       this.end(encodeFailure(thrown as Error));
       return true;
     }
-    responses.learn(bytes.length);
-    if (this.#unaryCall && !hasMemory && !responses.has(bytes.length) && this.#route.isRepeatable) {
+    responses.updateEstimate(bytes.length);
+    if (this.#unaryCall && !hasMemory && !responses.fits(bytes.length) && this.#route.isRepeatable) {
       this.#isPostponed = true;
       responses.postpone(this, bytes.length);
       return false;
@@ -408,7 +411,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
 
   #onHandlerError(error: unknown): void {
     this.end(handlerFailure(error as Error));
-    this.#host.handlerFailed(error, this.#route.method.path);
+    this.#host.logHandlerError(error, this.#route.method.path);
   }
 
   /** Called when the handler has read all messages so far. */
@@ -427,7 +430,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, Postponed, RequestS
     this.#requestStream?.close();
     this.#reader?.release();
     this.#decompressedShare?.close();
-    if (this.#requestBytes > 0) this.#host.requests.leave(this.#requestBytes);
+    if (this.#requestBytes > 0) this.#host.requests.release(this.#requestBytes);
     this.#host.onCallEnd(this);
   }
 }

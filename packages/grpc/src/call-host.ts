@@ -30,12 +30,12 @@ export interface CallHost {
   readonly requests: RequestBudget;
   readonly responses: ResponseBudget;
   /** Whether the socket is full. If so, `owner.drained()` is called when it has room again. */
-  waitsForDrain(owner: StreamOwner): boolean;
+  waitForDrainIfFull(owner: StreamOwner): boolean;
   /** Called once a call has responded and its handler has finished. */
   onCallEnd(call: HasDeadline): void;
   /** Returns the headers that report an error to the client. `path` is the method's path, if known. */
-  failure(error: StatusError, path: string | undefined): readonly string[];
-  /** Like `failure`, but without `grpc-status`, for clients that do not use gRPC. */
-  errorHeaders(error: StatusError): readonly string[];
-  handlerFailed(error: unknown, path: string): void;
+  grpcErrorHeaders(error: StatusError, path: string | undefined): readonly string[];
+  /** Like `grpcErrorHeaders`, but without `grpc-status`, for clients that do not use gRPC. */
+  httpErrorHeaders(error: StatusError): readonly string[];
+  logHandlerError(error: unknown, path: string): void;
 }

@@ -7,7 +7,7 @@ const okStatus: FixedHeader = { name: 'grpc-status', value: '0' };
 
 const okTrailers: Trailers = { fixed: [okStatus], others: [] };
 
-/** The prefix of the current message: not compressed, and its length ("Length-Prefixed-Message"). */
+/** A scratch buffer for the message prefix: a compression flag, which stays 0, and the 32-bit length. */
 const prefix = new Uint8Array(5);
 
 /** Sends a message, preceded by the response headers if `isFirst` is set. Returns false if the sender should wait. */

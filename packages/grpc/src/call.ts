@@ -64,7 +64,7 @@ export class StreamCall extends Duplex {
   /** The request of a server-streaming call. */
   readonly request: unknown;
   cancelled = false;
-  /** See `UnaryCall`. */
+  /** The client's deadline on the server's monotonic clock, or `Infinity` if there is none. */
   readonly deadlineMs: number;
   readonly #method: Method;
   readonly #responder: Responder;

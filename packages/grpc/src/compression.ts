@@ -31,7 +31,7 @@ export async function decompress(
   // Hold the memory until zlib finishes, even if the call ends first.
   const workingMemory = share.split(reservedBytes);
   try {
-    const decompressed = await expand(bytes, encoding, maxBytes);
+    const decompressed = await runZlib(bytes, encoding, maxBytes);
     share.hold(decompressed.length);
     return decompressed;
   } finally {
@@ -39,8 +39,13 @@ export async function decompress(
   }
 }
 
-function expand(bytes: Buffer, encoding: string | undefined, maxBytes: number): Promise<Buffer> {
-  const unpack = encoding === 'gzip' ? gunzip : encoding === 'deflate' ? inflate : undefined;
+function decompressorOf(encoding: string | undefined): typeof inflate | undefined {
+  if (encoding === 'gzip') return gunzip;
+  return encoding === 'deflate' ? inflate : undefined;
+}
+
+function runZlib(bytes: Buffer, encoding: string | undefined, maxBytes: number): Promise<Buffer> {
+  const unpack = decompressorOf(encoding);
   return new Promise((resolve, reject) => {
     const fail = (code: number, fault: Fault, details: string): void =>
       reject({ code, fault, details } satisfies StatusError);

@@ -66,7 +66,7 @@ export class HttpRefusal implements StreamOwner {
       'content-length',
       String(body.length),
       ...headers,
-      ...this.#host.errorHeaders(error),
+      ...this.#host.httpErrorHeaders(error),
     ];
     connection.respond(this.#stream, status, sharedHeaders.forHttp(), extraHeaders, isHead);
     if (isHead) return;

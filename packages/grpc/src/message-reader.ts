@@ -7,7 +7,11 @@ export interface Message {
   readonly isCompressed: boolean;
 }
 
-const prefixBytes = 5;
+/** The size of a message's prefix: a compression flag, and the length as a big-endian 32-bit integer. */
+export const prefixBytes = 5;
+
+/** Stands for a message's size until its prefix has arrived. */
+const unknownSize = Number.POSITIVE_INFINITY;
 
 const emptyBuffer: Buffer = Buffer.alloc(0);
 
@@ -60,9 +64,8 @@ export abstract class MessageReader {
         at += messageBytes;
         continue;
       }
-      const length =
-        Math.min(messageBytes === unknownSize ? prefixBytes : messageBytes, this.#heldBytes + bytes.length - at) -
-        this.#heldBytes;
+      const targetBytes = messageBytes === unknownSize ? prefixBytes : messageBytes;
+      const length = Math.min(targetBytes - this.#heldBytes, bytes.length - at);
       this.#appendToBuffer(bytes.subarray(at, at + length), messageBytes);
       at += length;
       // The prefix may be complete only now. Check its size before a caller reserves memory for it.
@@ -97,8 +100,6 @@ export abstract class MessageReader {
     return length > this.#maxBytes ? 'too-large' : prefixBytes + length;
   }
 }
-
-const unknownSize: number = Number.POSITIVE_INFINITY;
 
 function messageOf(bytes: Buffer): Message {
   return { bytes: bytes.subarray(prefixBytes), isCompressed: bytes[0] === 1 };

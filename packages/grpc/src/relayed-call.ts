@@ -10,7 +10,7 @@ import { Status, type StatusError } from './status.js';
 /** The transport side of a call whose connection is handled by another thread. */
 export interface RelayedCallOrigin extends Omit<Responder, 'onAllRead'> {
   readonly headers: HeaderList;
-  /** See `UnaryCall`. */
+  /** The client's deadline on the server's monotonic clock, or `Infinity` if there is none. */
   readonly deadlineMs: number;
 }
 
@@ -99,6 +99,7 @@ export class RelayedCall {
     if (this.#share) this.#end(undefined);
   }
 
+  /** Reserves memory for a large response. Throws `ResponsePostponed` if there is not enough. */
   #admit(bytes: number, responseMemory: SharedBudget): void {
     if (bytes <= smallBytes) return;
     if (this.#isOver) throw new ResponsePostponed(bytes);
@@ -142,6 +143,7 @@ export class RelayedCall {
     } catch (error) {
       return this.#end(encodeFailure(error as Error));
     }
+    // If the response is queued and has memory reserved, `drained` ends the call later.
     if (this.#origin.send(message) || !this.#share) this.#end(undefined);
   }
 

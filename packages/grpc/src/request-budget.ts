@@ -1,7 +1,7 @@
 /** Smaller requests never wait. */
 const smallBytes = 16_384;
 
-interface Waiting {
+interface QueuedRequest {
   readonly bytes: number;
   /** Continues with the request. Returns false if the call has ended. */
   readonly start: () => boolean;
@@ -15,7 +15,7 @@ interface Waiting {
 export class RequestBudget {
   readonly #maxBytes: number;
   readonly #onFull: (isFull: boolean) => void;
-  readonly #queue: Waiting[] = [];
+  readonly #queue: QueuedRequest[] = [];
   #activeBytes = 0;
   /** Total size of the complete requests that are waiting. */
   #heldBytes = 0;
@@ -26,15 +26,15 @@ export class RequestBudget {
     this.#onFull = onFull;
   }
 
-  /** Returns whether a request can start now. If so, call `leave` after responding. If not, call `wait`. */
-  enter(bytes: number): boolean {
+  /** Reserves room for a request. If this returns true, call `release` after responding. Otherwise, call `wait`. */
+  tryAcquire(bytes: number): boolean {
     if (bytes > smallBytes && (this.#queue.length > 0 || !this.#fits(bytes))) return false;
     this.#activeBytes += bytes;
     return true;
   }
 
   /**
-   * Calls `start` when there is room. If that returns true, call `leave` after responding to the request. `heldBytes`
+   * Calls `start` when there is room. If that returns true, call `release` after responding to the request. `heldBytes`
    * is the part of the request that has arrived.
    */
   wait(bytes: number, heldBytes: number, start: () => boolean): void {
@@ -46,7 +46,7 @@ export class RequestBudget {
     this.#queue.push({ bytes, start: resume });
   }
 
-  leave(bytes: number): void {
+  release(bytes: number): void {
     this.#activeBytes -= bytes;
     for (let next = this.#queue[0]; next && this.#fits(next.bytes); next = this.#queue[0]) {
       this.#queue.shift();

@@ -1,9 +1,9 @@
 import type { Share } from '@dcache/base';
 
 /** A call whose response was dropped or not created yet. */
-export interface Postponed {
+export interface PostponedCall {
   /** Whether the client has stopped waiting for the response. */
-  readonly isGone: boolean;
+  readonly isCancelled: boolean;
   /** Runs the handler, and calls `settled` once it has responded. */
   retry(settled: () => void): void;
 }
@@ -36,13 +36,13 @@ const initialEstimateBytes = 1_048_576;
 export class ResponseBudget {
   readonly #maxBytes: number;
   readonly #waitingBytes: () => number;
-  readonly #postponedCalls: { readonly call: Postponed; readonly bytes: number | undefined }[] = [];
+  readonly #postponedCalls: { readonly call: PostponedCall; readonly bytes: number | undefined }[] = [];
   /** Reserved for responses that are being created. */
   #reservedBytes = 0;
   /** The expected size of a response, based on the largest recent ones. */
   #expectedBytes = initialEstimateBytes;
   #hasEstimate = false;
-  #isProbing = false;
+  #hasTriedFirstCall = false;
   #isPolling = false;
   readonly #share: Share;
   #isWaitingForShare = false;
@@ -58,7 +58,7 @@ export class ResponseBudget {
   }
 
   /** Whether a response fits. A single response may exceed `maxBytes`, but must still fit in the shared memory. */
-  has(bytes: number): boolean {
+  fits(bytes: number): boolean {
     if (bytes <= smallBytes) return true;
     const usedBytes = this.#waitingBytes() + this.#reservedBytes;
     return (usedBytes === 0 || usedBytes + bytes <= this.#maxBytes) && this.#share.fits(bytes);
@@ -67,12 +67,12 @@ export class ResponseBudget {
   /**
    * Reserves room for a response before it is created. Returns the number of bytes, or undefined if there is no room.
    */
-  reserve(): number | undefined {
+  reserveEstimate(): number | undefined {
     if (this.#expectedBytes <= smallBytes) return 0;
-    if (!this.has(this.#expectedBytes)) {
+    if (!this.fits(this.#expectedBytes)) {
       // Try the client's first call without a reservation. Its response is probably small, and is dropped if not.
-      if (this.#hasEstimate || this.#isProbing) return undefined;
-      this.#isProbing = true;
+      if (this.#hasEstimate || this.#hasTriedFirstCall) return undefined;
+      this.#hasTriedFirstCall = true;
       return 0;
     }
     this.#adjustReservation(this.#expectedBytes);
@@ -80,8 +80,8 @@ export class ResponseBudget {
   }
 
   /** Reserves room for a response whose size is known. Returns false if there is none. */
-  take(bytes: number): boolean {
-    if (!this.has(bytes)) return false;
+  tryReserve(bytes: number): boolean {
+    if (!this.fits(bytes)) return false;
     this.#adjustReservation(bytes);
     return true;
   }
@@ -97,14 +97,14 @@ export class ResponseBudget {
     this.#adjustReservation(-reservedBytes);
   }
 
-  /** Updates the size estimate. Call with the size of each response. */
-  learn(bytes: number): void {
+  /** Call with the size of each response. The estimate rises immediately, but falls by at most an eighth per call. */
+  updateEstimate(bytes: number): void {
     this.#expectedBytes = this.#hasEstimate ? Math.max(bytes, this.#expectedBytes - (this.#expectedBytes >> 3)) : bytes;
     this.#hasEstimate = true;
   }
 
   /** Adds a call to the queue. `bytes` is the size of its response, if known. */
-  postpone(call: Postponed, bytes?: number): void {
+  postpone(call: PostponedCall, bytes?: number): void {
     this.#postponedCalls.push({ call, bytes });
     this.#waitForShare(bytes ?? this.#expectedBytes);
   }
@@ -116,7 +116,7 @@ export class ResponseBudget {
     this.#isPolling = true;
     for (let next = this.#postponedCalls[0]; next; next = this.#postponedCalls[0]) {
       const { call, bytes = this.#expectedBytes } = next;
-      if (!call.isGone && !this.has(bytes)) {
+      if (!call.isCancelled && !this.fits(bytes)) {
         this.#waitForShare(bytes);
         break;
       }

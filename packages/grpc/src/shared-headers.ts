@@ -7,8 +7,8 @@ const contentType: FixedHeader = { name: 'content-type', value: 'application/grp
 export class SharedHeaders {
   readonly #clock: Clock;
   #second = Number.NaN;
-  #date: readonly FixedHeader[] = [];
-  #grpc: readonly FixedHeader[] = [];
+  #httpHeaders: readonly FixedHeader[] = [];
+  #grpcHeaders: readonly FixedHeader[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -17,13 +17,13 @@ export class SharedHeaders {
   /** Returns the current headers for a plain HTTP response. */
   forHttp(): readonly FixedHeader[] {
     this.#refresh();
-    return this.#date;
+    return this.#httpHeaders;
   }
 
   /** Returns the current headers for a gRPC response. */
   forGrpc(): readonly FixedHeader[] {
     this.#refresh();
-    return this.#grpc;
+    return this.#grpcHeaders;
   }
 
   #refresh(): void {
@@ -31,7 +31,7 @@ export class SharedHeaders {
     if (second === this.#second) return;
     this.#second = second;
     const date = { name: 'date', value: new Date(second * 1_000).toUTCString() };
-    this.#date = [date];
-    this.#grpc = [contentType, date];
+    this.#httpHeaders = [date];
+    this.#grpcHeaders = [contentType, date];
   }
 }

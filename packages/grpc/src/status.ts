@@ -67,34 +67,30 @@ export function metadataHeaders({ metadata }: StatusError): readonly string[] {
   const headers: string[] = [];
   for (const [name, value] of Object.entries(metadata?.getMap() ?? {})) {
     if (reservedTrailerPattern.test(name)) continue;
-    const bytes =
-      typeof value === 'string'
-        ? undefined
-        : Buffer.from(value)
-            .toString('base64')
-            .replace(/={1,2}$/, '');
-    headers.push(
-      name.toLowerCase(),
-      bytes ??
-        String(value)
-          .replace(/[^\x20-\x7e]/g, '?')
-          .trim(),
-    );
+    headers.push(name.toLowerCase(), encodeMetadataValue(value));
   }
   return headers;
 }
 
+/** Restricts text to printable ASCII, and encodes bytes as Base64 without padding. */
+function encodeMetadataValue(value: string | Uint8Array): string {
+  if (typeof value === 'string') return value.replace(/[^\x20-\x7e]/g, '?').trim();
+  return Buffer.from(value)
+    .toString('base64')
+    .replace(/={1,2}$/, '');
+}
+
 /** Longer messages are truncated, because clients limit the size of header lists. */
-const maxMessageBytes = 4_096;
+const maxMessageLength = 4_096;
 
 /**
  * Encodes `grpc-message`: UTF-8, in which `%` and all bytes except printable ASCII are escaped (gRPC over HTTP/2,
  * "Responses").
  */
 function percentEncode(text: string): string {
-  if (text.length <= maxMessageBytes && /^[\x20-\x24\x26-\x7e]*$/.test(text)) return text;
+  if (text.length <= maxMessageLength && /^[\x20-\x24\x26-\x7e]*$/.test(text)) return text;
   let encoded = '';
-  for (const byte of Buffer.from(text.slice(0, maxMessageBytes)))
+  for (const byte of Buffer.from(text.slice(0, maxMessageLength)))
     encoded +=
       byte >= 0x20 && byte <= 0x7e && byte !== 0x25
         ? String.fromCharCode(byte)

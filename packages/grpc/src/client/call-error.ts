@@ -57,6 +57,7 @@ export function headerValue(headers: HeaderList, name: string): string | undefin
 
 /** Creates the error for trailers with a non-OK `grpc-status`. */
 export function statusError(status: string, trailers: HeaderList): CallError {
+  // gRPC defines the error codes 1 to 16.
   const code = /^([1-9]|1[0-6])$/.test(status) ? Number(status) : Status.unknown;
   return new CallError(code, percentDecode(headerValue(trailers, 'grpc-message') ?? ''), { trailers });
 }

@@ -6,7 +6,7 @@ import type { BlockHead } from './header-block.js';
 import type { HeaderList } from './header-decoder.js';
 import type { FixedHeader } from './header-encoder.js';
 import { ErrorCode, Http2Error, protocolError } from './http2-error.js';
-import { type MessageHead, requestHead } from './message-head.js';
+import { type MessageHead, parseRequestHead } from './message-head.js';
 import { Stream } from './stream.js';
 
 /** The server side of an HTTP/2 connection (RFC 9113): it accepts streams, and responds on them. */
@@ -72,7 +72,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
     this.#closedStreams.onOpened(id, this.lastStream);
     this.lastStream = id;
     if (headers !== this.#lastList) {
-      this.#lastHead = requestHead(headers);
+      this.#lastHead = parseRequestHead(headers);
       this.#lastList = headers;
     }
     const { fault, bodyBytes } = this.#lastHead;

@@ -3,6 +3,12 @@ import { protocolError, wrongSize } from './http2-error.js';
 import type { Sender } from './sender.js';
 import type { Stream } from './stream.js';
 
+/** A setting consists of a 16-bit identifier and a 32-bit value. */
+const settingBytes = 6;
+const pingPayloadBytes = 8;
+/** The last stream ID and the error code. */
+const minGoAwayBytes = 8;
+
 /** Handles the frames that concern the whole connection: SETTINGS, PING and GOAWAY (RFC 9113 §6.5, §6.7, §6.8). */
 export class ControlFrames<Owner> {
   /** Whether the peer's first SETTINGS frame has arrived. */
@@ -15,15 +21,14 @@ export class ControlFrames<Owner> {
   readonly #sender: Sender<Owner>;
   readonly #openStreams: () => Iterable<Stream<Owner>>;
 
-  /** `openStreams` returns the open streams. */
   constructor(role: 'client' | 'server', sender: Sender<Owner>, openStreams: () => Iterable<Stream<Owner>>) {
     this.#isClient = role === 'client';
     this.#sender = sender;
     this.#openStreams = openStreams;
   }
 
-  onSettings(flags: number, id: number, bytes: Uint8Array, start: number, end: number): void {
-    if (id !== 0) throw protocolError('SETTINGS must use stream 0');
+  onSettings(flags: number, streamId: number, bytes: Uint8Array, start: number, end: number): void {
+    if (streamId !== 0) throw protocolError('SETTINGS must use stream 0');
     const length = end - start;
     if ((flags & Flag.ack) !== 0) {
       if (length !== 0) throw wrongSize('SETTINGS with ACK', length);
@@ -32,25 +37,26 @@ export class ControlFrames<Owner> {
       this.hasSettings = true;
       return;
     }
-    if (length % 6 !== 0) throw wrongSize('SETTINGS', length);
-    for (let at = start; at < end; at += 6) this.#onSetting((bytes[at]! << 8) | bytes[at + 1]!, u32(bytes, at + 2));
+    if (length % settingBytes !== 0) throw wrongSize('SETTINGS', length);
+    for (let at = start; at < end; at += settingBytes)
+      this.#onSetting((bytes[at]! << 8) | bytes[at + 1]!, u32(bytes, at + 2));
     this.hasSettings = true;
     this.acknowledgements++;
     this.#sender.acknowledgeSettings();
     this.#sender.flushAll();
   }
 
-  onPing(flags: number, id: number, payload: Uint8Array): void {
-    if (id !== 0) throw protocolError('PING must use stream 0');
-    if (payload.length !== 8) throw wrongSize('PING', payload.length);
+  onPing(flags: number, streamId: number, payload: Uint8Array): void {
+    if (streamId !== 0) throw protocolError('PING must use stream 0');
+    if (payload.length !== pingPayloadBytes) throw wrongSize('PING', payload.length);
     if ((flags & Flag.ack) !== 0) return;
     this.acknowledgements++;
     this.#sender.ping(Flag.ack, payload);
   }
 
-  checkGoAway(id: number, length: number): void {
-    if (id !== 0) throw protocolError('GOAWAY must use stream 0');
-    if (length < 8) throw wrongSize('GOAWAY', length);
+  checkGoAway(streamId: number, length: number): void {
+    if (streamId !== 0) throw protocolError('GOAWAY must use stream 0');
+    if (length < minGoAwayBytes) throw wrongSize('GOAWAY', length);
   }
 
   #onSetting(setting: number, value: number): void {

@@ -206,6 +206,7 @@ export abstract class Endpoint<Owner> {
     }
   }
 
+  /** Dispatches a frame. Its header starts at `at`, and its payload runs from `start` to `end` (RFC 9113 §4.1). */
   #onFrame(bytes: Uint8Array, at: number, start: number, end: number): void {
     const type = bytes[at + 3]!;
     const flags = bytes[at + 4]!;
@@ -264,7 +265,7 @@ export abstract class Endpoint<Owner> {
     stream.receiveWindow -= length;
     if (stream.receiveWindow < 0)
       return this.#failStream(stream, ErrorCode.flowControlError, 'DATA exceeds the flow control window');
-    if (!this.#checkContentLength(stream, to - from, isEnd)) return;
+    if (!this.#countBodyBytes(stream, to - from, isEnd)) return;
     if (to - from !== length) this.consume(stream, length - (to - from));
     stream.isRemoteEnded = isEnd;
     if (isEnd) this.onRemoteEnd(stream);
@@ -279,8 +280,11 @@ export abstract class Endpoint<Owner> {
     this.#consumedBytes = 0;
   }
 
-  /** Checks the length of the body against its content-length (RFC 9113 §8.1.1). Resets the stream if it is wrong. */
-  #checkContentLength(stream: Stream<Owner>, bytes: number, isEnd: boolean): boolean {
+  /**
+   * Counts received bytes against the content-length (RFC 9113 §8.1.1). If they contradict it, resets the stream and
+   * returns false.
+   */
+  #countBodyBytes(stream: Stream<Owner>, bytes: number, isEnd: boolean): boolean {
     if (stream.missingBytes === undefined) return true;
     stream.missingBytes -= bytes;
     if (isEnd ? stream.missingBytes === 0 : stream.missingBytes >= 0) return true;
@@ -302,7 +306,7 @@ export abstract class Endpoint<Owner> {
       }
       this.#validTrailers = headers;
     }
-    if (!this.#checkContentLength(stream, 0, true)) return false;
+    if (!this.#countBodyBytes(stream, 0, true)) return false;
     stream.isRemoteEnded = true;
     this.onRemoteEnd(stream);
     return true;

@@ -36,6 +36,7 @@ export const defaultTableBytes = 4_096;
 /** The highest stream id. The bit above it is reserved (RFC 9113 §4.1). */
 export const maxStreamId: number = 2 ** 31 - 1;
 
+/** Reads an unsigned big-endian 32-bit integer. */
 export function u32(bytes: Uint8Array, at: number): number {
   return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
 }

@@ -3,6 +3,8 @@ import { ErrorCode, Http2Error, protocolError } from './http2-error.js';
 
 /** Maximum number of frames in a block. Empty frames do not count towards its size, but cost time. */
 const maxFrames = 64;
+/** The size of the priority fields: a stream dependency and a weight. */
+const priorityBytes = 5;
 
 /** The fields of a HEADERS frame, other than the header block itself. */
 export interface BlockHead {
@@ -46,8 +48,8 @@ export class HeaderBlocks {
     }
     let dependsOn = 0;
     if ((flags & Flag.priority) !== 0) {
-      if (from + 5 <= to) dependsOn = u32(bytes, from) & maxStreamId;
-      from += 5;
+      if (from + priorityBytes <= to) dependsOn = u32(bytes, from) & maxStreamId;
+      from += priorityBytes;
     }
     if (from > to) throw protocolError('the padding is longer than the frame');
     const head = { stream: id, isEnd: (flags & Flag.endStream) !== 0, dependsOn };

@@ -19,6 +19,9 @@ const entryOverhead = 32;
 /** Blocks up to this size are cached, because the next one on a connection is usually the same. */
 const maxCachedBytes = 64;
 
+/** The table's array is compacted once it holds more evicted entries than this. */
+const maxEvictedEntries = 256;
+
 /** A short header block and its decoded list. `length` is 0 if the entry is unused or a table change invalidated it. */
 class CachedBlock {
   readonly bytes = new Uint8Array(maxCachedBytes);
@@ -183,7 +186,7 @@ export class HeaderDecoder {
       const [name, value] = this.#entries[this.#firstLiveEntry++]!;
       this.#tableBytes -= name.length + value.length + entryOverhead;
     }
-    if (this.#firstLiveEntry <= 256 && this.#firstLiveEntry < this.#entries.length) return;
+    if (this.#firstLiveEntry <= maxEvictedEntries && this.#firstLiveEntry < this.#entries.length) return;
     this.#entries = this.#entries.slice(this.#firstLiveEntry);
     this.#firstLiveEntry = 0;
   }

@@ -12,8 +12,14 @@ export interface FixedHeader {
 /** Overhead of a table entry besides its name and value (RFC 7541 §4.1). */
 const entryOverhead = 32;
 
+/** The leading bits of each field representation (RFC 7541 §6). */
+const Representation = { indexed: 0x80, literalWithIndexing: 0x40, tableSizeUpdate: 0x20, literal: 0 } as const;
+
+/** The index of `:status: 200` in the static table. */
+const status200Index = 8;
+
 /** The first index of the dynamic table (RFC 7541 §2.3.3). */
-const firstIndex = 62;
+const firstDynamicIndex = 62;
 
 /** The dynamic table is not used if it is smaller than this, because the fixed headers would evict each other. */
 const minTableBytes = 1_024;
@@ -23,7 +29,7 @@ interface CachedBlock {
   readonly others: readonly string[];
   readonly status: number;
   readonly fixed: readonly FixedHeader[];
-  readonly inserted: number;
+  readonly insertCount: number;
   readonly bytes: readonly number[];
 }
 
@@ -59,8 +65,8 @@ export class HeaderEncoder {
   }
 
   /**
-   * Encodes a block. `status` is the HTTP status, or 0 for requests and trailers. The caller must not modify the
-   * arguments or the result.
+   * Encodes a block. `status` is the HTTP status, or 0 for requests and trailers. `others` holds further headers as
+   * alternating names and values. The caller must not modify the arguments or the result.
    */
   encode(status: number, fixed: readonly FixedHeader[], others: readonly string[] = []): readonly number[] {
     const isCacheable = this.#smallestLimit === undefined;
@@ -71,14 +77,14 @@ export class HeaderEncoder {
       hasSameOthers &&
       last?.fixed === fixed &&
       last.status === status &&
-      last.inserted === this.#insertCount
+      last.insertCount === this.#insertCount
     )
       return last.bytes;
-    const inserted = this.#insertCount;
+    const insertCount = this.#insertCount;
     const bytes = this.#encode(status, fixed, others);
     // A newly inserted header becomes an index in the next block, so this block cannot be reused.
-    if (!isCacheable || inserted !== this.#insertCount) return bytes;
-    const cached = { status, fixed, others, inserted, bytes };
+    if (!isCacheable || insertCount !== this.#insertCount) return bytes;
+    const cached = { status, fixed, others, insertCount, bytes };
     if (status === 0) this.#lastTrailers = cached;
     else this.#lastResponse = cached;
     return bytes;
@@ -87,10 +93,10 @@ export class HeaderEncoder {
   #encode(status: number, fixed: readonly FixedHeader[], others: readonly string[]): readonly number[] {
     const out: number[] = [];
     if (this.#smallestLimit !== undefined) this.#resize(out, this.#smallestLimit);
-    if (status === 200) out.push(0x88);
-    else if (status !== 0) writeLiteral(out, ':status', String(status), 0);
+    if (status === 200) out.push(Representation.indexed | status200Index);
+    else if (status !== 0) writeLiteral(out, ':status', String(status), Representation.literal);
     for (const header of fixed) this.#writeFixed(out, header);
-    for (let i = 0; i < others.length; i += 2) writeLiteral(out, others[i]!, others[i + 1]!, 0);
+    for (let i = 0; i < others.length; i += 2) writeLiteral(out, others[i]!, others[i + 1]!, Representation.literal);
     return out;
   }
 
@@ -99,20 +105,25 @@ export class HeaderEncoder {
     this.#lastResponse = undefined;
     this.#lastTrailers = undefined;
     this.#tableBytes = Math.min(this.#limit, defaultTableBytes);
-    if (smallestLimit < this.#tableBytes) writeInteger(out, 0x20, 5, smallestLimit);
-    writeInteger(out, 0x20, 5, this.#tableBytes);
+    if (smallestLimit < this.#tableBytes) writeInteger(out, Representation.tableSizeUpdate, 5, smallestLimit);
+    writeInteger(out, Representation.tableSizeUpdate, 5, this.#tableBytes);
     this.#shrinkTo(smallestLimit);
   }
 
   #writeFixed(out: number[], header: FixedHeader): void {
     const at = this.#insertionNumbers.get(header);
     if (at !== undefined) {
-      writeInteger(out, 0x80, 7, firstIndex + this.#insertCount - 1 - at);
+      writeInteger(out, Representation.indexed, 7, firstDynamicIndex + this.#insertCount - 1 - at);
       return;
     }
     const bytes = sizeOf(header);
     const isIndexed = this.#tableBytes >= minTableBytes && bytes <= this.#tableBytes;
-    writeLiteral(out, header.name, header.value, isIndexed ? 0x40 : 0);
+    writeLiteral(
+      out,
+      header.name,
+      header.value,
+      isIndexed ? Representation.literalWithIndexing : Representation.literal,
+    );
     if (!isIndexed) return;
     this.#shrinkTo(this.#tableBytes - bytes);
     this.#insertionNumbers.set(header, this.#insertCount++);
@@ -134,8 +145,8 @@ function sizeOf({ name, value }: FixedHeader): number {
   return name.length + value.length + entryOverhead;
 }
 
-function writeLiteral(out: number[], name: string, value: string, kind: number): void {
-  out.push(kind);
+function writeLiteral(out: number[], name: string, value: string, representation: number): void {
+  out.push(representation);
   writeString(out, name);
   writeString(out, value);
 }

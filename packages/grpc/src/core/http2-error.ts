@@ -45,5 +45,6 @@ export function windowTooLarge(): Http2Error {
 /** The name of an error code as in RFC 9113 §7, such as `REFUSED_STREAM`. */
 export function errorName(code: number): string {
   const name = Object.entries(ErrorCode).find(([, value]) => value === code)?.[0];
+  // Convert from camel case. `http11Required` becomes `HTTP_1_1_REQUIRED`.
   return name?.replace('11', '_1_1').replace(/[A-Z]/g, '_$&').toUpperCase() ?? `error code ${code}`;
 }

@@ -29,6 +29,7 @@ const codeCounts = new Uint16Array(maxLength + 1);
 /** Lookup table for the next eight bits. For a code of at most eight bits, contains symbol × 16 + length, else 0. */
 const shortCodes = new Uint16Array(256);
 
+// Fill the tables by assigning the codes in canonical order.
 {
   let code = 0;
   let at = 0;
@@ -62,6 +63,7 @@ export function huffmanDecode(bytes: Uint8Array, start: number, end: number): st
       bitCount += 8;
     }
     if (bitCount === 0) return text;
+    // Peek at the next eight bits, padded with ones at the end of the input.
     const nextByte =
       bitCount >= 8 ? Math.floor(bits / 2 ** (bitCount - 8)) : bits * 2 ** (8 - bitCount) + (2 ** (8 - bitCount) - 1);
     const tableEntry = shortCodes[nextByte]!;
@@ -74,6 +76,7 @@ export function huffmanDecode(bytes: Uint8Array, start: number, end: number): st
     }
     // Fewer than eight bits are left, and all are ones: they are padding.
     if (bitCount < 8) return bits === 2 ** bitCount - 1 ? text : undefined;
+    // The code is too long for the lookup table, so try each longer length in turn.
     let codeLength = 9;
     for (; ; codeLength++) {
       if (codeLength > maxLength) return undefined;

@@ -31,14 +31,14 @@ const connectionHeaders: ReadonlySet<string> = new Set([
 const noFault: MessageHead = {};
 
 /** Validates and parses request headers. */
-export function requestHead(headers: HeaderList): MessageHead {
+export function parseRequestHead(headers: HeaderList): MessageHead {
   // The list was not stored, so it cannot be checked. The request is refused anyway.
   if (headers === tooLong) return noFault;
   return parseHead(headers, pseudoFault);
 }
 
 /** Validates and parses response headers (RFC 9113 §8.3.2). HTTP/2 has no status 101 (§8.6). */
-export function responseHead(headers: HeaderList): MessageHead {
+export function parseResponseHead(headers: HeaderList): MessageHead {
   const head = parseHead(headers, (pseudo) => {
     if (!/^(?!101)[1-9]\d\d$/.test(pseudo.get(':status') ?? '')) return ':status is missing or invalid';
     return pseudo.size > 1 ? 'a response must have no pseudo-headers other than :status' : undefined;
@@ -113,7 +113,7 @@ function pseudoFault(pseudo: ReadonlyMap<string, string>, host: string | undefin
   return undefined;
 }
 
-/** Removes the default port. */
+/** Converts an authority to lower case and removes a default or empty port. */
 function normalizeAuthority(authority: string): string {
   return authority.toLowerCase().replace(/:(?:80|443)?$/, '');
 }

@@ -7,6 +7,7 @@ const largeBytes = 8_192;
 
 /** Collects output in as few buffers as possible. Returned bytes are never modified later. */
 export class Output {
+  /** The buffer for small writes. The bytes from `#start` to `#at` have not been added to `#parts` yet. */
   #slab = new Uint8Array(slabBytes);
   #start = 0;
   #at = 0;

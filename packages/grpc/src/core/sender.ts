@@ -162,6 +162,7 @@ export class Sender<Owner> {
     }
   }
 
+  /** Sends a header block, split into CONTINUATION frames if necessary. `status` is 0 for requests and trailers. */
   headers(
     stream: Stream<Owner>,
     status: number,

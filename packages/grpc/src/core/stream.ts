@@ -3,6 +3,7 @@ import type { FixedHeader } from './header-encoder.js';
 /** The header block that ends a stream. */
 export interface Trailers {
   readonly fixed: readonly FixedHeader[];
+  /** Further headers, as alternating names and values. */
   readonly others: readonly string[];
 }
 

@@ -1,3 +1,6 @@
+/** A timeout has at most eight digits. */
+const maxTimeoutValue = 99_999_999;
+
 const unitMs: Readonly<Record<string, number>> = {
   H: 3_600_000,
   M: 60_000,
@@ -19,6 +22,6 @@ export function parseTimeout(value: string): number | undefined {
 
 /** Formats a `grpc-timeout`. It is rounded up, so that the server does not give up before the client. */
 export function formatTimeout(ms: number): string {
-  if (ms <= 99_999_999) return `${Math.max(1, Math.ceil(ms))}m`;
-  return `${Math.min(99_999_999, Math.ceil(ms / 1_000))}S`;
+  if (ms <= maxTimeoutValue) return `${Math.max(1, Math.ceil(ms))}m`;
+  return `${Math.min(maxTimeoutValue, Math.ceil(ms / 1_000))}S`;
 }
