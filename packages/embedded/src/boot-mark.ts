@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { fromUtf8, utf8 } from '@dcache/base';
 import { nodeFileSystem, readSmallFile, replaceFile } from '@dcache/raft';
 
+/** The file that records the ID of the boot during which the data was written. */
 const markFile = 'boot';
 
 /**
@@ -12,10 +13,10 @@ const markFile = 'boot';
  * Returns false if the system has no boot ID. Uptime is not a substitute, because a clock step would delete live data.
  */
 export async function limitToThisBoot(directory: string): Promise<boolean> {
-  const boot = await readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(() => '');
-  if (boot === '') return false;
+  const bootId = await readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(() => '');
+  if (bootId === '') return false;
   const mark = await readSmallFile(nodeFileSystem, directory, markFile);
-  if (mark !== undefined && fromUtf8(mark) === boot) return true;
+  if (mark !== undefined && fromUtf8(mark) === bootId) return true;
   // Without a mark, the directory is new, or its data was synced by a 0.4.0 worker.
   if (mark !== undefined) {
     for (const name of await readdir(directory))
@@ -23,6 +24,6 @@ export async function limitToThisBoot(directory: string): Promise<boolean> {
         await rm(join(directory, name), { recursive: true, force: true });
   }
   // Write the mark last, so that an interrupted removal is repeated. Sync it, so that unsynced data always has a mark.
-  await replaceFile(nodeFileSystem, directory, markFile, utf8(boot));
+  await replaceFile(nodeFileSystem, directory, markFile, utf8(bootId));
   return true;
 }

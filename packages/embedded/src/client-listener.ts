@@ -11,9 +11,10 @@ const maxWaiting = 1_024;
  * At this limit, remote connections are rejected, so that a leaking worker cannot exhaust this process's descriptors.
  */
 const maxConnections = 10_000;
-const pollIntervalMs = 10;
+const drainPollMs = 10;
 /** How long to retry a fixed port that is in use, because a restarted process can overlap with its predecessor. */
-const portRetryMs = 2_000;
+const portRetryTimeoutMs = 2_000;
+const portRetryIntervalMs = 50;
 /** Idle time before TCP keepalive probes start. */
 const keepAliveMs = 30_000;
 const loopback = '127.0.0.1';
@@ -77,7 +78,11 @@ export class ClientListener {
     return boundPort;
   }
 
-  async #listen(host: string, port: number, signal: AbortSignal, waitMs = portRetryMs): Promise<number> {
+  /**
+   * Listens on an address unless an existing server covers it, and returns the port. Retries for `waitMs` while the
+   * address is in use. After a successful bind, the loop's next iteration finds the new server and returns.
+   */
+  async #listen(host: string, port: number, signal: AbortSignal, waitMs = portRetryTimeoutMs): Promise<number> {
     const address = formatAddress(host, port);
     const deadlineMs = systemClock.monotonicMs() + waitMs;
     const options = { noDelay: true, allowHalfOpen: true, pauseOnConnect: true };
@@ -111,7 +116,7 @@ export class ClientListener {
           );
         const inUseMessage = `${address} (${settingName('port')}) is in use; stop the program that is using it, or choose another port`;
         if (systemClock.monotonicMs() >= deadlineMs) throw new StartError('address-in-use', inUseMessage);
-        await pause(systemClock, 5 * pollIntervalMs);
+        await pause(systemClock, portRetryIntervalMs);
       }
     }
   }
@@ -157,7 +162,7 @@ export class ClientListener {
     const deadlineMs = systemClock.monotonicMs() + timeoutMs;
     const isOwn = (socket: Socket): boolean => socket.localPort === this.#ownPort && isFromThisMachine(socket);
     while ([...this.#sockets].some(isOwn) && systemClock.monotonicMs() < deadlineMs)
-      await pause(systemClock, pollIntervalMs);
+      await pause(systemClock, drainPollMs);
   }
 
   close(): void {

@@ -8,7 +8,7 @@ const holdMs = 10_000;
 export class ConsoleLogger implements Logger {
   /** The warnings being held back. Undefined once startup has finished or has taken too long. */
   #deferredWarnings: string[] | undefined = [];
-  readonly #timer = setTimeout(() => this.release(), holdMs).unref();
+  readonly #timer = setTimeout(() => this.flushDeferred(), holdMs).unref();
 
   debug(): void {}
   info(): void {}
@@ -24,13 +24,13 @@ export class ConsoleLogger implements Logger {
   }
 
   /** Prints the held warnings, which explain why the node is waiting. */
-  release(): void {
+  flushDeferred(): void {
     for (const line of this.#deferredWarnings ?? []) console.warn(line);
-    this.forget();
+    this.discardDeferred();
   }
 
   /** Discards the held warnings and stops holding new ones. Call this once the node is serving. */
-  forget(): void {
+  discardDeferred(): void {
     clearTimeout(this.#timer);
     this.#deferredWarnings = undefined;
   }

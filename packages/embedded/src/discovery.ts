@@ -2,7 +2,10 @@ import { ArgumentError, settingName, show } from '@dcache/base';
 import type { EmbeddedOptions } from './options.js';
 
 /** Validates and returns the `discovery` option. Throws an `ArgumentError` if it conflicts with other options. */
-export function discoveryOf({ discovery, backup, expect }: EmbeddedOptions, hasSecret: boolean): 'backup' | undefined {
+export function parseDiscovery(
+  { discovery, backup, expect }: EmbeddedOptions,
+  hasSecret: boolean,
+): 'backup' | undefined {
   if (((discovery as unknown) ?? '') === '') return undefined;
   const name = settingName('discovery');
   if (discovery !== 'backup') throw new ArgumentError(`${name} must be 'backup', got ${show(discovery)}`);

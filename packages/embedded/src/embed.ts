@@ -10,7 +10,7 @@ import { addExitHook } from './exit-hooks.js';
 import { createLeaveHook } from './leaving.js';
 import type { EmbeddedOptions, EmbeddedRedis, EmbeddedStatus, FetchHandler, NodeHandler } from './options.js';
 import { unpackError, withError } from './packed-error.js';
-import { keepOrStart, type Reloadable } from './reload.js';
+import { type Reloadable, reuseOrStart } from './reload.js';
 import {
   type EntryPoint,
   type FromWorker,
@@ -42,6 +42,7 @@ const emptySecretWarning =
 class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   readonly host = '127.0.0.1';
   declare readonly password: string | undefined;
+  /** 0 until the node is ready. */
   port = 0;
   readonly #config: ResolvedOptions;
   readonly #thread: Worker;
@@ -135,6 +136,10 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     }
   }
 
+  get #hasThreadExited(): boolean {
+    return this.#thread.threadId === -1;
+  }
+
   get isStopping(): boolean {
     return this.#isStopping;
   }
@@ -203,7 +208,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
 
   /** Sends a request to the worker thread. Resolves to undefined if no node responds in time. */
   async #sendQuery(query: NodeQuery): Promise<string | undefined> {
-    if (this.#thread.threadId === -1) return undefined;
+    if (this.#hasThreadExited) return undefined;
     const id = ++this.#lastId;
     let timer: NodeJS.Timeout | undefined;
     const text = await new Promise<string | undefined>((resolve) => {
@@ -222,6 +227,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     this.#thread.postMessage({ kind: 'crashed' } satisfies ToWorker);
   }
 
+  /** Stops the node without waiting for clients to disconnect. */
   abandon(): void {
     if (process.exitCode) this.noteCrash();
     this.#isStopping = true;
@@ -230,7 +236,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
 
   async stop(): Promise<void> {
     this.#isStopping = true;
-    const hasEnded = this.#thread.threadId === -1;
+    const hasEnded = this.#hasThreadExited;
     this.#thread.postMessage({ kind: 'stop' } satisfies ToWorker);
     const error = await this.#ended;
     // If the thread had already exited, its error was reported through the `error` event.
@@ -262,7 +268,7 @@ export async function embedWith(
   const config = withSettingNames(settingNamesOf(entryPoint), () =>
     resolveOptions(options, isWorkerProcess(), entryPoint),
   );
-  const redis = await keepOrStart(site, config, () => new Embedded(config, acceleratorClass));
+  const redis = await reuseOrStart(site, config, () => new Embedded(config, acceleratorClass));
   const consoleLogger = new ConsoleLogger();
   if (entryPoint === 'embedRedis' && 'secret' in options && config.secret === undefined)
     (options.logger ?? consoleLogger).warn({}, emptySecretWarning);
@@ -276,11 +282,11 @@ export async function embedWith(
     if (signal?.aborted) void stop();
     await started;
     signal?.throwIfAborted();
-    consoleLogger.forget();
+    consoleLogger.discardDeferred();
     return redis;
   } catch (error) {
     await stop();
-    consoleLogger.release();
+    consoleLogger.flushDeferred();
     throw signal?.aborted ? signal.reason : error;
   } finally {
     signal?.removeEventListener('abort', stop);

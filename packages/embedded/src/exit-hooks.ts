@@ -43,9 +43,12 @@ Object.assign(onSignal, { [listenerMarker]: true });
 
 /** Runs `hook` on `process.exit`, an uncaught exception or a fatal signal. Returns a function that removes the hook. */
 export function addExitHook(hook: ExitHook): () => void {
-  // Prepend `onRemoved`, or Node.js's own listener would restore the default signal action before ours is re-added.
+  // Prepend the removal listener, or Node.js's own would restore the default signal action before ours is re-added.
   if (hooks.add(hook).size === 1)
-    emitter.on('exit', runHooks).on('newListener', onAdded).prependListener('removeListener', onRemoved);
+    emitter
+      .on('exit', runHooks)
+      .on('newListener', onListenerAdded)
+      .prependListener('removeListener', onListenerRemoved);
   for (const signal of signals) listenFirst(signal);
   return () => {
     if (hooks.delete(hook) && hooks.size === 0) stopListening();
@@ -53,16 +56,16 @@ export function addExitHook(hook: ExitHook): () => void {
 }
 
 function stopListening(): void {
-  emitter.off('exit', runHooks).off('newListener', onAdded).off('removeListener', onRemoved);
+  emitter.off('exit', runHooks).off('newListener', onListenerAdded).off('removeListener', onListenerRemoved);
   for (const signal of signals) emitter.off(signal, onSignal);
 }
 
 /** Moves our listener back to the front. This is deferred, because `newListener` fires before the listener is added. */
-function onAdded(event: string | symbol, listener: object): void {
+function onListenerAdded(event: string | symbol, listener: object): void {
   if (!(listenerMarker in listener)) queueMicrotask(() => listenFirst(event));
 }
 
-function onRemoved(event: string | symbol): void {
+function onListenerRemoved(event: string | symbol): void {
   if (emitter.listenerCount(event) === 0) listenFirst(event);
 }
 

@@ -33,12 +33,13 @@ export class HostedNode {
   readonly #server: Server;
   readonly #listener: ClientListener;
   readonly #events: EventFeed;
-  readonly #key = randomUUID();
+  /** A random token that authenticates queries. */
+  readonly #queryKey = randomUUID();
   readonly #ports: LocalPort[] = [];
   #uiPort: Promise<LocalPort> | undefined;
   #servesHttp = false;
   /** The registry file that lets `dcache-client` find the node. */
-  #entryPath: string | undefined;
+  #registryPath: string | undefined;
 
   constructor(server: Server, listener: ClientListener, events: EventFeed) {
     this.#server = server;
@@ -48,11 +49,12 @@ export class HostedNode {
 
   readonly accept = (socket: Socket): void => this.#server.acceptRedisClient(socket, this.#servesHttp);
 
+  /** Opens the client port and the query port, and registers the node so that `dcache-client` can find it. */
   async open({ secret, otherSecrets, dataDir, backup }: ResolvedOptions): Promise<HostedPorts> {
     const { address } = await this.#openPort(this.accept);
     const { port } = await this.#openPort((socket) => this.#readQuery(socket));
-    const ports = { address, questions: { port, key: this.#key } };
-    this.#entryPath = await registerNode({
+    const ports = { address, questions: { port, key: this.#queryKey } };
+    this.#registryPath = await registerNode({
       ...ports,
       pid: process.pid,
       // The working directory may have been deleted.
@@ -71,10 +73,11 @@ export class HostedNode {
     for (const port of this.#ports) port.close();
   }
 
+  /** Closes all connections and unregisters the node. */
   destroy(): void {
     for (const port of this.#ports) port.destroy();
     try {
-      if (this.#entryPath) rmSync(this.#entryPath);
+      if (this.#registryPath) rmSync(this.#registryPath);
     } catch {
       // A leftover file is harmless, because clients ignore nodes that do not respond.
     }
@@ -90,7 +93,7 @@ export class HostedNode {
     socket.setTimeout(idleTimeoutMs, () => socket.destroy()).resume();
     socket.once('data', (line) => {
       const [key, query, ...args] = String(line).trimEnd().split(' ');
-      if (key !== this.#key) socket.destroy();
+      if (key !== this.#queryKey) socket.destroy();
       else if (query === 'events') this.#events.subscribe(socket.setTimeout(0), Number(args[0]));
       else
         this.#handleQuery(query, args).then(

@@ -9,6 +9,7 @@ export interface LeavingNode {
   expectKill(): void;
   /** Stops the node without waiting for clients to disconnect. */
   abandon(): void;
+  /** Synchronously takes the next message from the worker thread, if there is one. */
   nextReport(): FromWorker | undefined;
   logger(): Logger;
 }

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { settingName } from '@dcache/base';
 import type { Owner } from '@dcache/base/data-directory';
 import { parseSetting, settingNamed } from 'dcache/embedding/worker';
-import { known, type ResolvedOptions } from './resolved-options.js';
+import { knownOptions, type ResolvedOptions } from './resolved-options.js';
 import { settingIdOf } from './setting-names.js';
 
 /**
@@ -18,7 +18,7 @@ const embeddedDefaults: Readonly<Record<string, string>> = { eviction: 'none', e
 
 /** Returns the options that the hosting process determines, keyed by setting ID and normalized for comparison. */
 export function nodeOptionsOf(config: ResolvedOptions): Record<string, string> {
-  const names = Object.keys(known).filter((name) => !exemptOptions.has(name));
+  const names = Object.keys(knownOptions).filter((name) => !exemptOptions.has(name));
   return Object.fromEntries(
     names.map((name) => {
       const id = settingIdOf(name);
@@ -26,21 +26,20 @@ export function nodeOptionsOf(config: ResolvedOptions): Record<string, string> {
       const rawValue: unknown = Reflect.get(config, name) ?? embeddedDefaults[name] ?? setting?.byDefault ?? '';
       const value =
         setting && typeof rawValue === 'string' && rawValue !== '' ? parseSetting(setting, rawValue) : rawValue;
-      // Hash secrets, because the result is written to the data directory. Do not sort, because the key order matters.
-      if (setting?.isSecret)
-        return [
-          id,
-          hashOf(
-            String(value)
-              .match(/[^\s,]+/g)
-              ?.join() ?? '',
-          ),
-        ];
+      // Hash secrets, because the result is written to the data directory.
+      if (setting?.isSecret) return [id, hashSecrets(String(value))];
       return [id, [value].flat().sort().join()];
     }),
   );
 }
 
+/** Hashes a list of secrets, separated by commas or white space. It is not sorted, because the key order matters. */
+function hashSecrets(list: string): string {
+  const secrets = list.match(/[^\s,]+/g) ?? [];
+  return hashOf(secrets.join());
+}
+
+/** Returns a hash of the backup location, which processes compare through the data directory. */
 export function backupIdOf({ backup = '' }: ResolvedOptions): string {
   return hashOf(backup);
 }

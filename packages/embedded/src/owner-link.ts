@@ -20,6 +20,7 @@ const responseTimeoutMs = 5_000;
 /** Connects to the owner's node. Resolves to undefined if it does not respond, and rejects if its secret differs. */
 export async function connectToOwner(owner: Owner, secret: string | undefined): Promise<OwnerLink | undefined> {
   const dial = (allowHalfOpen: boolean): Socket => connect({ ...localAddressOf(owner), noDelay: true, allowHalfOpen });
+  // This connection checks the secret with a Redis command, and then stays open to detect when the node stops.
   const monitor = dial(false).on('error', () => {});
   const closed = new Promise<void>((resolve) => monitor.once('close', () => resolve()));
   const words = secret === undefined ? ['PING'] : ['AUTH', secret];
@@ -67,6 +68,7 @@ export async function negotiateWith(
       `${prefix} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version can read its data`,
     );
   const queryOwner = ownerQueryHandler(owner.questions);
+  const tryQuery = (query: Parameters<typeof queryOwner>[0]) => queryOwner(query).catch(() => undefined);
   if (owner.listen !== listen)
     throw new StartError(
       'conflict',
@@ -80,15 +82,16 @@ export async function negotiateWith(
       `${prefix} with a different value for ${differingNames.join(', ')}. Only the options of the process that hosts the node apply, and any ` +
         'process can become the host, so use the same options in all of them',
     );
-  if (config.http && (await queryOwner('http').catch(() => undefined)) === undefined) return false;
+  if (config.http && (await tryQuery('http')) === undefined) return false;
   // An owner in another container cannot open ports here, so this process handles its own fixed port and TLS.
   if (isInOtherContainer(owner)) return true;
   if (config.tlsNames.length > 0) {
     const query = `tls ${config.tlsOnly} ${config.tlsNames.join(' ')}` as const;
-    if ((await queryOwner(query).catch(() => undefined)) === undefined) return false;
+    if ((await tryQuery(query)) === undefined) return false;
   }
   if (port === 0) return true;
-  const errorMessage = await queryOwner(`open ${port} ${host ?? ''}`).catch(() => undefined);
+  // An empty string means success, and undefined means that the owner did not respond.
+  const errorMessage = await tryQuery(`open ${port} ${host ?? ''}`);
   if (errorMessage) throw new StartError('conflict', errorMessage);
   return errorMessage !== undefined;
 }

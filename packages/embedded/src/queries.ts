@@ -12,6 +12,7 @@ export function queryHandlerOf(server: Server): QueryHandler {
   return async (query) => {
     if (query === 'status') return JSON.stringify(server.status());
     const { text } = await server.metrics();
+    // The process metrics come last, so cut the text at the first of them.
     return text.split(/^(?=# HELP (?:process|nodejs)_)/m, 1)[0]!;
   };
 }

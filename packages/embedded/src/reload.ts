@@ -11,8 +11,10 @@ export interface Reloadable {
   abandon(): void;
 }
 
-interface Started<Node> {
+/** A running node. Other versions of this package may share the registry, so do not rename these fields. */
+interface RegistryEntry<Node> {
   readonly node: Node;
+  /** The node's options as JSON, for comparison. */
   readonly options: string;
   /** The directory, addresses and backup location that the node needs exclusively. */
   readonly needs: readonly string[];
@@ -26,13 +28,13 @@ const registryKey = Symbol.for('dcache.embedded.nodes');
  * Reuses the node that a previous run of the calling module started with the same options, or else starts a new node.
  * Conflicting nodes from previous runs are stopped first (docs/design/embedded.md#reloads).
  */
-export async function keepOrStart<Node extends Reloadable>(
+export async function reuseOrStart<Node extends Reloadable>(
   site: CallSite | undefined,
   config: ResolvedOptions,
   start: () => Node,
 ): Promise<Node> {
   if (!site) return start();
-  const holder = globalThis as { [registryKey]?: Set<Started<Node>> };
+  const holder = globalThis as { [registryKey]?: Set<RegistryEntry<Node>> };
   holder[registryKey] ??= new Set();
   const runningNodes = holder[registryKey];
   const options = JSON.stringify({ ...config, hasEnded: undefined });
@@ -55,6 +57,7 @@ export async function keepOrStart<Node extends Reloadable>(
   return newEntry.node;
 }
 
+/** Whether `previousSite` belongs to a previous run of the same module, rather than to another call in this run. */
 function isEarlierRun(previousSite: CallSite, currentSite: CallSite): boolean {
   if (previousSite.file !== currentSite.file) return false;
   return (

@@ -18,7 +18,7 @@ import { nodeFileSystem, RaftError } from '@dcache/raft';
 import { readStoredName } from 'dcache/embedding/worker';
 import { limitToThisBoot } from './boot-mark.js';
 import type { ResolvedOptions } from './resolved-options.js';
-import { workerDirectory } from './worker-directory.js';
+import { prepareWorkerDirectory } from './worker-directory.js';
 
 /** Remembers the port for clients. It is not JSON, because nodemon restarts an application when such a file changes. */
 const portFile = 'dcache.port';
@@ -50,9 +50,9 @@ export class SharedDirectory {
    * Opens the directory, or returns undefined for in-memory data. Cluster workers without a `dataDir` get a temporary
    * directory, so that their data survives a reload.
    */
-  static async of({ dataDir, hasSiblings, listen }: ResolvedOptions): Promise<SharedDirectory | undefined> {
+  static async open({ dataDir, hasSiblings, listen }: ResolvedOptions): Promise<SharedDirectory | undefined> {
     if (dataDir === undefined && !hasSiblings) return undefined;
-    const path = dataDir === undefined ? await workerDirectory(listen) : resolve(dataDir);
+    const path = dataDir === undefined ? await prepareWorkerDirectory(listen) : resolve(dataDir);
     await nodeFileSystem.makeDirectory(path).catch((error: Error) => {
       throw fileError(`${settingName('data-dir')} ${path} cannot be used`, error);
     });
@@ -61,12 +61,13 @@ export class SharedDirectory {
 
   /** Acquires the directory's lock. Returns a release function, or undefined if another process holds the lock. */
   async lock(): Promise<(() => Promise<void>) | undefined> {
-    const owner = await this.owner();
+    const owner = await this.readOwner();
+    // The lock of version 0.3.0 does not work across containers, so check whether such an owner is still listening.
     if (owner && !owner.hasSocketLock && (await isReachable(owner.address))) return undefined;
     try {
-      await this.#checkNames();
+      await this.#checkReservedNames();
       const release = await nodeFileSystem.lock(this.path);
-      await this.withdraw();
+      await this.removeOwnerFiles();
       await this.#hideFromGit();
       this.isForOneBoot = this.isTemporary && (await limitToThisBoot(this.path));
       return release;
@@ -76,18 +77,22 @@ export class SharedDirectory {
     }
   }
 
-  /** Returns the node's ID. It is tied to the directory, because containers' host names and addresses change. */
-  id(prefix: string): string {
+  /**
+   * Returns the stored node ID, or generates one that starts with `prefix`. The ID is tied to the directory, because
+   * containers' host names and addresses change.
+   */
+  readOrCreateNodeId(prefix: string): string {
     return readStoredName(this.path) ?? `${prefix}-${randomBytes(4).toString('hex')}`;
   }
 
   /** Writes the owner file. The caller must hold the lock; acquiring it has removed the files of previous owners. */
-  async announce(owner: Owner): Promise<void> {
+  async writeOwnerFile(owner: Owner): Promise<void> {
     this.#stopSharing = await shareWithContainers(this.path, owner);
+    // Skip the name that only version 0.3.0 writes, and use the first name that no user file has.
     const files = ownerFiles.slice(1).map((name) => join(this.path, name));
     const temporaryName = 'dcache.owner.part';
     await rm(join(this.path, temporaryName), { force: true });
-    await this.#create(temporaryName, JSON.stringify({ ...owner, hasSocketLock: true, network: networkId() }));
+    await this.#createFile(temporaryName, JSON.stringify({ ...owner, hasSocketLock: true, network: networkId() }));
     await nodeFileSystem.rename(
       join(this.path, temporaryName),
       files.find((file) => !existsSync(file)) ?? files.at(-1)!,
@@ -95,14 +100,14 @@ export class SharedDirectory {
   }
 
   /** Removes the owner files, but not user files that happen to have the same names. */
-  async withdraw(): Promise<void> {
+  async removeOwnerFiles(): Promise<void> {
     this.#stopSharing?.();
     this.#stopSharing = undefined;
     for (const file of ownerFiles.map((name) => join(this.path, name)))
       if (await readOwnerFile(file)) await rm(file, { force: true, maxRetries: 5 });
   }
 
-  owner(): Promise<Owner | undefined> {
+  readOwner(): Promise<Owner | undefined> {
     return ownerOf(this.path);
   }
 
@@ -119,16 +124,17 @@ export class SharedDirectory {
   async rememberPort(port: number): Promise<void> {
     if ((await this.rememberedPort()) !== 0) return;
     await rm(join(this.path, portFile), { force: true })
-      .then(() => this.#create(portFile, `${port}\n`))
+      .then(() => this.#createFile(portFile, `${port}\n`))
       .catch(() => {});
   }
 
-  async #create(name: string, text: string): Promise<void> {
+  async #createFile(name: string, text: string): Promise<void> {
     await writeFile(join(this.path, name), text, { flag: 'wx', mode: name === '.gitignore' ? 0o644 : 0o600 });
     await inheritOwnership(join(this.path, name));
   }
 
-  async #checkNames(): Promise<void> {
+  /** Throws if the directory contains a user's file with a name that the node needs. */
+  async #checkReservedNames(): Promise<void> {
     // A user's empty `lock` file would be removed as stale, so catch it here. Locking rejects any other foreign file.
     const hasEmptyLock = (await lstat(join(this.path, 'lock')).catch(() => undefined))?.size === 0;
     const conflictingName = hasEmptyLock
@@ -146,7 +152,7 @@ export class SharedDirectory {
    */
   async #hideFromGit(): Promise<void> {
     const names = await readdir(this.path).catch(() => undefined);
-    if (names?.every((name) => nodeFilePattern.test(name))) await this.#create('.gitignore', '*\n').catch(() => {});
+    if (names?.every((name) => nodeFilePattern.test(name))) await this.#createFile('.gitignore', '*\n').catch(() => {});
   }
 }
 

@@ -1,4 +1,8 @@
-/** This must be the worker thread's first import, because other modules build messages while they load. */
+/**
+ * Makes messages refer to settings by their `embedRedis` or `dcache run` names. This must be the worker thread's first
+ * import, because other modules build messages while they load.
+ */
+
 import { workerData } from 'node:worker_threads';
 import { useSettingNames } from '@dcache/base';
 import type { ResolvedOptions } from './resolved-options.js';

@@ -10,10 +10,15 @@ import type { FromWorker, LogLevel, ResolvedOptions, ToWorker } from './resolved
 
 claimHeap();
 
-const { config, application, reports } = workerData as { readonly config: ResolvedOptions } & Record<
-  'application' | 'reports',
-  MessagePort
->;
+interface ThreadData {
+  readonly config: ResolvedOptions;
+  /** The port to the application's accelerated clients. */
+  readonly application: MessagePort;
+  /** The port for log lines, events and responses to the application. */
+  readonly reports: MessagePort;
+}
+
+const { config, application, reports } = workerData as ThreadData;
 const report = (message: FromWorker): void => reports.postMessage(message);
 
 const log = (level: LogLevel) => (rawFields: { readonly err?: unknown }, message: string) => {

@@ -9,10 +9,11 @@ export interface TlsOptions {
 }
 
 const maxNames = 50;
+/** A DNS name of up to 253 characters, with an optional leading wildcard. Also matches IPv4 addresses. */
 const hostName = /^(?=.{1,253}$)(\*\.)?[\w-]+(\.[\w-]+)*$/;
 
 /** Validates and normalizes the TLS options. Throws an `ArgumentError` that names the option. */
-export function tlsOptionsOf(options: Pick<EmbeddedOptions, keyof TlsOptions>, hasSecret: boolean): TlsOptions {
+export function parseTlsOptions(options: Pick<EmbeddedOptions, keyof TlsOptions>, hasSecret: boolean): TlsOptions {
   const { tlsOnly = false } = options;
   const namesOption = settingName('tls-names');
   const rawNames: readonly unknown[] = [options.tlsNames ?? []].flat();
@@ -41,6 +42,7 @@ export function tlsOptionsOf(options: Pick<EmbeddedOptions, keyof TlsOptions>, h
   return { tlsNames, tlsOnly };
 }
 
+/** Whether a certificate can contain this name: a host name, or an IP address without an IPv6 zone. */
 function isName(name: unknown): name is string {
   return typeof name === 'string' && (hostName.test(name) || (isIP(name) === 6 && !name.includes('%')));
 }

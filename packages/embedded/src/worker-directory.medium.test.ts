@@ -4,19 +4,19 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { nodeFileSystem } from '@dcache/raft';
 import { temporaryDirectory } from '@dcache/testing';
-import { workerDirectory } from './worker-directory.js';
+import { prepareWorkerDirectory } from './worker-directory.js';
 
 test('a process id that is unknown here does not remove the data of workers in another container', async () => {
   const parent = temporaryDirectory('dcache-');
   process.env['TMPDIR'] = parent;
-  const own = await workerDirectory(undefined);
+  const own = await prepareWorkerDirectory(undefined);
   const pathOf = (name: string): string => join(own, `../${2 ** 30}-${name}`);
   const names = ['ended', 'abandoned', 'reloading', 'serving'];
   for (const name of names) cpSync(own, pathOf(name), { recursive: true });
   for (const name of names.slice(1)) writeFileSync(join(pathOf(name), 'dcache.namespace'), 'pid:[1]');
   const release = await nodeFileSystem.lock(pathOf('serving'));
   for (const name of ['abandoned', 'serving']) utimesSync(pathOf(name), 0, 0);
-  await workerDirectory(undefined);
+  await prepareWorkerDirectory(undefined);
   const kept = names.filter((name) => existsSync(pathOf(name)));
   await release();
   assert.deepEqual(kept, ['reloading', 'serving']);

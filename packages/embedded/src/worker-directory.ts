@@ -21,7 +21,7 @@ const abandonedAfterMs = 3_600_000;
  * Returns the temporary directory shared by one application's workers under one primary process. Also removes
  * directories whose primary has exited.
  */
-export async function workerDirectory(listen: string | undefined): Promise<string> {
+export async function prepareWorkerDirectory(listen: string | undefined): Promise<string> {
   const uid = process.getuid?.();
   const parent = join(tmpdir(), `dcache-workers-${uid ?? 'user'}`);
   await mkdir(parent, { recursive: true, mode: 0o700 });

@@ -124,7 +124,7 @@ export class AcceleratedClient {
       .then(async () => {
         if (this.#state !== query || this.#isInTransaction) return 'unknown' as const;
         const [hello, info] = await Promise.all([library.query(['HELLO']), library.query(['CLIENT', 'INFO'])]);
-        return this.#connectionOf(hello, String(info));
+        return this.#checkEligibility(hello, String(info));
       })
       .catch(() => 'failed' as const)
       .then((state) => {
@@ -134,7 +134,12 @@ export class AcceleratedClient {
     this.#readsSinceQuery = 0;
   }
 
-  #connectionOf(hello: unknown, info: string): Connection | 'ineligible' {
+  /**
+   * Derives the connection's state from the replies to `HELLO` and `CLIENT INFO`, and warns if the client is
+   * unsupported. In `CLIENT INFO`, `redir=-1` means that tracking is off, and `flags=N` that the connection is in no
+   * special mode.
+   */
+  #checkEligibility(hello: unknown, info: string): Connection | 'ineligible' {
     const { name, newestMajor } = this.#library;
     const field = (key: string): string | undefined => new RegExp(`\\b${key}=(\\S*)`).exec(info)?.[1];
     const version = field('lib-name')?.startsWith(name) ? field('lib-ver') : undefined;

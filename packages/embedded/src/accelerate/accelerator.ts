@@ -53,6 +53,7 @@ export class Accelerator implements Acceleration {
     this.#warnedReasons.add(reason);
   }
 
+  /** Handles a message from the node, which either shares a new store or requests the read statistics. */
   #onMessage(message: ToApplication): void {
     if (message.kind === 'start') {
       this.cache?.close();
@@ -61,6 +62,9 @@ export class Accelerator implements Acceleration {
       this.#send({ kind: 'report', atMs: this.clock.monotonicMs(), report: this.cache.takeReport() });
   }
 
+  /**
+   * Asks the node to share its store (`open`) or renew its read lease (`renew`), or signals reads to report (`active`).
+   */
   #notify(kind: 'open' | 'renew' | 'active'): void {
     this.#send({ kind, atMs: this.clock.monotonicMs() });
   }

@@ -89,6 +89,7 @@ export class ApplicationCache {
     from: number,
     database: number,
   ): RespReply | typeof needsNode {
+    // The node sets this flag while it must see every command, for `MONITOR` or `CLIENT PAUSE`.
     if (this.#numbers.load(SharedIndex.needsAll) === 1) return needsNode;
     const access = { keys: [], hits: 0, bytes: 0, isComplete: true };
     this.#access = access;
@@ -134,6 +135,7 @@ export class ApplicationCache {
   readonly #find: Find = (key) => {
     const access = this.#access;
     const entry = access.isComplete ? this.#findLeased(key) : 'ask';
+    // `ask` means that only the node can read this key now.
     if (entry === 'ask' || (entry && access.bytes + entry.valueBytes > maxBytes)) {
       access.isComplete = false;
       return undefined;

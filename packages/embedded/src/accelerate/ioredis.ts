@@ -40,10 +40,12 @@ export function isIoredis(client: object): client is Ioredis {
   return hasMethods && typeof commandQueue?.length === 'number' && options !== undefined && !isVersion4;
 }
 
+/** Patches an ioredis client, and its future duplicates, to serve reads locally. */
 export function accelerateIoredis(client: Ioredis, acceleration: Acceleration): void {
   if (client.options.enableAutoPipelining)
     return acceleration.warnUnsupported('uses enableAutoPipelining, and pipelines always go to the node');
   const { sendCommand, duplicate } = client;
+  // Set while we send our own connection state query, which must bypass the patched `sendCommand`.
   let isQuerying = false;
   const query = (args: readonly string[]): Promise<unknown> => {
     isQuerying = true;
@@ -68,6 +70,7 @@ export function accelerateIoredis(client: Ioredis, acceleration: Acceleration): 
 
   client.sendCommand = (command, stream, ...rest) => {
     if (isQuerying) return sendCommand.call(client, command);
+    // A new socket means that the client has reconnected.
     if (client.stream !== socket) {
       socket = client.stream;
       accelerated.reset();

@@ -8,8 +8,8 @@ import {
   type Setting,
   variableName,
 } from 'dcache/embedding/command-line';
-import { tlsOptionsOf } from '../tls-options.js';
-import { secretsOf } from './command-line.js';
+import { parseTlsOptions } from '../tls-options.js';
+import { readSecrets } from './command-line.js';
 import { expandSettings } from './env-files.js';
 import { flags as runFlags } from './flags.js';
 import { printNotice } from './output.js';
@@ -37,7 +37,7 @@ Example:
 /** Runs `dcache certificate`, which prints the root certificate of each secret. Returns the exit code. */
 export async function certificate(args: readonly string[]): Promise<number> {
   try {
-    const roots = rootsFor(args);
+    const roots = deriveCertificates(args);
     await new Promise((resolve) => process.stdout.write(roots, resolve));
     return 0;
   } catch (error) {
@@ -48,7 +48,8 @@ export async function certificate(args: readonly string[]): Promise<number> {
   }
 }
 
-function rootsFor(args: readonly string[]): string {
+/** Parses the command line, loads the secrets, and returns their root certificates in PEM format. */
+function deriveCertificates(args: readonly string[]): string {
   const program = newProgram('dcache certificate', epilogue).description(
     'Prints the CA certificate that rediss:// clients use to verify an embedded node.',
   );
@@ -62,13 +63,11 @@ function rootsFor(args: readonly string[]): string {
     ...(hasFiles && expandSettings(flagArguments, process.env, printNotice).loaded),
   };
   const secretFile = flagArguments.get('secret-file')?.toString() ?? environment['DCACHE_SECRET_FILE'];
-  const secrets = secretsOf(environment['DCACHE_SECRET'], secretFile, printNotice).filter(Boolean);
+  const secrets = readSecrets(environment['DCACHE_SECRET'], secretFile, printNotice).filter(Boolean);
   if (secrets.length === 0)
     throw new TypeError("the secret is missing; provide the node's secret in DCACHE_SECRET or --secret-file");
-  const { tlsNames } = tlsOptionsOf(
-    { tlsNames: flagArguments.get('tls-names') ?? environment['DCACHE_TLS_NAMES'] },
-    true,
-  );
+  const rawNames = flagArguments.get('tls-names') ?? environment['DCACHE_TLS_NAMES'];
+  const { tlsNames } = parseTlsOptions({ tlsNames: rawNames }, secrets.length > 0);
   const permittedNames = tlsNames.length > 0 ? [...loopbackNames, ...tlsNames] : undefined;
   return secrets.map((secret) => deriveRoot(secret, 'client', permittedNames)).join('');
 }

@@ -5,7 +5,7 @@ import { repeatedSignalMs } from 'dcache/embedding/application';
 import type { RunCommandLine } from './command-line.js';
 import { GroupWatcher } from './group-watcher.js';
 import { printNotice } from './output.js';
-import { namesOf, ProcessTree } from './process-tree.js';
+import { formatProcesses, ProcessTree } from './process-tree.js';
 
 /** An exit code, or the signal that terminated the process. */
 export type ExitStatus = number | NodeJS.Signals;
@@ -60,15 +60,16 @@ export async function runChild(
   stop: AbortSignal,
 ): Promise<ExitStatus> {
   const tree = new ProcessTree();
-  const pending = new Set<NodeJS.Signals>();
+  const pendingSignals = new Set<NodeJS.Signals>();
   const forwardSignal = async (signal: NodeJS.Signals): Promise<void> => {
-    if (!watcher || pending.has(signal)) return;
-    pending.add(signal);
+    if (!watcher || pendingSignals.has(signal)) return;
+    pendingSignals.add(signal);
     tree.deliver(signal, await watcher.wasSentToGroup(signal));
-    pending.delete(signal);
+    pendingSignals.delete(signal);
   };
   // The listeners outlast the command, so that a repeated signal changes neither the shutdown nor the exit code.
   for (const signal of forwardedSignals) process.on(signal, forwardSignal);
+  // Descendants inherit this variable, which identifies them. Keep the marks of any enclosing `dcache run`.
   const DCACHE_RUN_ID = [env['DCACHE_RUN_ID'] ?? [], tree.mark].flat().join();
   const child = spawn(file, args, { stdio: 'inherit', env: { ...env, DCACHE_RUN_ID } });
   tree.root = child.pid;
@@ -85,10 +86,10 @@ export async function runChild(
   });
   tree.root = undefined;
   watcher?.forgetCommand();
-  const remaining = await tree.settle();
+  const remaining = await tree.waitForRemaining();
   if (remaining.length > 0)
     printNotice(
-      `stopping Redis because ${file} exited, although it left background processes running: ${namesOf(remaining)}. ` +
+      `stopping Redis because ${file} exited, although it left background processes running: ${formatProcesses(remaining)}. ` +
         'If they need Redis, run them in the foreground, for example with pm2-runtime instead of pm2 start',
     );
   watcher?.stop();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { known } from '../resolved-options.js';
+import { knownOptions } from '../resolved-options.js';
 import { parseRunCommandLine } from './command-line.js';
 import { nodeFlags } from './flags.js';
 
@@ -9,7 +9,7 @@ const parse = (line: string, env = {}) => parseRunCommandLine(line.split(' '), e
 test('each option of embedRedis that can be written is a flag and a variable', () => {
   const samples = nodeFlags.map(({ name, choices }) => [name, choices?.[0] ?? '1'] as const);
   const { options } = parse(`${samples.map(([name, text]) => `--${name}=${text}`).join(' ')} -- x`);
-  const missing = Object.keys(known).filter((name) => options[name as 'port'] === undefined);
+  const missing = Object.keys(knownOptions).filter((name) => options[name as 'port'] === undefined);
   assert.deepEqual(missing.sort(), ['backupCredentials', 'logger', 'signal']);
   const variables = samples.map(([name, text]) => [`DCACHE_${name.toUpperCase().replaceAll('-', '_')}`, text]);
   assert.deepEqual(parse('-- x', Object.fromEntries(variables)).options, options);

@@ -47,7 +47,7 @@ Examples:
  * printed the help or an error.
  */
 export function parseRunCommandLine(args: readonly string[], inheritedEnv: NodeJS.ProcessEnv): RunCommandLine {
-  const { given: flagArguments, command } = parseFlags(args);
+  const { flagArguments, command } = parseFlags(args);
   const warnings: string[] = [];
   const warn = (text: string): void => void warnings.push(text);
   const { loaded, direct } = expandSettings(flagArguments, inheritedEnv, warn);
@@ -72,7 +72,7 @@ export function parseRunCommandLine(args: readonly string[], inheritedEnv: NodeJ
       } as const;
     });
   warnings.push(...unitWarnings(rawSettings));
-  const options: Record<string, unknown> = { secret: secretsOf(secret, values.get('secret-file')?.toString(), warn) };
+  const options: Record<string, unknown> = { secret: readSecrets(secret, values.get('secret-file')?.toString(), warn) };
   for (const flag of nodeFlags) {
     try {
       if (values.has(flag.name)) options[optionName(flag)] = parseSetting(flag, values.get(flag.name)!);
@@ -96,7 +96,7 @@ export function parseRunCommandLine(args: readonly string[], inheritedEnv: NodeJ
 
 /** Returns the given flags and the command that follows them. */
 function parseFlags(args: readonly string[]) {
-  const { own: wrapperArgs, command } = splitArguments(args);
+  const { wrapperArgs, command } = splitArguments(args);
   const [file, ...rest] = command;
   if (wrapperArgs.some((arg) => /^--?(secret|password)(=|$)/.test(arg)))
     throw new TypeError(
@@ -108,23 +108,21 @@ function parseFlags(args: readonly string[]) {
     .allowExcessArguments()
     .passThroughOptions();
   addFlags(program, flags, () => 'Options:');
-  parseArguments(
-    program,
-    wrapperArgs.some((arg) => /^-(h|-help)$/.test(arg)) ? [...wrapperArgs, ...command] : wrapperArgs,
-  );
+  const wantsHelp = wrapperArgs.some((arg) => /^-(h|-help)$/.test(arg));
+  parseArguments(program, wantsHelp ? [...wrapperArgs, ...command] : wrapperArgs);
   if (!file || program.args.length > 0)
     throw new TypeError(
       'the command is missing; specify it after the options, as in: dcache run --data-dir ./data -- node server.js',
     );
 
-  return { given: flagValues(program, flags), command: [file, ...rest] as const };
+  return { flagArguments: flagValues(program, flags), command: [file, ...rest] as const };
 }
 
 /**
  * Separates this program's flags from the command. The command starts after `--` or, because PowerShell strips `--`, at
  * the first word that is neither a flag nor a flag's value.
  */
-function splitArguments(args: readonly string[]): { own: string[]; command: string[] } {
+function splitArguments(args: readonly string[]): { wrapperArgs: string[]; command: string[] } {
   const wrapperArgs: string[] = [];
   const command = [...args];
   while (command[0]?.startsWith('-')) {
@@ -135,7 +133,7 @@ function splitArguments(args: readonly string[]): { own: string[]; command: stri
     if (/^(true|false)$/.test(command[0] ?? '') && command.includes('--'))
       throw new TypeError(`unexpected argument ${command[0]}; use = to set a boolean flag, as in --http=${command[0]}`);
   }
-  return { own: wrapperArgs, command };
+  return { wrapperArgs, command };
 }
 
 function environmentWarnings(environment: NodeJS.ProcessEnv, flagArguments: ReadonlyMap<string, unknown>): string[] {
@@ -162,7 +160,7 @@ function environmentWarnings(environment: NodeJS.ProcessEnv, flagArguments: Read
 }
 
 /** Reads the secrets from the file or variable. During a rotation, there are several, separated by whitespace. */
-export function secretsOf(
+export function readSecrets(
   variable: string | undefined,
   file: string | undefined,
   warn: (text: string) => void,

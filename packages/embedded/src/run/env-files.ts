@@ -26,7 +26,12 @@ interface Assignment {
 /** Before 0.7.0, `--env-file` did not expand placeholders. Expanding one of these variables triggers a warning. */
 const formerlyLiteralVariables = ['DCACHE_SECRET', 'DCACHE_DATA_DIR', 'DCACHE_BACKUP'];
 
-export interface Expanded {
+/** One secret in a list. White space separates secrets, except within a `${NAME:?message}` placeholder. */
+const secretPattern = /(?:\$\{\w+:?\?[^${}]*\}|\S)+/g;
+/** Text that consists entirely of `${…}` placeholders, which may contain one level of nested braces. */
+const onlyPlaceholders = /^(\$\{([^{}]|\{[^{}]*\})*\})+$/;
+
+export interface ExpandedSettings {
   /**
    * Variables loaded from files because they are unset or empty in the environment: all variables from `--env-file`,
    * and the `DCACHE_` variables from `--dotenv`.
@@ -44,12 +49,12 @@ export function expandSettings(
   flagArguments: ReadonlyMap<string, string | readonly string[]>,
   environment: NodeJS.ProcessEnv,
   warn: Warn,
-): Expanded {
+): ExpandedSettings {
   const allAssignments = (['env-file', 'dotenv'] as const)
     .flatMap((flag) =>
       [flagArguments.get(flag) ?? (environment[variableName(flag)] || [])]
         .flat()
-        .flatMap((file) => assignmentsIn(file, flag, warn)),
+        .flatMap((file) => readAssignments(file, flag, warn)),
     )
     .filter(([name]) => !environment[name]);
   const assignments = new Map(
@@ -68,7 +73,7 @@ export function expandSettings(
   const loaded = Object.fromEntries(Array.from(assignments, ([name, { text }]) => [name, text]));
   for (const [name, assignment] of nodeAssignments) {
     loaded[name] = effective.flatMap(({ setting, written }) => (setting.name === name ? written : [])).join(' ');
-    checkLoaded(name, assignment, loaded[name], warn);
+    warnAboutLoadedValue(name, assignment, loaded[name], warn);
   }
   return {
     loaded,
@@ -80,7 +85,7 @@ export function expandSettings(
 export function variablesInDotenv(): string[] {
   try {
     // Password managers serve this file through a named pipe, which would block.
-    const assignments = statSync('.env').isFile() ? assignmentsIn('.env', 'env-file', () => {}) : [];
+    const assignments = statSync('.env').isFile() ? readAssignments('.env', 'env-file', () => {}) : [];
     return assignments.flatMap(([name, { text }]) => (text && isDcacheVariable(name) ? name : []));
   } catch {
     return [];
@@ -89,7 +94,8 @@ export function variablesInDotenv(): string[] {
 
 const isDcacheVariable = (name: string): boolean => /^DCACHE_/i.test(name);
 
-function assignmentsIn(file: string, flag: FileFlag, warn: Warn): [name: string, assignment: Assignment][] {
+/** Reads a dotenv file. An invalid `DCACHE_` line throws for `--dotenv`, and causes a warning for `--env-file`. */
+function readAssignments(file: string, flag: FileFlag, warn: Warn): [name: string, assignment: Assignment][] {
   const { variables, lines, quoted, warnings } = parseDotenv(readTextFile(file, `--${flag} ${file}`), file);
   const locations = new Map<string | undefined, string>();
   const rejectedLines: string[] = [];
@@ -126,9 +132,9 @@ function settingOf(name: string): Setting {
 function valuesOf(name: string, { text, place, flag }: Assignment): EffectiveSetting[] {
   const setting = settingOf(name);
   if (name !== 'DCACHE_SECRET') return [{ setting, written: text, source: 'file', place }];
-  return (text.match(/(?:\$\{\w+:?\?[^${}]*\}|\S)+/g) ?? []).map((written) => {
+  return (text.match(secretPattern) ?? []).map((written) => {
     // For compatibility, `--env-file` does not expand a placeholder that is only part of a secret.
-    const isLiteral = flag === 'env-file' && written.includes('${') && !/^(\$\{([^{}]|\{[^{}]*\})*\})+$/.test(written);
+    const isLiteral = flag === 'env-file' && written.includes('${') && !onlyPlaceholders.test(written);
     return isLiteral
       ? {
           setting,
@@ -140,7 +146,8 @@ function valuesOf(name: string, { text, place, flag }: Assignment): EffectiveSet
   });
 }
 
-function directValues(flagArguments: Expanded['direct'], environment: NodeJS.ProcessEnv): EffectiveSetting[] {
+/** Returns the settings that were given as flags or environment variables. Flags take precedence. */
+function directValues(flagArguments: ExpandedSettings['direct'], environment: NodeJS.ProcessEnv): EffectiveSetting[] {
   const values = flags.flatMap((setting): EffectiveSetting | [] => {
     const { name } = setting;
     const variable = variableName(name);
@@ -162,17 +169,13 @@ function directValues(flagArguments: Expanded['direct'], environment: NodeJS.Pro
   return values;
 }
 
-function checkLoaded(name: string, { text, place, flag }: Assignment, value: string, warn: Warn): void {
+function warnAboutLoadedValue(name: string, { text, place, flag }: Assignment, value: string, warn: Warn): void {
   for (const secret of name === 'DCACHE_SECRET' ? (value.match(/\S+/g) ?? []) : []) {
     const mistake = !secret.includes('${') && tokenMistake(secret);
     if (mistake) warn(`${name} (${place}) is used literally, but ${mistake}`);
   }
-  if (
-    value !== text.trim().replace(/\s+/g, ' ') &&
-    value !== text &&
-    flag === 'env-file' &&
-    formerlyLiteralVariables.includes(name)
-  )
+  const wasExpanded = value !== text.trim().replace(/\s+/g, ' ') && value !== text;
+  if (wasExpanded && flag === 'env-file' && formerlyLiteralVariables.includes(name))
     warn(
       `${name} (${place}) contains a placeholder that is now expanded; versions before 0.7.0 used it literally. ` +
         `To keep the literal text, set ${name} in the environment. To confirm the change, use --dotenv`,

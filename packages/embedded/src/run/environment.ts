@@ -23,12 +23,14 @@ export function parseVariables(list: string): [name: string, text: string][] {
   const variables: [name: string, text: string][] = [];
   for (const part of list.split(/,(?=[\w.:-]+=)/)) {
     const [, name, text = ''] = /^([\w.:-]+)=(.*)$/s.exec(part) ?? [];
-    if (!name || /\{\w+\}/.test(text.replace(placeholders, '')))
+    const hasUnknownPlaceholder = /\{\w+\}/.test(text.replace(placeholders, ''));
+    if (!name || hasUnknownPlaceholder)
       throw new TypeError(
         "--env must be NAME=text, where text may contain {url}, {host}, {port} or {password}, such as 'REDIS={url}'",
       );
     const last = variables.at(-1);
-    if (last && /[A-Z]/.test(last[0]) && /^[A-Z]?[a-z][A-Za-z]*$/.test(name)) last[1] += `,${part}`;
+    const isPlainWord = /^[A-Z]?[a-z][A-Za-z]*$/.test(name);
+    if (last && /[A-Z]/.test(last[0]) && isPlainWord) last[1] += `,${part}`;
     else variables.push([name, text]);
   }
   return variables;
@@ -45,20 +47,20 @@ export function commandEnvironment(
   options: EmbeddedOptions,
   redis: EmbeddedRedis,
 ): NodeJS.ProcessEnv {
-  const part = (_: string, name: 'url' | 'host' | 'port' | 'password'): string => String(redis[name] ?? '');
+  const expand = (_: string, name: 'url' | 'host' | 'port' | 'password'): string => String(redis[name] ?? '');
   return Object.fromEntries([
     ...Object.entries(process.env).filter(([name]) => !conflictingVariables.includes(name)),
-    ...Object.entries(variables).map(([name, text]) => [name, text.replace(placeholders, part)]),
+    ...Object.entries(variables).map(([name, text]) => [name, text.replace(placeholders, expand)]),
     // Lets a `dcache-client` started by the command find this node.
     ['DCACHE_RUN_NODE', redis.url],
-    ...(options.backup ? [['DCACHE_RUN_BACKUP', backupMark(options).join(' ')]] : []),
+    ...(options.backup ? [['DCACHE_RUN_BACKUP', backupFingerprints(options).join(' ')]] : []),
   ]);
 }
 
 /** Throws if this node would take over the backup of an enclosing `dcache run`. */
 export function checkNotNested(options: EmbeddedOptions, environment: NodeJS.ProcessEnv): void {
   const [outerBackup, outerDirectory, outerDiscovery] = environment['DCACHE_RUN_BACKUP']?.split(' ') ?? [];
-  const [backup, directory] = backupMark(options);
+  const [backup, directory] = backupFingerprints(options);
   // If both nodes use discovery, this node joins the outer node instead of taking over.
   if (options.discovery && outerDiscovery) return;
   if (backup !== outerBackup || (options.dataDir && directory === outerDirectory)) return;
@@ -68,7 +70,11 @@ export function checkNotNested(options: EmbeddedOptions, environment: NodeJS.Pro
   );
 }
 
-function backupMark({ backup = '', dataDir = '', discovery }: EmbeddedOptions): string[] {
+/**
+ * Returns hashes of the backup URL (without its query and trailing slashes), the data directory, and the discovery mode
+ * if there is one. A nested `dcache run` compares them with its own.
+ */
+function backupFingerprints({ backup = '', dataDir = '', discovery }: EmbeddedOptions): string[] {
   const locations = [backup.replace(/\/*(\?.*)?$/, ''), dataDir && resolve(dataDir), ...(discovery ? [discovery] : [])];
   return locations.map((text) => createHash('sha256').update(text).digest('hex').slice(0, 16));
 }

@@ -1,7 +1,7 @@
 import type { ServerOptions, Setting } from 'dcache/embedding/command-line';
 import { optionName, settings } from 'dcache/embedding/command-line';
 import type { EmbeddedOptions } from '../options.js';
-import { known } from '../resolved-options.js';
+import { knownOptions } from '../resolved-options.js';
 import { settingIdOf } from '../setting-names.js';
 
 /** Options without a flag. Most take functions or objects, and the secret must never appear in an argument list. */
@@ -65,7 +65,7 @@ const overrides: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind'
 };
 
 /** One flag for each option of `embedRedis`. `optionName` maps a flag back to its option. */
-export const nodeFlags: readonly Setting[] = Object.keys(known)
+export const nodeFlags: readonly Setting[] = Object.keys(knownOptions)
   .filter((option) => !withoutFlag.some((excluded) => excluded === option))
   .map((option) => {
     const name = settingIdOf(option);
@@ -76,6 +76,7 @@ export const nodeFlags: readonly Setting[] = Object.keys(known)
     } as Setting;
   });
 
+/** All flags of `dcache run`: the node's flags, and those of the wrapper itself. */
 export const flags: readonly Setting[] = [
   ...nodeFlags,
   {

@@ -31,7 +31,7 @@ for pid in $(grep -ls "$mark" /proc/[0-9]*/environ | cut -d/ -f3); do
 done`;
 
 /**
- * Detects whether the command has already received a signal, so that the wrapper does not deliver it twice
+ * Detects whether the command has already received a signal, so that the wrapper (`dcache run`) does not repeat it
  * (docs/design/embedded.md#the-wrapper).
  *
  * The command shares the wrapper's process group, or it would lose the terminal. Ctrl-C therefore reaches both, whereas
@@ -53,7 +53,7 @@ export class GroupWatcher {
       'dcache-signals',
       String(pid),
       hasOwnProc() ? mark : '',
-      ...signals.map((name) => name.slice(3)),
+      ...signals.map((name) => name.slice('SIG'.length)),
     ];
     const shell = spawn('/bin/sh', args, { stdio: ['pipe', 'pipe', 'ignore'], env: {} }).on('error', () => {});
     if (shell.pid === undefined) return;

@@ -4,6 +4,7 @@
  */
 import { hasSignal, type ProcessInfo, processWithId } from './process-table.js';
 
+/** Whether a process is a package manager, as in `npm start`, `node /opt/yarn-4.1.0.cjs` or `node --run start`. */
 export function isPackageManager({ command }: ProcessInfo): boolean {
   const program = /^(\S*node )?(\S*\/)?(npm|npx|pnpm|pnpx|yarn|yarnpkg|corepack)(-cli|-[\d.]+)?(\.[cm]?js)?( |$)/;
   return program.test(command) || /^\S*node --run\b/.test(command);
@@ -22,6 +23,7 @@ export function isPlainShell({ command, caught: caughtSignals }: ProcessInfo, si
 export function scriptsAbove({ parent }: ProcessInfo, processes: readonly ProcessInfo[]): ProcessInfo[] {
   const parentProcess = processes.find(({ pid }) => pid === parent);
   if (!parentProcess) return [];
+  // A script file may have further commands. A `-c` string continues only after `;`, a line break or `||`.
   const mayContinue =
     !isPackageManager(parentProcess) &&
     (!/ -c /.test(parentProcess.command) || /[;\n]|\|\|/.test(parentProcess.command));
@@ -53,6 +55,7 @@ export function outerLauncher(): OuterLauncher | undefined {
   const shell = processWithId(process.ppid);
   if (!shell || !isPlainShell(shell, 'SIGTERM') || hasSignal(shell.ignored ?? 0, 'SIGTERM')) return undefined;
   const parentProcess = processWithId(shell.parent);
+  // Look for an unquoted `&` that is not part of `&&` or a redirection.
   const hasBackgroundJob = /(?<![&>])&(?![&>])/.test(shell.command.replace(/'[^']*'|"[^"]*"/g, ''));
   if (parentProcess && isPackageManager(parentProcess))
     return { name: 'npm, npx, pnpm or yarn', waitsForUs: / -c /.test(shell.command) && !hasBackgroundJob };

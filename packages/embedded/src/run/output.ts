@@ -7,11 +7,13 @@ export function printNotice(text: string): void {
   console.error(`dcache: ${withoutSecrets(text)}`);
 }
 
+/** Returns the startup summary of the node's address, storage, password, backup and memory limit. */
 export function startupLine(
   { host, dataDir, backup, backupKey = '' }: EmbeddedOptions,
   redis: EmbeddedRedis,
   maxBytes: number | undefined,
 ): string {
+  // Only the first key encrypts, and `none` stands for no encryption.
   const isEncrypted = !/^(none\b|$)/.test(String(backupKey));
   return [
     `Redis at ${formatAddress(host || redis.host, redis.port)}`,

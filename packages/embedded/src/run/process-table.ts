@@ -54,6 +54,7 @@ function readProcess(pid: number, mark?: string): ProcessInfo | undefined {
   // Parse from the third field onward (see proc(5)). The second is the process name, which can contain any character.
   const fields = read('stat').split(') ').at(-1)!.split(' ');
   const [state, parent, group] = fields;
+  // Zombie (Z) and dead (X) processes have already exited.
   if (!state || 'ZX'.includes(state)) return undefined;
   return {
     pid,
@@ -66,6 +67,7 @@ function readProcess(pid: number, mark?: string): ProcessInfo | undefined {
   };
 }
 
+/** Lists processes with `ps`, for systems without `/proc`. Returns an empty list if that fails. */
 export function listWithPs(mark: string): ProcessInfo[] {
   if (process.platform === 'win32') return [];
   // This appends the environment to the command.
@@ -77,6 +79,7 @@ export function listWithPs(mark: string): ProcessInfo[] {
       maxBuffer: 2 ** 26,
       timeout: 5_000,
     });
+    // Match the five columns, skipping zombies (state Z).
     return [...String(text).matchAll(/^ *(\d+) +(\d+) +(\d+) +[^Z ]\S* +(.*)/gm)].map(
       ([, pid, parent, group, command = '']) => ({
         pid: Number(pid),

@@ -32,7 +32,7 @@ export class ProcessTree {
 
   /** Forwards a signal that `dcache run` received, unless the command already got it through the process group. */
   deliver(signal: NodeJS.Signals, wasSentToGroup: boolean): void {
-    const processes = this.#list();
+    const processes = this.#scan();
     const root = processes.find(({ pid }) => pid === this.root);
     // Programs such as `timeout` leave the group.
     const isForwarded = !wasSentToGroup || (root !== undefined && root.group === root.pid);
@@ -47,8 +47,11 @@ export class ProcessTree {
     const targets = (root ? [root] : this.#orphans(processes)).flatMap((entry) =>
       applicationsBelow(entry, processes, signal),
     );
+    // If the signal mask is unknown, -1 treats every signal as caught.
     const terminating = targets.filter(({ caught = -1 }) => isShutdown || !hasSignal(caught, signal));
-    for (const { pid } of new Set([...terminating.flatMap((entry) => scriptsAbove(entry, processes)), ...targets])) {
+    // Signal the enclosing scripts first, so that they do not continue with their next command.
+    const scripts = terminating.flatMap((entry) => scriptsAbove(entry, processes));
+    for (const { pid } of new Set([...scripts, ...targets])) {
       sendSignal(pid, signal);
       if (isShutdown) this.#signalledPids.add(pid);
     }
@@ -56,7 +59,7 @@ export class ProcessTree {
   }
 
   kill(): void {
-    for (const { pid, group } of this.#list()) if (this.#groups.has(group)) sendSignal(pid, 'SIGKILL');
+    for (const { pid, group } of this.#scan()) if (this.#groups.has(group)) sendSignal(pid, 'SIGKILL');
     if (this.root !== undefined) sendSignal(this.root, 'SIGKILL');
   }
 
@@ -64,13 +67,13 @@ export class ProcessTree {
    * Call this when the command has exited. During a shutdown, it waits for the remaining processes, because a launcher
    * can exit before its application. Resolves to the processes that keep running in the background.
    */
-  async settle(): Promise<ProcessInfo[]> {
+  async waitForRemaining(): Promise<ProcessInfo[]> {
     for (let waitedMs = 0; ; waitedMs += pollMs) {
-      const processes = this.#list();
+      const processes = this.#scan();
       const stoppingOrphans = this.#stopOrphans(processes);
       if (processes.length === 0 || (stoppingOrphans.length === 0 && waitedMs >= settleMs)) return processes;
       if (waitedMs === reportAfterMs)
-        printNotice(`keeping Redis running until these processes exit: ${namesOf(stoppingOrphans)}`);
+        printNotice(`keeping Redis running until these processes exit: ${formatProcesses(stoppingOrphans)}`);
       await pause(systemClock, pollMs);
     }
   }
@@ -96,10 +99,10 @@ export class ProcessTree {
   /** Stops what a launcher starts after the signal, such as `start` after `prestart`, or the next step after `&&`. */
   async #stopScripts(targets: readonly ProcessInfo[], signal: NodeJS.Signals): Promise<void> {
     const isTarget = ({ pid }: ProcessInfo): boolean => targets.some((target) => target.pid === pid);
-    while (this.#list().some(isTarget)) await pause(systemClock, pollMs);
+    while (this.#scan().some(isTarget)) await pause(systemClock, pollMs);
     while (this.root !== undefined) {
       await pause(systemClock, settleMs);
-      const processes = this.#list();
+      const processes = this.#scan();
       const root = processes.find(({ pid }) => pid === this.root);
       const next = root ? applicationsBelow(root, processes, signal).filter((entry) => !isPackageManager(entry)) : [];
       // A shell survives SIGINT if its child handles it.
@@ -115,13 +118,15 @@ export class ProcessTree {
     }
   }
 
+  /** Returns the processes that have no parent in the tree, except those that detached before being signaled. */
   #orphans(processes: readonly ProcessInfo[]): ProcessInfo[] {
     const isAttached = ({ pid, group }: ProcessInfo): boolean =>
       this.#groups.has(group) || this.#signalledPids.has(pid);
     return processes.filter((entry) => isAttached(entry) && !processes.some(({ pid }) => pid === entry.parent));
   }
 
-  #list(): ProcessInfo[] {
+  /** Returns the tree's current processes, and remembers their PIDs and the command's group for later calls. */
+  #scan(): ProcessInfo[] {
     if (systemClock.monotonicMs() - this.#seenAtMs > 2 * settleMs) this.#seenPids.clear();
     const table = listProcesses(this.mark);
     for (const { pid, group } of table) if (pid === process.pid || pid === this.root) this.#groups.add(group);
@@ -137,7 +142,7 @@ export class ProcessTree {
 }
 
 /** Formats processes for a message. Arguments are omitted, because they can contain secrets. */
-export function namesOf(processes: readonly ProcessInfo[]): string {
+export function formatProcesses(processes: readonly ProcessInfo[]): string {
   return processes
     .slice(0, 5)
     .map(({ pid, command }) => `${basename(command.split(' ')[0]!)} (pid ${pid})`)

@@ -29,13 +29,13 @@ export async function run(args: readonly string[]): Promise<number> {
   // Do not crash the node if a log collector closes its pipe.
   process.stderr.on('error', () => {});
   try {
-    const line = parseRunCommandLine(args, process.env);
-    Object.assign(process.env, line.loaded);
-    checkNotNested(line.options, process.env);
-    for (const warning of line.warnings) printNotice(warning);
-    checkCommand(line.command[0], line.variables['PATH'] ?? process.env['PATH']);
-    checkLauncher(line);
-    const exitStatus = await runWithNode(line);
+    const commandLine = parseRunCommandLine(args, process.env);
+    Object.assign(process.env, commandLine.loaded);
+    checkNotNested(commandLine.options, process.env);
+    for (const warning of commandLine.warnings) printNotice(warning);
+    checkCommand(commandLine.command[0], commandLine.variables['PATH'] ?? process.env['PATH']);
+    adaptToLauncher(commandLine);
+    const exitStatus = await runWithNode(commandLine);
     if (typeof exitStatus === 'number') return exitStatus;
     // Re-raise the signal, because only that makes a calling shell abort its script. PID 1 survives and uses the exit
     // code.
@@ -51,8 +51,8 @@ export async function run(args: readonly string[]): Promise<number> {
   }
 }
 
-async function runWithNode(line: RunCommandLine): Promise<ExitStatus> {
-  const { options, command } = line;
+async function runWithNode(commandLine: RunCommandLine): Promise<ExitStatus> {
+  const { options, command } = commandLine;
   const startupController = new AbortController();
   const interrupt = (signal: NodeJS.Signals): void => startupController.abort(signal);
   for (const signal of terminationSignals) process.on(signal, interrupt);
@@ -67,12 +67,12 @@ async function runWithNode(line: RunCommandLine): Promise<ExitStatus> {
     printNotice(`stopping ${command[0]} because its Redis failed: ${error.message}`);
     failure.abort();
   });
-  if (!line.isQuiet) printNotice(startupLine(options, redis, (await redis.status()).maxBytes));
+  if (!commandLine.isQuiet) printNotice(startupLine(options, redis, (await redis.status()).maxBytes));
   if (signal.aborted || failure.signal.aborted) {
     await redis.stop();
     return signal.aborted ? (signal.reason as NodeJS.Signals) : wrapperFailureCode;
   }
-  const childExit = runChild(command, commandEnvironment(line.variables, options, redis), failure.signal);
+  const childExit = runChild(command, commandEnvironment(commandLine.variables, options, redis), failure.signal);
   // Remove these only after `runChild` has added its own, so that the process always has a listener.
   for (const name of terminationSignals) process.off(name, interrupt);
   const noteCrash = (exitStatus: ExitStatus): ExitStatus => {
@@ -84,8 +84,8 @@ async function runWithNode(line: RunCommandLine): Promise<ExitStatus> {
   return failure.signal.aborted || redis.hasLostWrites ? wrapperFailureCode : exitStatus;
 }
 
-/** Warns if this process was started by a launcher with which it cannot work properly. */
-function checkLauncher({ options }: RunCommandLine): void {
+/** Warns if this process's launcher causes problems. If the launcher normally waits for us, stops when it exits. */
+function adaptToLauncher({ options }: RunCommandLine): void {
   if (cluster.isWorker)
     printNotice(
       "PM2's cluster mode and node:cluster cannot share a port with the command; start the process manager from dcache run, as in: " +
@@ -116,6 +116,6 @@ export async function isLive(args: readonly string[], environment: NodeJS.Proces
   const { dataDir } = parseRunCommandLine(args, environment).options;
   // Without a data directory, the node cannot be found. Assume that it is live, as `dcache run` exits if it fails.
   if (!dataDir) return true;
-  const questions = (await ownerOf(dataDir))?.questions;
-  return questions !== undefined && askAt(questions, 'status').then(Boolean, () => false);
+  const queryPort = (await ownerOf(dataDir))?.questions;
+  return queryPort !== undefined && askAt(queryPort, 'status').then(Boolean, () => false);
 }
