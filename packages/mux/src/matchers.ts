@@ -6,9 +6,20 @@
 export type Match = 'yes' | 'no' | 'more';
 export type Matcher = (prefix: Uint8Array) => Match;
 
+const carriageReturn = 0x0d;
+const lineFeed = 0x0a;
+const space = 0x20;
+
+/** Limits for the start of an HTTP/1 request. */
+const maxLeadingLineBreakBytes = 8;
+const maxMethodBytes = 32;
+
 /** Accepts any of `first` as the first byte. */
 export function firstByte(...first: number[]): Matcher {
-  return (prefix) => (prefix.length === 0 ? 'more' : first.includes(prefix[0]!) ? 'yes' : 'no');
+  return (prefix) => {
+    if (prefix.length === 0) return 'more';
+    return first.includes(prefix[0]!) ? 'yes' : 'no';
+  };
 }
 
 /** Accepts exactly these bytes at the start. */
@@ -37,16 +48,16 @@ export const tls: Matcher = (prefix) => {
  */
 export const http1: Matcher = (prefix) => {
   let at = 0;
-  while (prefix[at] === 0x0d || prefix[at] === 0x0a) if (++at > 8) return 'no';
+  while (prefix[at] === carriageReturn || prefix[at] === lineFeed) if (++at > maxLeadingLineBreakBytes) return 'no';
   const methodStart = at;
-  while (at < prefix.length && isToken(prefix[at]!)) if (++at - methodStart > 32) return 'no';
+  while (at < prefix.length && isMethodByte(prefix[at]!)) if (++at - methodStart > maxMethodBytes) return 'no';
   if (at === prefix.length) return 'more';
-  if (at === methodStart || prefix[at] !== 0x20) return 'no';
-  const lineEnd = prefix.indexOf(0x0a, at);
+  if (at === methodStart || prefix[at] !== space) return 'no';
+  const lineEnd = prefix.indexOf(lineFeed, at);
   const line = prefix.subarray(at, lineEnd === -1 ? prefix.length : lineEnd);
-  const space = line.lastIndexOf(0x20);
-  const version = line.subarray(space + 1);
-  const isVersion = space > 0 && beginsHttp1(version);
+  const lastSpaceAt = line.lastIndexOf(space);
+  const version = line.subarray(lastSpaceAt + 1);
+  const isVersion = lastSpaceAt > 0 && beginsHttp1(version);
   if (isVersion) return 'yes';
   return lineEnd === -1 ? 'more' : 'no';
 };
@@ -58,7 +69,7 @@ export const http1: Matcher = (prefix) => {
 export const resp: Matcher = (prefix) => {
   const [first] = prefix;
   if (first === undefined) return 'more';
-  const isText = first > 0x20 && first < 0x7f;
+  const isText = first > space && first < 0x7f;
   return isText || whiteSpace.includes(first) ? 'yes' : 'no';
 };
 
@@ -72,7 +83,7 @@ function beginsHttp1(bytes: Uint8Array): boolean {
 const versionStart = ascii('HTTP/1.');
 
 /** Whether a byte can appear in a method: a letter, `-` or `_`. This is a subset of `token` in RFC 9110 §5.6.2. */
-function isToken(byte: number): boolean {
+function isMethodByte(byte: number): boolean {
   return (byte >= 0x41 && byte <= 0x5a) || (byte >= 0x61 && byte <= 0x7a) || byte === 0x2d || byte === 0x5f;
 }
 
