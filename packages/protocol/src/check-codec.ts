@@ -12,7 +12,10 @@ import { type Check, type Condition, ConditionType, ifAbsent } from './command.j
  * A script that empties a queue checks several similar keys for each job. The compact form takes a third of the size.
  */
 
+/** The length of a shared prefix must fit in one byte. */
 const maxSharedBytes = 255;
+/** The approximate size of a check without its key. */
+const checkOverheadBytes = 8;
 const noKey = new Uint8Array();
 
 export function writeCondition(writer: ByteWriter, { type, revision }: Condition): void {
@@ -26,7 +29,8 @@ export function readCondition(reader: ByteReader): Condition {
 }
 
 function checkedConditionType(type: number): ConditionType {
-  if (type !== 1 && type !== 2 && type !== 3) throw new BytesError(`unknown condition type ${type}`);
+  if (type !== ConditionType.absent && type !== ConditionType.present && type !== ConditionType.revision)
+    throw new BytesError(`unknown condition type ${type}`);
   return type;
 }
 
@@ -35,7 +39,7 @@ export function writeChecks(writer: ByteWriter, checks: readonly Check[], isComp
   let previousKey: Uint8Array = noKey;
   for (const { key, condition } of checks) {
     if (isCompact) {
-      const prefixLength = sharedBytes(previousKey, key);
+      const prefixLength = sharedPrefixLength(previousKey, key);
       writer.u8(prefixLength).bytes(key.subarray(prefixLength));
       previousKey = key;
     } else writer.bytes(key);
@@ -67,13 +71,13 @@ export function checksBytes(checks: readonly Check[], isCompact: boolean): numbe
   let bytes = 0;
   let previousKey: Uint8Array = noKey;
   for (const { key } of checks) {
-    bytes += key.length + 8 - (isCompact ? sharedBytes(previousKey, key) : 0);
+    bytes += key.length + checkOverheadBytes - (isCompact ? sharedPrefixLength(previousKey, key) : 0);
     previousKey = key;
   }
   return bytes;
 }
 
-function sharedBytes(a: Uint8Array, b: Uint8Array): number {
+function sharedPrefixLength(a: Uint8Array, b: Uint8Array): number {
   const max = Math.min(a.length, b.length, maxSharedBytes);
   let count = 0;
   while (count < max && a[count] === b[count]) count++;

@@ -2,6 +2,9 @@ import { settingName, withoutStack } from '@dcache/base';
 import { type Reply, ReplyType } from './command.js';
 import { DcacheError } from './errors.js';
 
+/** The `count` of a `notInteger` reply if the value is an integer, but the result would overflow. */
+const overflowReason = 1;
+
 /** The error for a key that a read or a write condition did not find. */
 export const noSuchKey: DcacheError = withoutStack(new DcacheError('not-found', 'no such key'));
 
@@ -47,7 +50,7 @@ export function checkReply(reply: Reply): number {
     case ReplyType.notInteger:
       throw new DcacheError(
         'precondition-failed',
-        reply.count === 1
+        reply.count === overflowReason
           ? 'the result would overflow a 64-bit integer; nothing was done'
           : 'the value is not a decimal 64-bit integer, so it cannot be incremented; nothing was done',
         { httpStatus: 409 },

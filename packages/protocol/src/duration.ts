@@ -1,9 +1,11 @@
 import { durationMs } from '@dcache/base';
 import { DcacheError } from './errors.js';
 
+const dayMs = 86_400_000;
+
 /**
- * Parses a duration in the grammar of `durationMs` to whole milliseconds, from 0 to `maxDurationMs`. Throws
- * `bad-argument` for anything else.
+ * Parses a duration such as `30s` to whole milliseconds, from 0 to `maxDurationMs`. For anything else, throws a
+ * `bad-argument` error that mentions the parameter `name`.
  */
 export function parseDuration(text: string, name: string): number {
   // Reject surrounding spaces, which may come from a plus sign in a URL.
@@ -11,10 +13,10 @@ export function parseDuration(text: string, name: string): number {
   if (!(value >= 0 && value <= maxDurationMs))
     throw new DcacheError(
       'bad-argument',
-      `${name} must be a number of milliseconds or a duration such as 30s (ms, s, m, h, d or w), up to ${maxDurationMs / 86_400_000}d, got ${JSON.stringify(text.slice(0, 40))}`,
+      `${name} must be a number of milliseconds or a duration such as 30s (ms, s, m, h, d or w), up to ${maxDurationMs / dayMs}d, got ${JSON.stringify(text.slice(0, 40))}`,
     );
   return value;
 }
 
 /** A hundred years. Use no expiry instead of a longer duration. */
-export const maxDurationMs: number = 36_500 * 86_400_000;
+export const maxDurationMs: number = 36_500 * dayMs;

@@ -27,7 +27,7 @@ export function atTime(ms: number): Expiry {
   return { type: ms === 0 ? ExpiryType.never : ExpiryType.at, ms };
 }
 
-// Append only: these numbers are in the log.
+/** The condition under which an expiry is changed. Append only: these numbers are in the log. */
 export const ExpireOnly = {
   always: 0,
   /** Only if the entry has no time to live. */
@@ -41,14 +41,14 @@ export const ExpireOnly = {
 export type ExpireOnly = (typeof ExpireOnly)[keyof typeof ExpireOnly];
 
 export function writeExpiry(writer: ByteWriter, { type, ms }: Expiry): void {
-  writer.u8(checkRange(type, 3, 'expiry')).varint(ms);
+  writer.u8(checkRange(type, ExpiryType.at, 'expiry')).varint(ms);
 }
 
 export function readExpiry(reader: ByteReader): Expiry {
-  return { type: checkRange(reader.u8(), 3, 'expiry') as ExpiryType, ms: reader.varint() };
+  return { type: checkRange(reader.u8(), ExpiryType.at, 'expiry') as ExpiryType, ms: reader.varint() };
 }
 
 /** Validates an encoded expiry condition. Throws a `BytesError` if it is unknown. */
 export function toExpireCondition(only: number): ExpireOnly {
-  return checkRange(only, 4, 'expiry condition') as ExpireOnly;
+  return checkRange(only, ExpireOnly.ifEarlier, 'expiry condition') as ExpireOnly;
 }

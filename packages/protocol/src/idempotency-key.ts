@@ -23,8 +23,9 @@ export function parseIdempotencyKey(header: string | readonly string[] | undefin
 
 /** Visible ASCII without quotes, backslashes and commas. A comma would separate two headers. */
 const unquotedKey = /^[\x21\x23-\x2b\x2d-\x5b\x5d-\x7e]+$/;
-const sfString = /^"((?:[\x20\x21\x23-\x5b\x5d-\x7e]|\\["\\])+)"$/;
+/** Printable ASCII in double quotes, where a backslash escapes a quote or a backslash. */
+const quotedKey = /^"((?:[\x20\x21\x23-\x5b\x5d-\x7e]|\\["\\])+)"$/;
 
 function parseQuoted(header: string): string | undefined {
-  return sfString.exec(header)?.[1]?.replace(/\\(.)/g, '$1');
+  return quotedKey.exec(header)?.[1]?.replace(/\\(.)/g, '$1');
 }

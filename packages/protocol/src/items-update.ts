@@ -1,7 +1,7 @@
+/** Operations that modify hashes, sets, sorted sets and lists. A rank is an item's zero-based position. */
+
 import { CollectionType, type Combining, type Item } from '@dcache/base';
 import type { ExpireOnly, Expiry } from './expiry.js';
-
-/** Operations that modify hashes, sets, sorted sets and lists. A rank is an item's zero-based position. */
 
 // Append only: these numbers are in the log.
 export const ItemsOperationType = {

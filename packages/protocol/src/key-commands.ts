@@ -13,6 +13,7 @@ export interface FoundKey {
   readonly collection?: { readonly type: string; readonly items: number } | undefined;
 }
 
+/** Builds the command that adds `amount` to an integer value. `expiry` applies only if the key is new. */
 export function incrementCommand(
   key: Uint8Array,
   amount: bigint,
@@ -22,6 +23,7 @@ export function incrementCommand(
   return { type: CommandType.update, key, update: { type: UpdateType.add, amount, expiry }, session };
 }
 
+/** Builds the update that changes a key's expiry. It is unrelated to `CommandType.touch`, which records reads. */
 export function touchCommand(key: Uint8Array, expiry: Expiry, session?: SessionStamp | undefined): Command {
   const update = { type: UpdateType.expire, expiry, only: ExpireOnly.always };
   return { type: CommandType.update, key, update, session };

@@ -5,11 +5,15 @@ import { databaseOf, isLibrariesKey } from './database.js';
 import { ItemsOperationType } from './items-update.js';
 import { type Update, UpdateType } from './update.js';
 
+/** The feature level that every version has. */
+const initialLevel = 1;
+/** Feature level for `UpdateCommand` and `TransactionCommand`. */
+const updatesLevel = 2;
 /** Feature level for databases other than 0. Earlier versions would mix the databases up. */
 export const databasesLevel = 5;
 /** Feature level for `RenewCommand`. */
 export const renewalLevel = 6;
-/** Feature level for collections, moved entries, named changes and functions. */
+/** Feature level for collections, moved entries, updates with an event name and functions. */
 export const collectionsLevel = 7;
 /**
  * Feature level of version 0.3.0. It adds `TransactionCommand.atomic`, `SwapCommand.checksKeys`,
@@ -56,7 +60,7 @@ export function setsFieldExpiry(update: Update): boolean {
 }
 
 function levelOfEntries(entries: readonly EntryWrite[]): number {
-  return entries.reduce((level, { key }) => Math.max(level, levelOfKey(key, 1)), 1);
+  return entries.reduce((level, { key }) => Math.max(level, levelOfKey(key, initialLevel)), initialLevel);
 }
 
 /** The feature level that every member must have before this command can be in the log. */
@@ -64,12 +68,12 @@ export function levelOf(command: Command): number {
   switch (command.type) {
     case CommandType.set:
     case CommandType.delete:
-      return levelOfKey(command.key, 1);
+      return levelOfKey(command.key, initialLevel);
     case CommandType.update: {
       if (command.newTtlMs !== undefined || setsFieldExpiry(command.update)) return atomicLevel;
       const { type } = command.update;
       if (type === UpdateType.items || type === UpdateType.move || 'event' in command.update) return collectionsLevel;
-      return levelOfKey(command.key, 2);
+      return levelOfKey(command.key, updatesLevel);
     }
     case CommandType.setMany:
       return levelOfEntries(command.sets);
@@ -77,15 +81,17 @@ export function levelOf(command: Command): number {
       return levelOfEntries(command.entries);
     case CommandType.transaction:
       if (command.writes.some(({ type }) => type === CommandType.setMany)) return nestedSetManyLevel;
-      return command.atomic ? atomicLevel : command.writes.reduce((level, write) => Math.max(level, levelOf(write)), 2);
+      return command.atomic
+        ? atomicLevel
+        : command.writes.reduce((level, write) => Math.max(level, levelOf(write)), updatesLevel);
     case CommandType.flush:
       return databasesLevel;
     case CommandType.swap:
       return command.checksKeys ? atomicLevel : databasesLevel;
     case CommandType.configure:
-      return command.only || command.eviction === 'volatile' ? atomicLevel : 1;
+      return command.only || command.eviction === 'volatile' ? atomicLevel : initialLevel;
     case CommandType.touch:
-      return command.missedBytes === undefined ? 1 : missesLevel;
+      return command.missedBytes === undefined ? initialLevel : missesLevel;
     case CommandType.renew:
       return renewalLevel;
     case CommandType.raise:
@@ -95,6 +101,6 @@ export function levelOf(command: Command): number {
     case CommandType.prepare:
       return collectionsLevel;
     default:
-      return 1;
+      return initialLevel;
   }
 }

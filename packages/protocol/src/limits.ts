@@ -38,10 +38,11 @@ const oversizeClauses = {
 } as const;
 
 /** Formats the opening clause of a size error, in a form that `isAboutValueLimit` recognizes. */
-export function oversize(what: keyof typeof oversizeClauses, bytes: number | string): string {
+export function oversizeClause(what: keyof typeof oversizeClauses, bytes: number | string): string {
   return oversizeClauses[what].replace('#', String(bytes));
 }
 
+/** Matches a name of the setting, or one of the clauses. A few words, such as "more than", may precede the size. */
 const valueLimitPattern = new RegExp(
   ['max-value-bytes', 'proto-max-bulk-len', ...Object.values(oversizeClauses)]
     .join('|')
@@ -59,7 +60,7 @@ export function isAboutValueLimit(message: string): boolean {
 /** Returns an error message if a value exceeds the size limit, or undefined otherwise. */
 export function valueSizeFault(bytes: number, { maxValueBytes }: Limits): string | undefined {
   return bytes > maxValueBytes
-    ? `${oversize('value', bytes)}; at most ${maxValueBytes} are allowed${valueLimitName()}`
+    ? `${oversizeClause('value', bytes)}; at most ${maxValueBytes} are allowed${valueLimitName()}`
     : undefined;
 }
 
@@ -67,6 +68,7 @@ export function valueSizeFault(bytes: number, { maxValueBytes }: Limits): string
 export function checkKey(key: Uint8Array, limits: Limits): void {
   if (key.length === 0)
     throw new DcacheError('bad-argument', `the key is empty; a key must be 1 to ${limits.maxKeyBytes} bytes`);
+  // `keyIn` throws if the key has the prefix that is reserved for other databases.
   const fault = keySizeFault(keyIn(0, key).length, limits);
   // In HTTP, the key is in the request target: URI Too Long (RFC 9110 §15.5.15).
   if (fault) throw new DcacheError('too-large', fault, { httpStatus: 414 });

@@ -11,15 +11,23 @@ const relayFormat = 1;
 
 // Append only: these numbers are part of the wire protocol.
 export const RelayTopic = {
+  /** A pub/sub message. `publishShard` is the same for a shard channel. */
   publish: 0,
   publishShard: 1,
+  /** The source of a script to cache. */
   script: 2,
+  /** Clears the script cache, for `SCRIPT FLUSH`. */
   forgetScripts: 3,
+  /** A query. Its first parts identify it, so that the `answer` can refer to it. */
   ask: 4,
   answer: 5,
+  /** Unused in this version. */
   notify: 6,
+  /** Like `script`, with a second part that names the script's owner. */
   readerScript: 7,
+  /** A master name that a Sentinel client has used. */
   masterName: 8,
+  /** An update about the sending node's subscriptions. */
   subscribers: 9,
 } as const;
 

@@ -3,9 +3,10 @@ import type { Reply, ReplyType } from './command.js';
 import { DcacheError, type ErrorCode, errorTable } from './errors.js';
 
 /** Flags in a reply's type byte that indicate which optional fields follow the revision, in this order. */
-const hasCount = 0x80;
-const hasValue = 0x40;
-const hasResults = 0x20;
+const countBit = 0x80;
+const valueBit = 0x40;
+const resultsBit = 0x20;
+const typeMask = 0x1f;
 
 const nestedResultsError = (): BytesError => new BytesError('transaction results must not be nested');
 
@@ -16,9 +17,9 @@ const nestedResultsError = (): BytesError => new BytesError('transaction results
 export function writeReply(writer: ByteWriter, reply: Reply): void {
   const { type, revision, count, value, results } = reply;
   const fieldBits =
-    (count === undefined ? 0 : hasCount) |
-    (value === undefined ? 0 : hasValue) |
-    (results === undefined ? 0 : hasResults);
+    (count === undefined ? 0 : countBit) |
+    (value === undefined ? 0 : valueBit) |
+    (results === undefined ? 0 : resultsBit);
   writer.u8(type | fieldBits).varint(revision);
   if (fieldBits === 0) return;
   if (count !== undefined) writer.varint(count);
@@ -32,17 +33,17 @@ export function writeReply(writer: ByteWriter, reply: Reply): void {
 }
 
 /**
- * Reads a reply. Copies the value, because a view would keep the whole frame in memory. Results cannot have results of
- * their own. Throws a `BytesError`.
+ * Reads a reply. Copies the value, because a view would keep the whole frame in memory. `isResult` is set for the
+ * results of a transaction, which cannot have results of their own. Throws a `BytesError`.
  */
 export function readReply(reader: ByteReader, isResult = false): Reply {
   const typeByte = reader.u8();
   const revision = reader.varint();
-  if (typeByte < hasResults) return { type: typeByte as ReplyType, revision };
-  const type = (typeByte & 0x1f) as ReplyType;
-  const count = (typeByte & hasCount) === 0 ? undefined : reader.varint();
-  const value = (typeByte & hasValue) === 0 ? undefined : new Uint8Array(reader.bytes());
-  if ((typeByte & hasResults) === 0)
+  if (typeByte <= typeMask) return { type: typeByte as ReplyType, revision };
+  const type = (typeByte & typeMask) as ReplyType;
+  const count = (typeByte & countBit) === 0 ? undefined : reader.varint();
+  const value = (typeByte & valueBit) === 0 ? undefined : new Uint8Array(reader.bytes());
+  if ((typeByte & resultsBit) === 0)
     return value === undefined ? { type, revision, count } : { type, revision, count, value };
   if (isResult) throw nestedResultsError();
   return { type, revision, count, value, results: reader.many(() => readReply(reader, true)) };

@@ -2,7 +2,8 @@
 export type StreamId = bigint;
 
 const sequenceBits = 64n;
-const maxExact = BigInt(Number.MAX_SAFE_INTEGER);
+const maxSafeInteger = BigInt(Number.MAX_SAFE_INTEGER);
+/** The highest sequence number. */
 export const lastSequence: bigint = 2n ** sequenceBits - 1n;
 
 export function idOf(ms: bigint, sequence: bigint): StreamId {
@@ -21,7 +22,7 @@ export function idText(id: StreamId): string {
   // Formatting a number is faster than formatting a bigint.
   const ms = msOf(id);
   const sequence = sequenceOf(id);
-  return ms <= maxExact && sequence <= maxExact ? `${Number(ms)}-${Number(sequence)}` : `${ms}-${sequence}`;
+  return ms <= maxSafeInteger && sequence <= maxSafeInteger ? `${Number(ms)}-${Number(sequence)}` : `${ms}-${sequence}`;
 }
 
 /**

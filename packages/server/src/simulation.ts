@@ -22,7 +22,7 @@ export {
 } from '@dcache/redis';
 export type { Member as GossipMember } from '@dcache/serf';
 export type { Change } from '@dcache/state';
-export { CacheStateMachine, Overlay, renewedBy, type StampListener, writeIdentity } from '@dcache/state';
+export { CacheStateMachine, Overlay, renewalRevisionStep, type StampListener, writeIdentity } from '@dcache/state';
 export { nearCall, nearReads } from './api/grpc/near.js';
 export { watchCall } from './api/grpc/watch.js';
 export { withIdempotency } from './api/http/idempotency.js';

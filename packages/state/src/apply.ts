@@ -20,7 +20,7 @@ import {
 } from '@dcache/protocol/commands';
 import { hasExpired } from '@dcache/store';
 import { moveEntry, updateItems } from './collections/apply-items.js';
-import { expiresAfter, type Keyspace, type Written } from './keyspace.js';
+import { type EntryContent, expiresAfter, type Keyspace } from './keyspace.js';
 import { okWith } from './ok-with.js';
 import { toRefusal } from './refused.js';
 import { applyUpdate, isOverwrite, type ValueUpdate } from './updates.js';
@@ -50,7 +50,7 @@ export function applyWrite(keyspace: Keyspace, command: KeyWrite): Reply {
 }
 
 /** Whether a condition holds for an entry. Pass revision 0 for a missing key. */
-export function holds({ type, revision: required }: Condition, revision: number): boolean {
+export function conditionHolds({ type, revision: required }: Condition, revision: number): boolean {
   if (type === ConditionType.revision) return revision === required;
   return (revision === 0) === (type === ConditionType.absent);
 }
@@ -63,10 +63,11 @@ export function checkCondition(
 ): Reply | undefined {
   if (!condition) return undefined;
   const revision = entries.peekMeta(key)?.revision ?? 0;
-  return holds(condition, revision) ? undefined : { type: ReplyType.preconditionFailed, revision };
+  return conditionHolds(condition, revision) ? undefined : { type: ReplyType.preconditionFailed, revision };
 }
 
-export function toWritten({ value, ttlMs, flags }: EntryWrite, stampMs: number): Written {
+/** Converts a write to an entry's content. Its TTL counts from the log time `stampMs`. */
+export function toEntryContent({ value, ttlMs, flags }: EntryWrite, stampMs: number): EntryContent {
   return { value, flags, expiresAtMs: ttlMs === 0 ? 0 : expiresAfter(stampMs, ttlMs) };
 }
 
@@ -87,7 +88,7 @@ export function eventOf(update: ValueUpdate): ValueEvent | undefined {
 }
 
 function set(keyspace: Keyspace, entry: EntryWrite): Reply {
-  const result = keyspace.put(entry.key, toWritten(entry, keyspace.stampMs));
+  const result = keyspace.put(entry.key, toEntryContent(entry, keyspace.stampMs));
   if (result !== 'stored') return toRefusal(result);
   keyspace.emitChange('set', entry.key, ++keyspace.revision, entry.ttlMs === 0 ? undefined : ttlDetails);
   return ok(keyspace.revision);

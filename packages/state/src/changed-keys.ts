@@ -15,7 +15,7 @@ export function changedKeysOf(command: Command): readonly Uint8Array[] | 'all' {
     case CommandType.delete:
       return [command.key];
     case CommandType.update:
-      return keysOf(command);
+      return writtenKeysOf(command);
     case CommandType.setMany:
       return command.sets.map(({ key }) => key);
     case CommandType.load:
@@ -46,7 +46,7 @@ export function changedKeysOf(command: Command): readonly Uint8Array[] | 'all' {
 }
 
 /** Returns the keys that an update changes, including the destination of a move or transfer. */
-function keysOf({ key, update }: KeyUpdate): readonly Uint8Array[] {
+function writtenKeysOf({ key, update }: KeyUpdate): readonly Uint8Array[] {
   if (update.type === UpdateType.move) return [key, update.to];
   const isTransfer = update.type === UpdateType.items && update.operation.type === ItemsOperationType.transfer;
   return isTransfer ? [key, update.operation.to] : [key];
@@ -55,9 +55,9 @@ function keysOf({ key, update }: KeyUpdate): readonly Uint8Array[] {
 /** Returns the keys that an update reads or writes. */
 export function usedKeysOf(command: KeyUpdate): readonly Uint8Array[] {
   const { key, update } = command;
-  if (update.type !== UpdateType.items) return keysOf(command);
+  if (update.type !== UpdateType.items) return writtenKeysOf(command);
   const { operation } = update;
   if (operation.type === ItemsOperationType.combine) return [key, ...operation.keys];
-  const readsOne = operation.type === ItemsOperationType.select || operation.type === ItemsOperationType.sort;
-  return readsOne ? [key, operation.from] : keysOf(command);
+  const hasSourceKey = operation.type === ItemsOperationType.select || operation.type === ItemsOperationType.sort;
+  return hasSourceKey ? [key, operation.from] : writtenKeysOf(command);
 }

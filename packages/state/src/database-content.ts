@@ -13,10 +13,10 @@ import {
 import { canBeFull, type EvictionPolicy, type Store } from '@dcache/store';
 import type { Change, ChangeKind } from './changes.js';
 import { damageMessage, type WarningListener } from './damage.js';
-import { keepLibraries } from './kept-libraries.js';
+import { restoreLibraries } from './kept-libraries.js';
 
 /** Maximum total entries in two swapped databases, because a swap blocks all nodes. Part of the log format. */
-export const maxSwapped = 100_000;
+export const maxSwappedEntries = 100_000;
 
 /** The parts of `CacheContent` needed to clear or swap databases. */
 interface DatabaseHost {
@@ -43,7 +43,7 @@ export function clearDatabase(host: DatabaseHost, database?: number): Reply {
   if (database === undefined || entries === keyCountOf(store)) {
     const libraries = store.get(librariesKey)?.value;
     store.clear();
-    if (libraries) keepLibraries(store, libraries, host.revision + 1);
+    if (libraries) restoreLibraries(store, libraries, host.revision + 1);
   } else if (entries > 0) store.deleteGroup(database);
   host.emitChange('clear', noKey, ++host.revision, { database });
   return ok(host);
@@ -54,12 +54,13 @@ export function swapDatabases(host: DatabaseHost, { databases, checksKeys }: Swa
   const { store } = host;
   const [first, second] = databases;
   if (first === second) return ok(host);
-  const counts = [first, second].map((database) => store.countOf(database).entries);
-  if (counts[0]! + counts[1]! > maxSwapped) return { type: ReplyType.tooLarge, revision: 0 };
-  if (canBeFull(host.eviction)) {
+  const firstCount = store.countOf(first).entries;
+  const secondCount = store.countOf(second).entries;
+  if (firstCount + secondCount > maxSwappedEntries) return { type: ReplyType.tooLarge, revision: 0 };
+  if (canBeFull(host.eviction) && databases.includes(0)) {
     // Only keys in database 0 are unprefixed, so swapping with that database changes key sizes.
-    const growth = first === 0 ? counts[0]! - counts[1]! : second === 0 ? counts[1]! - counts[0]! : 0;
-    if (growth > 0 && store.keptBytes() + growth * databasePrefixBytes > store.stats().maxBytes)
+    const addedPrefixCount = first === 0 ? firstCount - secondCount : secondCount - firstCount;
+    if (addedPrefixCount > 0 && store.keptBytes() + addedPrefixCount * databasePrefixBytes > store.stats().maxBytes)
       return { type: ReplyType.full, revision: 0 };
   }
   const invalidKey = databases.includes(0) ? store.findKey(databases, cannotBeSwapped) : undefined;

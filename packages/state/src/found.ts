@@ -29,11 +29,8 @@ export function foundOf(entry: Stored): Found {
 export function storedOf(found: Found): Stored {
   const { collection, large, flags, expiresAtMs, revision } = found;
   if (large) return withLarge(large, { flags, expiresAtMs, revision });
-  const value = collection
-    ? noBytes
-    : hasTypePrefix(flags)
-      ? typedValue(found.contentType, found.value).value
-      : found.value;
+  if (collection) return { value: noBytes, flags, expiresAtMs, revision, collection };
+  const value = hasTypePrefix(flags) ? typedValue(found.contentType, found.value).value : found.value;
   return { value, flags, expiresAtMs, revision, collection };
 }
 

@@ -1,3 +1,5 @@
+/** Manages the hidden entry (`librariesKey`) that stores the libraries from Redis's `FUNCTION LOAD`. */
+
 import { CommandType, ConditionType, ifAbsent, librariesKey, type TransactionCommand } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
 
@@ -5,11 +7,12 @@ import type { Store } from '@dcache/store';
  * Restores the function libraries after an eviction or a clear. Clients do not expect to lose functions, so this
  * succeeds even if the memory limit has been lowered below their size.
  */
-export function keepLibraries(store: Store, value: Uint8Array, revision: number): void {
+export function restoreLibraries(store: Store, value: Uint8Array, revision: number): void {
   if (store.set(librariesKey, value, { revision }) === 'stored') return;
   const { maxBytes } = store.stats();
   store.setMaxBytes(Number.MAX_SAFE_INTEGER);
   store.set(librariesKey, value, { revision });
+  // Restore the limit with a work budget of 0, so that nothing is evicted now.
   store.setMaxBytes(maxBytes, 0);
 }
 
@@ -25,7 +28,7 @@ export function librariesIn(store: Store): Uint8Array | undefined {
 }
 
 /** Builds a compare-and-set transaction for `librariesKey`. An undefined `revision` requires the key to be absent. */
-export function replaceLibraries(value: Uint8Array, revision: number | undefined): TransactionCommand {
+export function replaceLibrariesCommand(value: Uint8Array, revision: number | undefined): TransactionCommand {
   // Without the condition, this write could undo another client's FUNCTION LOAD or CONFIG SET.
   const condition = revision === undefined ? ifAbsent : { type: ConditionType.revision, revision };
   return {

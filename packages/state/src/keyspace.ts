@@ -18,7 +18,7 @@ export interface Keyspace {
   /** Enforces the memory limit. Undefined if there is none. */
   readonly limiter: MemoryLimiter | undefined;
   /** Writes a value with the next revision. */
-  put(key: Uint8Array, content: Written): SetResult;
+  put(key: Uint8Array, content: EntryContent): SetResult;
   /** Returns an expensive update's precomputed result, if there is one. */
   takePrepared(key: Uint8Array, update: ItemsUpdate): Prepared | undefined;
   /** Reports a change. */
@@ -26,11 +26,11 @@ export interface Keyspace {
 }
 
 /** The store methods that create collections not yet assigned to a key. */
-export type Drafts = Pick<Store, 'newDraft' | 'combining' | 'parting'>;
+export type DraftFactory = Pick<Store, 'newDraft' | 'combining' | 'parting'>;
 
 /** The store methods that do not enforce the memory limit. */
 export interface EntryTable
-  extends Drafts,
+  extends DraftFactory,
     Pick<Store, 'delete' | 'expire' | 'edit' | 'assign' | 'discard' | 'move' | 'copy'> {
   /** Returns the metadata of an entry without its value, or undefined if the key is missing. */
   peekMeta(key: Uint8Array): Omit<EntryMeta, 'valueBytes'> | undefined;
@@ -56,7 +56,7 @@ export interface MemoryLimiter {
 }
 
 /** The new content of an entry. */
-export interface Written extends WithValue {
+export interface EntryContent extends WithValue {
   readonly flags: number;
   /** The expiry time in milliseconds of log time, or 0 if the entry never expires. */
   readonly expiresAtMs: number;

@@ -6,17 +6,17 @@ import type { Find } from './found.js';
 export const maxReadBytes: number = hostLimits().request.readBytes;
 
 /** Wraps `find` to throw after reading `maxBytes`, so that multi-key requests cannot exhaust the node's memory. */
-export function limited(find: Find, maxBytes: number = maxReadBytes): Find {
+export function withReadLimit(find: Find, maxBytes: number = maxReadBytes): Find {
   let bytes = 0;
   return (key): Found | undefined => {
     const found = find(key);
     // Commands copy only parts of a collection, and a large value accounts for its own copies.
     bytes += found?.collection ? 0 : eagerBytes(found);
     if (bytes <= maxBytes) return found;
-    throw tooManyBytes(maxBytes);
+    throw readLimitError(maxBytes);
   };
 }
 
-export function tooManyBytes(maxBytes: number = maxReadBytes): DcacheError {
+export function readLimitError(maxBytes: number = maxReadBytes): DcacheError {
   return new DcacheError('too-large', `this request reads more than ${maxBytes} bytes; request fewer keys`);
 }

@@ -27,6 +27,7 @@ export async function readSnapshotStream(
   onHeader: (header: Uint8Array) => void,
   onRest: (chunk: Uint8Array) => void,
 ): Promise<void> {
+  // The chunks received so far, or undefined once the header has been delivered.
   let parts: Uint8Array[] | undefined = [];
   let bufferedBytes = 0;
   let neededBytes = preludeBytes;
@@ -40,7 +41,7 @@ export async function readSnapshotStream(
     if (bufferedBytes < neededBytes) continue;
     const bytes = concatBytes(parts);
     parts = [bytes];
-    neededBytes = preludeBytes + headerBytes(bytes);
+    neededBytes = preludeBytes + readHeaderLength(bytes);
     if (bufferedBytes < neededBytes) continue;
     const header = bytes.subarray(preludeBytes, neededBytes);
     if (crc32(header) !== new DataView(bytes.buffer).getUint32(4))
@@ -52,7 +53,7 @@ export async function readSnapshotStream(
   if (parts !== undefined) throw new BytesError(`the snapshot ends inside its header, after ${bufferedBytes} bytes`);
 }
 
-function headerBytes(bytes: Uint8Array): number {
+function readHeaderLength(bytes: Uint8Array): number {
   const length = new DataView(bytes.buffer).getUint32(0);
   if (length > maxHeaderBytes)
     throw new BytesError(`the snapshot header is ${length} bytes; the limit is ${maxHeaderBytes}`);

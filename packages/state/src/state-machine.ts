@@ -68,7 +68,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
   onSeal: (isSealed: boolean) => void = () => {};
   /** The number of log entries with a write that did not fit. Local, not replicated. */
   refusals = 0;
-  /** See `StateMachine.bulkBytes`. Local, not replicated. */
+  /** The applied log bytes that belong to large values (see `StateMachine.bulkBytes`). Local, not replicated. */
   bulkBytes = 0;
   #sessions = new SessionTable();
   #idempotency = new IdempotencyTable();
@@ -87,7 +87,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return this.#content.store;
   }
 
-  /** See `Store.reseed`. It does not change the replicated state. */
+  /** Changes the seed of the store's key hash. This does not change the replicated state. */
   reseed(seed: number): void {
     this.#content.reseed(seed);
   }
@@ -147,10 +147,12 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return this.#content.eviction;
   }
 
+  /** The feature level that the log uses. */
   get level(): number {
     return this.#content.level;
   }
 
+  /** Log time: the highest timestamp of the applied entries. */
   get stampMs(): number {
     return this.#content.stampMs;
   }
@@ -159,7 +161,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     return this.#sessions.size;
   }
 
-  /** See `SessionTable.hasPassed`. */
+  /** Whether the write with this stamp has already been processed. False if its session is unknown. */
   hasPassed(stamp: SessionStamp): boolean {
     return this.#sessions.hasPassed(stamp);
   }
@@ -169,7 +171,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#content.onChange = listener;
   }
 
-  /** See `CacheContent`. */
+  /** Called with the encoded function libraries whenever they may have changed. */
   set onLibraries(listener: CacheContent['onLibraries']) {
     this.#content.onLibraries = listener;
   }
@@ -183,7 +185,7 @@ export class CacheStateMachine implements StateMachine<readonly Reply[]> {
     this.#content.onReceipt = listener;
   }
 
-  /** See `CacheContent.observerOf`. */
+  /** Sets the function that finds the observer, if any, to call between a transaction's writes. */
   set observerOf(find: CacheContent['observerOf']) {
     this.#content.observerOf = find;
   }

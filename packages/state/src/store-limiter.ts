@@ -14,7 +14,7 @@ import { canBeFull, ENTRY_OVERHEAD_BYTES, type EvictionPolicy, type SetResult, t
 import { isFieldsOperation, timedFields } from './collections/fields.js';
 import { isFilledByLibraries } from './kept-libraries.js';
 import { nameOf } from './key-name.js';
-import type { MemoryLimiter, Written } from './keyspace.js';
+import type { EntryContent, MemoryLimiter } from './keyspace.js';
 import { PatchedValue } from './patched-value.js';
 import { toRefusal } from './refused.js';
 
@@ -60,7 +60,7 @@ export class StoreLimiter implements MemoryLimiter {
     return bytes;
   }
 
-  put(key: Uint8Array, content: Written, revision: number): SetResult {
+  put(key: Uint8Array, content: EntryContent, revision: number): SetResult {
     for (;;) {
       const isFull = this.#isFilledByLibraries() && !isLibrariesKey(key);
       const result = isFull ? 'full' : this.#write(key, content, revision);
@@ -68,7 +68,7 @@ export class StoreLimiter implements MemoryLimiter {
     }
   }
 
-  #write(key: Uint8Array, content: Written, revision: number): SetResult {
+  #write(key: Uint8Array, content: EntryContent, revision: number): SetResult {
     const { store } = this.#host;
     const { large, expiresAtMs, flags } = content;
     if (large instanceof PatchedValue) return store.patch(key, large.at, large.bytes, revision);
@@ -83,13 +83,13 @@ export class StoreLimiter implements MemoryLimiter {
     expiringFields?: readonly Uint8Array[],
   ): Reply | undefined {
     const { store, stampMs } = this.#host;
-    const addedItems = addedBy(store, key, operation);
+    const addedItems = itemsAddedBy(store, key, operation);
     for (const { value } of addedItems) if (value.length >= bulkItemBytes) this.#bulkBytes += value.length;
     const target = operation.type === ItemsOperationType.transfer ? operation.to : key;
     if (isFieldsOperation(operation))
       expiringFields ??= finish(timedFields(store.get(key)?.collection, operation, stampMs));
-    const timesBytes = expiringFields ? store.growthOfTimes(key, expiringFields) : 0;
-    const bytes = timesBytes + (addedItems.length === 0 ? 0 : store.growthOf(target, collection, addedItems));
+    const fieldExpiryBytes = expiringFields ? store.growthOfTimes(key, expiringFields) : 0;
+    const bytes = fieldExpiryBytes + (addedItems.length === 0 ? 0 : store.growthOf(target, collection, addedItems));
     return bytes === 0 ? undefined : this.#makeRoom(bytes);
   }
 
@@ -159,7 +159,7 @@ function sizeOf({ key, value }: EntryWrite): number {
 }
 
 /** Returns the items that an operation may add to its collection, or to the destination of a transfer. */
-function addedBy(store: Store, key: Uint8Array, operation: ItemsOperation): readonly Item[] {
+function itemsAddedBy(store: Store, key: Uint8Array, operation: ItemsOperation): readonly Item[] {
   switch (operation.type) {
     case ItemsOperationType.put:
       return (operation.rules & PutRule.add) === 0

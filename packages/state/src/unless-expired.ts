@@ -24,7 +24,10 @@ export function unlessExpired<Entry extends Pick<Found, 'expiresAtMs' | 'collect
     : (foundOf({ ...storedOf(found as Entry & Found), collection }) as Entry & Found);
 }
 
-/** Implements `FindView` for a store. If `nowMs` is given, entries that have expired by that clock count as missing. */
+/**
+ * Looks up a value without copying it, and records a miss. Returns `ask` for a collection, which needs the general read
+ * path. If `nowMs` is given, entries that have expired by that clock count as missing.
+ */
 export function viewIn(
   store: Pick<Store, 'view' | 'noteMiss'>,
   key: Uint8Array,

@@ -15,7 +15,7 @@ import {
   UpdateType,
 } from '@dcache/protocol/commands';
 import type { Entry as StoredEntry } from '@dcache/store';
-import { expiresAfter, type Written } from './keyspace.js';
+import { type EntryContent, expiresAfter } from './keyspace.js';
 import type { ReplyFields } from './ok-with.js';
 import { PatchedValue } from './patched-value.js';
 
@@ -30,7 +30,7 @@ export type ValueUpdate = Exclude<Update, ItemsUpdate | MoveUpdate>;
  */
 export type Outcome =
   | { readonly refusal: Reply }
-  | { readonly write: Written; readonly replyFields: ReplyFields }
+  | { readonly write: EntryContent; readonly replyFields: ReplyFields }
   | { readonly expiresAtMs: number };
 
 const notInteger: Outcome = { refusal: { type: ReplyType.notInteger, revision: 0 } };
@@ -67,11 +67,10 @@ export function applyUpdate(
       return writeAt(entry, update, update.offset, newExpiresAtMs);
     case UpdateType.replace: {
       const { value, flags, expiry, event } = update;
-      const replyFields = entry &&
-        !event && { value: entry.large ? bareValue(entry) : new Uint8Array(bareValue(entry)) };
+      const replyFields = entry && !event ? { value: copyBareValue(entry) } : {};
       return {
         write: { value, flags, expiresAtMs: expiresAt(expiry, currentExpiresAtMs, stampMs) },
-        replyFields: replyFields || {},
+        replyFields,
       };
     }
     case UpdateType.expire:
@@ -134,7 +133,7 @@ export function mayExpire(only: ExpireOnly, oldAtMs: number, newAtMs: number): b
 }
 
 /** Builds an entry with a new value, keeping its expiry and media type. A new entry expires at `newExpiresAtMs`. */
-function withNewValue(entry: Entry | undefined, value: Uint8Array, newExpiresAtMs: number): Written {
+function withNewValue(entry: Entry | undefined, value: Uint8Array, newExpiresAtMs: number): EntryContent {
   if (!entry) return { value, flags: 0, expiresAtMs: newExpiresAtMs };
   const { flags, expiresAtMs } = entry;
   if (!hasTypePrefix(flags)) return { value, flags, expiresAtMs };
@@ -150,6 +149,11 @@ function bareLength(entry: Entry | undefined): number {
 function bareValue(entry: Entry | undefined): Uint8Array {
   if (!entry) return new Uint8Array();
   return hasTypePrefix(entry.flags) ? splitTyped(entry.value).value : entry.value;
+}
+
+/** Like `bareValue`, but the result stays valid after the store changes. Reading a large value already copies it. */
+function copyBareValue(entry: Entry): Uint8Array {
+  return entry.large ? bareValue(entry) : new Uint8Array(bareValue(entry));
 }
 
 /** Resolves an expiry to an absolute log time, or 0 for never. `currentExpiresAtMs` is the result for `keep`. */

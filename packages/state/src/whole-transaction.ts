@@ -44,7 +44,7 @@ export function applyAllOrNothing(
         isLimited = false;
       }
       const reply = apply(write);
-      if (hasNoRoom(reply) && host.revision === initialRevision) return writes.map(() => reply);
+      if (isCapacityError(reply) && host.revision === initialRevision) return writes.map(() => reply);
       results.push(reply);
     }
   } finally {
@@ -54,7 +54,7 @@ export function applyAllOrNothing(
 }
 
 /** Whether a write was rejected because it did not fit. */
-export function hasNoRoom({ type }: Reply): boolean {
+export function isCapacityError({ type }: Reply): boolean {
   return type === ReplyType.full || type === ReplyType.tooLarge;
 }
 

@@ -1,3 +1,5 @@
+/** Converts between the messages of the `dcache.v1.Admin` service and plain objects. */
+
 import { create } from '@bufbuild/protobuf';
 import { ReadLevel, type ServerInfo } from '../command-handler.js';
 import {
@@ -99,6 +101,7 @@ export interface SavedMoment {
   readonly stampMs: number;
 }
 
+/** Builds the response to `Status`. Unknown values become empty strings or 0, and an unknown backup lag becomes -1. */
 export function grpcStatus(status: NodeStatus, version: string): StatusResponse {
   const { servers, isReady, cluster, leader, raftId, term, commitIndex, appliedIndex, ...rest } = status;
   return create(StatusResponseSchema, {
@@ -189,10 +192,12 @@ export function fromGrpcStatus(message: StatusResponse): NodeStatus & { readonly
   };
 }
 
+/** Builds the response to `TransferLeadership`, which names the new leader. */
 export function grpcTransferred(leader: string): TransferLeadershipResponse {
   return create(TransferLeadershipResponseSchema, { leader });
 }
 
+/** Builds the response to `Leave`. */
 export function grpcLeft(): LeaveResponse {
   return create(LeaveResponseSchema);
 }
@@ -233,6 +238,7 @@ export function fromGrpcSnapshotChunk(message: SnapshotChunk): SavedMoment {
   };
 }
 
+/** Builds the response to `SnapshotRestore`. */
 export function grpcRestored(result: RestoreResult): SnapshotRestoreResponse {
   return create(SnapshotRestoreResponseSchema, {
     restored: BigInt(result.restored),

@@ -1,7 +1,9 @@
+/** Builds and validates the messages of `dcache.v1.Cache.Batch`, which carries several calls in one request. */
+
 import type { SessionStamp } from '../command.js';
 import { DcacheError } from '../errors.js';
 import type { BatchCall, BatchRequest, BatchResponse, BatchResult } from '../gen/dcache/v1/cache_pb.js';
-import { sessionStamp } from './cache.js';
+import { parseSessionStamp } from './cache.js';
 import { toStampMessage } from './requests.js';
 
 /** The names of the methods that a batch can contain. */
@@ -11,8 +13,10 @@ export type BatchOutcome = BatchResult['response'];
 
 /** The maximum number of calls in a batch. A session can retain this many write results for retries. */
 export const maxBatchCalls = 1_024;
+/** The maximum number of keys in all calls of a batch. */
 export const maxBatchKeys = 4_096;
 
+/** Wraps a request for use in a batch. `metadata` holds alternating names and values. */
 export function v1BatchCall(method: BatchMethod, request: unknown, metadata: readonly string[] = []): BatchCall {
   return {
     $typeName: 'dcache.v1.BatchCall',
@@ -47,7 +51,7 @@ export function checkBatch({ calls, session }: BatchRequest): SessionStamp | und
       'too-large',
       `the batch has ${calls.length} calls and ${keyCount} keys, but the limits are ${maxBatchCalls} and ${maxBatchKeys}, so nothing was done; split the batch`,
     );
-  return sessionStamp(session);
+  return parseSessionStamp(session);
 }
 
 function malformedError(at: number, fault: string): DcacheError {

@@ -1,3 +1,8 @@
+/**
+ * Converts the requests and responses of `Increment`, `Touch`, `Scan` and `DeleteMany` in `dcache.v1.Cache`, on the
+ * server. Invalid requests and failed writes throw a `DcacheError`. See `cache.ts` for the basic methods.
+ */
+
 import { create } from '@bufbuild/protobuf';
 import { type Command, type Reply, ReplyType } from '../command.js';
 import { maxDurationMs } from '../duration.js';
@@ -19,30 +24,30 @@ import {
 import { deletedOf, deleteManyCommand, type FoundKey, incrementCommand, sumOf, touchCommand } from '../key-commands.js';
 import { checkKey, type Limits, maxManyKeys } from '../limits.js';
 import { ttlLeft } from '../ttl.js';
-import { checkStamped, sessionStamp, toNumber, v1Keys } from './cache.js';
+import { checkSessionReply, parseSessionStamp, toNumber, v1Keys } from './cache.js';
 
 export function v1IncrementCommand(request: IncrementRequest, limits: Limits): Command {
   const { key, amount, session } = request;
   checkKey(key, limits);
-  return incrementCommand(key, amount, expiryOf(request) ?? keepExpiry, sessionStamp(session));
+  return incrementCommand(key, amount, parseExpiry(request) ?? keepExpiry, parseSessionStamp(session));
 }
 
 export function v1IncrementResponse(reply: Reply): IncrementResponse {
-  const revision = BigInt(checkStamped(reply));
+  const revision = BigInt(checkSessionReply(reply));
   return create(IncrementResponseSchema, { value: sumOf(reply), revision });
 }
 
 export function v1TouchCommand(request: TouchRequest, limits: Limits): Command {
   const { key, session } = request;
   checkKey(key, limits);
-  const expiry = expiryOf(request);
+  const expiry = parseExpiry(request);
   if (!expiry) throw new DcacheError('bad-argument', 'ttl_ms must be greater than 0; use no_ttl to remove the TTL');
-  return touchCommand(key, expiry, sessionStamp(session));
+  return touchCommand(key, expiry, parseSessionStamp(session));
 }
 
 export function v1TouchResponse(reply: Reply): TouchResponse {
   if (reply.type === ReplyType.notFound) return create(TouchResponseSchema);
-  return create(TouchResponseSchema, { touched: true, revision: BigInt(checkStamped(reply)) });
+  return create(TouchResponseSchema, { touched: true, revision: BigInt(checkSessionReply(reply)) });
 }
 
 /** Validates and returns a scan's page size. 0 selects the maximum. */
@@ -61,16 +66,16 @@ export function v1ScanResponse(found: readonly FoundKey[], cursor: string, nowMs
 }
 
 export function v1DeleteManyCommand(request: DeleteManyRequest, limits: Limits): Command {
-  return deleteManyCommand(v1Keys(request.keys, limits), sessionStamp(request.session));
+  return deleteManyCommand(v1Keys(request.keys, limits), parseSessionStamp(request.session));
 }
 
 export function v1DeleteManyResponse(reply: Reply): DeleteManyResponse {
-  checkStamped(reply);
+  checkSessionReply(reply);
   return create(DeleteManyResponseSchema, { deleted: deletedOf(reply) });
 }
 
 /** Converts `ttl_ms` and `no_ttl` to an expiry. Returns undefined if neither is set. */
-function expiryOf({ ttlMs, noTtl }: { readonly ttlMs: bigint; readonly noTtl: boolean }): Expiry | undefined {
+function parseExpiry({ ttlMs, noTtl }: { readonly ttlMs: bigint; readonly noTtl: boolean }): Expiry | undefined {
   const ms = toNumber(ttlMs, 'ttl_ms', maxDurationMs);
   if (noTtl && ms !== 0)
     throw new DcacheError('bad-argument', `ttl_ms is ${ms} and no_ttl is true; set only one of them`);

@@ -1,3 +1,8 @@
+/**
+ * Converts requests of the `dcache.v1.Cache` service to commands, and replies to responses. Invalid requests and failed
+ * writes throw a `DcacheError`.
+ */
+
 import { create } from '@bufbuild/protobuf';
 import { TextSet } from '@dcache/base';
 import { checkReply } from '../check-reply.js';
@@ -61,6 +66,7 @@ import { type GrpcMethods, grpcMethods } from './method.js';
 /** The methods of the service `dcache.v1.Cache`. */
 export const cacheServiceV1: GrpcMethods<typeof Cache> = withFastCodecs(grpcMethods(Cache));
 
+/** Uses handwritten codecs for the frequent calls, and falls back to the protobuf library for unusual messages. */
 function withFastCodecs(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeof Cache> {
   const { batch, get, increment, set } = methods;
   const fastMethods: GrpcMethods<typeof Cache> = {
@@ -110,6 +116,7 @@ export function v1ReadLevel(consistency: Consistency, metadata: string | undefin
   }
 }
 
+/** Validates and returns the keys of a multi-key request. */
 export function v1Keys(keys: readonly Uint8Array[], limits: Limits): readonly Uint8Array[] {
   checkCount(keys.length, 'keys');
   for (const key of keys) checkKey(key, limits);
@@ -117,8 +124,8 @@ export function v1Keys(keys: readonly Uint8Array[], limits: Limits): readonly Ui
 }
 
 export function v1SetCommand(request: SetRequest, limits: Limits): Command {
-  const { key, value, ttlMs, flags, condition } = entryWrite(request, limits);
-  const session = sessionStamp(request.session);
+  const { key, value, ttlMs, flags, condition } = parseEntryWrite(request, limits);
+  const session = parseSessionStamp(request.session);
   return { type: CommandType.set, key, value, ttlMs, flags, condition, session, idempotency: undefined };
 }
 
@@ -134,7 +141,7 @@ export function v1SetManyCommand(request: SetManyRequest, limits: Limits): SetMa
     const keyText = Buffer.from(set.key).toString('latin1');
     if (seenKeys.has(keyText)) throw new DcacheError('bad-argument', `set ${at} writes the same key as an earlier one`);
     seenKeys.add(keyText);
-    return entryWrite(set, limits);
+    return parseEntryWrite(set, limits);
   });
   const maxBytes = limits.maxValueBytes + limits.maxKeyBytes;
   if (bytes > maxBytes)
@@ -142,7 +149,7 @@ export function v1SetManyCommand(request: SetManyRequest, limits: Limits): SetMa
       'too-large',
       `the keys and values total ${bytes} bytes; the limit for one SetMany is ${maxBytes}`,
     );
-  return { type: CommandType.setMany, sets, session: sessionStamp(request.session) };
+  return { type: CommandType.setMany, sets, session: parseSessionStamp(request.session) };
 }
 
 export function v1DeleteCommand(request: DeleteRequest, limits: Limits): Command {
@@ -151,7 +158,7 @@ export function v1DeleteCommand(request: DeleteRequest, limits: Limits): Command
     type: CommandType.delete,
     key: request.key,
     condition: toCondition(request.condition),
-    session: sessionStamp(request.session),
+    session: parseSessionStamp(request.session),
   };
 }
 
@@ -180,13 +187,13 @@ export function v1GetManyResponse(found: readonly (Found | undefined)[], nowMs: 
 }
 
 export function v1SetResponse(reply: Reply): SetResponse {
-  return create(SetResponseSchema, { revision: BigInt(checkStamped(reply)) });
+  return create(SetResponseSchema, { revision: BigInt(checkSessionReply(reply)) });
 }
 
 /** Builds the response to a `SetMany`. The keys have consecutive revisions, and the reply contains the last one. */
 export function v1SetManyResponse(reply: Reply, count: number): SetManyResponse {
   if (reply.type !== ReplyType.ok && reply.count !== undefined) throwSetManyError(reply, reply.count);
-  const lastRevision = checkStamped(reply);
+  const lastRevision = checkSessionReply(reply);
   return create(SetManyResponseSchema, {
     revisions: Array.from({ length: count }, (_, at) => BigInt(lastRevision - count + 1 + at)),
   });
@@ -194,7 +201,7 @@ export function v1SetManyResponse(reply: Reply, count: number): SetManyResponse 
 
 export function v1DeleteResponse(reply: Reply): DeleteResponse {
   if (reply.type === ReplyType.notFound) return create(DeleteResponseSchema);
-  return create(DeleteResponseSchema, { deleted: true, revision: BigInt(checkStamped(reply)) });
+  return create(DeleteResponseSchema, { deleted: true, revision: BigInt(checkSessionReply(reply)) });
 }
 
 export function v1OpenSessionResponse(reply: Reply, ttlMs: number): OpenSessionResponse {
@@ -209,7 +216,7 @@ export function v1CloseSessionResponse(): CloseSessionResponse {
  * Like `checkReply`, but reports session failures with their own error codes. If the session has expired, a client that
  * has sent the write only once can safely resend it.
  */
-export function checkStamped(reply: Reply): number {
+export function checkSessionReply(reply: Reply): number {
   if (reply.type === ReplyType.outOfOrder)
     throw new DcacheError(
       'out-of-order',
@@ -246,19 +253,19 @@ function entryMessage(found: Found, nowMs: number): Entry {
   });
 }
 
-function entryWrite(request: SetRequest, limits: Limits): EntryWrite {
+function parseEntryWrite(request: SetRequest, limits: Limits): EntryWrite {
   checkKey(request.key, limits);
   checkValueBytes(request.value.length, limits);
   return {
     key: request.key,
     value: request.value,
-    ttlMs: ttlOf(request),
+    ttlMs: parseTtl(request),
     flags: 0,
     condition: toCondition(request.condition),
   };
 }
 
-function ttlOf(request: SetRequest): number {
+function parseTtl(request: SetRequest): number {
   const ttlMs = toNumber(request.ttlMs, 'ttl_ms', maxDurationMs);
   if (!request.noTtl) return ttlMs;
   if (ttlMs !== 0) throw new DcacheError('bad-argument', `ttl_ms is ${ttlMs} and no_ttl is true; set only one of them`);
@@ -283,7 +290,7 @@ function toCondition(condition: SetRequest['condition'] | DeleteRequest['conditi
 }
 
 /** Validates and converts a request's optional session stamp. */
-export function sessionStamp(stamp: SessionStampMessage | undefined): SessionStamp | undefined {
+export function parseSessionStamp(stamp: SessionStampMessage | undefined): SessionStamp | undefined {
   if (!stamp) return undefined;
   const session = toNumber(stamp.session, 'session');
   const sequence = toNumber((stamp.ordered ?? stamp).sequence, 'sequence');

@@ -17,7 +17,7 @@ import type {
  * Client codecs for `Get`, `Set`, `Increment` and `Batch` that avoid reflection. The protobuf library would take longer
  * than the rest of a small call. The encoders write the same bytes as the library. The decoders read only the usual
  * encoding: known fields, once each and in order. Every function returns undefined for a message that the library must
- * handle.
+ * handle. The field numbers are those in `dcache/v1/cache.proto`.
  */
 
 /** A protobuf tag is the field number times eight, plus the wire type. */
@@ -71,6 +71,7 @@ export function encodeIncrementRequest({
   return finishMessage();
 }
 
+/** Whether `writeStamp` can encode a stamp: it has no unknown fields, and all its numbers are safe integers. */
 function isPlainStamp({ session, sequence, lowestUnanswered, ordered, $unknown }: SessionStamp): boolean {
   if (ordered && (ordered.$unknown || !isSafeUnsigned(ordered.sequence) || !isSafeUnsigned(ordered.after)))
     return false;
@@ -154,7 +155,9 @@ export function encodeBatchRequest(batch: BatchRequest, codecs: BatchCodecs): Bu
   const messages = calls.map(({ request }) => codecs[request.case!].requestSerialize(request.value as never));
   for (const [at, message] of messages.entries()) {
     const field = batchFields.indexOf(calls[at]!.request.case!) + 1;
-    writer.u8(bytesTag(1)).varint(numberBytes(BigInt(message.length || 1)) + message.length);
+    // Even an empty message has a tag and a length, whereas `numberBytes` counts nothing for 0.
+    const headerBytes = numberBytes(BigInt(message.length || 1));
+    writer.u8(bytesTag(1)).varint(headerBytes + message.length);
     writer.u8(bytesTag(field)).large(message);
   }
   if (session) writeStamp(2, session);
@@ -222,6 +225,7 @@ function readField(reader: ByteReader, bytes: Buffer, tag: number): number {
   return reader.varint();
 }
 
+/** Runs `read` on a message. Returns undefined if the message is malformed, or if `read` leaves bytes unread. */
 function decode<Message>(bytes: Buffer, read: (reader: ByteReader) => Message | undefined): Message | undefined {
   const reader = new ByteReader(bytes);
   try {

@@ -36,7 +36,7 @@ export function readFlat<Name extends string>(
   if (bytes[0] !== field1Tag) return undefined;
   const keyLength = lengthAt(bytes, 1);
   if (keyLength === -1) return undefined;
-  const keyStart = 1 + lengthBytes(keyLength);
+  const keyStart = 1 + varintSize(keyLength);
   const keyEnd = keyStart + keyLength;
   if (keyEnd > bytes.length) return undefined;
   // ASCII is valid UTF-8. Other bytes are left to the library.
@@ -45,7 +45,7 @@ export function readFlat<Name extends string>(
   if (keyEnd === bytes.length) return new FlatRequest(typeName, key, noBytes);
   if (!hasValue || bytes[keyEnd] !== field2Tag) return undefined;
   const valueLength = lengthAt(bytes, keyEnd + 1);
-  const valueStart = keyEnd + 1 + lengthBytes(valueLength);
+  const valueStart = keyEnd + 1 + varintSize(valueLength);
   if (valueLength === -1 || valueStart + valueLength !== bytes.length) return undefined;
   return new FlatRequest(typeName, key, new Uint8Array(bytes.buffer, bytes.byteOffset + valueStart, valueLength));
 }
@@ -54,7 +54,7 @@ export function readFlat<Name extends string>(
 export function writeFlat(value: Uint8Array): Buffer {
   const { length } = value;
   if (length === 0) return Buffer.alloc(0);
-  const start = 1 + lengthBytes(length);
+  const start = 1 + varintSize(length);
   const bytes = length > maxEagerBytes ? lendBuffer(start + length) : Buffer.allocUnsafe(start + length);
   bytes[0] = field1Tag;
   let at = 1;
@@ -82,6 +82,9 @@ function lengthAt(bytes: Uint8Array, at: number): number {
   return -1;
 }
 
-function lengthBytes(length: number): number {
-  return length < 0x80 ? 1 : length < 0x4000 ? 2 : length < 0x20_0000 ? 3 : length < 0x1000_0000 ? 4 : 5;
+function varintSize(length: number): number {
+  if (length < 0x80) return 1;
+  if (length < 0x4000) return 2;
+  if (length < 0x20_0000) return 3;
+  return length < 0x1000_0000 ? 4 : 5;
 }

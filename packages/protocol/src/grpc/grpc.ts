@@ -1,3 +1,5 @@
+/** Builds and converts the messages of the `pb.Cache` service, whose keys are strings. */
+
 import { create } from '@bufbuild/protobuf';
 import { utf8 } from '@dcache/base';
 import { noSuchKey } from '../check-reply.js';

@@ -19,6 +19,7 @@ export function grpcIdentity({ id, cluster }: Pick<NodeStatus, 'id' | 'cluster'>
   return create(IdentifyResponseSchema, { cluster: cluster ? identityDigest(cluster) : '', node: identityDigest(id) });
 }
 
+/** Hashes a cluster ID or node name to 128 bits, so that clients can compare it without learning it. */
 export function identityDigest(name: string): string {
   return createHash('sha256').update(`identity ${name}`).digest('hex').slice(0, 32);
 }

@@ -41,6 +41,7 @@ export function encodeBatchResponse(batch: BatchResponse): Buffer {
   });
   const hasLargeValue = (gets: GetResponse[]) => gets.some(({ entry }) => entry && entry.value.length > smallBytes);
   if (!reads.some(hasLargeValue)) return asBuffer(toBinary(BatchResponseSchema, batch));
+  // Field 1 holds the results of a batch and of a `GetMany`. In a `BatchResult`, `get` is field 1 and `getMany` is 2.
   const parts = batch.results.flatMap((result, at) => {
     if (!hasLargeValue(reads[at]!)) return encodeField(field1Tag, [toBinary(BatchResultSchema, result)]);
     const gets = reads[at]!.flatMap((get) => encodeField(field1Tag, encodeGetParts(get)));
@@ -49,6 +50,7 @@ export function encodeBatchResponse(batch: BatchResponse): Buffer {
   return joinParts(parts);
 }
 
+/** Encodes a `GetResponse` as a list of parts, one of which is the uncopied value. */
 function encodeGetParts({ entry }: GetResponse): Uint8Array[] {
   if (!entry) return [];
   const otherFields = toBinary(EntrySchema, create(EntrySchema, { revision: entry.revision, ttlMs: entry.ttlMs }));

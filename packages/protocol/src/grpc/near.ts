@@ -25,6 +25,7 @@ export interface NearWord {
 export interface NearNews {
   /** The cache's ID, to be passed to `GetNear`. Set in the first message, and 0 afterwards. */
   readonly cache?: number;
+  /** The sequence number of the lease request that this message responds to. */
   readonly ask?: number;
   /** The lease duration in milliseconds, measured from when the request was sent. */
   readonly leaseMs?: number;

@@ -79,7 +79,7 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
     throw new DcacheError('bad-argument', `the request target ${JSON.stringify(target.slice(0, 80))} is not a path`);
   const keyParameter = path === '/' && queryStart !== -1 ? splitKey(target.slice(queryStart)) : undefined;
   const text = keyParameter?.query ?? (queryStart === -1 ? '' : target.slice(queryStart));
-  const query = text === '' ? noParameters : parseQuery(method, text);
+  const query = text === '' ? noParameters : parseQueryCached(method, text);
   const key = decodeKey(keyParameter?.key ?? path.slice(1));
   if (key.length === 0 && method === 'GET')
     throw new DcacheError(
@@ -136,11 +136,11 @@ function splitKey(query: string): { readonly key: string; readonly query: string
   const at = parts.findIndex((part) => part.startsWith('key='));
   if (at === -1) return undefined;
   const [key] = parts.splice(at, 1) as [string];
-  return { key: key.slice(4).replaceAll('+', ' '), query: parts.length === 0 ? '' : `?${parts.join('&')}` };
+  return { key: key.slice('key='.length).replaceAll('+', ' '), query: parts.length === 0 ? '' : `?${parts.join('&')}` };
 }
 
 /** Parses `?add=5`, with an optional `ttl` for a new entry, or `?touch=10m`. */
-function parseUpdate({ add, touch, ttl }: Parameters, headers: HttpHeaders): Update {
+function parseUpdate({ add, touch, ttl }: QueryParameters, headers: HttpHeaders): Update {
   const name = add === undefined ? 'touch' : 'add';
   if ((textOf(headers['content-length']) ?? '0') !== '0' || headers['transfer-encoding'] !== undefined)
     throw new DcacheError('bad-argument', `a request with ${name} must not have a body`);
@@ -209,28 +209,30 @@ function textOf(header: string | readonly string[] | undefined): string | undefi
  * Returns a value's response headers: its revision, type and remaining TTL in milliseconds, if any. Typed values are
  * sandboxed, because an HTML page written by another client could otherwise read and write every key.
  */
-export function httpFoundHeaders(parsedQuery: Found, nowMs: number): Record<string, string | number> {
+export function httpFoundHeaders(found: Found, nowMs: number): Record<string, string | number> {
   const headers = {
-    'content-type': parsedQuery.contentType ?? contentTypeOf(parsedQuery.flags),
-    'content-length': parsedQuery.value.length,
-    etag: formatEtag(parsedQuery.revision),
-    ...(parsedQuery.expiresAtMs === 0 ? {} : { 'dcache-ttl': ttlLeft(parsedQuery.expiresAtMs, nowMs) }),
+    'content-type': found.contentType ?? contentTypeOf(found.flags),
+    'content-length': found.value.length,
+    etag: formatEtag(found.revision),
+    ...(found.expiresAtMs === 0 ? {} : { 'dcache-ttl': ttlLeft(found.expiresAtMs, nowMs) }),
   };
-  if (parsedQuery.contentType === undefined && (parsedQuery.flags & 0xff) === 0) return headers;
+  // The low byte of the flags identifies a common media type.
+  const isUntyped = found.contentType === undefined && (found.flags & 0xff) === 0;
+  if (isUntyped) return headers;
   return { ...headers, 'x-content-type-options': 'nosniff', 'content-security-policy': 'sandbox' };
 }
 
-interface Parameters {
+interface QueryParameters {
   readonly consistency?: string;
   readonly ttl?: string;
   readonly add?: string;
   readonly touch?: string;
 }
 
-const noParameters: Parameters = {};
+const noParameters: QueryParameters = {};
 
 /** The query parameters of each method. */
-const parametersByMethod: Readonly<Record<string, readonly (keyof Parameters)[]>> = {
+const parametersByMethod: Readonly<Record<string, readonly (keyof QueryParameters)[]>> = {
   GET: ['consistency'],
   HEAD: ['consistency'],
   POST: ['ttl', 'add', 'touch'],
@@ -242,12 +244,12 @@ const parametersByMethod: Readonly<Record<string, readonly (keyof Parameters)[]>
  * Caches the last parsed query, because consecutive requests usually repeat it. Parsing a query costs as much as
  * parsing all the headers.
  */
-let lastQuery: { readonly method: string; readonly query: string; readonly found: Parameters } | undefined;
+let lastQuery: { readonly method: string; readonly query: string; readonly parsedQuery: QueryParameters } | undefined;
 
-function parseQuery(method: string, query: string): Parameters {
-  if (lastQuery?.query === query && lastQuery.method === method) return lastQuery.found;
-  const parsedQuery = readQuery(method, query);
-  lastQuery = { method, query, found: parsedQuery };
+function parseQueryCached(method: string, query: string): QueryParameters {
+  if (lastQuery?.query === query && lastQuery.method === method) return lastQuery.parsedQuery;
+  const parsedQuery = parseQuery(method, query);
+  lastQuery = { method, query, parsedQuery };
   return parsedQuery;
 }
 
@@ -255,11 +257,11 @@ function parseQuery(method: string, query: string): Parameters {
  * Parses `query`, including its leading `?`. Unknown parameters are rejected, because ignoring a typo such as `?tll=5s`
  * would store a value that never expires.
  */
-function readQuery(method: string, query: string): Parameters {
+function parseQuery(method: string, query: string): QueryParameters {
   const allowedNames = Object.hasOwn(parametersByMethod, method) ? parametersByMethod[method]! : undefined;
   // The caller reports the unsupported method.
   if (allowedNames === undefined) return noParameters;
-  const parsedQuery: { -readonly [Name in keyof Parameters]: Parameters[Name] } = {};
+  const parsedQuery: { -readonly [Name in keyof QueryParameters]: QueryParameters[Name] } = {};
   for (const [name, value] of new URLSearchParams(query)) {
     const parameterName = allowedNames.find((candidate) => candidate === name);
     if (parameterName === undefined)
@@ -283,13 +285,14 @@ function checkNoParameters(path: string, query: string): void {
     );
 }
 
-function unitWarningOf({ ttl, touch }: Parameters): { readonly unitWarning: string } | undefined {
+function unitWarningOf({ ttl, touch }: QueryParameters): { readonly unitWarning: string } | undefined {
   const text = touch ?? ttl;
   const unitWarning =
     text && missingUnitWarning(`the HTTP parameter ${touch === undefined ? 'ttl' : 'touch'}`, text, usualTtlMs);
   return unitWarning ? { unitWarning } : undefined;
 }
 
+/** Parses a TTL parameter to milliseconds. Returns 0 if it is absent, and `noTtl` for `none`. */
 function parseTtl(text: string | undefined, name = 'ttl'): number {
   if (text === undefined) return 0;
   if (text === 'none') return noTtl;

@@ -25,27 +25,34 @@ export type Dumped =
   | { readonly stream: DumpedStream }
   | { readonly collection: CollectionType; readonly items: readonly Item[] };
 
-const templates = new Map<number, never>();
+const checksumBytes = 8;
+/** The size of the version and the checksum. */
+const footerBytes = 2 + checksumBytes;
+
+/** Only RDB files have hash templates that several values share. */
+const noTemplates = new Map<number, never>();
 
 /** Verifies a DUMP payload and returns a reader for its body, or undefined if the checksum is wrong. */
 export function opened(payload: Uint8Array): PayloadReader | undefined {
-  if (payload.length < 11) return undefined;
+  if (payload.length <= footerBytes) return undefined;
   const bytes = new Uint8Array(payload.buffer, payload.byteOffset, payload.length);
-  const checksum = new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(bytes.length - 8, true);
-  return checksum === crc64(bytes.subarray(0, -8)) ? new PayloadReader(bytes.subarray(0, -10)) : undefined;
+  const checksum = new DataView(bytes.buffer, bytes.byteOffset).getBigUint64(bytes.length - checksumBytes, true);
+  if (checksum !== crc64(bytes.subarray(0, -checksumBytes))) return undefined;
+  return new PayloadReader(bytes.subarray(0, -footerBytes));
 }
 
 /** Calls `visit` with each part of a dumped value. Returns false if the checksum is wrong. Throws a `PayloadError`. */
 export function visitDump(payload: Uint8Array, visit: (part: ValuePart) => void): boolean {
   const reader = opened(payload);
   if (!reader) return false;
-  const isValkey = payload.at(-10)! + 256 * payload.at(-9)! >= valkeyVersion;
+  const version = payload.at(-footerBytes)! + 256 * payload.at(-footerBytes + 1)!;
+  const isValkey = version >= valkeyVersion;
   let type = reader.u8();
   if (type === FileMark.keyMetadata && !isValkey) {
     skipKeyMetadata(reader);
     type = reader.u8();
   }
-  const steps = openValue(reader, type, { isValkey, templates });
+  const steps = openValue(reader, type, { isValkey, templates: noTemplates });
   for (let step = 0; step < steps.count; step++) visit(chargeElement(steps.read(reader, step)));
   if (!reader.isAtEnd) throw new PayloadError('unexpected data after the value');
   return true;

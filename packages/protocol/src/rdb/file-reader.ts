@@ -10,6 +10,10 @@ import { expiryOf, openValue, type ValuePart, type ValueSteps } from './value-re
  *   file     ("REDIS" | version:4 digits, or "VALKEY" | version:3 digits) | record* | 0xff | crc64:u64, since version 5
  *   record   type:u8 | key:string | value, or one of the following marks and its data
  */
+
+/** Record types from this value up are opcodes. Lower ones are value types. */
+const minOpcode = 0xf0;
+
 /** The opcodes of records other than keys. */
 export const FileMark = {
   template: 0xf2,
@@ -20,6 +24,7 @@ export const FileMark = {
   module: 0xf7,
   idleTime: 0xf8,
   frequency: 0xf9,
+  /** An auxiliary field, such as the version of the server that wrote the file. */
   about: 0xfa,
   sizes: 0xfb,
   expiry: 0xfc,
@@ -37,9 +42,11 @@ export interface KeyHead {
 
 /** Receives a file's contents as they are parsed. It may keep the byte arrays that it is given. */
 export interface FileVisitor {
+  /** Starts a key. `add` is then called for each part of its value, followed by `end`. */
   begin(head: KeyHead): void;
   add(part: ValuePart): void;
   end(): void;
+  /** Receives the source code of a function library. */
   library(code: Uint8Array): void;
   /** Reports unsupported content other than keys, such as module state. */
   leaveOut(text: string): void;
@@ -91,6 +98,7 @@ export class RdbFileReader {
     if (!this.#isComplete) throw new PayloadError(this.position === 0 ? 'not an RDB file' : 'unexpected end of file');
   }
 
+  /** Drops the parsed input, appends the pending chunks, and continues parsing. */
   #resume(): void {
     const { position } = this.#reader;
     this.#checksum = crc64(this.#bytes.subarray(0, position), this.#checksum);
@@ -103,7 +111,7 @@ export class RdbFileReader {
   }
 
   /** Retries `read` until enough input has arrived. `read` must therefore finish reading before it has side effects. */
-  *#step<Result>(read: (reader: PayloadReader) => Result): Generator<undefined, Result> {
+  *#readWhenAvailable<Result>(read: (reader: PayloadReader) => Result): Generator<undefined, Result> {
     for (;;) {
       const reader = this.#reader;
       const { position } = reader;
@@ -123,23 +131,31 @@ export class RdbFileReader {
   }
 
   *#readFile(): Generator<undefined, void> {
-    const version = yield* this.#step((reader) => this.#readHeader(reader));
+    const version = yield* this.#readWhenAvailable((reader) => this.#readHeader(reader));
     const readRecord = (reader: PayloadReader): ValueSteps | boolean => this.#readRecord(reader);
-    for (let steps = yield* this.#step(readRecord); steps; steps = yield* this.#step(readRecord)) {
+    for (
+      let steps = yield* this.#readWhenAvailable(readRecord);
+      steps;
+      steps = yield* this.#readWhenAvailable(readRecord)
+    ) {
       if (steps === true) continue;
       const { count, read } = steps;
-      for (let at = 0; at < count; at++) this.#visitor.add(yield* this.#step((reader) => read(reader, at)));
+      for (let at = 0; at < count; at++)
+        this.#visitor.add(yield* this.#readWhenAvailable((reader) => read(reader, at)));
       this.#visitor.end();
     }
     const checksum = crc64(this.#reader.since(0), this.#checksum);
-    const storedChecksum = version < 5 ? 0n : yield* this.#step((reader) => BigInt.asUintN(64, reader.integer(8)));
+    const storedChecksum =
+      version < 5 ? 0n : yield* this.#readWhenAvailable((reader) => BigInt.asUintN(64, reader.integer(8)));
     // The stored checksum is 0 with `rdbchecksum no`.
     if (storedChecksum !== 0n && storedChecksum !== checksum) throw new PayloadError('checksum mismatch');
     this.#isComplete = true;
+    // Only the 40-character marker may follow. Test one more byte to detect anything after it.
     while (replicationMark.test(fromLatin1(this.#bytes.subarray(this.#reader.position).subarray(0, 41)))) yield;
     throw new PayloadError(`unexpected data after the RDB end marker, as in an append-only file (AOF); ${aofAdvice}`);
   }
 
+  /** Reads the file's signature and returns its format version. */
   #readHeader(reader: PayloadReader): number {
     const [, redis, valkey] = /^(?:REDIS(\d{4})|VALKEY(\d{3}))$/.exec(fromLatin1(reader.take(9))) ?? [];
     if (redis === undefined && valkey === undefined) throw new PayloadError('not an RDB file');
@@ -151,7 +167,7 @@ export class RdbFileReader {
   #readRecord(reader: PayloadReader): ValueSteps | boolean {
     const type = reader.u8();
     if (type === FileMark.end) return false;
-    if (type >= 0xf0) {
+    if (type >= minOpcode) {
       this.#readMark(reader, type);
       return true;
     }

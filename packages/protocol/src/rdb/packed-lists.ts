@@ -30,7 +30,10 @@ export function decodeListpack(reader: PayloadReader): Uint8Array[] {
  * size in each multi-byte range. Redis 8.8 and Valkey 9.1 do not.
  */
 function backlenSize(size: number): number {
-  return size < 2 ** 7 ? 1 : size < 2 ** 14 ? 2 : size < 2 ** 21 ? 3 : size < 2 ** 28 ? 4 : 5;
+  if (size < 2 ** 7) return 1;
+  if (size < 2 ** 14) return 2;
+  if (size < 2 ** 21) return 3;
+  return size < 2 ** 28 ? 4 : 5;
 }
 
 /** Encodes a backlen: the size stored after each element, so that a listpack can be traversed backwards. */
@@ -79,7 +82,16 @@ function encodeString(value: Uint8Array): readonly Uint8Array[] {
   return [header, value];
 }
 
-/** Reads the element that starts with `firstByte`. Also returns its encoded size, excluding the backlen. */
+/**
+ * Reads the element that starts with `firstByte`. Also returns its encoded size, excluding the backlen.
+ *
+ *   0xxxxxxx   7-bit unsigned integer
+ *   10xxxxxx   string with a 6-bit length
+ *   110xxxxx   13-bit signed integer
+ *   1110xxxx   string with a 12-bit length
+ *   0xf0       string with a 32-bit length
+ *   0xf1-0xf4  signed integer of 2, 3, 4 or 8 bytes
+ */
 function readListpackElement(reader: PayloadReader, firstByte: number): readonly [Uint8Array, bytes: number] {
   if (firstByte < 0x80) return [toDecimal(firstByte), 1];
   if (firstByte < 0xc0) return [reader.take(firstByte & 0x3f), 1 + (firstByte & 0x3f)];
@@ -105,6 +117,7 @@ export function decodeZiplist(reader: PayloadReader): Uint8Array[] {
   reader.take(10);
   const elements: Uint8Array[] = [];
   for (let firstByte = reader.u8(); firstByte !== endMarker; firstByte = reader.u8()) {
+    // Skip the previous element's length: either one byte, or 0xfe followed by four bytes.
     if (firstByte === 0xfe) reader.take(4);
     const encoding = reader.u8();
     elements.push(chargeElement(readZiplistElement(reader, encoding)));
@@ -112,6 +125,10 @@ export function decodeZiplist(reader: PayloadReader): Uint8Array[] {
   return elements;
 }
 
+/**
+ * Reads the element that starts with `firstByte`. Below 0xc0, it is a string with a length of 6, 14 or 32 bits. The
+ * bytes 0xf1 to 0xfd stand for the integers 0 to 12. The other valid bytes give the size of an integer that follows.
+ */
 function readZiplistElement(reader: PayloadReader, firstByte: number): Uint8Array {
   if (firstByte < 0x40) return reader.take(firstByte);
   if (firstByte < 0x80) return reader.take(((firstByte & 0x3f) << 8) | reader.u8());

@@ -27,6 +27,9 @@ function toSafeNumber(value: bigint): number {
   return Number(value);
 }
 
+/** The first byte of a 64-bit length. */
+const length64Prefix = 0x81;
+
 /** Three bytes of LZF expand to at most 264. */
 const maxExpansion = 88;
 
@@ -124,7 +127,7 @@ export class PayloadReader {
 
   /** Reads a length of up to 64 bits, such as half of a stream ID. */
   wideLength(): bigint {
-    if (this.#bytes[this.#at] === 0x81) {
+    if (this.#bytes[this.#at] === length64Prefix) {
       this.u8();
       return this.wide();
     }
@@ -133,6 +136,7 @@ export class PayloadReader {
     return BigInt(length);
   }
 
+  /** Reads a string. The special encodings 0 to 2 are integers of 1, 2 or 4 bytes, and 3 is LZF-compressed data. */
   string(): Uint8Array {
     const { length, encoding } = this.#readLengthPrefix();
     if (encoding === undefined) return this.take(length);
@@ -168,6 +172,10 @@ export class PayloadReader {
     return this.#at - count;
   }
 
+  /**
+   * Reads a length prefix. Its top two bits select a length of 6 bits (0), 14 bits (1), or 32 or 64 bits (2), or a
+   * special string encoding (3).
+   */
   #readLengthPrefix(): { readonly length: number; readonly encoding?: number } {
     const first = this.u8();
     const rest = first & 0x3f;
@@ -177,7 +185,7 @@ export class PayloadReader {
       case 1:
         return { length: rest * 256 + this.u8() };
       case 2:
-        return { length: this.big(first === 0x81 ? 8 : 4) };
+        return { length: this.big(first === length64Prefix ? 8 : 4) };
       default:
         return { length: 0, encoding: rest };
     }
@@ -197,6 +205,8 @@ function decompressLzf(compressedData: Uint8Array, bytes: number): Uint8Array {
   };
   while (from < compressedData.length) {
     const control = next();
+    // If the top three bits are 0, `control + 1` literal bytes follow. Otherwise they hold the length of a
+    // back-reference, which continues in the next byte if they are all set.
     if (control < 32) {
       if (from + control >= compressedData.length || to + control >= bytes) throw truncatedError();
       for (let count = 0; count <= control; count++) result[to++] = compressedData[from++]!;

@@ -1,10 +1,15 @@
+/** Encodes the primitives of Redis's RDB and DUMP formats. */
+
 import { concatBytes } from '@dcache/base';
 import { crc64 } from './crc64.js';
 
 /** Redis 5 and later read this version of the format. */
 const version = 9;
 
-/** Encodes an RDB length, which is also used for plain numbers. */
+/**
+ * Encodes an RDB length, which is also used for plain numbers. The first byte selects the width: 6 bits (`00xxxxxx`),
+ * 14 bits (`01xxxxxx`), 32 bits (0x80) or 64 bits (0x81).
+ */
 export function lengthBytes(length: number | bigint): Uint8Array {
   if (length < 64) return Uint8Array.of(Number(length));
   if (length < 16_384) return Uint8Array.of(0x40 | (Number(length) >> 8), Number(length) & 0xff);

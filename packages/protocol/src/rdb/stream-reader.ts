@@ -27,7 +27,9 @@ import { orUnreadable, PayloadError, PayloadReader, type Unreadable } from './pa
  * `count | count x id:16 bytes`.
  */
 export const streamTypes = { old: 15, current: 19, withActivity: 21, withProducers: 26, withReleased: 27 } as const;
+/** The entry flag for a deleted entry. */
 const deletedFlag = 1;
+/** The entry flag for an entry that uses the field names at the start of its node. */
 export const sameFields = 2;
 
 export interface DumpedEntry {
@@ -73,11 +75,11 @@ export class StreamReader {
     this.#type = type;
   }
 
-  node(reader: PayloadReader): StreamPart | Unreadable {
+  readNode(reader: PayloadReader): StreamPart | Unreadable {
     const start = reader.position;
     const key = reader.string();
     const part = reader.part();
-    const entries = orUnreadable(() => readNode(key, part));
+    const entries = orUnreadable(() => decodeNode(key, part));
     if ('fault' in entries) return entries;
     for (const { id } of entries) {
       if (id <= this.#highestId) return { fault: 'stream IDs are out of order' };
@@ -87,7 +89,7 @@ export class StreamReader {
     return { entries, raw: reader.since(start) };
   }
 
-  end(reader: PayloadReader): StreamPart | Unreadable {
+  readEnd(reader: PayloadReader): StreamPart | Unreadable {
     const faults: string[] = [];
     const start = reader.position;
     const type = this.#type;
@@ -95,47 +97,54 @@ export class StreamReader {
     if (reader.length() !== this.#entryCount) faults.push('the stream length does not match the number of entries');
     const lastId = readId(reader);
     if (this.#highestId > lastId) faults.push('an entry ID exceeds the last ID of the stream');
+    // Skip the first ID.
     if (!isOld) readId(reader);
     const highestDeletedId = isOld ? 0n : readId(reader);
     const metadata = { lastId, highestDeletedId, added: isOld ? this.#entryCount : reader.length() };
     const groups = reader.many((): DumpedGroup => {
       const name = reader.string();
-      const last = readId(reader);
-      const entriesRead = isOld ? this.#estimateEntriesRead(lastId, last) : entriesReadOf(reader.wideLength());
-      return { name, lastId: last, read: entriesRead, ...readConsumers(reader, type, faults) };
+      const lastDeliveredId = readId(reader);
+      const entriesRead = isOld
+        ? this.#estimateEntriesRead(lastId, lastDeliveredId)
+        : entriesReadOf(reader.wideLength());
+      return { name, lastId: lastDeliveredId, read: entriesRead, ...readConsumers(reader, type, faults) };
     });
     if (new TextSet(groups.map(({ name }) => fromLatin1(name))).size < groups.length)
       faults.push('duplicate consumer group');
-    const hasProducers = type >= streamTypes.withProducers && countProducers(reader) > 0;
+    const hasProducers = type >= streamTypes.withProducers && skipProducers(reader) > 0;
     if (faults.length > 0) return { fault: faults[0]! };
     return { end: { about: metadata, groups, hasProducers }, type, raw: reader.since(start) };
   }
 
   /**
-   * Estimates the entries-read counter for a group whose last delivered ID is `start`. Entries may have been deleted,
-   * so it is known only at the start or end of the stream, and otherwise undefined.
+   * Estimates a group's entries-read counter. Entries may have been deleted, so it is known only at the start or end of
+   * the stream, and otherwise undefined.
    */
-  #estimateEntriesRead(last: StreamId, start: StreamId): number | undefined {
-    if (this.#entryCount === 0 || start < this.#firstId) return 0;
-    if (start === last) return this.#entryCount;
-    return start === this.#firstId ? 1 : undefined;
+  #estimateEntriesRead(lastId: StreamId, lastDeliveredId: StreamId): number | undefined {
+    if (this.#entryCount === 0 || lastDeliveredId < this.#firstId) return 0;
+    if (lastDeliveredId === lastId) return this.#entryCount;
+    return lastDeliveredId === this.#firstId ? 1 : undefined;
   }
 }
 
 const readId = (reader: PayloadReader): StreamId => idOf(reader.wideLength(), reader.wideLength());
 const readRawId = (reader: PayloadReader): StreamId => idOf(reader.wide(), reader.wide());
 
-/** `duration | size | count | count x (producer:string | count | count x (its id:string | id)) | added | duplicates` */
-function countProducers(reader: PayloadReader): number {
+/**
+ * Skips the producer IDs and returns the number of producers:
+ * `duration | size | count | count x (producer:string | count | count x (its id:string | id)) | added | duplicates`
+ */
+function skipProducers(reader: PayloadReader): number {
   // Skip the duration and size, which are two lengths, just like an ID.
   readId(reader);
   const { length } = reader.many(() => [reader.string(), reader.many(() => [reader.string(), readId(reader)])]);
+  // Skip the two counters in the same way.
   readId(reader);
   return length;
 }
 
 /** Decodes a stream node's listpack, skipping deleted entries. Entry IDs are relative to the ID in `key`. */
-function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] {
+function decodeNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] {
   if (key.length !== 16) throw new PayloadError('a stream ID must be 16 bytes');
   const first = readRawId(new PayloadReader(key));
   const elements = decodeListpack(part).values();
@@ -154,8 +163,10 @@ function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] 
     for (let remaining = count; remaining > 0n; remaining--) values.push(next());
     return values;
   };
+  // The live entries plus the deleted ones.
   const count = readInteger() + readInteger();
   const fieldNames = readElements(readInteger());
+  // Skip the 0 that ends the header.
   readInteger();
   const entries: DumpedEntry[] = [];
   for (let remaining = count; remaining > 0n; remaining--) {
@@ -165,6 +176,7 @@ function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] 
     const id = idOf(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
     const fields =
       (flags & sameFields) === 0 ? readElements(2n * readInteger()) : fieldNames.flatMap((name) => [name, next()]);
+    // Skip the entry's element count.
     readInteger();
     if ((flags & deletedFlag) === 0) entries.push({ id, fields });
   }
@@ -172,6 +184,7 @@ function readNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] 
   return entries;
 }
 
+/** Reads a group's pending entries and consumers. Appends any inconsistencies to `faults`. */
 function readConsumers(
   reader: PayloadReader,
   type: number,
@@ -205,6 +218,7 @@ function readConsumers(
   return { pending, consumers };
 }
 
+/** Converts a group's entries-read counter. Redis writes -1 if it is unknown, which reads as 2^64 - 1. */
 function entriesReadOf(entriesRead: bigint): number | undefined {
   return entriesRead > Number.MAX_SAFE_INTEGER ? undefined : Number(entriesRead);
 }

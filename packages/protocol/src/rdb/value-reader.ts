@@ -8,6 +8,33 @@ import { type StreamPart, StreamReader, streamTypes } from './stream-reader.js';
 /** The types that this server writes. Redis reads them, although it packs small collections itself. */
 export const ValueType = { string: 0, list: 1, set: 2, hash: 4, sortedSet: 5, timedHash: 24 } as const;
 
+/** The other RDB value types, apart from streams. A timed hash has expiry times for its fields. */
+const RdbType = {
+  sortedSetWithTextScores: 3,
+  module: 7,
+  hashZipmap: 9,
+  listZiplist: 10,
+  setIntset: 11,
+  sortedSetZiplist: 12,
+  hashZiplist: 13,
+  quicklistOfZiplists: 14,
+  hashListpack: 16,
+  sortedSetListpack: 17,
+  quicklist: 18,
+  setListpack: 20,
+  previewTimedHash: 22,
+  previewTimedHashListpack: 23,
+  timedHashListpack: 25,
+  array: 28,
+  inlineTemplateListpack: 29,
+  sharedTemplateListpack: 30,
+  inlineTemplateHash: 31,
+  sharedTemplateHash: 32,
+} as const;
+
+/** The first type that has a different meaning in Valkey than in Redis. */
+const valkeyTimedHash = 22;
+
 /**
  * A value, or a piece of it. List elements are stored as item values. A hash field's score is its expiry time, or 0.
  * `foreign` describes a value of an unsupported type.
@@ -54,25 +81,25 @@ const listNode = nestedReader((part) => listOf(decodeListpack(part)));
 const elementReaders: Readonly<Record<number, Read>> = {
   [ValueType.list]: (reader) => listOf([reader.string()]),
   [ValueType.set]: (reader) => setOf([reader.string()]),
-  3: (reader) => sortedSetOf([item(reader.string(), undefined, readTextScore(reader))]),
+  [RdbType.sortedSetWithTextScores]: (reader) => sortedSetOf([item(reader.string(), undefined, readTextScore(reader))]),
   [ValueType.hash]: (reader) => hashOf([item(reader.string(), reader.string())]),
   [ValueType.sortedSet]: (reader) => sortedSetOf([item(reader.string(), undefined, reader.double())]),
-  14: nestedReader((part) => listOf(decodeZiplist(part))),
+  [RdbType.quicklistOfZiplists]: nestedReader((part) => listOf(decodeZiplist(part))),
   // A quicklist: each node is either one large element or a listpack.
-  18: (reader) => (reader.length() === 1 ? listOf([reader.string()]) : listNode(reader)),
+  [RdbType.quicklist]: (reader) => (reader.length() === 1 ? listOf([reader.string()]) : listNode(reader)),
 };
 
 /** Readers for the RDB types that are decoded in a single step. */
 const singleStepReaders: Readonly<Record<number, Read>> = {
-  7: (reader) => ({ foreign: `a value of the module type ${skipModule(reader)}` }),
-  9: nestedReader((part) => hashOf(pairItems(decodeZipmap(part)))),
-  10: nestedReader((part) => listOf(decodeZiplist(part))),
-  11: nestedReader((part) => setOf(decodeIntset(part))),
-  12: nestedReader((part) => sortedSetOf(itemsWithScores(decodeZiplist(part)))),
-  13: nestedReader((part) => hashOf(pairItems(decodeZiplist(part)))),
-  16: nestedReader((part) => hashOf(pairItems(decodeListpack(part)))),
-  17: nestedReader((part) => sortedSetOf(itemsWithScores(decodeListpack(part)))),
-  20: nestedReader((part) => setOf(decodeListpack(part))),
+  [RdbType.module]: (reader) => ({ foreign: `a value of the module type ${skipModule(reader)}` }),
+  [RdbType.hashZipmap]: nestedReader((part) => hashOf(pairItems(decodeZipmap(part)))),
+  [RdbType.listZiplist]: nestedReader((part) => listOf(decodeZiplist(part))),
+  [RdbType.setIntset]: nestedReader((part) => setOf(decodeIntset(part))),
+  [RdbType.sortedSetZiplist]: nestedReader((part) => sortedSetOf(itemsWithScores(decodeZiplist(part)))),
+  [RdbType.hashZiplist]: nestedReader((part) => hashOf(pairItems(decodeZiplist(part)))),
+  [RdbType.hashListpack]: nestedReader((part) => hashOf(pairItems(decodeListpack(part)))),
+  [RdbType.sortedSetListpack]: nestedReader((part) => sortedSetOf(itemsWithScores(decodeListpack(part)))),
+  [RdbType.setListpack]: nestedReader((part) => setOf(decodeListpack(part))),
 };
 
 /** Reads a value's header and returns the steps that read the rest. Throws a `PayloadError`. */
@@ -80,13 +107,14 @@ export function openValue(reader: PayloadReader, type: number, context: ValueCon
   if (type === ValueType.string) return stringSteps;
   if (elementReaders[type]) return { count: reader.length(), read: elementReaders[type] };
   if (singleStepReaders[type]) return singleStep(singleStepReaders[type]);
-  const steps = context.isValkey && type >= 22 ? openValkeyValue(reader, type) : openRedisValue(reader, type, context);
+  const steps =
+    context.isValkey && type >= valkeyTimedHash ? openValkeyValue(reader, type) : openRedisValue(reader, type, context);
   if (!steps) throw new PayloadError(`value type ${type} is not supported and cannot be skipped`);
   return steps;
 }
 
 function openValkeyValue(header: PayloadReader, type: number): ValueSteps | undefined {
-  if (type !== 22) return undefined;
+  if (type !== valkeyTimedHash) return undefined;
   // -1 means never.
   const timeOf = (time: bigint): number => (time === -1n ? 0 : expiryOf(time));
   return {
@@ -111,13 +139,13 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
       const nodeCount = header.length();
       return {
         count: nodeCount + 1,
-        read: (reader, step) => (step < nodeCount ? stream.node(reader) : stream.end(reader)),
+        read: (reader, step) => (step < nodeCount ? stream.readNode(reader) : stream.readEnd(reader)),
       };
     }
-    // Types 22 and 23 come from Redis 7.4 previews, and do not start with the earliest expiry time.
-    case 22:
+    // The types from previews of Redis 7.4 do not start with the earliest expiry time.
+    case RdbType.previewTimedHash:
     case ValueType.timedHash: {
-      const earliestExpiryMs = type === 22 ? 1 : header.time();
+      const earliestExpiryMs = type === RdbType.previewTimedHash ? 1 : header.time();
       const read: Read = (reader) => {
         const offset = reader.length();
         return hashOf([
@@ -126,11 +154,12 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
       };
       return { count: header.length(), read };
     }
-    case 23:
-    case 25:
-      if (type === 25) header.take(8);
+    case RdbType.previewTimedHashListpack:
+    case RdbType.timedHashListpack:
+      // Skip the earliest expiry time.
+      if (type === RdbType.timedHashListpack) header.take(8);
       return singleStep(nestedReader((part) => hashOf(itemsWithExpiry(decodeListpack(part)))));
-    case 28: {
+    case RdbType.array: {
       const count = header.length();
       // The next insertion index.
       if (header.length() === 1) header.wideLength();
@@ -140,11 +169,11 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
       };
       return { count, read };
     }
-    // Hashes that use a template. Types 29 and 31 contain the template inline, while 30 and 32 refer to it by ID. A
-    // listpack of values starts with the ID.
-    case 29:
-    case 30: {
-      const inlineFields = type === 29 ? readInlineTemplate(header) : undefined;
+    // Hashes whose field names come from a template, which is either inline or identified by its ID. A listpack of
+    // values starts with the ID.
+    case RdbType.inlineTemplateListpack:
+    case RdbType.sharedTemplateListpack: {
+      const inlineFields = type === RdbType.inlineTemplateListpack ? readInlineTemplate(header) : undefined;
       return singleStep(
         nestedReader((part) => {
           const [id, ...values] = decodeListpack(part);
@@ -154,9 +183,9 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
         }),
       );
     }
-    case 31:
-    case 32: {
-      const fields = type === 31 ? readInlineTemplate(header) : template(header.length());
+    case RdbType.inlineTemplateHash:
+    case RdbType.sharedTemplateHash: {
+      const fields = type === RdbType.inlineTemplateHash ? readInlineTemplate(header) : template(header.length());
       return { count: fields.length, read: (reader, step) => hashOf([item(fields[step]!, reader.string())]) };
     }
     default:

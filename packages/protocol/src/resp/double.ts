@@ -28,6 +28,7 @@ export function parseAnyDouble(text: string): number | undefined {
 export function parseDouble(text: string): number | undefined {
   const value = parseAnyDouble(text);
   if (value === undefined || (value !== 0 && Number.isFinite(value))) return value;
+  // The result is 0 or infinite. If the text has a nonzero digit, the cause is underflow or overflow.
   const [, digits = ''] = decimal.exec(text) ?? hexadecimal.exec(text) ?? [];
   return /[^0.]/.test(digits) ? undefined : value;
 }

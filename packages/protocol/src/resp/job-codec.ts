@@ -15,7 +15,7 @@ import { encodeRespReply } from './reply-writer.js';
  *   results   nonce:u64 | number:varint | isEnd:u8 | count:varint | count x (job:varint | result)
  *   result    4:u8 | lacksScript:u8 | neededBytes:varint | revision:varint | count:varint | count x revision:varint
  *             | count:varint | count x outcome    or    2:u8 | code:text | message:text (the job has failed)
- *   outcome   tag:u8 | what `Tag` describes
+ *   outcome   tag:u8 | a payload that depends on the tag (see `writeOutcome`)
  *
  * `results` is also the content of a receipt in the log.
  */
@@ -53,6 +53,7 @@ export interface RemoteJob {
 }
 
 export interface JobRequest {
+  /** The request's sequence number, which its results repeat. */
   readonly number: number;
   /** The term of the leader that the request is addressed to. */
   readonly term: number;
@@ -77,6 +78,10 @@ export interface JobResult {
   readonly revisions?: readonly number[] | undefined;
 }
 
+/**
+ * Results for the request that `nonce` and `number` identify. `Version` is each client's RESP version, which is needed
+ * only for encoding.
+ */
 export interface JobResults<Version = unknown> {
   readonly nonce: number;
   readonly number: number;
@@ -98,6 +103,7 @@ const Tag = {
   nil: 8,
   simple: 9,
 } as const;
+/** `failed` must equal `Tag.fault`, because `writeOutcome` also encodes the error of a failed job. */
 const ResultTag = { failed: 2, steps: 4 } as const;
 const jobFormat = 3;
 

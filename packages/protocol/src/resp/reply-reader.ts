@@ -3,6 +3,7 @@ import { Kind } from './reply-kind.js';
 import { ServerError, type ServerReply, toReply } from './server-reply.js';
 
 const lineFeed = 0x0a;
+const letterT = 0x74;
 const noBytes = Buffer.alloc(0);
 
 /** An array, set or map that is still waiting for elements. */
@@ -37,6 +38,7 @@ export class ReplyReader {
     this.#maxBytes = maxBytes;
   }
 
+  /** Adds received bytes. Call `next` until it returns undefined before you push another chunk. */
   push(chunk: Buffer): void {
     if (this.#pendingBytes === 0) {
       this.#bytes = chunk;
@@ -96,6 +98,7 @@ export class ReplyReader {
     return this.#bytesToSkip === 0 ? null : this.#awaitInput(0);
   }
 
+  /** Reads a scalar, or opens an aggregate and returns its still empty `items`. Undefined if more input is needed. */
   #readElement(): ServerReply | undefined {
     if (this.#bytesToSkip > 0) return this.#skip();
     const bytes = this.#bytes;
@@ -142,7 +145,7 @@ export class ReplyReader {
       case Kind.null:
         return null;
       case Kind.boolean:
-        return bytes[at + 1] === 0x74;
+        return bytes[at + 1] === letterT;
       case Kind.double: {
         // Keep the original text, because Redis versions format doubles differently.
         const text = bytes.toString('latin1', at + 1, end - 1);
@@ -177,7 +180,8 @@ function buildAggregate({ kind, items }: PartialAggregate): ServerReply {
 }
 
 function doubleOf(text: string): number {
-  return /^-?inf/.test(text) ? (text[0] === '-' ? -1 : 1) * Number.POSITIVE_INFINITY : Number(text);
+  if (!/^-?inf/.test(text)) return Number(text);
+  return text[0] === '-' ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
 }
 
 /** Parses a decimal integer. The result is exact only if it is a safe integer. */

@@ -1,10 +1,14 @@
 import type { RequestArguments } from './server-reply.js';
 
+/** An upper bound for the type byte, length and line breaks of an array or bulk string. */
+const maxFramingBytes = 16;
+
 /** Encodes a command as a RESP array of bulk strings. */
 export function requestBytes(args: RequestArguments): Buffer {
-  let length = 16;
-  for (const arg of args) length += 16 + (typeof arg === 'string' ? 3 * arg.length : arg.length);
-  const bytes = Buffer.allocUnsafe(length);
+  let capacity = maxFramingBytes;
+  // A UTF-16 code unit takes at most three bytes in UTF-8.
+  for (const arg of args) capacity += maxFramingBytes + (typeof arg === 'string' ? 3 * arg.length : arg.length);
+  const bytes = Buffer.allocUnsafe(capacity);
   let at = bytes.write(`*${args.length}\r\n`, 'latin1');
   for (const arg of args) {
     const isText = typeof arg === 'string';

@@ -55,6 +55,9 @@ const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const star = 0x2a;
 const dollar = 0x24;
+const doubleQuote = 0x22;
+const singleQuote = 0x27;
+const backslash = 0x5c;
 
 /**
  * Splits a stream of bytes into commands, which are arrays of arguments or inline commands (the RESP specification).
@@ -66,7 +69,7 @@ const dollar = 0x24;
  */
 export class RespRequestReader {
   readonly #limits: RespRequestLimits;
-  /** Set until the client is authenticated. */
+  /** Set while the client is not authenticated, which imposes much lower limits. */
   isStranger = false;
   #bytes: Uint8Array = new Uint8Array();
   /** The backing buffer and offset of `#bytes`, for creating views. `subarray` is slower and may return a `Buffer`. */
@@ -343,13 +346,13 @@ export function splitLine(line: Uint8Array): readonly Uint8Array[] | undefined {
     if (at >= line.length) return words;
     const word: number[] = [];
     while (at < line.length && !isBlank(line[at]!)) {
-      const quote = line[at]!;
-      if (quote !== 0x22 && quote !== 0x27) {
-        word.push(quote);
+      const byte = line[at]!;
+      if (byte !== doubleQuote && byte !== singleQuote) {
+        word.push(byte);
         at++;
         continue;
       }
-      at = readQuoted(line, at + 1, quote, word);
+      at = readQuoted(line, at + 1, byte, word);
       // A space must follow a closing quote.
       if (at === -1 || (at < line.length && !isBlank(line[at]!))) return undefined;
     }
@@ -362,14 +365,14 @@ function readQuoted(line: Uint8Array, from: number, quote: number, word: number[
   for (let at = from; at < line.length; at++) {
     const byte = line[at]!;
     if (byte === quote) return at + 1;
-    if (byte !== 0x5c || at + 1 >= line.length) {
+    if (byte !== backslash || at + 1 >= line.length) {
       word.push(byte);
       continue;
     }
     const next = line[at + 1]!;
-    if (quote === 0x27) {
-      if (next === 0x27) at++;
-      word.push(next === 0x27 ? next : byte);
+    if (quote === singleQuote) {
+      if (next === singleQuote) at++;
+      word.push(next === singleQuote ? next : byte);
       continue;
     }
     const hex = /^x([0-9a-fA-F]{2})$/.exec(String.fromCharCode(...line.subarray(at + 1, at + 4)));

@@ -4,7 +4,7 @@
  */
 
 import { checkReply, librariesKey, ReplyType, RespError } from '@dcache/protocol/commands';
-import { replaceLibraries } from '@dcache/state';
+import { replaceLibrariesCommand } from '@dcache/state';
 import type { RespServer } from '../command/command.js';
 import { limitName } from '../shared/encodings.js';
 import { FunctionLibraries } from '../shared/function-libraries.js';
@@ -87,7 +87,7 @@ async function write(settings: Settings, { cache }: RespServer): Promise<void> {
     const current = FunctionLibraries.decode(found?.value);
     if (settings.every(([name, text]) => current.settings.get(name) === text)) return;
     const value = new FunctionLibraries(current.all, [...current.settings, ...settings]).encode();
-    const reply = await cache.write(replaceLibraries(value, found?.revision));
+    const reply = await cache.write(replaceLibrariesCommand(value, found?.revision));
     if (reply.type === ReplyType.preconditionFailed) continue;
     checkReply(reply.results?.[0] ?? reply);
     // Wait until the write is applied locally, because a follower may get the reply first.

@@ -1,6 +1,6 @@
 import { CollectionType, TextSet } from '@dcache/base';
 import { type Command, CommandType, ExpiryType, ItemsOperationType, UpdateType } from '@dcache/protocol/commands';
-import { changedKeysOf, fewItems, movedItems, nameOf } from '@dcache/state';
+import { changedKeysOf, estimateMovedItems, maxUnpreparedItems, nameOf } from '@dcache/state';
 import { keysIn } from '../syntax/key-places.js';
 import { estimateReplyBytes } from './reads.js';
 import { mayNeedTask, type Step } from './step.js';
@@ -167,5 +167,8 @@ function expiresLater(write: Command, nowMs: number): boolean {
 /** Whether the leader prepares this write in advance. Earlier writes in the same batch would invalidate that work. */
 function needsPreparation({ write, owner }: Step): boolean {
   if (write?.type !== CommandType.update || write.update.type !== UpdateType.items) return false;
-  return movedItems(owner.client.server.cache.store, write.key, write.update, fewItems) > fewItems;
+  return (
+    estimateMovedItems(owner.client.server.cache.store, write.key, write.update, maxUnpreparedItems) >
+    maxUnpreparedItems
+  );
 }

@@ -30,11 +30,11 @@ test('for notifications, replaced writes stay in the log, up to their limit', ()
   const key = utf8('k');
   const set = (length: number) =>
     ({ type: CommandType.set, key, value: new Uint8Array(length), ttlMs: noTtl, flags: 0 }) as const;
-  for (const [tellsEach, lengths] of [
+  for (const [reportsEachWrite, lengths] of [
     [true, [1, 2, 3]],
     [false, [3]],
   ] as const) {
-    const overlay = new Overlay(() => undefined, 1_000, new Store(), { tellsEach });
+    const overlay = new Overlay(() => undefined, 1_000, new Store(), { reportsEachWrite });
     for (const length of [1, 100_000, 2, 3]) overlay.apply({ ...set(length), ttlMs: 0 });
     assert.deepEqual(overlay.writes, lengths.map(set));
   }
@@ -72,8 +72,8 @@ test('the log gets the changes of collections in their order, and not those that
 
 test('consecutive items for one collection become one write, unless clients are notified of each', () => {
   const fields = Array.from({ length: 1_000 }, (_, at) => `field ${at}`);
-  const written = (tellsEach: boolean): readonly (readonly string[])[] => {
-    const overlay = new Overlay(() => undefined, 1_000, new Store(), { tellsEach });
+  const written = (reportsEachWrite: boolean): readonly (readonly string[])[] => {
+    const overlay = new Overlay(() => undefined, 1_000, new Store(), { reportsEachWrite });
     for (const field of fields) overlay.apply(hset('h', field));
     return overlay.writes.map((write) => {
       const { items } = (write as unknown as { update: { operation: { items: Item[] } } }).update.operation;
@@ -96,9 +96,9 @@ test('the joined writes of lists have the effect of the single commands', () => 
     fc.tuple(fc.constantFrom('copy', 'rpoplpush'), key, key),
     fc.tuple(fc.constant('ltrim'), key, fc.constantFrom('0', '1'), fc.constantFrom('-1', '-2')),
   );
-  const run = (all: readonly (readonly string[])[], tellsEach: boolean) => {
+  const run = (all: readonly (readonly string[])[], reportsEachWrite: boolean) => {
     const content = new CacheContent({});
-    const overlay = new Overlay(() => undefined, 1_000, content.store, { tellsEach });
+    const overlay = new Overlay(() => undefined, 1_000, content.store, { reportsEachWrite });
     const entries = { find: overlay.find, apply: (command) => overlay.apply(command) } as Entries;
     content.store.attempt(() => {
       for (const one of all)

@@ -3,7 +3,7 @@
  * (docs/design/commands.md#large-commands).
  */
 import { DcacheError, isUnknownOutcome, RespError, type RespReply } from '@dcache/protocol/commands';
-import { maxReadBytes, tooManyBytes } from '@dcache/state';
+import { maxReadBytes, readLimitError } from '@dcache/state';
 import type { Arguments, Division } from '../command/command.js';
 import { replyMemoryBytes } from '../node/reply-bytes.js';
 import { encodeIfLarge } from './listing.js';
@@ -27,7 +27,7 @@ export async function runInSlices(step: Step, { from, to, isCounted, check }: Di
     const list = sliceAt(at);
     const head = isCounted ? [...args.slice(0, from - 1), Buffer.from(`${list.length}`)] : args.slice(0, from);
     try {
-      if (bytes > maxReadBytes) throw tooManyBytes();
+      if (bytes > maxReadBytes) throw readLimitError();
       replies.push(await runSlice(step, [...head, ...list, ...args.slice(to)]));
     } catch (error) {
       const isRefusal = error instanceof DcacheError || error instanceof RespError;

@@ -7,7 +7,7 @@ import {
   maxEntryBytes,
   NotAppendedError,
   orRaiseValueLimit,
-  oversize,
+  oversizeClause,
   type Reply,
   ReplyType,
   RespError,
@@ -18,7 +18,7 @@ import {
   type WriteOrder,
   type WriteReceiver,
 } from '@dcache/protocol/commands';
-import { hasNoRoom } from '@dcache/state';
+import { isCapacityError } from '@dcache/state';
 import { canBeFull } from '@dcache/store';
 import type { WriteCommand } from '../command/command.js';
 import { Allowance, metered } from '../node/allowance.js';
@@ -143,7 +143,7 @@ export class WriteBatch implements WriteReceiver {
         throwIfRejected(reply);
         // A batch has no checks, so it succeeds unless it is rejected outright.
         assert(reply.type === ReplyType.ok, 'unexpected reply to a write batch');
-        if (this.#steps.length === 1 && !canAlwaysEvict(first) && results.every(hasNoRoom))
+        if (this.#steps.length === 1 && !canAlwaysEvict(first) && results.every(isCapacityError))
           throwIfRejected(results[0]!);
       } catch (error) {
         return this.reject(error);
@@ -215,7 +215,7 @@ export async function writeAlone(step: Step): Promise<RespReply> {
   const maxBytes = maxEntryBytes(limits.maxValueBytes, []);
   if (args.length > maxGroupedArguments && step.bytes > maxBytes)
     throw new RespError(
-      `ERR ${oversize('batch', step.bytes)}, but one write may be at most ${maxBytes} bytes; split ` +
+      `ERR ${oversizeClause('batch', step.bytes)}, but one write may be at most ${maxBytes} bytes; split ` +
         `it${orRaiseValueLimit()}`,
     );
   const write =

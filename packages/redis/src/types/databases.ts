@@ -8,7 +8,7 @@ import {
   RespError,
   type RespReply,
 } from '@dcache/protocol/commands';
-import { describeKey, maxSwapped } from '@dcache/state';
+import { describeKey, maxSwappedEntries } from '@dcache/state';
 import type { Arguments, RespClient, RespCommand, RespServer } from '../command/command.js';
 import { define } from '../command/define.js';
 import { ifValid, keywordOf, requireInteger, syntaxError, throwIfRejected } from '../syntax/arguments.js';
@@ -132,7 +132,7 @@ export const databaseCommands: readonly RespCommand[] = define('server', [
     },
     toReply: (reply) => {
       if (reply?.type === ReplyType.tooLarge)
-        throw new RespError(`ERR SWAPDB can swap at most ${maxSwapped} keys, because it blocks all nodes`);
+        throw new RespError(`ERR SWAPDB can swap at most ${maxSwappedEntries} keys, because it blocks all nodes`);
       if (reply?.type === ReplyType.preconditionFailed)
         throw new RespError(
           `ERR ${describeKey(reply.value!)} would be too long in the other database, or would have a prefix that is reserved for databases 1 to 15; rename it first`,

@@ -7,7 +7,7 @@ import {
   parseDouble,
   type RespReply,
 } from '@dcache/protocol/commands';
-import { type Sorting, type SortRules, sortableTypes, sortingElements } from '@dcache/state';
+import { type Sorting, type SortRules, sortableTypes, sortElementsInSteps } from '@dcache/state';
 import { collectionUpdate, unwrapCount } from '../command/collections.js';
 import type { Arguments, Entries, ReadHandlers, WriteCommand } from '../command/command.js';
 import type { Definition } from '../command/define.js';
@@ -123,7 +123,7 @@ function* sort(
     return weight;
   };
   const weigh = by?.hasStar ? weightOf : undefined;
-  const selected = yield* sortingElements(collection, sortingOf(options), redisSortRules, weigh);
+  const selected = yield* sortElementsInSteps(collection, sortingOf(options), redisSortRules, weigh);
   if (!selected) throw notDouble();
   if (getPatterns.length === 0) return selected;
   const found: (Uint8Array | undefined)[] = [];

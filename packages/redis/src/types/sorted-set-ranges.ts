@@ -1,6 +1,6 @@
 import { CollectionType } from '@dcache/base';
 import { type ItemRange, ItemsOperationType, RespError } from '@dcache/protocol/commands';
-import { partOf, selectedRanks } from '@dcache/state';
+import { limitRanks, selectedRanks } from '@dcache/state';
 import { collectionUpdate, findCollection } from '../command/collections.js';
 import type { Arguments, Entries } from '../command/command.js';
 import type { Definition } from '../command/define.js';
@@ -72,7 +72,7 @@ function select(entries: Pick<Entries, 'find'>, key: Uint8Array, selection: Sele
   const [shape, toElements] = scoredShape(selection.withScores);
   if (!collection) return createListing(collection, shape, toElements);
   const { offset, maxCount, isReverse } = selection;
-  const part = partOf(selectedRanks(collection, selection), { offset, most: maxCount, isReverse });
+  const part = limitRanks(selectedRanks(collection, selection), { offset, most: maxCount, isReverse });
   return createListing(collection, shape, toElements, part);
 }
 

@@ -1,7 +1,7 @@
 import { collectionTypeOf } from '@dcache/base';
 import type { Found, ReadOptions } from '@dcache/protocol/commands';
 import type { StoreReadOptions } from '@dcache/redis';
-import { asValue, type Find, limited, maxJsonBytes, maxReadBytes, tooManyBytes } from '@dcache/state';
+import { asValue, type Find, maxJsonBytes, maxReadBytes, readLimitError, withReadLimit } from '@dcache/state';
 import type { Store } from '@dcache/store';
 
 /** Calls `read` on a consistent state of the store, once the consistency level in `options` allows it. */
@@ -35,9 +35,9 @@ export class ValueReader {
   findMany(keys: readonly Uint8Array[], find: Find, admit: ReadOptions['admit']): readonly (Found | undefined)[] {
     const bytes = keys.reduce((sum, key) => sum + this.sizeOf(key), 0);
     // Check this first, so that an oversized request does not wait for memory that it may not use.
-    if (bytes > maxReadBytes) throw tooManyBytes();
+    if (bytes > maxReadBytes) throw readLimitError();
     admit?.(bytes);
-    return keys.map(limited((key) => asValue(find(key))));
+    return keys.map(withReadLimit((key) => asValue(find(key))));
   }
 
   /** Estimates the response size for a key, or 0 if it is missing. A collection counts double, to allow for JSON. */

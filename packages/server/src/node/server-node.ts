@@ -3,7 +3,7 @@ import { uptime } from 'node:os';
 import { alignedClock, formatAddress, parseAddress, timeoutScale } from '@dcache/base';
 import type { Availability, RespApi } from '@dcache/redis';
 import { type AgentRpc, listenAddresses, Serf, startAgentRpc } from '@dcache/serf';
-import { renewedBy } from '@dcache/state';
+import { renewalRevisionStep } from '@dcache/state';
 import { StoreSharing } from '@dcache/store';
 import { Admin } from '../admin/admin.js';
 import { ApiServer } from '../api/api-server.js';
@@ -372,13 +372,13 @@ export class ServerNode {
 
 /**
  * Calls `listener` when the cluster restarts empty after losing its majority. Such a restart raises the revision to the
- * next multiple of `renewedBy` (docs/design/membership.md#a-lost-majority).
+ * next multiple of `renewalRevisionStep` (docs/design/membership.md#a-lost-majority).
  */
 function onRenewal({ changes }: Group, listener: () => void): void {
   let renewals = 0;
   changes.listen(({ kind, revision }) => {
-    if (kind !== 'replaced' || Math.floor(revision / renewedBy) <= renewals) return;
-    renewals = Math.floor(revision / renewedBy);
+    if (kind !== 'replaced' || Math.floor(revision / renewalRevisionStep) <= renewals) return;
+    renewals = Math.floor(revision / renewalRevisionStep);
     queueMicrotask(listener);
   });
 }

@@ -1,6 +1,6 @@
 import type { RaftStats, RaftStatus } from '@dcache/raft';
 import type { SerfStats } from '@dcache/serf';
-import { renewedBy } from '@dcache/state';
+import { renewalRevisionStep } from '@dcache/state';
 import type { StoreStats } from '@dcache/store';
 import type { BackupStats } from '../backup/node-backup.js';
 import type { Assessment } from '../health/health-report.js';
@@ -141,7 +141,7 @@ function serverFamilies({ isReady, sessions, revision, stampMs, droppedLogLines,
     counter(
       'dcache_renewals_total',
       'Times the cluster reset to an empty state because a majority lost its data.',
-      Math.floor(revision / renewedBy),
+      Math.floor(revision / renewalRevisionStep),
     ),
     gauge('dcache_log_time_seconds', 'Log time of the last applied entry, as Unix time.', stampMs / 1_000),
     counter('dcache_logger_lines_dropped_total', 'Log lines dropped because the output was too slow.', droppedLogLines),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger, utf8 } from '@dcache/base';
 import { DcacheError } from '@dcache/protocol';
-import { oversize } from '@dcache/protocol/commands';
+import { oversizeClause } from '@dcache/protocol/commands';
 import { HandClock } from '@dcache/testing';
 import { counter, gauge, metricsText, requestFamilies } from './metrics.js';
 import { RequestMetrics, requestBoundsSeconds } from './metrics-requests.js';
@@ -70,7 +70,7 @@ test('only the first refusal of a large value is logged, also if it comes from a
     const metrics = new RequestMetrics(requestMetrics().slow, { logger: { ...silentLogger, warn } });
     metrics.noteError('resp', 'ERR the key has 70000 bytes');
     assert.equal(warn.mock.callCount(), 0);
-    for (let i = 0; i < 2; i++) metrics.noteError('resp', `ERR ${oversize(what, 'more than 9')} script: 1f`);
+    for (let i = 0; i < 2; i++) metrics.noteError('resp', `ERR ${oversizeClause(what, 'more than 9')} script: 1f`);
     assert.equal(warn.mock.callCount(), 1);
   }
 });

@@ -47,7 +47,9 @@ test('writes have the same replies and effects in an overlay as in the log', () 
       );
       const expected = apply(direct, ...writes);
       apply(overlaid);
-      const overlay = new Overlay((key) => overlaid.read(key), stampMs, overlaid.store, { tellsEach: seed % 2 === 0 });
+      const overlay = new Overlay((key) => overlaid.read(key), stampMs, overlaid.store, {
+        reportsEachWrite: seed % 2 === 0,
+      });
       const replies = overlaid.store.attempt(() => writes.map((write) => overlay.apply(write)));
       const { checks, writes: recorded } = overlay;
       const [reply] = apply(overlaid, { type: CommandType.transaction, checks, writes: recorded, atomic: atomically });

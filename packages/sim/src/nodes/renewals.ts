@@ -1,5 +1,5 @@
 import type { NodeId } from '@dcache/raft';
-import { renewedBy } from 'dcache/simulation';
+import { renewalRevisionStep } from 'dcache/simulation';
 import { Violation } from '../violation.js';
 import type { Member } from './member.js';
 
@@ -29,7 +29,7 @@ export class Renewals {
 
   /** A node has replaced all entries at this revision. Returns whether it is the first one of a new beginning. */
   replaced(node: NodeId, revision: number): boolean {
-    if (Math.floor(revision / renewedBy) <= this.count) return false;
+    if (Math.floor(revision / renewalRevisionStep) <= this.count) return false;
     if (!this.#mayRenew) throw new Violation('members', `node ${node} begins again although no majority was lost`);
     this.#mayRenew = false;
     this.count++;

@@ -145,7 +145,7 @@ export class StagedFaults {
     node.slowWorkUntil(node.clock.monotonicMs() + workMs);
     const send = async (...words: string[]): Promise<unknown> =>
       runCommand(commands.get(words[0]!)!, words.map(utf8), node.connect());
-    // More than the `fewItems` of `long-writes.ts`.
+    // More than the `maxUnpreparedItems` of `long-writes.ts`.
     const numbers = Array.from({ length: 4_100 }, (_, at) => String(at));
     // The accounts have another type, so the update changes nothing.
     send('sadd', 'set', ...numbers)

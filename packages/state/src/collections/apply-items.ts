@@ -18,8 +18,8 @@ import {
 } from '@dcache/protocol/commands';
 import { type EntryTable, expiresAfter, type Keyspace } from '../keyspace.js';
 import { okWith } from '../ok-with.js';
-import { derivingItems, isDerivation } from './derived-items.js';
-import { applyingFields, isFieldsOperation } from './fields.js';
+import { deriveItemsInSteps, isDerivation } from './derived-items.js';
+import { applyFieldsInSteps, isFieldsOperation } from './fields.js';
 import {
   applyItems,
   applyTransfer,
@@ -50,19 +50,19 @@ export function updateItems(keyspace: Keyspace, key: Uint8Array, update: ItemsUp
   if (prepared?.collection && !isUsable) entries.discard(prepared.collection);
   if (refusal) return refusal;
   const wasDeleted = replaces && entries.delete(key);
-  const outcome = isUsable
-    ? applyPrepared(keyspace, key, update, prepared)
-    : operation.type === ItemsOperationType.transfer
-      ? transfer(keyspace, key, update, operation)
-      : edit(keyspace, key, update, (draft) =>
-          isFieldsOperation(operation)
-            ? finish(applyingFields(draft, operation, update.event, keyspace.stampMs))
-            : applyItems(draft, operation),
-        );
+  let outcome: ItemsOutcome;
+  if (isUsable) outcome = applyPrepared(keyspace, key, update, prepared);
+  else if (operation.type === ItemsOperationType.transfer) outcome = transfer(keyspace, key, update, operation);
+  else
+    outcome = edit(keyspace, key, update, (draft) =>
+      isFieldsOperation(operation)
+        ? finish(applyFieldsInSteps(draft, operation, update.event, keyspace.stampMs))
+        : applyItems(draft, operation),
+    );
   if ('refusal' in outcome) return outcome.refusal;
   const { isChanged, isTargetChanged, replyFields, events } = outcome;
   if (isChanged && events) reportItemEvents(keyspace, key, ++keyspace.revision, ...events);
-  else if (isChanged) reportUpdate(keyspace, key, update, isTargetChanged);
+  else if (isChanged) commitUpdate(keyspace, key, update, isTargetChanged);
   else if (wasDeleted) keyspace.emitChange('delete', key, ++keyspace.revision);
   else return okWith(entries.peekMeta(key)?.revision ?? 0, replyFields);
   return okWith(keyspace.revision, replyFields);
@@ -88,13 +88,16 @@ function applyPrepared(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate,
 /** Stores a collection that is derived from other keys. */
 function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, operation: Derivation): Reply {
   const { entries } = keyspace;
+  // Returns undefined for a missing key, and null for a plain value.
   const read = (sourceKey: Uint8Array): Collection | null | undefined => {
     const found = entries.borrow(sourceKey);
     return found && (found.collection ?? null);
   };
   const prepared = keyspace.takePrepared(key, update);
   const derived =
-    prepared?.collection ?? prepared?.outcome ?? finish(derivingItems(entries, update.collection, operation, read));
+    prepared?.collection ??
+    prepared?.outcome ??
+    finish(deriveItemsInSteps(entries, update.collection, operation, read));
   if ('refusal' in derived) return derived.refusal;
   const count = derived.size;
   const refusal = count === 0 ? undefined : keyspace.limiter?.reserveForCollection(key, derived);
@@ -103,13 +106,13 @@ function storeDerived(keyspace: Keyspace, key: Uint8Array, update: ItemsUpdate, 
     return refusal;
   }
   const wasDeleted = entries.delete(key);
-  entries.assign(key, derived, { revision: keyspace.revision + 1, expiresAtMs: expiresAt(keyspace, update) });
-  if (count > 0) reportUpdate(keyspace, key, update);
+  entries.assign(key, derived, { revision: keyspace.revision + 1, expiresAtMs: newEntryExpiryMs(keyspace, update) });
+  if (count > 0) commitUpdate(keyspace, key, update);
   else if (wasDeleted) keyspace.emitChange('delete', key, ++keyspace.revision);
   return { type: ReplyType.ok, revision: count > 0 || wasDeleted ? keyspace.revision : 0, count };
 }
 
-function expiresAt({ stampMs }: Keyspace, { newTtlMs }: ItemsUpdate): number {
+function newEntryExpiryMs({ stampMs }: Keyspace, { newTtlMs }: ItemsUpdate): number {
   return newTtlMs === undefined ? 0 : expiresAfter(stampMs, newTtlMs);
 }
 
@@ -131,7 +134,7 @@ function edit(
     update.collection,
     keyspace.revision + revisionOffset,
     applyChange,
-    expiresAt(keyspace, update),
+    newEntryExpiryMs(keyspace, update),
   );
   return outcome!;
 }
@@ -166,14 +169,13 @@ export function moveEntry(
     entries.move(key, to, keyspace.revision);
     keyspace.emitChange('delete', key, keyspace.revision, { by: isRename ? 'rename_from' : 'move_from' });
   }
-  keyspace.emitChange('set', to, keyspace.revision, {
-    by: keepsSource ? 'copy_to' : isRename ? 'rename_to' : 'move_to',
-  });
+  const moveEvent = isRename ? 'rename_to' : 'move_to';
+  keyspace.emitChange('set', to, keyspace.revision, { by: keepsSource ? 'copy_to' : moveEvent });
   return { type: ReplyType.ok, revision: keyspace.revision };
 }
 
-/** Reports an update's events in Redis's order. For a list move, the push comes before the pop. */
-function reportUpdate(
+/** Advances the revision and reports an update's events in Redis's order: for a list move, the push comes first. */
+function commitUpdate(
   keyspace: Keyspace,
   key: Uint8Array,
   { collection, event, operation }: ItemsUpdate,
@@ -195,6 +197,7 @@ function reportUpdate(
   }
 }
 
+/** Reports events for a collection, followed by a deletion if it has become empty. */
 function reportItemEvents(
   keyspace: Keyspace,
   key: Uint8Array,

@@ -26,35 +26,40 @@ export function asValue(found: Found | undefined): Found | undefined {
 
 function jsonOf(collection: Collection): string {
   const { at, count } = visibleRanks(collection);
-  const parts = collection.range(at, count).map((item) => itemText(item, collection.type));
+  const parts = collection.range(at, count).map((item) => itemJson(item, collection.type));
   return collection.type === CollectionType.hash ? `{${parts.join(',')}}` : `[${parts.join(',')}]`;
 }
 
-function itemText({ member, value, score }: Item, type: CollectionType): string {
+function itemJson({ member, value, score }: Item, type: CollectionType): string {
   switch (type) {
     case CollectionType.hash:
-      return `${textOf(member)}:${textOf(value)}`;
+      return `${jsonString(member)}:${jsonString(value)}`;
     case CollectionType.set:
-      return textOf(member);
+      return jsonString(member);
     case CollectionType.list:
-      return textOf(value);
+      return jsonString(value);
     case CollectionType.stream:
-      return entryText(member, value);
+      return streamEntryJson(member, value);
     case CollectionType.sortedSet:
-      // JSON has no infinite numbers.
-      return `{"member":${textOf(member)},"score":${Number.isFinite(score) ? score : `"${score > 0 ? '' : '-'}inf"`}}`;
+      return `{"member":${jsonString(member)},"score":${scoreJson(score)}}`;
   }
 }
 
+/** Formats a score. Infinite scores become strings, because JSON has no infinite numbers. */
+function scoreJson(score: number): string {
+  if (Number.isFinite(score)) return String(score);
+  return score > 0 ? '"inf"' : '"-inf"';
+}
+
 /** Formats a stream entry. `member` is one byte followed by the two ID halves; `value` alternates fields and values. */
-function entryText(member: Uint8Array, value: Uint8Array): string {
+function streamEntryJson(member: Uint8Array, value: Uint8Array): string {
   const id = new DataView(member.buffer, member.byteOffset + 1, 16);
   const fields: string[] = [];
   for (const reader = new ByteReader(value); reader.remaining > 0; )
-    fields.push(`${textOf(reader.bytes())}:${textOf(reader.bytes())}`);
+    fields.push(`${jsonString(reader.bytes())}:${jsonString(reader.bytes())}`);
   return `{"id":"${id.getBigUint64(0)}-${id.getBigUint64(8)}","fields":{${fields.join(',')}}}`;
 }
 
-function textOf(bytes: Uint8Array): string {
+function jsonString(bytes: Uint8Array): string {
   return JSON.stringify(fromUtf8(bytes));
 }

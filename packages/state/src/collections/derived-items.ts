@@ -1,15 +1,10 @@
-import {
-  type Collection,
-  type CollectionDraft,
-  type CollectionType,
-  type Steps,
-  CollectionType as Type,
-} from '@dcache/base';
+import { type Collection, type CollectionDraft, CollectionType, type Steps } from '@dcache/base';
 import { type ItemsOperation, ItemsOperationType, ReplyType } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
 import { type Derivation, type Refusal, ranksOf } from './items.js';
-import { logSortRules, sortableTypes, sortingElements } from './sorted-elements.js';
+import { logSortRules, sortableTypes, sortElementsInSteps } from './sorted-elements.js';
 
+/** Whether an operation builds its collection from other keys. */
 export function isDerivation(operation: ItemsOperation): operation is Derivation {
   const { type } = operation;
   return type === ItemsOperationType.combine || type === ItemsOperationType.select || type === ItemsOperationType.sort;
@@ -22,10 +17,11 @@ type Read = (key: Uint8Array) => Collection | undefined | null;
 const stepItems = 200;
 
 const wrongType: Refusal = { refusal: { type: ReplyType.wrongType, revision: 0 } };
+/** `count` 3 means that a numeric sort found an element that is not a number. */
 const notNumber: Refusal = { refusal: { type: ReplyType.notInteger, revision: 0, count: 3 } };
 
 /** Combines, selects from or sorts collections. The result is not yet assigned to a key (see `Store.combining`). */
-export function* derivingItems(
+export function* deriveItemsInSteps(
   store: Pick<Store, 'combining' | 'parting' | 'newDraft'>,
   type: CollectionType,
   operation: Derivation,
@@ -34,22 +30,30 @@ export function* derivingItems(
   const isCombine = operation.type === ItemsOperationType.combine;
   const sources = (isCombine ? operation.keys : [operation.from]).map(read);
   const isSort = operation.type === ItemsOperationType.sort;
-  const allowed = isSort ? sortableTypes : isCombine && type === Type.sortedSet ? [Type.set, type] : [type];
-  if (!sources.every((candidate) => candidate === undefined || allowed.includes(candidate?.type))) return wrongType;
+  const allowedTypes = sourceTypesOf(operation, type);
+  if (!sources.every((candidate) => candidate === undefined || allowedTypes.includes(candidate?.type)))
+    return wrongType;
   const collections = sources as readonly (Collection | undefined)[];
   if (isCombine) return yield* store.combining(type, collections, operation.combining);
   const source = collections[0];
   if (isSort) {
-    const elements = yield* sortingElements(source, operation, logSortRules);
+    const elements = yield* sortElementsInSteps(source, operation, logSortRules);
     return elements ? yield* buildList(store, elements) : notNumber;
   }
   if (!source) return store.newDraft(type);
-  const { at, count, step } = partOf(selectedRanks(source, operation), operation);
+  const { at, count, step } = limitRanks(selectedRanks(source, operation), operation);
   return yield* store.parting(source, step === 1 ? at : at - count + 1, count);
 }
 
+/** Returns the collection types from which an operation can derive a collection of `type`. */
+function sourceTypesOf(operation: Derivation, type: CollectionType): readonly unknown[] {
+  if (operation.type === ItemsOperationType.sort) return sortableTypes;
+  const acceptsSets = operation.type === ItemsOperationType.combine && type === CollectionType.sortedSet;
+  return acceptsSets ? [CollectionType.set, type] : [type];
+}
+
 function* buildList(store: Pick<Store, 'newDraft'>, elements: readonly Uint8Array[]): Steps<CollectionDraft> {
-  const list = store.newDraft(Type.list);
+  const list = store.newDraft(CollectionType.list);
   for (let at = 0; at < elements.length; at += stepItems) {
     list.insertAll(at, elements.slice(at, at + stepItems));
     yield;
@@ -66,13 +70,16 @@ export function selectedRanks(
   return isReverse && range.by === 'rank' ? [collection.size - to, collection.size - from] : [from, to];
 }
 
-/** Applies an offset and a limit (`most`) to a rank range. A negative limit means no limit. */
-export function partOf(
+/**
+ * Applies an offset and a limit (`most`) to a range of ranks, which are item positions. A negative limit means no
+ * limit. Returns the first rank to read, the number of items, and the direction.
+ */
+export function limitRanks(
   [from, to]: readonly [number, number],
   { offset, most, isReverse }: { readonly offset: number; readonly most: number; readonly isReverse: boolean },
 ): { readonly at: number; readonly count: number; readonly step: 1 | -1 } {
   const size = to - from;
-  const left = offset < 0 || offset >= size ? 0 : size - offset;
+  const availableCount = offset < 0 || offset >= size ? 0 : size - offset;
   const at = isReverse ? to - 1 - offset : from + offset;
-  return { at, count: most < 0 ? left : Math.min(most, left), step: isReverse ? -1 : 1 };
+  return { at, count: most < 0 ? availableCount : Math.min(most, availableCount), step: isReverse ? -1 : 1 };
 }

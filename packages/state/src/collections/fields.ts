@@ -24,7 +24,7 @@ export function isFieldsOperation(operation: ItemsOperation): operation is Field
 }
 
 /** Applies a field expiry operation deterministically, in steps. `event` is the enclosing update's event name. */
-export function* applyingFields(
+export function* applyFieldsInSteps(
   draft: CollectionDraft,
   operation: FieldsOperation,
   event: ItemsEvent,
@@ -41,7 +41,8 @@ export function* applyingFields(
 export function effectOf({ expiry }: FieldsOperation, stampMs: number): 'hexpire' | 'hpersist' | 'hdel' {
   if (!expiry) return 'hexpire';
   const atMs = expiresAt(expiry, 0, stampMs);
-  return atMs === 0 ? 'hpersist' : hasExpired(atMs, stampMs) ? 'hdel' : 'hexpire';
+  if (atMs === 0) return 'hpersist';
+  return hasExpired(atMs, stampMs) ? 'hdel' : 'hexpire';
 }
 
 /** Returns the relative TTL that an update sets on hash fields, or undefined if it sets none. */
@@ -50,7 +51,7 @@ export function fieldTtlMs({ operation }: ItemsUpdate): number | undefined {
 }
 
 /** Converts a relative field TTL to an absolute time from `stampMs`, so that applying it later does not extend it. */
-export function withFixedTime(update: ItemsUpdate, stampMs: number): ItemsUpdate {
+export function withAbsoluteExpiry(update: ItemsUpdate, stampMs: number): ItemsUpdate {
   const ttlMs = fieldTtlMs(update);
   if (ttlMs === undefined) return update;
   const operation = { ...(update.operation as FieldsOperation), expiry: atTime(expiresAfter(stampMs, ttlMs)) };
@@ -62,9 +63,10 @@ export function nextEffectMs(operation: FieldsOperation, stampMs: number): numbe
   const futureOrInfinity = (atMs: number): number => (atMs > stampMs ? atMs : Number.POSITIVE_INFINITY);
   const { expiry } = operation;
   if (expiry) return expiry.type === ExpiryType.after ? stampMs + 1 : futureOrInfinity(expiresAt(expiry, 0, stampMs));
+  // Without a common expiry, each item's score holds its own expiry time.
   return (operation as PutTimed).items.reduce(
     (minMs, item) => Math.min(minMs, futureOrInfinity(item.score)),
-    futureOrInfinity(0),
+    Number.POSITIVE_INFINITY,
   );
 }
 
@@ -91,7 +93,7 @@ function* visitInSteps<T>(all: readonly T[], visit: (element: T, at: number) => 
 function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): Steps<ItemsOutcome> {
   const { members, expiry, only, isReturned } = operation;
   const found = isReturned ? yield* encodeFields(draft, members) : undefined;
-  const outcomeOf = (member: Uint8Array): FieldOutcome => {
+  const expireField = (member: Uint8Array): FieldOutcome => {
     if (!draft.has(member)) return FieldOutcome.missing;
     const oldAtMs = draft.expiryOf(member);
     const atMs = expiresAt(expiry, oldAtMs, stampMs);
@@ -99,7 +101,7 @@ function* expire(draft: CollectionDraft, operation: Expire, stampMs: number): St
     return setFieldExpiry(draft, member, atMs, stampMs) ? FieldOutcome.changed : FieldOutcome.deleted;
   };
   const outcomes = new Uint8Array(members.length);
-  yield* visitInSteps(members, (member, at) => (outcomes[at] = outcomeOf(member)));
+  yield* visitInSteps(members, (member, at) => (outcomes[at] = expireField(member)));
   return {
     isChanged: outcomes.includes(FieldOutcome.changed) || outcomes.includes(FieldOutcome.deleted),
     replyFields: { value: found ?? outcomes },

@@ -4,7 +4,7 @@ import type { Store } from '@dcache/store';
 import { ranksOf } from './items.js';
 
 /** The leader has updates precomputed (prepared) if they move more items than this, which takes a few milliseconds. */
-export const fewItems = 4_000;
+export const maxUnpreparedItems = 4_000;
 /** The threshold for items passed as arguments. It is higher because preparing writes them to the log twice. */
 const memberThreshold = 25_000;
 /** Like `memberThreshold`, for list elements, which are cheaper because they need no lookup. */
@@ -20,7 +20,7 @@ const lengthIfAtLeast = ({ length }: readonly unknown[], min: number): number =>
  * Estimates the cost of a collection update, in items moved. Returns 0 without reading the collection if the operation
  * itself limits the cost to `threshold`, as almost all updates do.
  */
-export function movedItems(
+export function estimateMovedItems(
   store: Pick<Store, 'get' | 'peekMeta'>,
   key: Uint8Array,
   { operation }: ItemsUpdate,
@@ -54,10 +54,10 @@ export function movedItems(
     case ItemsOperationType.combine: {
       const sizes = operation.keys.map(sizeOf);
       if (sizes.length === 0 || operation.combining.how === 'union') return sizes.reduce((sum, size) => sum + size, 0);
-      return (
-        sizes.length *
-        (operation.combining.how === 'intersection' ? sizes.reduce((min, size) => Math.min(min, size)) : sizes[0]!)
-      );
+      // An intersection scans the smallest collection, and a difference scans the first.
+      const isIntersection = operation.combining.how === 'intersection';
+      const scannedItems = isIntersection ? sizes.reduce((min, size) => Math.min(min, size)) : sizes[0]!;
+      return sizes.length * scannedItems;
     }
     default:
       return 0;

@@ -16,9 +16,9 @@ import {
   writeCommand,
 } from '@dcache/protocol/commands';
 import type { Store } from '@dcache/store';
-import { derivingItems, isDerivation } from './derived-items.js';
-import { applyingFields, isFieldsOperation, nextEffectMs, timedFields } from './fields.js';
-import { applyingItems, isGradual, type Prepared } from './items.js';
+import { deriveItemsInSteps, isDerivation } from './derived-items.js';
+import { applyFieldsInSteps, isFieldsOperation, nextEffectMs, timedFields } from './fields.js';
+import { applyItemsInSteps, isGradual, type Prepared } from './items.js';
 
 /** Maximum number of preparations. At the limit, a new preparation replaces the oldest finished one. */
 const maxPreparations = 8;
@@ -44,7 +44,9 @@ class Preparation {
   /** Whether the first step has run. `isCurrent` is meaningful only after that. */
   hasBegun = false;
   isDone = false;
+  /** Whether the result is known to be out of date. It is discarded as soon as it is complete. */
   isStale = false;
+  /** The number of `tidy` calls since the preparation finished. */
   age = 0;
 
   constructor(store: Store, key: Uint8Array, update: ItemsUpdate, stampMs: number) {
@@ -97,7 +99,7 @@ class Preparation {
     const { collection: type, operation, replaces } = update;
     const pin = (sourceKey: Uint8Array): KeptCollection | null | undefined => this.#pin(sourceKey);
     if (isDerivation(operation)) {
-      const derived = yield* derivingItems(this.#store, type, operation, pin);
+      const derived = yield* deriveItemsInSteps(this.#store, type, operation, pin);
       return 'refusal' in derived ? { outcome: derived } : { collection: derived };
     }
     const source = replaces ? undefined : this.#pin(key);
@@ -106,11 +108,11 @@ class Preparation {
     const collection = this.#store.twin(source ?? this.#store.newDraft(type));
     this.#draft = collection;
     if (source?.expiring) this.#validUntilMs = source.firstExpiryMs;
-    if (!isFieldsOperation(operation)) return { collection, outcome: yield* applyingItems(collection, operation) };
+    if (!isFieldsOperation(operation)) return { collection, outcome: yield* applyItemsInSteps(collection, operation) };
     this.#validUntilMs = Math.min(this.#validUntilMs, nextEffectMs(operation, stampMs));
     // `reserveForItems` inspects the old entry, so a replacing update cannot precompute this from the new one.
     const timed = replaces ? undefined : yield* timedFields(collection, operation, stampMs);
-    return { collection, timed, outcome: yield* applyingFields(collection, operation, update.event, stampMs) };
+    return { collection, timed, outcome: yield* applyFieldsInSteps(collection, operation, update.event, stampMs) };
   }
 
   /**

@@ -6,15 +6,15 @@ const stepRanks = 16_384;
 const minScanFraction = 1 / 32;
 
 /**
- * Returns up to `count` distinct random ranks below `size`, in ascending order. The result depends only on the
- * arguments, so a logged command selects the same items on all nodes.
+ * Returns up to `count` distinct random ranks (item positions) below `size`, in ascending order. The result depends
+ * only on the arguments, so a logged command selects the same items on all nodes.
  */
 export function randomRanks(size: number, count: number, seed: number): Float64Array {
-  return finish(drawingRanks(size, count, seed));
+  return finish(randomRanksInSteps(size, count, seed));
 }
 
 /** Incremental version of `randomRanks`. */
-export function* drawingRanks(size: number, count: number, seed: number): Steps<Float64Array> {
+export function* randomRanksInSteps(size: number, count: number, seed: number): Steps<Float64Array> {
   if (count >= size) return Float64Array.from({ length: size }, (_, at) => at);
   const next = mulberry32(seed);
   const ranks = new Float64Array(count);

@@ -36,7 +36,7 @@ export const sortableTypes: readonly unknown[] = [CollectionType.list, Collectio
  * Sorts a collection's elements in steps, treating a missing collection as empty. Returns undefined if a numeric sort
  * finds a non-number. The result depends only on the arguments, so it is the same on all nodes.
  */
-export function* sortingElements(
+export function* sortElementsInSteps(
   collection: Collection | undefined,
   sorting: Sorting,
   { toNumber, reversedTypes }: SortRules,
@@ -97,6 +97,7 @@ function* orderElements(
     scores[at] = score;
     if (at % stepItems === 0) yield;
   }
+  // The callback supplies each element's bytes, which break ties between equal scores.
   const ascending = yield* orderingScores(scores, (at, view) => {
     view.bytes = elements[at]!;
     view.end = view.bytes.length;
@@ -115,6 +116,7 @@ function* orderElements(
  */
 function parseLogWeight(element: string): number | undefined {
   const text = element.trimStart();
+  // Match a hexadecimal floating-point number, such as `-0x1.8p3`.
   const [, sign, whole = '', fraction = '', power = '0'] =
     /^([+-]?)0x([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i.exec(text) ?? [];
   if (whole.length + fraction.length === 0) return parseDouble(text);

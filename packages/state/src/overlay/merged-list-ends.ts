@@ -5,6 +5,8 @@ import type { Cut } from '../collections/items.js';
 /** Limits for a merged write: bytes added, and number of elements removed. */
 const maxBytes = 8_192;
 const maxRemoved = 256;
+/** Counted for each pushed element in addition to its length, which also limits the number of elements. */
+const elementOverheadBytes = 64;
 
 const allRanks = { by: 'rank', from: 0, to: -1 } as const;
 
@@ -71,9 +73,11 @@ function mergePushes(
 ): ItemsUpdate['operation'] | undefined {
   if (first.type !== ItemsOperationType.insert || next.type !== ItemsOperationType.insert) return undefined;
   const { type, at } = first;
+  // Position 0 is the list's head, and -1 is its tail.
   if (next.at !== at || (at !== 0 && at !== -1)) return undefined;
   let bytes = 0;
-  for (const { elements } of [first, next]) for (const element of elements) bytes += element.length + 64;
+  for (const { elements } of [first, next])
+    for (const element of elements) bytes += element.length + elementOverheadBytes;
   if (bytes > maxBytes) return undefined;
   return { type, at, elements: at === 0 ? next.elements.concat(first.elements) : first.elements.concat(next.elements) };
 }

@@ -3,6 +3,8 @@ import { ItemsOperationType, type ItemsUpdate, type Update, UpdateType } from '@
 
 /** Maximum size of a merged write's members and values, because the cache must make room for all of them together. */
 const maxBytes = 8_192;
+/** The approximate size of an item without its member and value. */
+const itemOverheadBytes = 8;
 
 /**
  * Merges consecutive puts to one collection into a single write. Each logged write reads and stores its whole entry,
@@ -60,6 +62,6 @@ function plainItemsOf(update: Update): readonly Item[] | undefined {
 
 function bytesOf(items: readonly Item[]): number {
   let bytes = 0;
-  for (const { member, value } of items) bytes += member.length + value.length + 8;
+  for (const { member, value } of items) bytes += member.length + value.length + itemOverheadBytes;
   return bytes;
 }

@@ -12,14 +12,15 @@ import { type Check, ConditionType, DcacheError, databaseOf, type Found, ifAbsen
 import { hasExpired, type SetMeta, type Store } from '@dcache/store';
 import { type Find, type Stored, storedOf } from '../found.js';
 import { nameOf } from '../key-name.js';
-import type { Drafts, EntryTable, Written } from '../keyspace.js';
+import type { DraftFactory, EntryContent, EntryTable } from '../keyspace.js';
 
 /** The methods of the store that an overlay uses. */
-export type OverlayStore = Drafts & Pick<Store, 'notesTouches' | 'view'>;
+export type OverlayStore = DraftFactory & Pick<Store, 'notesTouches' | 'view'>;
 
 /** The overlay's view of one key. */
 export interface KeyState {
   readonly key: Uint8Array;
+  /** The key as a Latin-1 string, for use in maps. */
   readonly name: string;
   /** Whether the key existed when it was first read. */
   readonly existed: boolean;
@@ -62,6 +63,7 @@ export interface OverlayMeter {
 const maxKeys = 100_000;
 /** V8 hashes longer strings by their length alone, so a `Map` of such keys takes quadratic time. */
 const maxHashedBytes = 16_383;
+/** Maximum total size of the keys that are longer than `maxHashedBytes`. */
 const maxLongKeyBytes = 8 * 1_048_576;
 
 /** `shrink` does nothing until this many key states have accumulated. */
@@ -90,9 +92,8 @@ export class OverlayEntries implements EntryTable {
   /** The number of absent keys whose names were dropped, minus the keys created since, which may be the same keys. */
   #forgottenCount = 0;
   readonly usedKeys: UsedKeys = { count: 0, max: maxKeys, bonus: 0, items: 0, largest: 0 };
-  readonly cleared: Set<number> = new Set();
-  /** The number of changes. */
-  changes = 0;
+  readonly clearedDatabases: Set<number> = new Set();
+  changeCount = 0;
   /** Each change appends its key's name here. */
   changedNames: string[] = [];
   readonly #find: Find;
@@ -152,7 +153,8 @@ export class OverlayEntries implements EntryTable {
     this.#lastKey = undefined;
   }
 
-  stateOf(key: Uint8Array): KeyState {
+  /** Returns a key's state. The first access loads the key, counts it towards the limits, and may add a check. */
+  accessKey(key: Uint8Array): KeyState {
     // A command often uses its key several times.
     if (key !== this.#lastKey) this.#lastState = this.#read(key);
     this.#lastKey = key;
@@ -166,27 +168,27 @@ export class OverlayEntries implements EntryTable {
   }
 
   borrow(key: Uint8Array): Stored | undefined {
-    return this.stateOf(key).entry;
+    return this.accessKey(key).entry;
   }
 
   peekMeta(key: Uint8Array): Stored | undefined {
-    return this.stateOf(key).entry;
+    return this.accessKey(key).entry;
   }
 
-  put(key: Uint8Array, content: Written): void {
+  put(key: Uint8Array, content: EntryContent): void {
     this.#meter?.copy(eagerBytes(content));
-    this.#setEntry(this.stateOf(key), content);
+    this.#setEntry(this.accessKey(key), content);
   }
 
   delete(key: Uint8Array): boolean {
-    const state = this.stateOf(key);
+    const state = this.accessKey(key);
     if (!state.entry) return false;
     this.#setEntry(state, undefined);
     return true;
   }
 
   expire(key: Uint8Array, { expiresAtMs = 0 }: SetMeta): boolean {
-    const state = this.stateOf(key);
+    const state = this.accessKey(key);
     const { entry, draft } = state;
     if (entry) this.#setEntry(state, entry, entry.collection, draft, expiresAtMs);
     return entry !== undefined;
@@ -199,48 +201,48 @@ export class OverlayEntries implements EntryTable {
     change: (draft: CollectionDraft) => boolean,
     newExpiresAtMs = 0,
   ): void {
-    const state = this.stateOf(key);
+    const state = this.accessKey(key);
     const draft = state.draft ?? state.entry?.collection?.draft() ?? this.newDraft(type);
     if (change(draft)) this.#setDraft(state, draft, state.entry?.expiresAtMs ?? newExpiresAtMs);
   }
 
   assign(key: Uint8Array, draft: CollectionDraft, { expiresAtMs = 0 }: SetMeta): void {
     this.#meter?.keep(draft.bytes + draft.size * objectBytes);
-    if (draft.size > 0) this.#setDraft(this.stateOf(key), draft, expiresAtMs);
+    if (draft.size > 0) this.#setDraft(this.accessKey(key), draft, expiresAtMs);
   }
 
   /** Does nothing, because `Store.attempt` frees the collection when it finishes. */
   discard(): void {}
 
   move(key: Uint8Array, to: Uint8Array): void {
-    const source = this.stateOf(key);
+    const source = this.accessKey(key);
     const { entry, draft } = source;
     this.#setEntry(source, undefined);
-    this.#setEntry(this.stateOf(to), entry, entry?.collection, draft);
+    this.#setEntry(this.accessKey(to), entry, entry?.collection, draft);
   }
 
   copy(key: Uint8Array, to: Uint8Array): void {
-    const { entry } = this.stateOf(key);
+    const { entry } = this.accessKey(key);
     // Copy the collection, so that later changes to one key do not affect the other.
     const draft = entry?.collection?.draft();
-    this.#setEntry(this.stateOf(to), entry, draft, draft);
+    this.#setEntry(this.accessKey(to), entry, draft, draft);
   }
 
   newDraft(type: CollectionType): CollectionDraft {
     return this.#store.newDraft(type);
   }
 
-  combining(...args: Parameters<Drafts['combining']>): ReturnType<Drafts['combining']> {
+  combining(...args: Parameters<DraftFactory['combining']>): ReturnType<DraftFactory['combining']> {
     return this.#store.combining(...args);
   }
 
-  parting(...args: Parameters<Drafts['parting']>): ReturnType<Drafts['parting']> {
+  parting(...args: Parameters<DraftFactory['parting']>): ReturnType<DraftFactory['parting']> {
     return this.#store.parting(...args);
   }
 
   clear(database: number): void {
-    this.changes++;
-    this.cleared.add(database);
+    this.changeCount++;
+    this.clearedDatabases.add(database);
     for (const state of this.#states()) {
       if (databaseOf(state.key) !== database) continue;
       state.entry = undefined;
@@ -264,6 +266,7 @@ export class OverlayEntries implements EntryTable {
     yield* this.#recentStates.values();
   }
 
+  /** Adds a newly accessed key to `usedKeys`. Throws `too-large` if that exceeds a limit. */
   #countKey(key: Uint8Array, found: Found | undefined): void {
     const { usedKeys } = this;
     // Abort instead of returning a command error: an endless script that keeps using new keys must have no effect.
@@ -298,7 +301,7 @@ export class OverlayEntries implements EntryTable {
     if (cachedState) return cachedState;
     const marker = this.#markers?.get(name);
     const isWritten = marker === 'deleted';
-    const isCleared = this.cleared.size > 0 && this.cleared.has(databaseOf(key));
+    const isCleared = this.clearedDatabases.size > 0 && this.clearedDatabases.has(databaseOf(key));
     const found = isCleared || isWritten ? undefined : this.#find(key);
     if (!marker && !this.#absentNames?.has(name)) this.#countKey(key, found);
     const hasCheck = !marker && !isCleared && this.#needsCheck(key, found);
@@ -325,7 +328,7 @@ export class OverlayEntries implements EntryTable {
   /** Records a key's new content, or its deletion, for later commands to read. */
   #setEntry(
     state: KeyState,
-    content: Written | undefined,
+    content: EntryContent | undefined,
     collection?: Stored['collection'],
     draft?: CollectionDraft,
     expiresAtMs = content?.expiresAtMs ?? 0,
@@ -339,7 +342,7 @@ export class OverlayEntries implements EntryTable {
       state.entry = { value: content.value, flags: content.flags, expiresAtMs, revision: pendingRevision, collection };
     state.draft = exists ? draft : undefined;
     state.isWritten = true;
-    this.changes++;
+    this.changeCount++;
     this.changedNames.push(state.name);
   }
 }

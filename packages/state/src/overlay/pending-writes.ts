@@ -16,7 +16,7 @@ import {
 } from '@dcache/protocol/commands';
 import { eventOf } from '../apply.js';
 import type { Stored } from '../found.js';
-import type { Written } from '../keyspace.js';
+import type { EntryContent } from '../keyspace.js';
 import type { ValueUpdate } from '../updates.js';
 import { mergeListUpdates } from './merged-list-ends.js';
 import { MergedPuts } from './merged-puts.js';
@@ -30,6 +30,7 @@ const maxSupersededBytes = 65_536;
 
 /** One key's pending writes. A later write that replaces the whole key supersedes them. */
 interface KeyWrites {
+  /** Indexes into the list of all pending writes. */
   positions: number[];
   /** Whether the writes replace or delete the whole value, rather than only modifying it. */
   isWhole: boolean;
@@ -39,9 +40,10 @@ interface KeyWrites {
 
 /**
  * The ordered writes of a transaction that is not in the log yet. A write that replaces a whole key supersedes all
- * earlier writes to that key.
+ * earlier writes to that key. In all methods, `name` is the key as a Latin-1 string.
  */
 export class PendingWrites {
+  /** Superseded writes become undefined, so that the other positions stay valid. */
   readonly #writes: (TransactionWrite | undefined)[] = [];
   readonly #byKey = new Map<string, KeyWrites>();
   readonly #reportsEachWrite: boolean;
@@ -65,7 +67,7 @@ export class PendingWrites {
   }
 
   /** Adds a write of a whole value. `event` names the command that computed it, unless that was SET. */
-  set(name: string, key: Uint8Array, { value, flags, expiresAtMs }: Written, event?: ValueEvent): void {
+  set(name: string, key: Uint8Array, { value, flags, expiresAtMs }: EntryContent, event?: ValueEvent): void {
     if (event) {
       const update = { type: UpdateType.replace, value, flags, expiry: atTime(expiresAtMs), event };
       return this.#add(this.#supersede(name), { type: CommandType.update, key, update });
@@ -78,11 +80,11 @@ export class PendingWrites {
   /** Adds an expiry change. `result` is the entry with its new expiry time. */
   expire(name: string, key: Uint8Array, result: Stored): void {
     if (result.collection) this.update(name, key, expireUpdate(result.expiresAtMs));
-    else this.change(name, key, expireUpdate(result.expiresAtMs), result);
+    else this.patchValue(name, key, expireUpdate(result.expiresAtMs), result);
   }
 
   /** Adds a partial change, or writes the whole new value (`result`) if that is cheaper. */
-  change(name: string, key: Uint8Array, update: ValueUpdate, result: Written): void {
+  patchValue(name: string, key: Uint8Array, update: ValueUpdate, result: EntryContent): void {
     const { positions, isWhole } = this.#writesOf(name);
     // Replace a large value only once its partial changes cost about as much as rewriting it.
     const isCheaperToReplace = result.large
@@ -102,7 +104,7 @@ export class PendingWrites {
   }
 
   /** Adds an update that does not depend on the key's previous content. */
-  renew(name: string, key: Uint8Array, update: Update): void {
+  overwrite(name: string, key: Uint8Array, update: Update): void {
     this.#add(this.#supersede(name), { type: CommandType.update, key, update });
   }
 

@@ -8,7 +8,7 @@ import {
   writeReply,
 } from '@dcache/protocol/commands';
 import { nameOf } from '../key-name.js';
-import { keptReply } from './kept-reply.js';
+import { toStorableReply } from './kept-reply.js';
 
 /** Maximum number of keys. Each needs about 200 bytes. */
 export const maxIdempotencyKeys = 131_072;
@@ -55,7 +55,7 @@ export class IdempotencyTable {
     if (this.#keys.size >= maxIdempotencyKeys && !this.#makeRoom(nowMs)) return { type: ReplyType.busy, revision: 0 };
     const reply = apply();
     if (reply.type !== ReplyType.full && reply.type !== ReplyType.tooLarge)
-      this.#keys.set(key, { fingerprint, reply: keptReply(reply), atMs: nowMs });
+      this.#keys.set(key, { fingerprint, reply: toStorableReply(reply), atMs: nowMs });
     return reply;
   }
 
@@ -91,6 +91,7 @@ export class IdempotencyTable {
     return table;
   }
 
+  /** Deletes the oldest key if it has reached the minimum age. Returns whether it did. */
   #makeRoom(nowMs: number): boolean {
     const [oldest] = this.#keys.fromOldest();
     if (!oldest || nowMs - oldest[1].atMs < idempotencyMinAgeMs) return false;

@@ -2,12 +2,15 @@ import { type Reply, ReplyType } from '@dcache/protocol/commands';
 
 /** Each slot holds three numbers: the write's sequence number, its revision, and its insertion position. */
 const slotWidth = 3;
+const revisionOffset = 1;
+const positionOffset = 2;
 
 const initialSlots = 16;
 
 export interface StoredReply {
   readonly sequence: number;
   readonly reply: Reply;
+  /** The order in which the replies were added, starting at 1. */
   readonly position: number;
 }
 
@@ -32,7 +35,7 @@ export class SessionReplies {
   get(sequence: number): Reply | undefined {
     const at = this.#find(sequence);
     if (at === -1) return this.#overflow.get(sequence)?.reply;
-    return { type: ReplyType.ok, revision: this.#ring[at + 1]! };
+    return { type: ReplyType.ok, revision: this.#ring[at + revisionOffset]! };
   }
 
   /** Stores a reply. The sequence number must not already have one. */
@@ -46,8 +49,9 @@ export class SessionReplies {
       this.#overflow.delete(sequence);
       return;
     }
-    this.#ring[at + 2] = 0;
+    this.#ring[at + positionOffset] = 0;
     this.#usedSlots--;
+    // Shrink a ring that is almost empty.
     if (this.#slotCount > initialSlots && this.#usedSlots * 16 < this.#slotCount) this.#resize(this.#slotCount / 4);
   }
 
@@ -56,9 +60,13 @@ export class SessionReplies {
     const all = [...this.#overflow.values()];
     const ring = this.#ring;
     for (let at = 0; at < ring.length; at += slotWidth) {
-      const position = ring[at + 2]!;
+      const position = ring[at + positionOffset]!;
       if (position > 0)
-        all.push({ sequence: ring[at]!, reply: { type: ReplyType.ok, revision: ring[at + 1]! }, position });
+        all.push({
+          sequence: ring[at]!,
+          reply: { type: ReplyType.ok, revision: ring[at + revisionOffset]! },
+          position,
+        });
     }
     return all.sort((a, b) => a.position - b.position);
   }
@@ -66,7 +74,7 @@ export class SessionReplies {
   /** Returns the ring offset of the slot that holds `sequence`, or -1. */
   #find(sequence: number): number {
     const at = this.#slotOf(sequence);
-    return this.#ring[at] === sequence && this.#ring[at + 2]! > 0 ? at : -1;
+    return this.#ring[at] === sequence && this.#ring[at + positionOffset]! > 0 ? at : -1;
   }
 
   #slotOf(sequence: number): number {
@@ -79,7 +87,7 @@ export class SessionReplies {
       return;
     }
     // Grow the ring on a collision, unless it is mostly empty: growing does not help with sparse sequence numbers.
-    while (this.#ring[this.#slotOf(sequence) + 2] !== 0) {
+    while (this.#ring[this.#slotOf(sequence) + positionOffset] !== 0) {
       if (this.#usedSlots * 4 < this.#slotCount) {
         this.#overflow.set(sequence, { sequence, reply, position });
         return;
@@ -88,8 +96,8 @@ export class SessionReplies {
     }
     const at = this.#slotOf(sequence);
     this.#ring[at] = sequence;
-    this.#ring[at + 1] = reply.revision;
-    this.#ring[at + 2] = position;
+    this.#ring[at + revisionOffset] = reply.revision;
+    this.#ring[at + positionOffset] = position;
     this.#usedSlots++;
   }
 
@@ -99,7 +107,8 @@ export class SessionReplies {
     this.#slotCount = slots;
     this.#usedSlots = 0;
     for (let at = 0; at < old.length; at += slotWidth)
-      if (old[at + 2]! > 0) this.#put(old[at]!, { type: ReplyType.ok, revision: old[at + 1]! }, old[at + 2]!);
+      if (old[at + positionOffset]! > 0)
+        this.#put(old[at]!, { type: ReplyType.ok, revision: old[at + revisionOffset]! }, old[at + positionOffset]!);
   }
 }
 

@@ -1,6 +1,6 @@
 import { type ByteReader, BytesError, type ByteWriter, QueueMap } from '@dcache/base';
 import { type Reply, ReplyType, readReply, type SessionStamp, writeReply } from '@dcache/protocol/commands';
-import { keptReply, replyBytes } from './kept-reply.js';
+import { replyBytes, toStorableReply } from './kept-reply.js';
 import { SessionReplies } from './session-replies.js';
 
 /** Maximum number of sessions. Beyond it, the least recently used session is evicted. */
@@ -73,7 +73,7 @@ export class SessionTable {
     const predecessorReply = stamp.after ? (session.replies.get(stamp.after) ?? outOfOrder) : undefined;
     // Store `outOfOrder` like any reply, so that no duplicate is applied later and the client can safely resubmit.
     const reply = predecessorReply?.type === ReplyType.outOfOrder ? outOfOrder : apply();
-    const storedReply = keptReply(reply);
+    const storedReply = toStorableReply(reply);
     const bytes = replyBytes(storedReply);
     session.replies.add(stamp.sequence, storedReply);
     session.replyBytes += bytes;
@@ -103,6 +103,7 @@ export class SessionTable {
   }
 
   /**
+   * Encodes the table for a snapshot:
    * count:varint | count x (id, ttlMs, lastUsedMs, lowestUnanswered, count, count x (sequence, reply)), oldest first.
    */
   write(writer: ByteWriter): void {

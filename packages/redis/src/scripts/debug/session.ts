@@ -7,7 +7,7 @@ import {
   RespReplies,
   type RespReply,
 } from '@dcache/protocol/commands';
-import { type Find, holds, isRefused, nameOf, type Overlay } from '@dcache/state';
+import { conditionHolds, type Find, isRefused, nameOf, type Overlay } from '@dcache/state';
 import type { Arguments, Entries, RespClient } from '../../command/command.js';
 import { runOnOverlay } from '../../execution/entries.js';
 import { replyMemoryBytes } from '../../node/reply-bytes.js';
@@ -140,7 +140,7 @@ export class DebugSession {
       {},
       (find) =>
         [
-          recording.checks.every(({ key, condition }) => holds(condition, find(key)?.revision ?? 0)),
+          recording.checks.every(({ key, condition }) => conditionHolds(condition, find(key)?.revision ?? 0)),
           runOnOverlay(server, find, server.cache.nowMs(), { defer: () => {} }, run),
         ] as const,
     );
