@@ -1,4 +1,4 @@
-import { type Archive, type Head, padded, partName, recordName } from './archive.js';
+import { type Archive, type Head, padNumber, partName, recordName } from './archive.js';
 import { isDamage, UnknownKeyError } from './errors.js';
 
 export interface Audit {
@@ -14,6 +14,7 @@ export interface Audit {
  */
 export async function audit(archive: Archive, head: Head): Promise<Audit> {
   const checkpoint = (await archive.checkpoints()).findLast(({ sequence }) => sequence <= head.sequence);
+  // `missing` appears in messages, so it may be a description instead of an object name.
   if (!checkpoint) return { missing: 'a snapshot', records: 0 };
   const { name, id, sequence } = checkpoint;
   const records = head.sequence - sequence;
@@ -25,7 +26,7 @@ export async function audit(archive: Archive, head: Head): Promise<Audit> {
     const log = Array.from({ length: records + 1 }, (_, at) => recordName(sequence + at));
     const [part, record] = await Promise.all([
       firstMissing(archive, 'parts', id, parts),
-      firstMissing(archive, 'log', padded(sequence - 1), log),
+      firstMissing(archive, 'log', padNumber(sequence - 1), log),
     ]);
     return { missing: part ?? record, records };
   } catch (error) {

@@ -1,5 +1,5 @@
 import { type Clock, pause } from '@dcache/base';
-import type { Addition, Archive, Head } from './archive.js';
+import type { Archive, Head, RecordDraft } from './archive.js';
 
 /** How long a new writer waits for one that does not respond, in milliseconds. */
 export const defaultTakeoverMs = 10_000;
@@ -10,14 +10,14 @@ const maxStepMs = 1_000;
 /** A writer that stays active without releasing the backup is replaced after this many failover timeouts. */
 const maxTakeoverPeriods = 30;
 
-export interface Claim {
+export interface ClaimOptions {
   readonly cluster: string;
   /** The failover timeout: how long the current writer may be silent before it is replaced. */
   readonly takeoverMs: number;
   /** Reads any new records. Returns the last record, or undefined if the backup is empty. */
   readonly follow: () => Promise<Head | undefined>;
   /** Returns the first record of the new writer. Called again if another writer appends a record first. */
-  readonly begin: (head: Head | undefined) => Promise<Addition>;
+  readonly begin: (head: Head | undefined) => Promise<RecordDraft>;
   /** Called with the current writer's name when the new writer starts waiting for it. */
   readonly onWait?: (cluster: string) => void;
   /** Whether a writer that has not released the backup in time may be replaced. Default: yes. */
@@ -26,7 +26,7 @@ export interface Claim {
   readonly clock?: Pick<Clock, 'after' | 'monotonicMs'>;
 }
 
-const processClock: NonNullable<Claim['clock']> = {
+const processClock: NonNullable<ClaimOptions['clock']> = {
   monotonicMs: () => performance.now(),
   after: (delayMs, run) => {
     const timer = setTimeout(run, delayMs);
@@ -42,7 +42,7 @@ const processClock: NonNullable<Claim['clock']> = {
  * The backup is read before the request is made. The old writer therefore keeps serving during the download, and is not
  * disturbed by a new writer that cannot start.
  */
-export async function claim(archive: Archive, options: Claim): Promise<Head> {
+export async function claim(archive: Archive, options: ClaimOptions): Promise<Head> {
   const { cluster, takeoverMs, follow, begin, onWait, clock = processClock } = options;
   await archive.probe();
   let head = await follow();
@@ -52,21 +52,25 @@ export async function claim(archive: Archive, options: Claim): Promise<Head> {
   let silentMs = 0;
   for (;;) {
     if (!request || request.writer !== head?.cluster) {
-      await archive.request(cluster);
+      await archive.requestHandover(cluster);
       request = { writer: head?.cluster, atMs: clock.monotonicMs() };
       if (head && !head.isReleased) onWait?.(head.cluster);
     }
     const nowMs = clock.monotonicMs();
-    const isLate = silentMs >= takeoverMs || nowMs - request.atMs >= maxTakeoverPeriods * takeoverMs;
-    if (!head || head.isReleased || (isLate && options.mayReplace?.(head) !== false)) {
+    const isOverdue = silentMs >= takeoverMs || nowMs - request.atMs >= maxTakeoverPeriods * takeoverMs;
+    if (!head || head.isReleased || (isOverdue && options.mayReplace?.(head) !== false)) {
       const newHead = await appendFirst(archive, head, await begin(head));
       if (newHead) return newHead;
     } else {
-      await pause(clock, isLate ? maxStepMs : pollMs);
-      const reads = [archive.requester(), archive.signal('heartbeat'), archive.has(head.sequence + 1)] as const;
+      await pause(clock, isOverdue ? maxStepMs : pollMs);
+      const reads = [
+        archive.handoverRequester(),
+        archive.readSignal('heartbeat'),
+        archive.has(head.sequence + 1),
+      ] as const;
       const [requester, latestHeartbeat, hasNext] = await Promise.all(reads);
       // Renew the request if the writer has deleted it as abandoned, or a resumed standby has overwritten it.
-      if (!isRequest(requester, head)) await archive.request(cluster);
+      if (!isPendingRequest(requester, head)) await archive.requestHandover(cluster);
       silentMs = latestHeartbeat === heartbeat ? silentMs + Math.min(maxStepMs, clock.monotonicMs() - nowMs) : 0;
       heartbeat = latestHeartbeat;
       if (!hasNext) continue;
@@ -84,12 +88,12 @@ export async function claim(archive: Archive, options: Claim): Promise<Head> {
 export async function claimAfter(
   archive: Archive,
   hash: string | undefined,
-  options: Claim,
+  options: ClaimOptions,
 ): Promise<Head | undefined> {
   const head = await options.follow();
   const newHead = head?.hash === hash ? await appendFirst(archive, head, await options.begin(head)) : undefined;
   // Overwrite any request from a dead instance. If this fails, writes pause once, but no data is lost.
-  if (newHead) await archive.request(options.cluster).catch(() => {});
+  if (newHead) await archive.requestHandover(options.cluster).catch(() => {});
   return newHead;
 }
 
@@ -98,7 +102,7 @@ export async function claimAfter(
  * timeout. If the cluster has only added its first record after a release, it releases the backup again.
  */
 export async function abandonClaim(archive: Archive, cluster: string): Promise<void> {
-  const [requester, head] = await Promise.all([archive.requester(), archive.head()]);
+  const [requester, head] = await Promise.all([archive.handoverRequester(), archive.head()]);
   if (head?.cluster !== cluster) {
     if (requester === cluster) await archive.withdrawRequest();
     return;
@@ -113,12 +117,13 @@ export async function abandonClaim(archive: Archive, cluster: string): Promise<v
  * Whether the `handover` object is a pending request. It remains after a claim, so it may name a past or current
  * writer.
  */
-export function isRequest(requester: string | undefined, head: Head): boolean {
+export function isPendingRequest(requester: string | undefined, head: Head): boolean {
   return requester !== undefined && requester !== head.cluster && !head.predecessors.includes(requester);
 }
 
-async function appendFirst(archive: Archive, head: Head | undefined, addition: Addition): Promise<Head | undefined> {
-  const newHead = await archive.append(head, addition);
-  if (newHead && addition.snapshot) await archive.announce(newHead, addition.snapshot);
+/** Appends the new writer's first record, and publishes its snapshot. Returns undefined if it lost the race. */
+async function appendFirst(archive: Archive, head: Head | undefined, draft: RecordDraft): Promise<Head | undefined> {
+  const newHead = await archive.append(head, draft);
+  if (newHead && draft.snapshot) await archive.publishCheckpoint(newHead, draft.snapshot);
   return newHead;
 }

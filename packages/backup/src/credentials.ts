@@ -3,7 +3,7 @@ import type { Credentials, CredentialsProvider } from './storage.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Credentials are renewed this long before they expire, or after this time if they do not. In milliseconds. */
+/** Credentials are renewed at this interval, or this long before they expire if that is sooner. In milliseconds. */
 const renewalWindowMs = 300_000;
 /** Timeout for the credentials provider, and the minimum interval between renewals. */
 const providerTimeoutMs = 10_000;

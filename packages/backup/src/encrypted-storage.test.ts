@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { temporaryDirectory } from '@dcache/testing';
-import { encrypted } from './encrypted-storage.js';
+import { withEncryption } from './encrypted-storage.js';
 import { BackupKeys } from './keys.js';
 import { openStorage } from './open-storage.js';
 
@@ -10,7 +10,7 @@ test('equal contents have different ciphertexts, so no two objects share a key a
   const directory = temporaryDirectory('dcache-encrypted-');
   const plain = openStorage(pathToFileURL(directory).href);
   const keys = new BackupKeys([Buffer.alloc(32, 7).toString('base64')]);
-  const storage = encrypted(plain, keys, keys.writing);
+  const storage = withEncryption(plain, keys, keys.encryptionKey);
   const content = Buffer.alloc(256);
   const names = ['log/1', 'log/1', 'log/2', 'parts/1', 'snapshots/1'];
   const ciphertexts = new Set<string>();

@@ -1,6 +1,6 @@
 import { ByteWriter } from '@dcache/base';
 import { stampOfEntry } from '@dcache/protocol/commands';
-import { entriesIn, frameBytes, type Position } from './record.js';
+import { entriesIn, entryHeaderBytes, type Position } from './record.js';
 
 /**
  * The number of blocks in a full buffer, and of spare blocks to keep. Allocating a block costs far more than filling
@@ -60,7 +60,7 @@ export class EntryBuffer {
   }
 
   add(index: number, data: Uint8Array): void {
-    const bytes = frameBytes + data.length;
+    const bytes = entryHeaderBytes + data.length;
     let block = this.#blocks.at(-1);
     if (!block || block.freeBytes < bytes) {
       const hasStandardSize = bytes <= this.#blockBytes;
@@ -89,7 +89,7 @@ export class EntryBuffer {
    * dropped, or if the position is not in this node's history. A snapshot's index can be higher than its last entry's,
    * because Raft adds internal entries.
    */
-  after(position: Position): Uint8Array[] | undefined {
+  borrowEntriesAfter(position: Position): Uint8Array[] | undefined {
     const start = this.#start;
     if (position.index < start.index && position.hash !== start.hash) return undefined;
     let { stampMs } = start;

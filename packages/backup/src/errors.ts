@@ -11,6 +11,7 @@ export type BackupErrorCode = 'storage' | 'unsupported' | 'unknown-key' | 'damag
 export class BackupError extends Error {
   override readonly name = 'BackupError';
   readonly code: BackupErrorCode;
+  /** Whether the volume or bucket has run out of space. */
   readonly isFull: boolean;
 
   constructor(code: BackupErrorCode, message: string, options?: ErrorOptions & { readonly isFull?: boolean }) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HandClock } from '@dcache/testing';
-import { hedged } from './hedged-storage.js';
+import { withHedging } from './hedged-storage.js';
 import type { ObjectStorage } from './storage.js';
 
 /** An object store that swallows all requests of its first seconds. */
@@ -14,7 +14,7 @@ function stalling(stallMs: number, isUrgent = false) {
     return clock.monotonicMs() < endMs ? new Promise(() => {}) : Promise.resolve(counts.answered++);
   };
   const hedging = { clock, stalledMs: 1_000, isUrgent: () => isUrgent, isRestoring: () => false };
-  return { clock, counts, storage: hedged({ get: send, put: send } as unknown as ObjectStorage, hedging) };
+  return { clock, counts, storage: withHedging({ get: send, put: send } as unknown as ObjectStorage, hedging) };
 }
 
 test('a small request outlives a stall of several seconds, before the failover timeout ends', async () => {

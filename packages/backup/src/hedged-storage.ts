@@ -7,13 +7,13 @@ const bytesPerMs = 4_000;
 /** Transfers of at least this size are hedged only when urgent, because duplicates would compete for a slow link. */
 const bulkBytes = 262_144;
 const maxDuplicates = 6;
-const backoff = 1.3;
+const backoffFactor = 1.3;
 /**
  * Extra delay for test objects. They rewrite one key, so a duplicate would compete with the retry after a rate limit.
  */
 const testDelayMs = 1_000;
 
-export interface Hedging {
+export interface HedgingOptions {
   readonly clock: Pick<Clock, 'after'>;
   /** A request counts as stalled after this time, in milliseconds. It must be far below the failover timeout. */
   readonly stalledMs: number;
@@ -28,14 +28,17 @@ export interface Hedging {
  * 15 idle seconds, by which time a new instance would consider this one dead. All requests are safe to repeat (see
  * `ObjectStorage.create`).
  */
-export function hedged(storage: ObjectStorage, { clock, stalledMs, isUrgent, isRestoring }: Hedging): ObjectStorage {
+export function withHedging(
+  storage: ObjectStorage,
+  { clock, stalledMs, isUrgent, isRestoring }: HedgingOptions,
+): ObjectStorage {
   const hedge = <Result>(send: () => Promise<Result>, bytes = 0, delayMs = 0): Promise<Result> => {
     const isBulk = bytes >= bulkBytes;
     let cancel: (() => void) | undefined;
     return new Promise<Result>((resolve, reject) => {
       const scheduleDuplicate = (duplicateCount: number): void => {
         if (duplicateCount >= (isBulk ? 1 : maxDuplicates)) return;
-        cancel = clock.after(stalledMs * backoff ** duplicateCount + bytes / bytesPerMs + delayMs, () => {
+        cancel = clock.after(stalledMs * backoffFactor ** duplicateCount + bytes / bytesPerMs + delayMs, () => {
           if (isBulk && !isUrgent()) return scheduleDuplicate(duplicateCount);
           // Ignore a duplicate's error, because the original request may still succeed.
           send().then(resolve, () => {});

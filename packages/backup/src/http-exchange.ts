@@ -29,7 +29,7 @@ function proxyEnvOf(url: URL): object | undefined {
 }
 
 /** Creates a keep-alive agent that uses a proxy exactly when Node.js's default agent does. */
-export function agentFor(url: URL): Agent {
+export function createAgent(url: URL): Agent {
   return new (moduleOf(url).Agent)({
     keepAlive: true,
     timeout: idleTimeoutMs,
@@ -51,13 +51,13 @@ export function proxyAdvice(url: URL): string {
  * Sends one request without following redirects. It uses `node:http` instead of `fetch`, which would copy each body and
  * load a second parser.
  */
-export function exchange(url: URL, { chunks = [], ...options }: HttpRequest): Promise<HttpResponse> {
+export function sendHttpRequest(url: URL, { chunks = [], ...options }: HttpRequest): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     const request = moduleOf(url).request(url, { agent: false, ...options, timeout: idleTimeoutMs });
     request.on('error', reject);
     request.on('timeout', () => request.destroy(new Error(`no data received for ${idleTimeoutMs} ms`)));
     request.on('response', (response) => {
-      bodyOf(response).then((body) => {
+      readBody(response).then((body) => {
         // The server has responded before the end of the request.
         if (!request.writableFinished) request.destroy();
         resolve({ status: response.statusCode!, headers: response.headers, body });
@@ -68,7 +68,7 @@ export function exchange(url: URL, { chunks = [], ...options }: HttpRequest): Pr
   });
 }
 
-async function bodyOf(response: IncomingMessage): Promise<Buffer> {
+async function readBody(response: IncomingMessage): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {

@@ -3,6 +3,8 @@ import type { Archive, Head } from './archive.js';
 import { BackupError, isDamage, UnknownKeyError } from './errors.js';
 import { Replay, type ReplayOptions } from './replay.js';
 
+const concurrentReads = 8;
+
 /** A state in a backup. */
 export interface SavedState {
   readonly kind: 'snapshot' | 'latest';
@@ -17,7 +19,7 @@ export interface SavedState {
 }
 
 /** A state restored from a backup into this process's memory. */
-export interface Rebuilt {
+export interface RebuiltState {
   readonly machine: CacheStateMachine;
   /** The state includes all writes up to this time, and none after it. */
   readonly timeMs: number;
@@ -27,7 +29,7 @@ export interface Rebuilt {
 }
 
 /** Replays a backup outside of a node. The snapshot sets the limits of the state machine. */
-export async function rebuild(archive: Archive, options: ReplayOptions = {}): Promise<Rebuilt> {
+export async function rebuild(archive: Archive, options: ReplayOptions = {}): Promise<RebuiltState> {
   const machine = new CacheStateMachine({});
   const replay = new Replay(archive, machine, options);
   await replay.run();
@@ -74,7 +76,7 @@ export async function listBackup(archive: Archive, onUnreadable: (error: BackupE
 export async function verifyObjects(
   archive: Archive,
   onUnreadable: (error: BackupError) => void,
-  onProgress: (text: string, share: number) => void,
+  onProgress: (text: string, fraction: number) => void,
 ): Promise<number> {
   const checkpoints = await archive.checkpoints();
   const reads: (() => Promise<unknown>)[] = [];
@@ -93,7 +95,7 @@ export async function verifyObjects(
       onProgress(`read ${next} of ${reads.length} objects`, next / reads.length);
     }
   };
-  await Promise.all(Array.from({ length: 8 }, work));
+  await Promise.all(Array.from({ length: concurrentReads }, work));
   return checkpoints.length + reads.length;
 }
 

@@ -19,8 +19,9 @@ export interface BackupKey {
  */
 export class BackupKeys {
   /** The key for new objects. Undefined if they are not encrypted. */
-  readonly writing: BackupKey | undefined;
-  readonly readsPlain: boolean;
+  readonly encryptionKey: BackupKey | undefined;
+  /** Whether unencrypted objects may be read, because the keys include `none`. */
+  readonly acceptsUnencrypted: boolean;
   readonly #keys: readonly (BackupKey | undefined)[];
   readonly #option: string;
 
@@ -32,6 +33,7 @@ export class BackupKeys {
     const words = keyTexts.join(' ').match(/[^\s,]+/g) ?? ['none'];
     this.#keys = words.map((word, index) => {
       if (word === 'none') return undefined;
+      // 32 bytes take 43 characters in base64 or base64url, plus optional padding.
       if (!/^[\w+/-]{43}=?$/.test(word))
         throw new ArgumentError(
           `${option} has an invalid key at position ${index + 1}; ` +
@@ -44,8 +46,8 @@ export class BackupKeys {
       };
     });
     this.#option = option;
-    this.writing = this.#keys[0];
-    this.readsPlain = this.#keys.includes(undefined);
+    this.encryptionKey = this.#keys[0];
+    this.acceptsUnencrypted = this.#keys.includes(undefined);
   }
 
   /** Short, non-secret labels for the keys, in configured order. Undefined if there is only `none`. */

@@ -75,13 +75,13 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
   if (signal) setMaxListeners(0, signal);
   const location = `s3://${[bucket, ...segments].join('/')}`;
   const provide = renewingProvider ? cachedCredentials(renewingProvider) : async () => staticCredentials!;
-  const client = new S3Client({ place: location, base, region, credentials: provide, signal });
+  const client = new S3Client({ location, base, region, credentials: provide, signal });
   return new S3Storage(client, location, segments.map((part) => `${part}/`).join(''));
 }
 
 /**
- * Returns the bucket's URL with a trailing slash. AWS prefers the bucket in the host name, but its certificate does not
- * cover bucket names with dots.
+ * Returns the bucket's URL with a trailing slash, or undefined if the endpoint is invalid. AWS prefers the bucket in
+ * the host name, but its certificate does not cover bucket names with dots.
  */
 function bucketUrl(
   bucket: string,
@@ -97,6 +97,8 @@ function bucketUrl(
 
 /** The default endpoint of a service. China and the European Sovereign Cloud have their own domains. */
 export function awsEndpoint(service: string, region: string): string {
-  const suffix = region.startsWith('cn-') ? 'com.cn' : region.startsWith('eusc-') ? 'eu' : 'com';
+  let suffix = 'com';
+  if (region.startsWith('cn-')) suffix = 'com.cn';
+  else if (region.startsWith('eusc-')) suffix = 'eu';
   return `https://${service}.${region}.amazonaws.${suffix}`;
 }

@@ -1,13 +1,13 @@
 import type { CacheStateMachine } from '@dcache/state';
 import { type Archive, type Checkpoint, type Head, headOf, recordName } from './archive.js';
 import { BackupError, isDamage } from './errors.js';
-import { type Decoded, entriesIn, type RecordHeader, type Snapshot, turn } from './record.js';
+import { type DecodedObject, entriesIn, nextTurn, type RecordHeader, type Snapshot } from './record.js';
 
 export interface ReplayOptions {
   /** Omits all writes after this time. Default none. */
   readonly untilMs?: number | undefined;
   /** Called frequently with a message such as `read 80 of 1024 MiB of the snapshot` and the fraction completed. */
-  readonly onProgress?: (text: string, share: number) => void;
+  readonly onProgress?: (text: string, fraction: number) => void;
   /** Called for a damaged snapshot, before an earlier one is tried. */
   readonly onDamage?: (error: BackupError) => void;
 }
@@ -32,7 +32,7 @@ export class Replay {
   readonly #machine: CacheStateMachine;
   readonly #options: ReplayOptions;
   readonly #untilMs: number;
-  #hasEnded = false;
+  #hasReachedTargetTime = false;
   /** The names of the snapshots that existed when the replay began. */
   #initialCheckpoints = '';
 
@@ -107,9 +107,9 @@ export class Replay {
   /** Applies the records up to sequence `lastSequence`, prefetching those that follow the current one. */
   async #applyThrough(lastSequence: number): Promise<void> {
     const first = this.head!.sequence + 1;
-    const prefetchedRecords: Promise<Decoded<RecordHeader>>[] = [];
+    const prefetchedRecords: Promise<DecodedObject<RecordHeader>>[] = [];
     let readAhead = 2;
-    for (let sequence = first; sequence <= lastSequence && !this.#hasEnded; sequence++) {
+    for (let sequence = first; sequence <= lastSequence && !this.#hasReachedTargetTime; sequence++) {
       // Restoring to exactly this record's time must not require the next record, so that users can avoid a damaged
       // record.
       const mayEnd = this.head!.timeMs >= this.#untilMs;
@@ -128,26 +128,27 @@ export class Replay {
     }
   }
 
-  /** Applies one record. Sets `#hasEnded` and stops if it reaches a snapshot or entry later than `untilMs`. */
-  async #apply(record: Decoded<RecordHeader>): Promise<void> {
+  /** Applies one record. Stops, and sets `#hasReachedTargetTime`, at a snapshot or entry later than `untilMs`. */
+  async #apply(record: DecodedObject<RecordHeader>): Promise<void> {
     const { sequence, previous, snapshot, timeMs } = record.header;
     if (previous !== (this.head?.hash ?? '')) throw this.#inconsistencyError(recordName(sequence));
-    this.#hasEnded = snapshot !== undefined && Math.max(timeMs, this.head?.timeMs ?? 0) > this.#untilMs;
-    if (this.#hasEnded) return;
+    this.#hasReachedTargetTime = snapshot !== undefined && Math.max(timeMs, this.head?.timeMs ?? 0) > this.#untilMs;
+    if (this.#hasReachedTargetTime) return;
     if (snapshot) await this.#restore(snapshot);
     let yieldAt = sliceBytes;
     for (const { stampMs, data, end } of entriesIn(record.entries)) {
-      this.#hasEnded = stampMs > this.#untilMs;
-      if (this.#hasEnded) return;
+      this.#hasReachedTargetTime = stampMs > this.#untilMs;
+      if (this.#hasReachedTargetTime) return;
       this.#machine.apply({ data });
       if (end < yieldAt) continue;
       yieldAt = end + sliceBytes;
       this.#machine.tidy();
-      await turn();
+      await nextTurn();
     }
     this.#verifyAndAdvance(headOf(record));
   }
 
+  /** Checks that the state matches what `head` declares, and makes it the last applied record. */
   #verifyAndAdvance(head: Head): void {
     const { revision, hash } = head.position;
     if (this.#machine.store.stateHash() !== hash || this.#machine.revision > revision)
@@ -173,7 +174,7 @@ export class Replay {
       if (part < snapshot.parts.length) next = deferRejection(this.#archive.part(snapshot, part));
       for (let at = 0; at < bytes.length; at += sliceBytes) {
         yield bytes.subarray(at, at + sliceBytes);
-        await turn();
+        await nextTurn();
       }
       bytesRead += bytes.length;
       const text = `read ${inMiB(bytesRead)} of ${inMiB(snapshot.bytes)} MiB of the snapshot`;

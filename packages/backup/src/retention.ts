@@ -1,4 +1,4 @@
-import { type Archive, type Checkpoint, type Head, padded, partName } from './archive.js';
+import { type Archive, type Checkpoint, type Head, padNumber, partName } from './archive.js';
 import { type BackupError, isDamage, UnknownKeyError } from './errors.js';
 
 const concurrentDeletes = 8;
@@ -9,11 +9,11 @@ const maxSamples = 12;
 /** The time at which a record was written. */
 type Moment = Pick<Checkpoint, 'sequence' | 'timeMs'>;
 
-export interface Retention {
+export interface RetentionOptions {
   readonly retentionMs: number;
   readonly nowMs: number;
   /** How long the caller has been running by a monotonic clock, which is time that has definitely passed. */
-  readonly ranMs: number;
+  readonly uptimeMs: number;
   /**
    * Whether the backup is full. The clock is then trusted, because space for new writes matters more than old states.
    */
@@ -29,9 +29,9 @@ export interface Retention {
  * therefore always kept, however old it is. `head` is the last record that the caller knows. Returns the number of
  * deleted objects.
  */
-export async function prune(archive: Archive, head: Head, retention: Retention): Promise<number> {
+export async function prune(archive: Archive, head: Head, retention: RetentionOptions): Promise<number> {
   const checkpoints = await archive.checkpoints();
-  const moments = await momentsOf(archive, checkpoints, head, retention);
+  const moments = await collectMoments(archive, checkpoints, head, retention);
   for (let at = checkpoints.length - 1; at >= 0; at--) {
     const checkpoint = checkpoints[at]!;
     if (checkpoint.sequence > head.sequence || retention.damaged?.has(checkpoint.id)) continue;
@@ -54,16 +54,16 @@ export async function prune(archive: Archive, head: Head, retention: Retention):
 /**
  * Computes a snapshot's proven age, which excludes the longest gap in the timeline that the caller has not observed
  * itself. A clock that is a month ahead looks like a month of downtime. If that gap counted, such an instance would
- * delete the whole history at startup.
+ * delete the whole history at startup. `gapAfter` is the index of the moment at which that gap starts.
  */
-function ageOf({ sequence }: Moment, moments: readonly Moment[], { nowMs, ranMs, isFull }: Retention) {
+function ageOf({ sequence }: Moment, moments: readonly Moment[], { nowMs, uptimeMs, isFull }: RetentionOptions) {
   let laterMs = nowMs;
   let sumMs = 0;
   let longestGap = { gapMs: 0, after: moments.length };
   for (let at = moments.length - 1; at >= 0 && moments[at]!.sequence >= sequence; at--) {
     const { timeMs } = moments[at]!;
     sumMs += Math.max(0, laterMs - timeMs);
-    const gapMs = (laterMs > nowMs ? laterMs : Math.min(laterMs, nowMs - ranMs)) - timeMs;
+    const gapMs = (laterMs > nowMs ? laterMs : Math.min(laterMs, nowMs - uptimeMs)) - timeMs;
     if (gapMs > longestGap.gapMs) longestGap = { gapMs, after: at };
     laterMs = timeMs;
   }
@@ -74,11 +74,11 @@ function ageOf({ sequence }: Moment, moments: readonly Moment[], { nowMs, ranMs,
  * Collects the timestamps for `ageOf`. Snapshots can be weeks apart, so if a gap delays a deletion, this samples
  * records inside the gap to prove that the time really passed.
  */
-async function momentsOf(
+async function collectMoments(
   archive: Archive,
   checkpoints: readonly Checkpoint[],
   head: Head,
-  retention: Retention,
+  retention: RetentionOptions,
 ): Promise<Moment[]> {
   const { nowMs, retentionMs } = retention;
   const moments: Moment[] = [...checkpoints, head].sort((a, b) => a.sequence - b.sequence);
@@ -113,14 +113,15 @@ async function checkSnapshot(archive: Archive, checkpoints: readonly Checkpoint[
     if (!existingParts.has(partName(snapshot.id, part))) await archive.part(snapshot, part);
 }
 
+/** Deletes the snapshots, parts and records that precede `checkpoints[at]`. Returns the number of deleted objects. */
 async function deleteBefore(archive: Archive, checkpoints: readonly Checkpoint[], at: number): Promise<number> {
-  const firstKeptSequence = padded(checkpoints[at]!.sequence);
-  const ids = (isKept: boolean): string[] =>
-    checkpoints.filter(({ sequence }) => padded(sequence) >= firstKeptSequence === isKept).map(({ id }) => id);
+  const firstKeptSequence = padNumber(checkpoints[at]!.sequence);
+  const isKept = ({ sequence }: Checkpoint): boolean => padNumber(sequence) >= firstKeptSequence;
+  const keptIds = checkpoints.filter(isKept).map(({ id }) => id);
   // IDs start with the upload time. Unreferenced parts may belong to a running upload, unless they predate all kept
   // snapshots.
-  const oldestKeptId = ids(true).sort()[0]!;
-  const droppedIds = new Set(ids(false));
+  const oldestKeptId = keptIds.sort()[0]!;
+  const droppedIds = new Set(checkpoints.filter((checkpoint) => !isKept(checkpoint)).map(({ id }) => id));
   const isUnused = (file: string): boolean =>
     file < oldestKeptId || droppedIds.has(file.slice(0, file.lastIndexOf('-')));
   // In this order, an interruption leaves no snapshot that lacks its parts or its records.

@@ -1,4 +1,4 @@
-/**
+/*
  * Fetches temporary role credentials on ECS or EKS. A source is used only if its environment variable is set, so no
  * address is ever probed. Using the AWS SDK for these two requests would add its whole client to every application's
  * bundle.
@@ -6,8 +6,8 @@
 import { readFile } from 'node:fs/promises';
 import { ArgumentError, isLoopback } from '@dcache/base';
 import type { Environment } from './credentials.js';
-import { agentFor, exchange, type HttpRequest } from './http-exchange.js';
-import { elementsOf } from './s3-client.js';
+import { createAgent, type HttpRequest, sendHttpRequest } from './http-exchange.js';
+import { xmlElementTexts } from './s3-client.js';
 import type { Credentials, CredentialsProvider } from './storage.js';
 
 const ecsAgent = '169.254.170.2';
@@ -77,17 +77,20 @@ async function fetchWebIdentityCredentials(
   });
   const body = Buffer.from(String(form));
   const headers = { 'content-type': 'application/x-www-form-urlencoded', 'content-length': body.length };
-  return requestCredentials(url, { method: 'POST', headers, chunks: [body], agent: agentFor(url), signal }, (xml) =>
-    ['AccessKeyId', 'SecretAccessKey', 'SessionToken', 'Expiration'].map((name) => elementsOf(xml, name)[0]?.trim()),
+  return requestCredentials(url, { method: 'POST', headers, chunks: [body], agent: createAgent(url), signal }, (xml) =>
+    ['AccessKeyId', 'SecretAccessKey', 'SessionToken', 'Expiration'].map((name) =>
+      xmlElementTexts(xml, name)[0]?.trim(),
+    ),
   );
 }
 
+/** Requests credentials. `parse` extracts the access key ID, secret key, session token and expiry, in that order. */
 async function requestCredentials(
   url: URL,
   request: HttpRequest,
   parse: (text: string) => (string | undefined)[],
 ): Promise<Credentials> {
-  const { status, body } = await exchange(url, request);
+  const { status, body } = await sendHttpRequest(url, request);
   try {
     const [accessKeyId, secretAccessKey, sessionToken, expiry] = parse(String(body));
     if (status === 200 && accessKeyId && secretAccessKey)
@@ -95,6 +98,6 @@ async function requestCredentials(
   } catch {
     // Discard the parser's error, which would quote a response that may contain a secret.
   }
-  const summary = [status, ...elementsOf(String(body), 'Code')].join(' ').slice(0, 80);
+  const summary = [status, ...xmlElementTexts(String(body), 'Code')].join(' ').slice(0, 80);
   throw new Error(`${url.origin} returned ${summary} without credentials; check the role and its trust policy`);
 }

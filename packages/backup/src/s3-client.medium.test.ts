@@ -10,10 +10,10 @@ import { type TestContext, test } from 'node:test';
 import { s3Env, temporaryDirectory } from '@dcache/testing';
 import { Archive } from './archive.js';
 import { isFull } from './errors.js';
-import { agentFor, proxyAdvice } from './http-exchange.js';
+import { createAgent, proxyAdvice } from './http-exchange.js';
 import { awsEndpoint, openStorage } from './open-storage.js';
 import { roleProviderFromEnv } from './role-credentials.js';
-import { hasAtomicCondition } from './write-race.js';
+import { testConditionalWriteAtomicity } from './write-race.js';
 
 type Answer = readonly [status: number, body?: string, headers?: Record<string, string>];
 const failure = (status: number, code: string): Answer => [status, `<Error><Code>${code}</Code></Error>`];
@@ -70,7 +70,7 @@ test('requests have the proxy settings of Node.js, and an error tells of an unus
   http.globalAgent = new http.Agent();
   assert.match(proxyAdvice(url), /HTTP_PROXY is used only with NODE_USE_ENV_PROXY=1/);
   http.globalAgent = new http.Agent({ proxyEnv } as http.AgentOptions);
-  assert.equal(Reflect.get(agentFor(url), 'options').proxyEnv, proxyEnv);
+  assert.equal(Reflect.get(createAgent(url), 'options').proxyEnv, proxyEnv);
 });
 
 for (const source of ['a container', 'a web identity'])
@@ -161,8 +161,8 @@ test('the test of atomicity repeats no write that an object store has throttled'
     written.push(url!);
     return isThrottled ? failure(429, 'TooManyRequests') : [200];
   });
-  assert.equal(await hasAtomicCondition(open(endpoint)), true);
+  assert.equal(await testConditionalWriteAtomicity(open(endpoint)), true);
   assert.equal(written.length, 12);
   throttlesAll = true;
-  await assert.rejects(hasAtomicCondition(open(endpoint)), /throttled all test writes/);
+  await assert.rejects(testConditionalWriteAtomicity(open(endpoint)), /throttled all test writes/);
 });

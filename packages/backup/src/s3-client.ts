@@ -4,13 +4,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
 import type { CredentialsCache } from './credentials.js';
 import { BackupError } from './errors.js';
-import { agentFor, exchange, type HttpResponse, proxyAdvice } from './http-exchange.js';
+import { createAgent, type HttpResponse, proxyAdvice, sendHttpRequest } from './http-exchange.js';
 import { hashOf } from './record.js';
 import { type Content, type Credentials, sizeOf } from './storage.js';
 
 export interface S3ClientOptions {
   /** The backup location, for error messages. */
-  readonly place: string;
+  readonly location: string;
   /** The URL of the bucket. */
   readonly base: URL;
   readonly region: string;
@@ -45,7 +45,7 @@ export class S3Client {
 
   /** Sends a request with retries. On failure, the `BackupError` says "cannot" followed by `operation`. */
   async send(operation: string, request: S3Request): Promise<HttpResponse> {
-    const { place: location, base, signal, credentials } = this.#options;
+    const { location, base, signal, credentials } = this.#options;
     const headers = { ...request.headers, ...(request.content && (await checksumOf(request.content))) };
     let rejectedCredentials: Credentials | undefined;
     for (let attempt = 0; ; attempt++) {
@@ -60,10 +60,11 @@ export class S3Client {
         status = response.status;
         if (status >= 200 && status < 300) return response;
         const text = response.body.toString('utf8', 0, 4_096);
-        const [code] = elementsOf(text, 'Code');
+        const [code] = xmlElementTexts(text, 'Code');
         if (request.accepts?.(status, code)) return response;
-        const summary = [status, code, elementsOf(text, 'Message')[0]].join(' ').replace(/[\p{C}\s]+/gu, ' ');
-        const region = response.headers['x-amz-bucket-region']?.toString() ?? elementsOf(text, 'Region')[0];
+        // Replace control characters and line breaks, so that the server's text fits on one log line.
+        const summary = [status, code, xmlElementTexts(text, 'Message')[0]].join(' ').replace(/[\p{C}\s]+/gu, ' ');
+        const region = response.headers['x-amz-bucket-region']?.toString() ?? xmlElementTexts(text, 'Region')[0];
         const advice = adviceOf({ status, code, region }, request, this.#options);
         problem = `${base.origin} returned ${summary.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
         isFull = status === 507 || /QuotaExceeded/.test(code ?? '');
@@ -108,13 +109,13 @@ export class S3Client {
       headers: { ...headers, 'x-amz-content-sha256': content?.sha256 ?? 'UNSIGNED-PAYLOAD' },
       ...(sessionToken && { sessionToken }),
     }).sign();
-    this.#agent ??= agentFor(base);
+    this.#agent ??= createAgent(base);
     const chunks = content?.chunks ?? [];
     const signedHeaders = {
       ...Object.fromEntries(signedRequest.headers),
       ...(content && { 'content-length': sizeOf(chunks) }),
     };
-    return exchange(new URL(url), { method, headers: signedHeaders, chunks, agent: this.#agent, signal });
+    return sendHttpRequest(new URL(url), { method, headers: signedHeaders, chunks, agent: this.#agent, signal });
   }
 }
 
@@ -169,7 +170,7 @@ async function checksumOf({ chunks }: Content): Promise<Record<string, string>> 
 const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
 
 /** Returns the text of all elements with this name. S3's responses need no further XML parsing. */
-export function elementsOf(xml: string, name: string): string[] {
+export function xmlElementTexts(xml: string, name: string): string[] {
   return [...xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'))].map(([, text]) =>
     text!.replace(/&(#x[\da-f]+|#\d+|\w+);/gi, (whole, entity: string) =>
       entity.startsWith('#') ? String.fromCharCode(Number(`0${entity.slice(1)}`)) : (entities[entity] ?? whole),

@@ -1,5 +1,5 @@
 import { BackupError } from './errors.js';
-import { elementsOf, type S3Client } from './s3-client.js';
+import { type S3Client, xmlElementTexts } from './s3-client.js';
 import type { Content, ObjectStorage } from './storage.js';
 
 /** Whether the object is missing. A missing bucket is also a 404, but must not look like an empty backup. */
@@ -51,22 +51,23 @@ export class S3Storage implements ObjectStorage {
     const prefix = `${this.#prefix}${directory}/`;
     const invalidListing = (problem: string): BackupError =>
       new BackupError('storage', `${this.url}: cannot list ${directory}: the response ${problem}; check the endpoint`);
+    const firstPageParameters = after ? { 'start-after': prefix + after } : {};
     let lastKey = prefix + after;
     for (let token: string | undefined; ; ) {
-      const pageParameters = token ? { 'continuation-token': token } : after ? { 'start-after': prefix + after } : {};
+      const pageParameters = token ? { 'continuation-token': token } : firstPageParameters;
       const query = Object.entries({ 'list-type': '2', prefix, ...pageParameters });
       const path = `?${query.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')}`;
       const xml = (await this.#client.send(`list ${directory}`, { method: 'GET', path })).body.toString();
       if (!xml.includes('</ListBucketResult>')) throw invalidListing('is not an S3 object listing');
-      for (const key of elementsOf(xml, 'Key')) {
+      for (const key of xmlElementTexts(xml, 'Key')) {
         // Skip the empty object that web consoles create to represent a directory.
         if (key === prefix) continue;
         if (key <= lastKey || !key.startsWith(prefix)) throw invalidListing('is not sorted');
         lastKey = key;
         yield key.slice(prefix.length);
       }
-      if (elementsOf(xml, 'IsTruncated')[0] !== 'true') return;
-      const [next] = elementsOf(xml, 'NextContinuationToken');
+      if (xmlElementTexts(xml, 'IsTruncated')[0] !== 'true') return;
+      const [next] = xmlElementTexts(xml, 'NextContinuationToken');
       if (!next || next === token) throw invalidListing('is truncated but has no continuation token');
       token = next;
     }

@@ -12,7 +12,7 @@ import { cachedCredentials } from './credentials.js';
 import { openStorage } from './open-storage.js';
 import { encodeObject } from './record.js';
 import type { ObjectStorage } from './storage.js';
-import { hasAtomicCondition } from './write-race.js';
+import { testConditionalWriteAtomicity } from './write-race.js';
 
 const text = (value: string) => ({ chunks: [utf8(value)] });
 const open = (url: string): ObjectStorage => openStorage(url, { env: s3Env });
@@ -55,7 +55,7 @@ for (const [name, { start, skip }] of Object.entries(servers))
     assert.equal(await storage.get('log/1'), undefined);
     assert.deepEqual(await listed(storage, 'log'), []);
     await new Archive(storage).probe();
-    assert.equal(await hasAtomicCondition(storage), true);
+    assert.equal(await testConditionalWriteAtomicity(storage), true);
 
     const won = await Promise.all([...'01234567'].map((writer) => storage.create('log/1', text(writer))));
     assert.equal(won.filter(Boolean).length, 1);

@@ -25,7 +25,7 @@ export interface ObjectStorage {
   create(name: string, content: Content): Promise<boolean>;
   /** Deletes an object. Succeeds if it does not exist. */
   delete(name: string): Promise<void>;
-  /** Lists a directory's file names in ascending order, without the directory prefix. */
+  /** Lists a directory's file names that sort after `after`, in ascending order and without the directory prefix. */
   list(directory: string, after?: string): AsyncIterable<string>;
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ObjectStorage } from './storage.js';
-import { hasAtomicCondition } from './write-race.js';
+import { testConditionalWriteAtomicity } from './write-race.js';
 
 /** `pause` runs between the test of the condition and the write. It gets the number of the write. */
 function storageWith(pause: (write: number) => Promise<void> | undefined) {
@@ -20,18 +20,21 @@ function storageWith(pause: (write: number) => Promise<void> | undefined) {
 
 test('an object store with one winner is atomic, and keeps no object of the test', async () => {
   const { storage, objects } = storageWith(() => undefined);
-  assert.equal(await hasAtomicCondition(storage), true);
+  assert.equal(await testConditionalWriteAtomicity(storage), true);
   assert.equal(objects.size, 0);
 });
 
 test('two winners are found, also if only the last round has a race', async () => {
   const { storage, objects } = storageWith((write) => (write === 8 ? Promise.resolve() : undefined));
-  assert.equal(await hasAtomicCondition(storage), false);
+  assert.equal(await testConditionalWriteAtomicity(storage), false);
   assert.equal(objects.size, 0);
 });
 
 test('some refused writes do not matter, but a single reply is no result', async () => {
   const refuse = (isRefused: boolean) => (isRefused ? Promise.reject(new Error('too many requests')) : undefined);
-  assert.equal(await hasAtomicCondition(storageWith((write) => refuse(write % 4 > 1)).storage), true);
-  await assert.rejects(hasAtomicCondition(storageWith((write) => refuse(write % 4 > 0)).storage), /too many requests/);
+  assert.equal(await testConditionalWriteAtomicity(storageWith((write) => refuse(write % 4 > 1)).storage), true);
+  await assert.rejects(
+    testConditionalWriteAtomicity(storageWith((write) => refuse(write % 4 > 0)).storage),
+    /too many requests/,
+  );
 });

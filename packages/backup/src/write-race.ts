@@ -12,7 +12,7 @@ const writers = 4;
  * then write without holding a lock. A true result is not proof, because the test can miss a race. Rejects if the
  * object store fails.
  */
-export async function hasAtomicCondition(storage: ObjectStorage): Promise<boolean> {
+export async function testConditionalWriteAtomicity(storage: ObjectStorage): Promise<boolean> {
   let hasWinner = false;
   for (let round = 0; round < rounds; round++) {
     const name = testObjectName();
