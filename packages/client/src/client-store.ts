@@ -103,12 +103,12 @@ export class ClientStore {
   async clear(): Promise<void> {
     if (this.#isShared)
       throw new ArgumentError('clear cannot determine which namespace to clear; give each Keyv its own ClientStore');
-    await this.#client.deletePrefix(this.#scanPrefixOf('clear', this.#namespace));
+    await this.#client.deletePrefix(this.#requireScanPrefix('clear', this.#namespace));
   }
 
   /** Iterates over the key-value pairs in a namespace. */
   async *iterator(namespace: string | undefined = this.#namespace): AsyncGenerator<[key: string, value: string], void> {
-    const scanPrefix = this.#scanPrefixOf('iterator', namespace);
+    const scanPrefix = this.#requireScanPrefix('iterator', namespace);
     const start = (this.#addsNamespace ? scanPrefix : this.#prefix).length;
     for await (const keys of this.#pages(scanPrefix))
       for (const [at, value] of (await this.#read(keys)).entries())
@@ -120,7 +120,8 @@ export class ClientStore {
     return this.#keyvInstances > 1 && this.#namespaces.size > 1;
   }
 
-  #scanPrefixOf(call: string, namespace: string | undefined): string {
+  /** Returns the prefix of a namespace's keys. Throws if it would be empty. `call` names the method for the error. */
+  #requireScanPrefix(call: string, namespace: string | undefined): string {
     if (namespace) return `${this.#prefix}${namespace}:`;
     if (this.#prefix !== '') return this.#prefix;
     throw new ArgumentError(
@@ -128,6 +129,7 @@ export class ClientStore {
     );
   }
 
+  /** Adds the prefix to a key. If the key lacks its namespace, adds that too, and sets `#addsNamespace`. */
   #toStoredKey(key: string): string {
     if (!this.#namespace || this.#isShared || key.startsWith(`${this.#namespace}:`)) return this.#prefix + key;
     this.#addsNamespace = true;

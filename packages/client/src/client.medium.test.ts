@@ -384,7 +384,7 @@ test('if a write times out while its session is being opened, it fails with the 
     fail = reject;
   });
   const limit = caller.limit({ timeoutMs: 10 }, true);
-  const heard = assert.rejects(caller.inTime(opening, limit, limit.deadlineMs), /^Error: why$/);
+  const heard = assert.rejects(caller.waitForSession(opening, limit, limit.deadlineMs), /^Error: why$/);
   // The opening ends later than the write, because it also looks for the reason of its failure.
   await until('the time of the write is over', () => performance.now() > limit.deadlineMs + 20);
   fail(new Error('why'));
@@ -392,7 +392,7 @@ test('if a write times out while its session is being opened, it fails with the 
   const never = new Promise<void>(() => {});
   const hurried = caller.limit({ timeoutMs: 10 }, true);
   const late = { code: 'unavailable', message: /nothing was written/ };
-  await assert.rejects(caller.inTime(never, hurried, hurried.deadlineMs + 10_000), late);
+  await assert.rejects(caller.waitForSession(never, hurried, hurried.deadlineMs + 10_000), late);
 });
 
 test('the client finds the new leader, and closes the connection to a server that has left', async () => {

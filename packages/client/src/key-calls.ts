@@ -14,7 +14,7 @@ import { type ScannedKey, scanPages } from './calls/scan.js';
 import type { CallLimit, TracedOptions } from './connection/call-limit.js';
 import { CallQueue } from './connection/call-queue.js';
 import type { Caller } from './connection/caller.js';
-import type { Near } from './near/near.js';
+import type { NearCache } from './near/near.js';
 import type { NearReads } from './near/near-reads.js';
 import type { ResolvedOptions } from './options/options.js';
 import { BatchSender } from './order/batch-sender.js';
@@ -53,11 +53,11 @@ export class KeyCalls {
   readonly writer: Writer;
   readonly deletions: PrefixDeletions = new PrefixDeletions((names, options) => this.#remove(names, options));
   readonly #caller: Caller;
-  readonly #near: Near | undefined;
+  readonly #near: NearCache | undefined;
   readonly #readQueue: CallQueue;
   readonly #scheduler: Scheduler;
 
-  constructor(options: ResolvedOptions, caller: Caller, near: Near | undefined) {
+  constructor(options: ResolvedOptions, caller: Caller, near: NearCache | undefined) {
     this.writer = new Writer(options, caller);
     this.#caller = caller;
     this.#near = near;
@@ -150,6 +150,7 @@ export class KeyCalls {
     ) as Promise<Response>;
   }
 
+  /** Schedules a write. `isFollowed` means that another call is about to follow, and may share its request. */
   #write<Name extends WriteMethod>(
     { method, toRequest, keys, names, valueBytes }: Write<Name>,
     options: TracedOptions,
@@ -161,7 +162,7 @@ export class KeyCalls {
       this.writer.write(names, limit, (stamp) =>
         this.#caller.call(definition, toRequest(stamp), 'leader', 'stamped', limit),
       );
-    const resumeCaching = this.#near?.write(keys);
+    const resumeCaching = this.#near?.beginWrite(keys);
     const call = { method, names, isWrite: true, valueBytes, limit, toRequest, send };
     const result = this.#scheduler.run(call, isFollowed);
     if (resumeCaching) result.then(resumeCaching, resumeCaching);

@@ -1,8 +1,8 @@
 /** Client internals exported for this repository's virtual-time simulator. They can change in any version. */
 
-export { watchNews } from './calls/watch.js';
-export { faultOf } from './cli/health.js';
-export { AttemptError, stopped } from './connection/link.js';
+export { watchUpdates } from './calls/watch.js';
+export { findClusterFault } from './cli/health.js';
+export { AttemptError, cancellationError } from './connection/link.js';
 export type { ServerLink, Servers } from './connection/servers.js';
 export { ClientError, toFailure } from './errors/errors.js';
 export { NearReads } from './near/near-reads.js';

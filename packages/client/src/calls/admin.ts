@@ -49,6 +49,7 @@ export interface RestoreOptions extends CallOptions {
 const saveOptionNames: Known<SaveOptions> = { signal: true, level: true, address: true, onMoment: true };
 const restoreOptionNames: Known<RestoreOptions> = { ...callOptions, replace: true };
 
+const defaultRestoreTimeoutMs = 3_600_000;
 /** Maximum number of snapshot bytes in one upload message. */
 const maxChunkBytes = 256 * 1024;
 
@@ -184,7 +185,7 @@ export class Admin {
   }
 
   async #restore(file: AsyncIterable<Uint8Array>, replace: boolean, options: TracedOptions): Promise<RestoreResult> {
-    const limit = this.#caller.limit({ ...options, timeoutMs: options.timeoutMs ?? 3_600_000 }, true);
+    const limit = this.#caller.limit({ ...options, timeoutMs: options.timeoutMs ?? defaultRestoreTimeoutMs }, true);
     const link = await this.#caller.reach({ ...options, timeoutMs: undefined });
     let isComplete = false;
     const requests = async function* (): ReturnType<typeof toRequests> {
@@ -216,11 +217,12 @@ export class Admin {
     }
   }
 
+  /** Makes a single attempt on one server. `callKind` determines how an uncertain outcome is reported. */
   async #callServer<Request, Response>(
     address: string,
     method: GrpcMethod<Request, Response>,
     request: Request,
-    repeat: 'read' | 'once',
+    callKind: 'read' | 'once',
     limit: CallLimit,
   ): Promise<Response> {
     try {
@@ -228,7 +230,7 @@ export class Admin {
       return await link.call(method, request, limit);
     } catch (error) {
       if (!(error instanceof AttemptError)) throw error;
-      throw finalError(error.failure, repeat, error.failure.kind === 'unknown', address);
+      throw finalError(error.failure, callKind, error.failure.kind === 'unknown', address);
     }
   }
 }

@@ -2,6 +2,7 @@ import { ArgumentError, redactKey, show, tryFromUtf8 } from '@dcache/base';
 import { isInteger64 } from '@dcache/protocol';
 import { ClientError } from '../errors/errors.js';
 
+/** Serializes a value for `setJson`. Throws an `ArgumentError` if JSON cannot represent it. */
 export function toJson(value: unknown): string {
   if (typeof (value as Partial<PromiseLike<unknown>> | undefined)?.then === 'function')
     throw new ArgumentError('value is a promise, which JSON would store as {}; await it first');
@@ -15,6 +16,7 @@ export function toJson(value: unknown): string {
   return text;
 }
 
+/** Parses a stored value as UTF-8 JSON, or throws a `ClientError`. `key` is used only in the error message. */
 export function fromJson(value: Uint8Array, key: unknown): unknown {
   try {
     return JSON.parse(tryFromUtf8(value) ?? '');
@@ -26,6 +28,7 @@ export function fromJson(value: Uint8Array, key: unknown): unknown {
   }
 }
 
+/** Converts the argument called `name` to a 64-bit integer, or throws an `ArgumentError`. */
 export function toInteger64(name: string, value: unknown): bigint {
   if (Number.isSafeInteger(value)) return BigInt(value as number);
   if (typeof value === 'bigint' && isInteger64(value)) return value;

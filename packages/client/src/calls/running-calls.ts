@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import type { CallOptions, TracedOptions } from '../connection/call-limit.js';
 import { type CallSpan, startSpan } from '../connection/call-span.js';
-import { stopped } from '../connection/link.js';
+import { cancellationError } from '../connection/link.js';
 
 /** Tracks the application's running calls. Creates a span for each call, and lets `close` wait for them. */
 export class RunningCalls {
@@ -17,12 +17,12 @@ export class RunningCalls {
     call: (options: TracedOptions) => Promise<Result>,
     batchSize?: number,
   ): Promise<Result> {
-    if (this.#onIdle) throw stopped(undefined);
+    if (this.#onIdle) throw cancellationError(undefined);
     const span = startSpan(operation, batchSize);
     const result = span ? traced(span, () => call({ ...options, span })) : call(options);
     this.#count++;
     // An async function with `finally` would add overhead to every call.
-    result.then(this.#end, this.#end);
+    result.then(this.#onCallEnded, this.#onCallEnded);
     return result;
   }
 
@@ -35,7 +35,7 @@ export class RunningCalls {
     options: CallOptions,
     open: (options: TracedOptions) => AsyncIterable<Item>,
   ): AsyncGenerator<Item, void, undefined> {
-    if (this.#onIdle) throw stopped(undefined);
+    if (this.#onIdle) throw cancellationError(undefined);
     const { signal } = options;
     const span = operation === undefined ? undefined : startSpan(operation);
     const controller = new AbortController();
@@ -50,11 +50,11 @@ export class RunningCalls {
       for await (const item of open({ ...options, signal: controller.signal, span })) {
         this.#streams.delete(controller);
         yield item;
-        if (this.#onIdle) throw stopped(undefined);
+        if (this.#onIdle) throw cancellationError(undefined);
         this.#streams.add(controller);
       }
     } catch (cause) {
-      const error = this.#onIdle ? stopped(signal) : cause;
+      const error = this.#onIdle ? cancellationError(signal) : cause;
       span?.fail(error);
       throw error;
     } finally {
@@ -80,7 +80,7 @@ export class RunningCalls {
     });
   }
 
-  readonly #end = (): void => {
+  readonly #onCallEnded = (): void => {
     if (--this.#count === 0) this.#onIdle?.();
   };
 }

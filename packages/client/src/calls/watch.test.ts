@@ -5,7 +5,7 @@ import { HandClock } from '@dcache/testing';
 import { AttemptError } from '../connection/link.js';
 import type { ServerLink, Servers } from '../connection/servers.js';
 import { ClientError, type ClientErrorCode } from '../errors/errors.js';
-import { watchNews } from './watch.js';
+import { watchUpdates } from './watch.js';
 
 const unavailable = new AttemptError({
   kind: 'undone',
@@ -54,7 +54,7 @@ for (const code of ['unavailable', 'timeout', 'busy', 'not-leader'] as const)
   test(`after servers were unreachable, a watch continues at its position: ${code}`, async () => {
     const { servers, asked } = serversThat((attempt) => (attempt > 1 && attempt < 5 ? code : undefined));
     const positions: string[] = [];
-    for await (const { position } of watchNews(servers, all, '', undefined, new HandClock())) {
+    for await (const { position } of watchUpdates(servers, all, '', undefined, new HandClock())) {
       positions.push(position);
       if (positions.length === 3) break;
     }
@@ -72,7 +72,7 @@ test('after servers refused it because of too many requests, a watch continues',
     () => undefined,
     (attempt) => (attempt > 1 && attempt < 5 ? 'busy' : undefined),
   );
-  const watching = watchNews(servers, all, '', undefined, new HandClock());
+  const watching = watchUpdates(servers, all, '', undefined, new HandClock());
   assert.equal((await watching.next()).value?.position, '1');
   assert.equal((await watching.next()).value?.position, '2');
   assert.deepEqual(asked, ['', '1']);
@@ -80,7 +80,7 @@ test('after servers refused it because of too many requests, a watch continues',
     () => undefined,
     () => 'busy',
   );
-  await assert.rejects(watchNews(early.servers, all, '', undefined, new HandClock()).next(), { code: 'busy' });
+  await assert.rejects(watchUpdates(early.servers, all, '', undefined, new HandClock()).next(), { code: 'busy' });
 });
 
 test('after the cluster was founded again, a watch reports missing changes until it follows the new one', async () => {
@@ -89,7 +89,7 @@ test('after the cluster was founded again, a watch reports missing changes until
     (attempt) => (attempt === 2 ? 'bad-argument' : undefined),
   );
   const told: [string, boolean][] = [];
-  for await (const { position, isCompacted } of watchNews(servers, all, '', undefined, new HandClock())) {
+  for await (const { position, isCompacted } of watchUpdates(servers, all, '', undefined, new HandClock())) {
     told.push([position, isCompacted]);
     if (told.length === 4) break;
   }
@@ -105,7 +105,7 @@ test('after the cluster was founded again, a watch reports missing changes until
 
 test('a watch ends if waiting does not help, or if no server answers at its start', async () => {
   const next = (fault: (attempt: number) => ClientErrorCode | undefined) =>
-    watchNews(serversThat(fault).servers, all, '', undefined, new HandClock());
+    watchUpdates(serversThat(fault).servers, all, '', undefined, new HandClock());
   await assert.rejects(next(() => 'timeout').next(), { code: 'timeout' });
   const refused = next((attempt) => (attempt > 1 ? 'unauthenticated' : undefined));
   await refused.next();

@@ -86,7 +86,7 @@ async function* changes(
   onStart: ((position: string) => void) | undefined,
 ): AsyncGenerator<Change, void, undefined> {
   let hasStarted = false;
-  for await (const { changes: batch, position, isCompacted } of watchNews(caller, filter, startPosition, signal)) {
+  for await (const { changes: batch, position, isCompacted } of watchUpdates(caller, filter, startPosition, signal)) {
     if (isCompacted) yield { kind: 'compacted', key: new Uint8Array(), revision: 0, position };
     if (!hasStarted) onStart?.(position);
     hasStarted = true;
@@ -98,7 +98,7 @@ async function* changes(
  * Streams changes, failing over between servers without gaps or duplicates. Once the first message has arrived, the
  * stream waits out any outage until `signal` is aborted or the client is closed.
  */
-export async function* watchNews(
+export async function* watchUpdates(
   caller: Servers,
   filter: WatchFilter,
   startPosition: string,
@@ -115,12 +115,12 @@ export async function* watchNews(
     let link: ServerLink | undefined;
     try {
       link = await caller.reach({ signal });
-      for await (const news of watchServer(link, filter, position, signal, clock)) {
-        position = news.position;
+      for await (const update of watchServer(link, filter, position, signal, clock)) {
+        position = update.position;
         hasStarted = true;
         backoffMs = initialBackoffMs;
         // Report a new cluster as a compaction, because anything the caller read earlier may be stale.
-        yield isNewCluster ? { ...news, isCompacted: true } : news;
+        yield isNewCluster ? { ...update, isCompacted: true } : update;
         isNewCluster = false;
       }
     } catch (error) {

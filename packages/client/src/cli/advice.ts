@@ -33,7 +33,7 @@ const shortTimeoutMs = 1_000;
 /**
  * Formats an error as one human-readable line: what happened and where, what to do on the command line, and the code.
  */
-export function explain(error: ClientError, timeoutMs: number): string {
+export function explainError(error: ClientError, timeoutMs: number): string {
   const { code, reason, message } = error;
   const parts = [message];
   const advice = reason === undefined ? adviceByCode[code] : adviceByReason[reason];

@@ -3,7 +3,7 @@ import { listOf, textOf, type Wire } from '../redis/wire.js';
 
 /**
  * A command's effect on the data. `bulk` means that it changes or copies many keys. `unknown` means that the node must
- * be asked; see `onlyReads`.
+ * be asked; see `isReadOnlyCommand`.
  */
 export type Effect = 'read' | 'write' | 'bulk' | 'unknown';
 
@@ -44,8 +44,10 @@ export function effectOf(action: Action): Effect {
 }
 
 /** Whether a Redis command is read-only, according to the node's `COMMAND INFO`. */
-export async function onlyReads(wire: Wire, words: readonly string[]): Promise<boolean> {
+export async function isReadOnlyCommand(wire: Wire, words: readonly string[]): Promise<boolean> {
   if (informationalCommands.test(words.join(' '))) return true;
   const [description] = listOf(await wire.call('COMMAND', 'INFO', words[0]!));
-  return listOf(listOf(description)[2]).map(textOf).includes('readonly');
+  // A description starts with the command's name, arity and flags.
+  const flags = listOf(listOf(description)[2]).map(textOf);
+  return flags.includes('readonly');
 }

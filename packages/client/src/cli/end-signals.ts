@@ -6,14 +6,14 @@ type SignalName = keyof typeof signalNumbers;
  * Converts the first SIGINT or SIGTERM to an abort, so that the operation in progress can clean up. A second signal
  * terminates the process as usual.
  */
-export class EndSignals {
+export class TerminationSignals {
   readonly #controller = new AbortController();
   readonly #listeners: readonly (readonly [SignalName, () => void])[];
   #received: SignalName | undefined;
 
   constructor() {
     this.#listeners = (Object.keys(signalNumbers) as SignalName[]).map(
-      (name) => [name, () => this.#end(name)] as const,
+      (name) => [name, () => this.#onSignal(name)] as const,
     );
     for (const [name, listener] of this.#listeners) process.on(name, listener);
   }
@@ -31,7 +31,7 @@ export class EndSignals {
     for (const [name, listener] of this.#listeners) process.off(name, listener);
   }
 
-  #end(name: SignalName): void {
+  #onSignal(name: SignalName): void {
     this.#received = name;
     this[Symbol.dispose]();
     this.#controller.abort(new Error(name));

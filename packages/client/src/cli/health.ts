@@ -8,13 +8,13 @@ const writableRoles: ReadonlySet<string> = new Set(['leader', 'engine']);
 const partialAssessmentVersions = /^0\.(\d|10)\./;
 
 /** A server's status, or the error that occurred while querying it. */
-export type View =
+export type ServerView =
   | (Pick<NodeStatus, 'id' | 'raftId' | 'cluster' | 'role' | 'appliedIndex' | 'servers' | 'faultTolerance'> & {
       readonly isDiskFull?: boolean;
       readonly version?: string;
     })
   | { readonly id: string; readonly error: string };
-type StatusReply = Exclude<View, { readonly error: string }>;
+type StatusReply = Exclude<ServerView, { readonly error: string }>;
 
 /** The reason that a cluster cannot accept writes. */
 export interface ClusterFault {
@@ -27,9 +27,9 @@ export interface ClusterFault {
  * Returns the reason that the cluster cannot accept writes, or undefined if it can. The leader's `faultTolerance`
  * report is authoritative. If that report is missing or incomplete, the reason is derived from all servers' statuses.
  */
-export function faultOf(
+export function findClusterFault(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
-  views: readonly View[],
+  views: readonly ServerView[],
 ): ClusterFault | undefined {
   const responses = views.filter((view): view is StatusReply => !('error' in view));
   // Prefer the most up-to-date leader, because an isolated leader may not know that it has been replaced.
@@ -77,11 +77,11 @@ function checkDiskSpace(
 ): ClusterFault | undefined {
   const voters = servers.filter(({ voteStatus }) => voteStatus === 'Voter');
   const restartedNodes = findRestarted(responses);
-  const { length } = voters.filter(
+  const votersWithSpace = voters.filter(
     ({ id }) => !restartedNodes.has(id) && responses.some((view) => view.id === id && !view.isDiskFull),
   );
-  if (length * 2 > voters.length) return undefined;
-  const message = `only ${length} of ${voters.length} voters have free disk space, so the cluster rejects writes; free up space or expand the volumes`;
+  if (votersWithSpace.length * 2 > voters.length) return undefined;
+  const message = `only ${votersWithSpace.length} of ${voters.length} voters have free disk space, so the cluster rejects writes; free up space or expand the volumes`;
   return { code: 'disk-full', reason: undefined, message };
 }
 
@@ -92,7 +92,8 @@ function outageOf({ faultTolerance }: Pick<NodeStatus, 'faultTolerance'>): Clust
 }
 
 /**
- * Like `faultOf`, for when only one node can be queried. That node notices a lost majority after an election timeout.
+ * Like `findClusterFault`, for when only one node can be queried. That node notices a lost majority after an election
+ * timeout.
  */
 export function faultSeenBy(view: Pick<NodeStatus, 'id' | 'leader' | 'faultTolerance'>): ClusterFault | undefined {
   if (view.leader !== undefined) return outageOf(view);

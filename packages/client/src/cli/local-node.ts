@@ -13,7 +13,7 @@ import { splitAddress } from '../options/address.js';
 import { printHint } from '../output/output.js';
 import { parseSourceUrl } from '../redis/source-url.js';
 import { effectOf } from './effects.js';
-import { evidenceFor, isSameDirectory, type Shell } from './node-evidence.js';
+import { assessOwnership, isSameDirectory, type ShellSettings } from './node-evidence.js';
 
 /** The connection that a command will use, with details of the embedded node if one was selected. */
 export interface Destination extends Connection {
@@ -30,7 +30,7 @@ export interface Destination extends Connection {
  */
 export async function withLocalNode(connection: Connection, action: Action): Promise<Destination> {
   const effect = effectOf(action);
-  const destination = await destinationOf(connection, action.kind === 'ui' ? 'ui' : 'clients', effect === 'bulk');
+  const destination = await resolveDestination(connection, action.kind === 'ui' ? 'ui' : 'clients', effect === 'bulk');
   const { addresses, description, ownershipError } = destination;
   if (ownershipError && (effect === 'write' || effect === 'bulk')) throw ownershipError;
   const isImplicit = connection.isDefaultAddress || process.env['DCACHE_CLIENT_ADDR'] === addresses.join();
@@ -46,7 +46,11 @@ export async function withLocalNode(connection: Connection, action: Action): Pro
  * If `purpose` is `ui`, only embedded nodes qualify, and the result has the web UI's address. `isBulk` marks a command
  * that affects many keys, which fails if the choice between a server and an embedded node is ambiguous.
  */
-async function destinationOf(connection: Connection, purpose: 'clients' | 'ui', isBulk: boolean): Promise<Destination> {
+async function resolveDestination(
+  connection: Connection,
+  purpose: 'clients' | 'ui',
+  isBulk: boolean,
+): Promise<Destination> {
   const { dataDir, isDefaultAddress } = connection;
   const connectionTo = (address: string, secret = secretFromEnv()): Connection => ({
     ...connection,
@@ -62,7 +66,7 @@ async function destinationOf(connection: Connection, purpose: 'clients' | 'ui', 
   const candidates = maySearch || purpose === 'ui' ? await matchingNodes(connection) : [];
   // Scripts rely on the default address, so a server there has priority.
   if (candidates.length > 0 && purpose === 'clients' && (await isListening(connection.addresses[0]!))) {
-    const shell = shellOf(connection);
+    const shell = readShellSettings(connection);
     if (isBulk && (shell.dataDir || shell.backup) && !ownershipErrorOf(candidates[0]!, connection))
       throw new ClientError(
         'bad-argument',
@@ -100,8 +104,8 @@ async function destinationOf(connection: Connection, purpose: 'clients' | 'ui', 
  * Returns the local application's backup location, from `DCACHE_BACKUP` or from its running node. Throws an
  * `ArgumentError` if the location cannot be determined.
  */
-export async function localBackup(connection: Connection, action: Action): Promise<string> {
-  const { backup } = shellOf(connection);
+export async function findLocalBackup(connection: Connection, action: Action): Promise<string> {
+  const { backup } = readShellSettings(connection);
   if (backup) return backup;
   const node = chooseNode(await matchingNodes(connection));
   const isDoubtful =
@@ -111,13 +115,13 @@ export async function localBackup(connection: Connection, action: Action): Promi
 }
 
 /** Collects the flags and environment variables that identify the user's application. */
-function shellOf({ token, dataDir = process.env['DCACHE_DATA_DIR'] }: Connection): Shell {
+function readShellSettings({ token, dataDir = process.env['DCACHE_DATA_DIR'] }: Connection): ShellSettings {
   return { dataDir, backup: process.env['DCACHE_BACKUP'], secret: token ?? secretFromEnv() };
 }
 
 /** Returns the error that blocks writes to `node`, or undefined if it is known to belong to the user's application. */
 function ownershipErrorOf(node: LocalNodeEntry, connection: Connection): ClientError | undefined {
-  if (evidenceFor(node, shellOf(connection)) === 'proven') return undefined;
+  if (assessOwnership(node, readShellSettings(connection)) === 'proven') return undefined;
   return new ClientError(
     'bad-argument',
     `the discovered embedded node (${describe(node)}) may belong to another application, so nothing was changed; ` +
@@ -152,7 +156,7 @@ type RunningNode = LocalNodeEntry & { readonly status: NodeStatus };
  * belong to another application.
  */
 async function matchingNodes(connection: Connection): Promise<RunningNode[]> {
-  const shell = shellOf(connection);
+  const shell = readShellSettings(connection);
   const { secret, dataDir, backup } = shell;
   const criteria: ((node: LocalNodeEntry) => boolean)[] = [
     (node) => isSameDirectory(node.dataDir, dataDir),
@@ -165,13 +169,15 @@ async function matchingNodes(connection: Connection): Promise<RunningNode[]> {
       ? criteria.some((matches) => matches(node))
       : connection.addresses.includes(node.address),
   );
-  const queriedNodes = await Promise.all(relatedNodes.map(async (node) => ({ ...node, status: await statusOf(node) })));
+  const queriedNodes = await Promise.all(
+    relatedNodes.map(async (node) => ({ ...node, status: await queryStatus(node) })),
+  );
   let nodes = queriedNodes.filter((node): node is RunningNode => node.status !== undefined);
   if (connection.isDefaultAddress) {
     // A node in another container is not in the registry.
     if (dataDir && !nodes.some(criteria[0]!)) nodes = nodes.concat(await findNodeIn(dataDir).catch(() => []));
     const [first] = nodes;
-    nodes = nodes.filter((node) => evidenceFor(node, shell) !== 'other');
+    nodes = nodes.filter((node) => assessOwnership(node, shell) !== 'other');
     if (first && nodes.length === 0 && !connection.isJson)
       printHint(
         `ignoring the embedded node at --addr ${first.address}, which has a different ${dataDir ? 'data directory' : 'backup location'}`,
@@ -202,7 +208,7 @@ async function findNodeIn(directory: string): Promise<RunningNode> {
       'unsupported',
       `the node in ${directory} is older than 0.6.0; give it a port, and use --addr`,
     );
-  const status = owner && !(await isCopy(directory, owner)) && (await statusOf(owner));
+  const status = owner && !(await isCopy(directory, owner)) && (await queryStatus(owner));
   if (status)
     return {
       ...owner,
@@ -232,7 +238,7 @@ async function isCopy(directory: string, owner: Owner): Promise<boolean> {
  * Queries a node's status, or returns undefined if it does not respond. Call this before connecting: after a crash,
  * another program may own the port, and must not receive the secret.
  */
-function statusOf({ questions }: Owner): Promise<NodeStatus | undefined> {
+function queryStatus({ questions }: Owner): Promise<NodeStatus | undefined> {
   return askAt(questions!, 'status')
     .then((text) => JSON.parse(text) as NodeStatus)
     .catch(() => undefined);

@@ -13,9 +13,9 @@ import { checkTls, type TlsOptions } from '../options/tls.js';
 import { reportError } from '../output/error-report.js';
 import { FileError, isSystemError } from '../output/file-error.js';
 import { version } from '../version.js';
-import { explain } from './advice.js';
-import { EndSignals } from './end-signals.js';
-import { type Destination, localBackup, withLocalNode } from './local-node.js';
+import { explainError } from './advice.js';
+import { TerminationSignals } from './end-signals.js';
+import { type Destination, findLocalBackup, withLocalNode } from './local-node.js';
 import { run } from './run.js';
 import { runRedis } from './run-redis.js';
 
@@ -34,7 +34,7 @@ const exitCodes: Partial<Record<ClientErrorCode, ExitCode>> = {
 export async function main(args: readonly string[]): Promise<number> {
   // A consumer such as `head` may close the pipe early. This is not an error.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => process.exit(error.code === 'EPIPE' ? 0 : 1));
-  using signals = new EndSignals();
+  using signals = new TerminationSignals();
   let isJson = false;
   /** Whether the command uses the Redis protocol, in which case its errors already include advice. */
   let speaksRedis = false;
@@ -68,7 +68,7 @@ export async function main(args: readonly string[]): Promise<number> {
       isJson: connection.isJson,
       signal,
       progress: process.stderr,
-      localBackup: () => localBackup(requestedConnection, action),
+      localBackup: () => findLocalBackup(requestedConnection, action),
     });
     return signals.received?.exitCode ?? code;
   } catch (error) {
@@ -85,7 +85,7 @@ export async function main(args: readonly string[]): Promise<number> {
         error.code,
         error,
         exitCodes[error.code] ?? ExitCode.error,
-        speaksRedis ? `${error.message} [${error.code}]` : explain(error, timeoutMs) + addressVariableHint(error),
+        speaksRedis ? `${error.message} [${error.code}]` : explainError(error, timeoutMs) + addressVariableHint(error),
       );
     if (error instanceof FileError || isSystemError(error)) return fail('file', error, ExitCode.error);
     throw error;
@@ -188,9 +188,11 @@ function addressVariableHint({ code }: ClientError): string {
 function readTokenFile(file: string): string {
   const name = `--token-file ${file}`;
   const lines = wordLines(readText('--token-file', file, 'one token'));
+  // If the file has only one line, that line is the token even if it looks like a comment.
   const [first, second] = lines
     .filter(({ isComment }) => !isComment || lines.length === 1)
     .map(({ number, words }) => ({ number, text: words.join(' ') }));
+  // The first line must be one word of visible ASCII, and there must be no second line.
   const invalidLine = first && /^[!-~]+$/.test(first.text) ? second : first;
   if (!first || invalidLine)
     throw new ArgumentError(

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { type LocalNodeEntry, provesSecret } from '@dcache/base/local-nodes';
 
 /** What the command's environment reveals about its application. */
-export interface Shell {
+export interface ShellSettings {
   readonly dataDir: string | undefined;
   readonly backup: string | undefined;
   readonly secret: string | undefined;
@@ -14,7 +14,10 @@ export interface Shell {
  * (`possible`) or not (`other`). Staging and production can share a secret, a working directory or a relative path, so
  * the data directory and backup location take precedence. The working directory is used only if neither is set.
  */
-export function evidenceFor(node: LocalNodeEntry, { dataDir, backup, secret }: Shell): 'proven' | 'possible' | 'other' {
+export function assessOwnership(
+  node: LocalNodeEntry,
+  { dataDir, backup, secret }: ShellSettings,
+): 'proven' | 'possible' | 'other' {
   const hasOtherBackup = !!backup && !!node.backup && node.backup !== backup;
   if (isSameDirectory(node.dataDir, dataDir)) return hasOtherBackup ? 'possible' : 'proven';
   if (hasOtherBackup) return 'other';

@@ -6,7 +6,7 @@ import {
   formatTime,
   listBackup,
   openStorage,
-  type Rebuilt,
+  type RebuiltState,
   rebuild,
   rewind,
   verifyObjects,
@@ -23,9 +23,11 @@ export interface BackupEnvironment {
   readonly isJson: boolean;
   readonly signal: AbortSignal;
   readonly progress: NodeJS.WriteStream;
+  /** Returns the backup location to use if the command does not specify one. */
   readonly localBackup: () => Promise<string>;
   /** Sends a snapshot to the cluster, as `snapshot-restore` does. */
   readonly restore: (chunks: AsyncIterable<Uint8Array>, replace: boolean) => Promise<RestoreResult>;
+  /** Formats the result of `restore` for the user. */
   readonly describe: (result: RestoreResult) => string;
 }
 
@@ -53,7 +55,9 @@ export async function runBackup(action: BackupAction, environment: BackupEnviron
   }
 }
 
+/** Implements the backup commands for one location, and collects the errors of unreadable objects. */
 class BackupRun {
+  /** The error message for each damaged object found so far. */
   readonly damage = new Set<string>();
   readonly progress: Progress;
   /** Errors for objects that are intact but were encrypted with a key that the user did not supply. */
@@ -125,7 +129,7 @@ class BackupRun {
     reportError(this.#environment.isJson, `${message} [${code}]`, { code, message });
   }
 
-  #rebuild(untilMs: number | undefined): Promise<Rebuilt> {
+  #rebuild(untilMs: number | undefined): Promise<RebuiltState> {
     return rebuild(this.#archive, { untilMs, onDamage: this.#onUnreadable, onProgress: this.#onProgress });
   }
 

@@ -32,7 +32,7 @@ export async function runKeys(
     case 'scan':
       return printKeys(client.scan(action.prefix, { level: action.level, signal }), action, { isJson, signal });
     case 'watch':
-      if (!isJson) explainPattern(action.prefix);
+      if (!isJson) warnIfPattern(action.prefix);
       for await (const { kind, key, revision, position } of client.watch({
         prefix: action.prefix,
         position: action.position,
@@ -54,7 +54,7 @@ export async function runKeys(
       const deleted = await client.deletePrefix(prefix, { signal });
       if (isJson) printJson({ prefix, deleted });
       else printLine(String(deleted));
-      if (deleted === 0 && !isJson) explainPattern(prefix);
+      if (deleted === 0 && !isJson) warnIfPattern(prefix);
       return ExitCode.ok;
     }
   }
@@ -71,11 +71,12 @@ export async function printKeys(
     if (isJson) await print(JSON.stringify({ ...keyJsonFields(key), revision, ttlMs }), '\n', signal);
     else await print(keyText(key, isNull), terminatorOf(isNull), signal);
   }
-  if (isEmpty && !isJson) explainPattern(prefix);
+  if (isEmpty && !isJson) warnIfPattern(prefix);
   return ExitCode.ok;
 }
 
-function explainPattern(prefix: string): void {
+/** Prints a hint if the prefix looks like a glob pattern. */
+function warnIfPattern(prefix: string): void {
   const wildcard = prefix.search(/[*?]/);
   if (wildcard >= 0)
     printHint(

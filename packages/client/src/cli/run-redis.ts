@@ -9,10 +9,12 @@ import { reportError } from '../output/error-report.js';
 import { formatValue } from '../output/format.js';
 import { printJson } from '../output/output.js';
 import { ConnectionLostError, scanKeyPages, Wire } from '../redis/wire.js';
-import { onlyReads } from './effects.js';
+import { isReadOnlyCommand } from './effects.js';
 import { printEntry } from './run.js';
 import { printKeys } from './run-keys.js';
 
+/** The longest delay that `setTimeout` supports. */
+const maxTimerMs = 2 ** 31 - 1;
 /** These commands keep sending replies until the user stops the program. */
 const streamingCommands = /^([ps]?subscribe|monitor)$/i;
 /** These commands have their own time limit, so --timeout does not apply. */
@@ -28,7 +30,8 @@ export async function runRedis(
   settings: ClusterSettings,
   ownershipError?: ClientError,
 ): Promise<ExitCode> {
-  if (action.kind !== 'redis' && ((action.kind !== 'get' && action.kind !== 'scan') || action.level))
+  const isRead = action.kind === 'get' || action.kind === 'scan';
+  if (action.kind !== 'redis' && (!isRead || action.level))
     throw new ArgumentError(
       `--db applies only to the redis command, and to the get and scan commands without --consistency; for example: --db ${database} redis DEL key`,
     );
@@ -36,7 +39,8 @@ export async function runRedis(
   const close = (): void => wire.close();
   settings.signal.addEventListener('abort', close);
   try {
-    if (ownershipError && action.kind === 'redis' && !(await onlyReads(wire, action.words))) throw ownershipError;
+    if (ownershipError && action.kind === 'redis' && !(await isReadOnlyCommand(wire, action.words)))
+      throw ownershipError;
     if (database !== 0) await wire.call('SELECT', String(database));
     if (action.kind === 'redis') return await send(wire, action.words, settings);
     if (action.kind === 'scan') return await printKeys(keysOf(wire, action.prefix), action, settings);
@@ -73,7 +77,7 @@ function send(wire: Wire, words: readonly string[], { isJson, timeoutMs }: Clust
   if (!isStreaming && !blockingCommands.test(words[0]!))
     setTimeout(
       () => wire.close(`no reply within --timeout (${timeoutMs} ms)`),
-      Math.min(timeoutMs, 2 ** 31 - 1),
+      Math.min(timeoutMs, maxTimerMs),
     ).unref();
   return new Promise((resolve, reject) => {
     wire.onClose = (error) =>

@@ -18,7 +18,7 @@ import { printJson, printLine, reportMissing, write } from '../output/output.js'
 import { Progress } from '../output/progress.js';
 import { bench, formatBench } from './bench.js';
 import { runKeys } from './run-keys.js';
-import { statusOf } from './status.js';
+import { fetchClusterStatus } from './status.js';
 import { readValue } from './value.js';
 
 export interface RunEnvironment {
@@ -51,6 +51,7 @@ export async function run(
       const { key, ifRevision } = action;
       const deleted = await withCliMessage(
         client.delete(key, { ifRevision, signal }),
+        /** Returns a formatter that prefixes the message of a failed condition with `outcome`. */
         explainCondition('nothing was deleted'),
       );
       if (isJson) printJson({ key, deleted });
@@ -155,7 +156,7 @@ async function set(client: Client, action: ActionOf<'set'>, { isJson, signal }: 
 
 /** Prints the status of every server. If the cluster cannot accept writes, also prints the reason. */
 async function status(client: Client, { addresses, isJson, signal }: RunEnvironment): Promise<ExitCode> {
-  const { views, unqueried, fault } = await statusOf(client, addresses, signal);
+  const { views, unqueried, fault } = await fetchClusterStatus(client, addresses, signal);
   if (isJson) printJson(views.map((view) => ('error' in view ? view : { ...view, servers: undefined })));
   else for (const text of formatStatus(views)) printLine(text);
   if (unqueried && !isJson)

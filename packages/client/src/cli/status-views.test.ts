@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatSummary } from '../output/format.js';
-import { statusOf } from './status.js';
+import { fetchClusterStatus } from './status.js';
 
 /** The status of the voters a, b and c. `names` are the nodes that respond at their addresses. */
 function statusWith(names: string, faultTolerance?: object) {
@@ -13,7 +13,11 @@ function statusWith(names: string, faultTolerance?: object) {
     servers,
     faultTolerance,
   });
-  return statusOf({ servers: async () => servers, admin: { status } } as never, [], new AbortController().signal);
+  return fetchClusterStatus(
+    { servers: async () => servers, admin: { status } } as never,
+    [],
+    new AbortController().signal,
+  );
 }
 
 test('a node at the address of a dead member does not hide that member', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClientErrorReason } from '../errors/connect-fault.js';
 import { ClientError } from '../errors/errors.js';
-import { statusOf } from './status.js';
+import { fetchClusterStatus } from './status.js';
 
 /** The fault of a cluster in which only the follower `b` tells its status. */
 async function faultWith(reason: ClientErrorReason, leader: string | undefined): Promise<string | undefined> {
@@ -12,7 +12,7 @@ async function faultWith(reason: ClientErrorReason, leader: string | undefined):
     return { id, role: 'follower', leader, servers };
   };
   const client = { servers: async () => servers, admin: { status } };
-  return (await statusOf(client as never, ['b'], new AbortController().signal)).fault?.reason;
+  return (await fetchClusterStatus(client as never, ['b'], new AbortController().signal)).fault?.reason;
 }
 
 test('voters without gRPC are not taken for a lost majority while the others know a leader', async () => {

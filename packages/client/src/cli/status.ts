@@ -1,7 +1,7 @@
 import type { NodeStatus, ServerInfo } from '@dcache/protocol';
 import type { Client } from '../client.js';
 import type { ClientError } from '../errors/errors.js';
-import { type ClusterFault, faultOf, faultSeenBy } from './health.js';
+import { type ClusterFault, faultSeenBy, findClusterFault } from './health.js';
 
 /** A server's status, or the error that occurred while querying it. */
 type ReportedView = (NodeStatus & { readonly version: string }) | UnresponsiveServer;
@@ -13,6 +13,7 @@ interface UnresponsiveServer {
   readonly isGrpcDisabled?: true;
 }
 
+/** Stands in for the name of a server that is known only by its address. */
 const unknownName = '-';
 
 /** The output of `dcache-client status`. */
@@ -25,23 +26,24 @@ export interface ClusterStatus {
 }
 
 /** Collects the status of every server. A server that does not respond is listed with its error. */
-export async function statusOf(
+export async function fetchClusterStatus(
   client: Client,
   addresses: readonly string[],
   signal: AbortSignal,
 ): Promise<ClusterStatus> {
   let servers: readonly Pick<ServerInfo, 'id' | 'rpcAddr' | 'voteStatus'>[] = await client.servers({ signal });
+  // If the node hides the members' addresses, only that node can be queried.
   if (servers.length > 0 && servers.every(({ rpcAddr }) => rpcAddr === '')) {
     const view = await client.admin.status(undefined, { signal });
     const unqueried = servers.map(({ id }) => id).filter((id) => id !== view.id);
     return unqueried.length === 0
-      ? { views: [view], fault: faultOf(servers, [view]) }
+      ? { views: [view], fault: findClusterFault(servers, [view]) }
       : { views: [view], unqueried, fault: faultSeenBy(view) };
   }
   let seedViews: readonly ReportedView[] | undefined;
   if (servers.length === 0) {
     // The responding server has no member list, so try all of the given addresses.
-    seedViews = await viewsOf(
+    seedViews = await queryServers(
       client,
       addresses.map((rpcAddr) => ({ id: unknownName, rpcAddr })),
       signal,
@@ -51,8 +53,8 @@ export async function statusOf(
         seedViews.flatMap((view) => ('error' in view ? [] : [view.servers])).find((reported) => reported.length > 0) ??
         [];
   }
-  const views = servers.length === 0 && seedViews ? seedViews : await viewsOf(client, servers, signal);
-  const fault = faultOf(servers, views);
+  const views = servers.length === 0 && seedViews ? seedViews : await queryServers(client, servers, signal);
+  const fault = findClusterFault(servers, views);
   const responses = views.flatMap((view) => ('error' in view ? [] : view));
   // A node with gRPC disabled cannot be queried, but it may be the leader. Rely on what the other nodes report.
   const isIncomplete = views.some((view) => 'isGrpcDisabled' in view);
@@ -60,7 +62,7 @@ export async function statusOf(
   return { views, fault: viewWithLeader && fault?.reason === 'no-leader' ? faultSeenBy(viewWithLeader) : fault };
 }
 
-function viewsOf(
+function queryServers(
   client: Client,
   servers: readonly { readonly id: string; readonly rpcAddr: string }[],
   signal: AbortSignal,

@@ -55,12 +55,14 @@ export function addBackupCommands(
  * an operator's shell often use different zones.
  */
 export function parsePointInTime(text: string, nowMs: number): number {
+  // Captures the date, the time of day, and the hours and minutes of the zone offset.
   const time = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?)$/i;
   const [, day, clock = '', hours = '+00', minutes = '00'] = time.exec(text.trim()) ?? [];
   const timeMs = Date.parse(`${day}T${clock.replace(',', '.')}${hours}:${minutes}`);
   // `Date.parse` treats February 30 as a day in March.
   if (day && !Number.isNaN(timeMs) && new Date(day).toISOString().startsWith(day)) return timeMs;
   const age = text.trim().replace(/ ago$/, '');
+  // An age must have a unit.
   const agoMs = /^\d.*[a-z]$/.test(age) ? durationMs(age) : undefined;
   if (agoMs !== undefined) return Math.max(0, nowMs - agoMs);
   throw new InvalidArgumentError(

@@ -17,6 +17,7 @@ export interface ImportAction {
   readonly urlTls: TlsFiles;
   readonly isDryRun: boolean;
   readonly isFollowing: boolean;
+  /** Whether `--follow` may connect to the source as a replica. False with `--no-sync`. */
   readonly maySync: boolean;
   /** What to do if the target already contains keys. */
   readonly existing: 'refuse' | 'replace' | 'merge';
@@ -60,7 +61,7 @@ export function addImportCommand(
       kind: 'import',
       files: url ? [] : sources,
       url,
-      ...copyOptionsOf(self, 'source', url),
+      ...parseCopyOptions(self, 'source', url),
       isDryRun: flags.dryRun ?? false,
       maySync: flags.sync ?? true,
     });
@@ -81,7 +82,7 @@ export function addExportCommand(
       exportCommand.error(
         'error: the URL must not include a database, because keys are exported to their original databases',
       );
-    onAction({ kind: 'export', url, ...copyOptionsOf(exportCommand, 'target', url) });
+    onAction({ kind: 'export', url, ...parseCopyOptions(exportCommand, 'target', url) });
   });
 }
 
@@ -104,7 +105,11 @@ function addCopyOptions(command: Command, side: Side): Command {
     );
 }
 
-function copyOptionsOf(command: Command, side: Side, url: SourceUrl | undefined): Omit<ExportAction, 'kind' | 'url'> {
+function parseCopyOptions(
+  command: Command,
+  side: Side,
+  url: SourceUrl | undefined,
+): Omit<ExportAction, 'kind' | 'url'> {
   const flags = command.opts<Flags>();
   const urlTls = {
     caFile: flags[`${side}CaFile`],
@@ -116,9 +121,8 @@ function copyOptionsOf(command: Command, side: Side, url: SourceUrl | undefined)
     command.error(`error: the ${side} TLS flags require a rediss:// URL`);
   if ((urlTls.certFile === undefined) !== (urlTls.keyFile === undefined))
     command.error(`error: --${side}-cert-file and --${side}-key-file must be used together`);
-  return {
-    urlTls,
-    isFollowing: flags.follow ?? false,
-    existing: flags.replace ? 'replace' : flags.merge ? 'merge' : 'refuse',
-  };
+  let existing: ImportAction['existing'] = 'refuse';
+  if (flags.replace) existing = 'replace';
+  else if (flags.merge) existing = 'merge';
+  return { urlTls, isFollowing: flags.follow ?? false, existing };
 }

@@ -1,8 +1,11 @@
 import type { ReadLevel } from '@dcache/protocol';
 import type { Command } from 'commander';
-import { integer, levelOption, timeToLive } from './command-values.js';
+import { levelOption, parseInt64, parseTtl } from './command-values.js';
 
-/** The key commands other than `get`, `set` and `delete`. */
+/**
+ * The key commands other than `get`, `set` and `delete`. `isNull` is the `--null` flag, which terminates each printed
+ * key with a null byte.
+ */
 export type KeyAction =
   | {
       readonly kind: 'increment';
@@ -32,15 +35,15 @@ export function addKeyCommands(
   onAction: (action: KeyAction) => void,
 ): void {
   command('increment <key>', 'increment a counter and print its new value; a missing key counts as 0')
-    .option('--by <amount>', 'amount to add; may be negative', integer, 1n)
-    .option('--ttl <time>', 'TTL if the key is created, such as 30s; an existing key keeps its TTL', timeToLive)
+    .option('--by <amount>', 'amount to add; may be negative', parseInt64, 1n)
+    .option('--ttl <time>', 'TTL if the key is created, such as 30s; an existing key keeps its TTL', parseTtl)
     .action((key: string, { by, ttl }: { by: bigint; ttl?: number }) => {
       onAction({ kind: 'increment', key, amount: by, ttlMs: ttl });
     });
   command(
     'touch <key> <ttl>',
     "set a key's TTL (none for no expiry); exits with code 3 if the key does not exist",
-  ).action((key: string, ttl: string) => onAction({ kind: 'touch', key, ttlMs: timeToLive(ttl) }));
+  ).action((key: string, ttl: string) => onAction({ kind: 'touch', key, ttlMs: parseTtl(ttl) }));
   command('scan [prefix]', 'list the keys with this prefix, one per line, in no particular order')
     .addOption(levelOption())
     .option('--null', nullDescription)

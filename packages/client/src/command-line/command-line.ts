@@ -20,7 +20,7 @@ import {
   type TlsFiles,
 } from './command-import.js';
 import { addKeyCommands, type KeyAction } from './command-keys.js';
-import { count, durationOption, levelOption, revision, size, timeToLive } from './command-values.js';
+import { countParser, durationOption, levelOption, parseRevision, parseTtl, sizeParser } from './command-values.js';
 import { epilogue } from './help.js';
 import { normalizeArguments } from './raw-arguments.js';
 
@@ -155,7 +155,7 @@ function createProgram(version: string, onAction: OnAction): Command {
     )
     .option('--data-dir <directory>', 'connect to the running embedded node that uses this data directory')
     .addOption(durationOption('--timeout <time>', 'timeout per request, such as 500ms or 10s', 10_000))
-    .option('--db <number>', 'Redis database for get, scan and redis (default: 0)', count(databaseCount - 1, 0))
+    .option('--db <number>', 'Redis database for get, scan and redis (default: 0)', countParser(databaseCount - 1, 0))
     .option('--json', 'print JSON, with values in base64')
     .addOption(new Option('--token <token>', 'authentication token').env('DCACHE_TOKEN'))
     .option('--token-file <file>', 'read the authentication token from this file')
@@ -212,10 +212,10 @@ function addEntryCommands(program: Command, command: AddCommand, onAction: OnAct
     "set a key; without a value or --file, reads standard input, which must not be empty; use '' for an empty value",
   )
     .option('--file <file>', 'read the value from this file, which may be empty; - for standard input')
-    .option('--ttl <time>', 'TTL, such as 30s, 10m or 7d; none for no expiry', timeToLive)
+    .option('--ttl <time>', 'TTL, such as 30s, 10m or 7d; none for no expiry', parseTtl)
     .option('--if-absent', 'only if the key does not exist')
     .option('--if-present', 'only if the key exists')
-    .option('--if-revision <revision>', 'only if the key has this revision (compare-and-swap)', revision)
+    .option('--if-revision <revision>', 'only if the key has this revision (compare-and-swap)', parseRevision)
     .action((key: string, value: string | undefined, options: ConditionOptions & { ttl?: number; file?: string }) => {
       const { ttl, file, ...conditions } = options;
       if (value !== undefined && file !== undefined) program.error('error: specify a value or --file, not both');
@@ -224,7 +224,7 @@ function addEntryCommands(program: Command, command: AddCommand, onAction: OnAct
       onAction({ kind: 'set', key, value, file, ttlMs: ttl, conditions: conditions as ConditionOptions });
     });
   command('delete <key>', 'delete a key; exits with code 3 if the key does not exist')
-    .option('--if-revision <revision>', 'only if the key has this revision (compare-and-swap)', revision)
+    .option('--if-revision <revision>', 'only if the key has this revision (compare-and-swap)', parseRevision)
     .action((key: string, { ifRevision }: ConditionOptions) => {
       onAction({ kind: 'delete', key, ifRevision });
     });
@@ -278,10 +278,10 @@ function addAdminCommands(program: Command, command: AddCommand, onAction: OnAct
 function addBenchCommand(command: AddCommand, onAction: OnAction): void {
   command('bench', 'measure throughput and latency; writes expiring keys with the prefix dcache-bench-')
     .addOption(durationOption('--duration <time>', 'how long to run; at least 100ms', 5_000, minBenchMs))
-    .option('--clients <count>', 'number of concurrent operations', count(10_000), 32)
-    .option('--keys <count>', 'number of keys', count(10_000_000), 1_000)
-    .option('--value-bytes <bytes>', 'size of each value', size(33_554_432), 100)
-    .option('--reads <percent>', 'percentage of reads, 0 to 100', count(100, 0), 80)
+    .option('--clients <count>', 'number of concurrent operations', countParser(10_000), 32)
+    .option('--keys <count>', 'number of keys', countParser(10_000_000), 1_000)
+    .option('--value-bytes <bytes>', 'size of each value', sizeParser(33_554_432), 100)
+    .option('--reads <percent>', 'percentage of reads, 0 to 100', countParser(100, 0), 80)
     .addOption(levelOption())
     .action((options: { duration: number; clients: number; keys: number; valueBytes: number } & BenchReads) => {
       const { duration: durationMs, clients, keys, valueBytes, reads, consistency } = options;

@@ -3,7 +3,7 @@ import { DcacheError, isInteger64, maxDurationMs, parseDuration, ReadLevel } fro
 import { InvalidArgumentError, Option } from 'commander';
 import { printHint } from '../output/output.js';
 
-/** Parsers for the arguments and options of `dcache-client`. */
+/* Parsers for the arguments and options of `dcache-client`. They throw Commander's `InvalidArgumentError`. */
 
 export function levelOption(): Option {
   return new Option('--consistency <level>', "read consistency level; defaults to the server's setting").choices(
@@ -17,24 +17,25 @@ export function durationOption(flags: string, description: string, defaultMs: nu
   return new Option(flags, description).argParser(parse).default(defaultMs, `${defaultMs / 1_000}s`);
 }
 
-export function timeToLive(text: string): number {
+export function parseTtl(text: string): number {
   return text === 'none' ? Number.POSITIVE_INFINITY : durationWithWarning('the TTL', usualTtlMs)(text);
 }
 
+/** Returns a duration parser that warns about a probably missing unit. `usualMs` is a typical value of the setting. */
 function durationWithWarning(name: string, usualMs: number, minMs?: number): (text: string) => number {
   return (text) => {
-    const ms = duration(minMs)(text);
+    const ms = durationParser(minMs)(text);
     const warning = missingUnitWarning(name, text, usualMs);
     if (warning) printHint(warning);
     return ms;
   };
 }
 
-export function size(maxBytes: number): (text: string) => number {
-  return (text) => count(maxBytes)(String(parseSize(text)));
+export function sizeParser(maxBytes: number): (text: string) => number {
+  return (text) => countParser(maxBytes)(String(parseSize(text)));
 }
 
-export function duration(minMs = 1): (text: string) => number {
+export function durationParser(minMs = 1): (text: string) => number {
   const min = minMs === 1 ? 'above 0' : `at least ${minMs}ms`;
   return (text) => {
     try {
@@ -49,13 +50,13 @@ export function duration(minMs = 1): (text: string) => number {
   };
 }
 
-export function revision(text: string): number {
+export function parseRevision(text: string): number {
   if (!/^\d{1,16}$/.test(text) || !Number.isSafeInteger(Number(text)))
     throw new InvalidArgumentError('it must be a revision printed by get --json or set --json.');
   return Number(text);
 }
 
-export function count(max: number, min = 1): (text: string) => number {
+export function countParser(max: number, min = 1): (text: string) => number {
   return (text) => {
     const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN;
     if (!(value >= min && value <= max)) throw new InvalidArgumentError(`it must be from ${min} to ${max}.`);
@@ -63,7 +64,7 @@ export function count(max: number, min = 1): (text: string) => number {
   };
 }
 
-export function integer(text: string): bigint {
+export function parseInt64(text: string): bigint {
   const value = /^[+-]?\d{1,19}$/.test(text) ? BigInt(text) : undefined;
   if (value === undefined || !isInteger64(value)) throw new InvalidArgumentError('it must be a 64-bit integer.');
   return value;

@@ -14,15 +14,16 @@ export function normalizeArguments(args: readonly string[], program: Command): s
 /** Puts `--` before a Redis command, because its arguments can look like flags, as `-1` and `-inf` do. */
 function withLiteralRedisCommand(args: readonly string[], program: Command): readonly string[] {
   const { options } = program;
-  let isRedis = false;
+  let hasSeenRedis = false;
   for (let index = 0; index < args.length && args[index] !== '--'; index++) {
     const arg = args[index]!;
-    if (options.some(({ long, required }) => required && (long === arg || long === `-${arg}`))) index++;
+    const takesValue = options.some(({ long, required }) => required && (long === arg || long === `-${arg}`));
+    if (takesValue) index++;
     else if (arg.startsWith('-')) continue;
-    else if (isRedis) {
+    else if (hasSeenRedis) {
       rejectFlags(args.slice(index), program);
       return args.toSpliced(index, 0, '--');
-    } else if (arg === 'redis') isRedis = true;
+    } else if (arg === 'redis') hasSeenRedis = true;
     else break;
   }
   return args;

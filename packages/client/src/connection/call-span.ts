@@ -65,10 +65,13 @@ function toCallSpan(span: TraceSpan, operation: string, metadata: readonly strin
  * baggage, which can be large.
  */
 function toMetadata(carrier: Record<string, unknown>): string[] {
-  return Object.entries(carrier)
-    .map(([name, value]) => [name.toLowerCase(), String(value).trim()] as const)
-    .filter(([name, value]) => name !== 'baggage' && /^[\w.-]+$/.test(name) && /^[\x20-\x7e]{1,1024}$/.test(value))
-    .flat();
+  return (
+    Object.entries(carrier)
+      .map(([name, value]) => [name.toLowerCase(), String(value).trim()] as const)
+      // A value must be printable ASCII of at most 1,024 characters.
+      .filter(([name, value]) => name !== 'baggage' && /^[\w.-]+$/.test(name) && /^[\x20-\x7e]{1,1024}$/.test(value))
+      .flat()
+  );
 }
 
 /** The context for an application without a context manager. */

@@ -19,6 +19,8 @@ import { Resolver } from './resolver.js';
 const initialBackoffMs = 100;
 const maxBackoffMs = 2_000;
 const backoffFactor = 1.6;
+/** The longest delay that `setTimeout` supports. */
+const maxTimerMs = 2 ** 31 - 1;
 /** Timeout for a probe, which is an extra connection that diagnoses a TLS mismatch. */
 const probeTimeoutMs = 1_000;
 
@@ -125,7 +127,8 @@ export class Channel {
         this.#dialWaiters.delete(wake);
         resolve();
       };
-      const timer = setTimeout(wake, Math.min(Math.max(0, Math.ceil(deadlineMs - performance.now())), 2 ** 31 - 1));
+      const remainingMs = Math.max(0, Math.ceil(deadlineMs - performance.now()));
+      const timer = setTimeout(wake, Math.min(remainingMs, maxTimerMs));
       signal?.addEventListener('abort', wake);
       this.#dialWaiters.add(wake);
     });

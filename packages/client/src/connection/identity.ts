@@ -5,13 +5,15 @@ import { AttemptError, type Link } from './link.js';
 export interface Identity {
   /** Empty if the node belongs to no cluster. */
   readonly cluster: string;
+  /** A digest of the node's name. */
   readonly node: string;
+  /** The `Link.connection` on which the server identified itself. */
   readonly connection: object | undefined;
   /** Whether identification required the token, as with servers up to 0.6.0 and with some proxies. */
   readonly isFromStatus: boolean;
 }
 
-const connectMs = 2_000;
+const connectTimeoutMs = 2_000;
 const timeoutMs = 4_000;
 
 /**
@@ -37,5 +39,5 @@ export async function identifyWithToken(link: Link): Promise<Identity> {
 
 function newLimit() {
   const nowMs = performance.now();
-  return { deadlineMs: nowMs + timeoutMs, connectByMs: nowMs + connectMs, signal: undefined };
+  return { deadlineMs: nowMs + timeoutMs, connectByMs: nowMs + connectTimeoutMs, signal: undefined };
 }

@@ -38,13 +38,13 @@ export class OutageDetector {
 
   /** Returns a signal that is aborted with a `ClientError` when an outage begins, or already aborted during one. */
   signal(): AbortSignal {
-    this.#outage ??= sharedController();
+    this.#outage ??= createSharedController();
     return this.#outage.signal;
   }
 
   onReply(): void {
     this.#hasReply = true;
-    if (this.#isProbing && this.#outage?.signal.aborted) this.#outage = sharedController();
+    if (this.#isProbing && this.#outage?.signal.aborted) this.#outage = createSharedController();
   }
 
   onLinkDown(): void {
@@ -116,7 +116,7 @@ export class OutageDetector {
 }
 
 /** Creates an `AbortController` whose signal accepts any number of listeners without a leak warning. */
-export function sharedController(): AbortController {
+export function createSharedController(): AbortController {
   const controller = new AbortController();
   setMaxListeners(0, controller.signal);
   return controller;

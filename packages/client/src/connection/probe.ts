@@ -6,18 +6,19 @@ export interface Target {
   readonly port: number;
 }
 
+const settingsFrameType = 4;
 /** The HTTP/2 preface and an empty SETTINGS frame. (RFC 9113 §3.4) */
 const hello = Buffer.concat([
   Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'),
-  Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]),
+  Buffer.from([0, 0, 0, settingsFrameType, 0, 0, 0, 0, 0]),
 ]);
 
 /**
  * Whether a server responds to a TLS handshake. Used only to explain a failure, so it sends no request and checks no
  * certificate.
  */
-export function speaksTls(target: Target, ms: number, signal: AbortSignal): Promise<boolean> {
-  return probe(ms, signal, (settle) => {
+export function speaksTls(target: Target, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+  return probe(timeoutMs, signal, (settle) => {
     const socket = tlsConnect({ ...target, rejectUnauthorized: false }, () => settle(true));
     // A TLS alert is a response too.
     socket.on('error', (error: NodeJS.ErrnoException) => settle(/^ERR_SSL_\w*ALERT/.test(error.code ?? '')));
@@ -26,21 +27,23 @@ export function speaksTls(target: Target, ms: number, signal: AbortSignal): Prom
 }
 
 /** Whether a server uses HTTP/2 without TLS. Its first frame must be SETTINGS. */
-export function speaksHttp2(target: Target, ms: number, signal: AbortSignal): Promise<boolean> {
-  return probe(ms, signal, (settle) => {
+export function speaksHttp2(target: Target, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+  return probe(timeoutMs, signal, (settle) => {
     const socket = connect(target, () => socket.write(hello));
     let received = Buffer.alloc(0);
     socket.on('data', (chunk) => {
       received = Buffer.concat([received, chunk]);
-      if (received.length >= 4) settle(received[3] === 4 && received[0] === 0);
+      // A frame starts with a 3-byte length and its type. A SETTINGS frame is short, so its first byte is 0.
+      if (received.length >= 4) settle(received[3] === settingsFrameType && received[0] === 0);
     });
     socket.on('error', () => settle(false));
     return socket;
   });
 }
 
+/** Runs `start`, and destroys its socket once it settles. Resolves to false on a timeout, an abort or a close. */
 function probe(
-  ms: number,
+  timeoutMs: number,
   signal: AbortSignal,
   start: (settle: (result: boolean) => void) => Socket,
 ): Promise<boolean> {
@@ -52,7 +55,7 @@ function probe(
       resolve(result);
     };
     const stop = (): void => settle(false);
-    const timer = setTimeout(stop, ms);
+    const timer = setTimeout(stop, timeoutMs);
     signal.addEventListener('abort', stop, { once: true });
     const socket = start(settle);
     socket.once('close', stop);

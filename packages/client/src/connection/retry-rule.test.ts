@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ClientError, type ClientErrorCode, type Failure } from '../errors/errors.js';
-import type { Repeat } from '../errors/final-error.js';
+import type { CallKind } from '../errors/final-error.js';
 import { decideRetry, type RetryAction, type RetryFacts } from './retry-rule.js';
 
 const doubt = { mayBeApplied: true };
@@ -9,7 +9,7 @@ const contact = (elapsedMs: number, hasTriedAll: boolean, isMisconfigured = fals
   firstContact: { elapsedMs, hasTriedAll, isMisconfigured },
 });
 
-const table: [Repeat, Failure['kind'], Partial<RetryFacts> & { code?: ClientErrorCode }, RetryAction][] = [
+const table: [CallKind, Failure['kind'], Partial<RetryFacts> & { code?: ClientErrorCode }, RetryAction][] = [
   ['read', 'unknown', doubt, 'retry'],
   ['read', 'final', {}, 'fail'],
   ['read', 'final', { ...doubt, code: 'busy' }, 'fail'],
@@ -40,5 +40,5 @@ for (const [repeat, kind, facts, expected] of table)
   test(`a ${repeat} call with the failure ${kind} and ${JSON.stringify(facts)} leads to ${expected}`, () => {
     const failure = { kind, isLinkDown: false, error: new ClientError(facts.code ?? 'unavailable', '') };
     const usual = { mayBeApplied: false, isStopped: false, leftMs: 5_000, attemptMs: 1 };
-    assert.equal(decideRetry({ repeat, failure, ...usual, ...facts }), expected);
+    assert.equal(decideRetry({ callKind: repeat, failure, ...usual, ...facts }), expected);
   });

@@ -1,5 +1,5 @@
 import type { Failure } from '../errors/errors.js';
-import { isChange, type Repeat } from '../errors/final-error.js';
+import { type CallKind, isMutation } from '../errors/final-error.js';
 
 /** If no server has ever replied to this client, calls fail after this time instead of waiting for their timeout. */
 export const firstContactMs = 1_000;
@@ -8,11 +8,11 @@ export const firstContactMs = 1_000;
  * with an unknown outcome, whereas failing now guarantees that nothing changed. Reads need only 1 ms, which allows for
  * timers that fire slightly early.
  */
-const minRemainingMs: Readonly<Record<Repeat, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
+const minRemainingMs: Readonly<Record<CallKind, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
 
 /** The state of a call after a failed attempt. */
 export interface RetryFacts {
-  readonly repeat: Repeat;
+  readonly callKind: CallKind;
   readonly failure: Failure;
   /** Whether this attempt or an earlier one may have been processed. */
   readonly mayBeApplied: boolean;
@@ -48,8 +48,8 @@ export type RetryAction = 'retry' | 'new-session' | 'no-server' | 'fail';
  * be retried only within its original session, which lets the cluster detect the duplicate.
  */
 export function decideRetry(facts: RetryFacts): RetryAction {
-  const { repeat, failure, mayBeApplied, leftMs, firstContact } = facts;
-  const isInDoubt = mayBeApplied && isChange(repeat);
+  const { callKind, failure, mayBeApplied, leftMs, firstContact } = facts;
+  const isInDoubt = mayBeApplied && isMutation(callKind);
   if (failure.kind === 'session-expired') return isInDoubt ? 'fail' : 'new-session';
   if (facts.isStopped) return 'fail';
   if (firstContact && !isInDoubt) {
@@ -57,10 +57,10 @@ export function decideRetry(facts: RetryFacts): RetryAction {
     if (isMisconfigured || (hasTriedAll && elapsedMs >= firstContactMs)) return 'no-server';
   }
   // A `once` call is not deduplicated, so retry only if it had no effect and another attempt should finish in time.
-  if (repeat === 'once' && (isInDoubt || leftMs < facts.attemptMs * 1.5)) return 'fail';
+  if (callKind === 'once' && (isInDoubt || leftMs < facts.attemptMs * 1.5)) return 'fail';
   // Keep retrying an in-doubt write if the server is overloaded or not yet upgraded, because a later attempt may reveal
   // the outcome.
   const isTransient = failure.error.code === 'busy' || (failure.error.code === 'unsupported' && !failure.isForeign);
   if (failure.kind === 'final' && !(isInDoubt && isTransient)) return 'fail';
-  return leftMs < (mayBeApplied ? 1 : minRemainingMs[repeat]) ? 'fail' : 'retry';
+  return leftMs < (mayBeApplied ? 1 : minRemainingMs[callKind]) ? 'fail' : 'retry';
 }

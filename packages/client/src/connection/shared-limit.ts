@@ -1,7 +1,7 @@
 import { ClientError } from '../errors/errors.js';
 import type { CallLimit } from './call-limit.js';
-import { stopped } from './link.js';
-import { waitingShare } from './waiting-calls.js';
+import { cancellationError } from './link.js';
+import { maxWaitFraction } from './waiting-calls.js';
 
 /** The minimum time for an attempt, so that a call with a very short timeout cannot cancel it for the other calls. */
 const minAttemptMs = 250;
@@ -17,17 +17,20 @@ const deadlineMarginMs = 60;
  */
 export class SharedLimit {
   /** The limit that applies until `extend` is called. */
-  readonly first: CallLimit;
+  readonly initial: CallLimit;
   /** The address used by the most recent attempt. */
   address = '';
   readonly #limits: readonly CallLimit[];
   readonly #extendedLimit: CallLimit;
-  /** The earliest time at which queueing or retrying may be abandoned because the `first` deadline is near. */
+  /** The earliest time at which queueing or retrying may be abandoned because the `initial` deadline is near. */
   readonly #giveUpAtMs: number;
   readonly #onStop: (at: number, error: ClientError) => void;
   readonly #cleanups: (() => void)[] = [];
 
-  /** `onStop` is called with the index of a call that ends before the request, possibly more than once. */
+  /**
+   * `isUnavailable` is true while the cluster is unavailable. `onStop` is called with the index of a call that ends
+   * before the request, possibly more than once.
+   */
   constructor(limits: readonly CallLimit[], isUnavailable: boolean, onStop: (at: number, error: ClientError) => void) {
     this.#limits = limits;
     this.#onStop = onStop;
@@ -42,33 +45,36 @@ export class SharedLimit {
     const deadlineMs = endsEarly
       ? Math.min(latestDeadlineMs, Math.max(earliestDeadlineMs, performance.now() + minAttemptMs))
       : latestDeadlineMs;
-    this.#giveUpAtMs = deadlineMs - (deadlineMs - performance.now()) * (1 - waitingShare) - deadlineMarginMs;
+    this.#giveUpAtMs = deadlineMs - (deadlineMs - performance.now()) * (1 - maxWaitFraction) - deadlineMarginMs;
     const span = { metadata: [], onAttempt };
-    this.first = { deadlineMs, timeoutMs, signal: undefined, needsLeader: true, outage, span };
+    this.initial = { deadlineMs, timeoutMs, signal: undefined, needsLeader: true, outage, span };
     this.#extendedLimit = {
-      ...this.first,
+      ...this.initial,
       deadlineMs: latestDeadlineMs,
       outage: limits.every((limit) => limit.outage) ? outage : undefined,
     };
     for (const [at, limit] of limits.entries()) {
-      if (limit.signal) this.#stopOn(limit.signal, at, stopped);
+      if (limit.signal) this.#stopOn(limit.signal, at, cancellationError);
       if (limit.deadlineMs < deadlineMs) this.#stopAtDeadline(at);
     }
   }
 
-  /** Whether the request has reached its `first` limit, through an outage or by running out of time. */
+  /** Whether the request has reached its `initial` limit, through an outage or by running out of time. */
   get isOver(): boolean {
-    return this.first.outage?.aborted || performance.now() > this.#giveUpAtMs;
+    return this.initial.outage?.aborted || performance.now() > this.#giveUpAtMs;
   }
 
   /** Whether a call with this limit can still be resent in another request. */
-  outlasts({ deadlineMs, timeoutMs, outage }: CallLimit): boolean {
+  canResend({ deadlineMs, timeoutMs, outage }: CallLimit): boolean {
     return (
-      !outage?.aborted && deadlineMs - performance.now() > Math.max(deadlineMarginMs, timeoutMs * (1 - waitingShare))
+      !outage?.aborted && deadlineMs - performance.now() > Math.max(deadlineMarginMs, timeoutMs * (1 - maxWaitFraction))
     );
   }
 
-  /** Returns the limit for the retries after an attempt that may have been applied. */
+  /**
+   * Switches to the latest deadline after an attempt that may have been applied, and returns the limit for the retries.
+   * Each call still stops at its own deadline.
+   */
   extend(): CallLimit {
     for (const [at, { outage }] of this.#limits.entries()) {
       this.#stopAtDeadline(at);
@@ -77,6 +83,7 @@ export class SharedLimit {
     return this.#extendedLimit;
   }
 
+  /** Removes the timers and listeners. Call this when the request has finished. */
   end(): void {
     for (const cleanup of this.#cleanups) cleanup();
   }

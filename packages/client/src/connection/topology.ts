@@ -67,7 +67,7 @@ export class Topology {
    * Adopts the server list returned by `source`. Connections to removed servers close once their calls finish. If
    * `source` is a seed, resolves after the attempt to identify its cluster.
    */
-  async learn(servers: readonly ServerInfo[], source: Link): Promise<void> {
+  async updateServers(servers: readonly ServerInfo[], source: Link): Promise<void> {
     const { seeds } = this.#options;
     this.#servers = servers.filter((server) => server.rpcAddr !== '');
     this.#leader = this.#servers.find((server) => server.isLeader);
@@ -104,7 +104,7 @@ export class Topology {
   }
 
   /** Whether `pick` would return a server that is not in `triedLinks`. */
-  hasOther(triedLinks: ReadonlySet<Link>): boolean {
+  hasUntried(triedLinks: ReadonlySet<Link>): boolean {
     return [...this.#usableAddresses(), ...this.#options.seeds].some((address) => !triedLinks.has(this.link(address)));
   }
 
@@ -140,6 +140,7 @@ export class Topology {
     return discovered.checking;
   }
 
+  /** Returns the link to an address, and creates it on first use. */
   link(address: string): Link {
     let link = this.#links.get(address);
     if (!link) {
@@ -150,7 +151,7 @@ export class Topology {
   }
 
   /** Whether a link is still in use. */
-  holds(link: Link): boolean {
+  isCurrent(link: Link): boolean {
     return this.#links.get(link.address) === link && this.mayUse(link.address);
   }
 

@@ -9,9 +9,9 @@ const maxWaitingBytes = 256 * 1_048_576;
  * The fraction of its remaining time that a call may spend waiting. The rest is reserved for the response, so that a
  * write does not time out with an unknown outcome.
  */
-export const waitingShare = 0.75;
+export const maxWaitFraction = 0.75;
 
-interface Waiting {
+interface Waiter {
   readonly limit: CallLimit;
   settle(error?: ClientError): void;
 }
@@ -20,7 +20,7 @@ interface Waiting {
 export class WaitingCalls {
   readonly #closing: AbortSignal;
   readonly #timeoutMessage: string;
-  readonly #waiters = new QueueMap<object, Waiting>();
+  readonly #waiters = new QueueMap<object, Waiter>();
   #bytes = 0;
 
   constructor(closing: AbortSignal, timeoutMessage: string) {
@@ -51,7 +51,7 @@ export class WaitingCalls {
       const abort = (): void => settle(stopReason(limit, this.#closing));
       const timer = setTimeout(
         () => settle(new ClientError('unavailable', this.#timeoutMessage, { reason: 'no-answer' })),
-        Math.max(0, deadlineMs - performance.now()) * waitingShare,
+        Math.max(0, deadlineMs - performance.now()) * maxWaitFraction,
       );
       signal?.addEventListener('abort', abort, { once: true });
       // All calls share one listener, because adding a listener takes time linear in the number already registered.

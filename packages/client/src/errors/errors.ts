@@ -96,12 +96,12 @@ const codesByStatus: Partial<Record<number, ClientErrorCode>> = {
 /** Classifies the gRPC error from a call to `address`. */
 export function toFailure(error: CallFailure, address: string): Failure {
   if (error.metadata?.get(reasonMetadata)[0] === ('grpc-disabled' satisfies FailureReason))
-    return noConnection(address, error, grpcDisabled(error.details));
+    return connectionFailure(address, error, grpcDisabled(error.details));
   const code = error.metadata?.get(errorMetadata)[0];
   if (typeof code === 'string' && Object.hasOwn(errorTable, code)) return fromServer(code as ErrorCode, error, address);
   const { details, isUnprocessed } = error;
   const protocolFault = error.http && nonGrpcFault(error.http);
-  if (protocolFault) return noConnection(address, error, protocolFault, 'unknown');
+  if (protocolFault) return connectionFailure(address, error, protocolFault, 'unknown');
   const fail = (kind: Failure['kind'], code: ClientErrorCode, isLinkDown: boolean, message = details): Failure => ({
     kind,
     isLinkDown,
@@ -173,7 +173,7 @@ function nonGrpcFault({ status }: NonNullable<CallFailure['http']>): ConnectFaul
 }
 
 /** Builds the failure for a connection error. By default, `kind` states that nothing was sent. */
-export function noConnection(
+export function connectionFailure(
   address: string,
   cause: unknown,
   fault: ConnectFault,
@@ -199,6 +199,7 @@ function factsOf(
   return { isLeaderless, stated: isUndone ? 'undone' : undefined };
 }
 
+/** Classifies an error that carries a dcache error code. */
 function fromServer(code: ErrorCode, error: CallFailure, address: string): Failure {
   const { isLeaderless, stated } = factsOf(code, error);
   const fail = (kind: Failure['kind'], clientCode: ClientErrorCode): Failure => ({

@@ -7,7 +7,7 @@ import { ClientError, type ClientErrorCode, type Failure } from './errors.js';
  * - `stamped`: a write within a session; retried, because the session prevents duplicates
  * - `once`: any other change; not retried
  */
-export type Repeat = 'read' | 'prepare' | 'stamped' | 'once';
+export type CallKind = 'read' | 'prepare' | 'stamped' | 'once';
 
 /** Errors that arise only when a write is applied. They are definitive, no matter how often the write was sent. */
 const appliedCodes: ReadonlySet<ClientErrorCode> = new Set(['precondition-failed', 'full'] as const);
@@ -20,8 +20,8 @@ const unknownOutcomeTexts = {
   once: 'the operation may or may not have been performed',
 } as const;
 
-export function isChange(repeat: Repeat): repeat is 'stamped' | 'once' {
-  return repeat === 'stamped' || repeat === 'once';
+export function isMutation(callKind: CallKind): callKind is 'stamped' | 'once' {
+  return callKind === 'stamped' || callKind === 'once';
 }
 
 /** Whether a failure is the result of applying the write. */
@@ -35,27 +35,27 @@ export function isOutcomeUncertain({ kind, isForeign, error }: Failure): boolean
 }
 
 /** Builds the error for a call that failed with `cause` but may have been applied. */
-export function unknownOutcome(cause: Error, repeat: 'stamped' | 'once'): ClientError {
-  return new ClientError('unknown-outcome', `${cause.message}; ${unknownOutcomeTexts[repeat]}`, { cause });
+export function unknownOutcome(cause: Error, callKind: 'stamped' | 'once'): ClientError {
+  return new ClientError('unknown-outcome', `${cause.message}; ${unknownOutcomeTexts[callKind]}`, { cause });
 }
 
 /**
  * Builds the error to report after a call's last attempt, which was sent to `address`. `mayBeApplied` is true if that
  * attempt or an earlier one may have changed data.
  */
-export function finalError(failure: Failure, repeat: Repeat, mayBeApplied: boolean, address: string): ClientError {
+export function finalError(failure: Failure, callKind: CallKind, mayBeApplied: boolean, address: string): ClientError {
   const { kind, error, stated } = failure;
-  if (isChange(repeat) && (mayBeApplied || kind === 'session-expired' || isOutcomeUncertain(failure))) {
+  if (isMutation(callKind) && (mayBeApplied || kind === 'session-expired' || isOutcomeUncertain(failure))) {
     if (isOutcome(failure)) return error;
-    if (stated !== 'unknown') return unknownOutcome(error, repeat);
+    if (stated !== 'unknown') return unknownOutcome(error, callKind);
     return new ClientError('unknown-outcome', error.message, { cause: error });
   }
   if (!inconclusiveCodes.has(error.code)) return error;
   const isTimeout = error.code !== 'internal';
   // The server's message is about a write, but this is a read.
   const message = error.code === 'unknown-outcome' ? `${address}: no response in time` : error.message;
-  if (repeat === 'read') return isTimeout ? new ClientError('timeout', message, { cause: error }) : error;
+  if (callKind === 'read') return isTimeout ? new ClientError('timeout', message, { cause: error }) : error;
   const writeMessage = stated === 'undone' ? message : `${message}; nothing was written`;
   const reason = error.reason ?? (isTimeout ? 'no-answer' : undefined);
-  return new ClientError('unavailable', repeat === 'once' ? message : writeMessage, { cause: error, reason });
+  return new ClientError('unavailable', callKind === 'once' ? message : writeMessage, { cause: error, reason });
 }

@@ -2,7 +2,7 @@ import type { ServerInfo } from '@dcache/protocol';
 import { ClientError, type Failure } from './errors.js';
 
 /** Builds the error for a client that has never reached a server: the address is wrong, or no server is running. */
-export function noServer(
+export function noServerError(
   addresses: readonly string[],
   connectFailures: readonly Failure[],
   lastFailure: Failure,
@@ -16,7 +16,8 @@ export function noServer(
   return new ClientError('unavailable', message, { cause: error, reason: error.reason });
 }
 
-export function noLeader(
+/** Builds the error for a call that failed because the cluster has no leader. */
+export function noLeaderError(
   addresses: readonly string[],
   servers: readonly ServerInfo[],
   cause?: ClientError,

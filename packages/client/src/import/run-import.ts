@@ -19,7 +19,7 @@ import { formatCount, notEmptyText, Report } from './report/report.js';
 import { Source } from './source/source.js';
 import { describeOmissions } from './source/source-extras.js';
 import { hasNeverSynchronized, linkFault } from './source/source-replica.js';
-import { restrictedUsers } from './source/source-users.js';
+import { describeRestrictedUsers } from './source/source-users.js';
 import { checkImportReplacement } from './target/import-checks.js';
 import { NodeTarget } from './target/node-target.js';
 import type { Target } from './target/target.js';
@@ -144,6 +144,7 @@ async function openTarget(
   }
 }
 
+/** Runs one import or export: checks both sides, copies the data, and fills in the report. */
 class Copy {
   readonly #plan: CopyPlan;
   readonly #settings: ClusterSettings;
@@ -172,7 +173,7 @@ class Copy {
       if (!isDryRun) throw new ClientError('precondition-failed', message);
       this.#report.notes.add(message);
     }
-    if (source) await this.#fromServer(source);
+    if (source) await this.#copyFromServer(source);
     else {
       const writer = this.#writer;
       const report = this.#report;
@@ -191,7 +192,7 @@ class Copy {
     if (initialInfo) await this.#checkMemory(initialInfo);
   }
 
-  async #fromServer({ addresses, access, database }: NonNullable<CopyPlan['source']>): Promise<void> {
+  async #copyFromServer({ addresses, access, database }: NonNullable<CopyPlan['source']>): Promise<void> {
     const display = this.#display;
     const report = this.#report;
     const writer = this.#writer;
@@ -208,7 +209,7 @@ class Copy {
       throw new ClientError('bad-argument', `${addresses[0]} is a dcache node, so --replace might delete the source`);
     // Check that the source is readable before deleting anything.
     for (const primary of source.primaries) {
-      const info = await source.infoOf(primary, 'replication');
+      const info = await source.fetchInfo(primary, 'replication');
       const fault = linkFault(primary, info);
       if (fault && isDryRun) report.problems.add(fault);
       else if (fault && (existing === 'replace' || hasNeverSynchronized(info)))
@@ -219,7 +220,7 @@ class Copy {
     const mirror = new Mirror({ writer, report, target, database });
     if (isDryRun || !target) return await this.#dryRun(source, mirror);
     if (existing === 'replace' && target instanceof NodeTarget)
-      await checkImportReplacement(target, database, () => this.#estimate(source, database));
+      await checkImportReplacement(target, database, () => this.#estimateNeededBytes(source, database));
     if (existing === 'replace') await target.clear();
     const parts = { mirror, target, clocks, report, display, reconnect, signal };
     await new Follower({ ...parts, isFollowing, maySync, isMerging: existing === 'merge' }).run(source);
@@ -227,7 +228,7 @@ class Copy {
     report.expired = 0;
   }
 
-  async #estimate(source: Source, database: number | undefined): Promise<number> {
+  async #estimateNeededBytes(source: Source, database: number | undefined): Promise<number> {
     const report = new Report(this.#report.direction, true);
     const target = this.#target;
     await this.#readAll(source, new Mirror({ writer: new KeyWriter(report, target, false), report, target, database }));
@@ -237,15 +238,15 @@ class Copy {
   #readAll(source: Source, mirror: Mirror): Promise<void> {
     const onProgress = (keysRead: number, total: number): void => {
       this.#settings.signal.throwIfAborted();
-      this.#display.progress(`read ${formatCount(keysRead, 'key')}`, keysRead / total);
+      this.#display.showProgress(`read ${formatCount(keysRead, 'key')}`, keysRead / total);
     };
-    return mirror.pass(source, { onProgress });
+    return mirror.runPass(source, { onProgress });
   }
 
   async #dryRun(source: Source, mirror: Mirror): Promise<void> {
     await this.#readAll(source, mirror);
     for (const text of await describeOmissions(source)) this.#report.problems.add(text);
-    const users = await restrictedUsers(source);
+    const users = await describeRestrictedUsers(source);
     if (users) this.#report.notes.add(users);
   }
 

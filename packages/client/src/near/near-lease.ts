@@ -12,7 +12,7 @@ import type { CallLimit } from '../connection/call-limit.js';
 import type { Servers } from '../connection/servers.js';
 import { sessionExpired } from '../connection/session.js';
 import { ClientError } from '../errors/errors.js';
-import type { ClockReading, Near, Read } from './near.js';
+import type { ClockReading, NearCache, ReadResult } from './near.js';
 import { nameOf } from './near-store.js';
 
 /** Interval of lease requests in milliseconds. The longest lease lasts 375 ms. */
@@ -38,7 +38,7 @@ export class NearLease {
   }
 
   /** Receives leases and invalidations from the leader. Rejects if the leader is lost or does not support leases. */
-  async follow(near: Near, signal: AbortSignal): Promise<void> {
+  async follow(near: NearCache, signal: AbortSignal): Promise<void> {
     const leader = await this.#caller.reachLeader({ signal });
     const silence = new AbortController();
     const combinedSignal = AbortSignal.any([signal, silence.signal]);
@@ -47,13 +47,13 @@ export class NearLease {
       await leader.duplexStream(cacheServiceV1.near, combinedSignal, (send) => {
         const requests = new LeaseRequests(near, (ask, forgotten) => send(v1NearRequest({ ask, forgotten })));
         stopTimer = this.#clock.every(requestIntervalMs, () => {
-          if (!requests.ask()) silence.abort(new Error('the server stopped responding'));
+          if (!requests.requestLease()) silence.abort(new Error('the server stopped responding'));
         });
-        requests.ask();
+        requests.requestLease();
         return (response) => {
-          const news = fromV1NearResponse(response);
-          if (news.cache !== 0) this.#cacheId = news.cache;
-          requests.onNews(news);
+          const message = fromV1NearResponse(response);
+          if (message.cache !== 0) this.#cacheId = message.cache;
+          requests.onMessage(message);
         };
       });
     } finally {
@@ -65,7 +65,7 @@ export class NearLease {
   /**
    * Reads a key from the leader. Returns undefined if this cache is not registered with a leader that grants leases.
    */
-  async read(key: Uint8Array, limit: CallLimit): Promise<Read | undefined> {
+  async read(key: Uint8Array, limit: CallLimit): Promise<ReadResult | undefined> {
     const cache = this.#cacheId;
     if (cache === 0) return undefined;
     try {
@@ -84,35 +84,36 @@ export class NearLease {
 
 /** The client side of the lease protocol: requests leases, and applies and acknowledges invalidations. */
 export class LeaseRequests {
-  readonly #near: Near;
-  readonly #send: (ask: number, forgotten: number) => void;
+  readonly #near: NearCache;
+  /** Sends a lease request or acknowledges an invalidation. The unused ID is 0. */
+  readonly #send: (requestId: number, invalidationId: number) => void;
   /** The unanswered lease requests, with the time at which each was sent. */
   readonly #pending = new Map<number, ClockReading>();
   #lastRequestId = 0;
 
-  constructor(near: Near, send: (ask: number, forgotten: number) => void) {
+  constructor(near: NearCache, send: (requestId: number, invalidationId: number) => void) {
     this.#near = near;
     this.#send = send;
   }
 
   /** Requests a lease if the cache is in use. Returns false if the leader has stopped responding. */
-  ask(): boolean {
+  requestLease(): boolean {
     const now = this.#near.now();
     const [oldest] = this.#pending.values();
     if (oldest && now.monotonicMs - oldest.monotonicMs > silenceTimeoutMs) return false;
-    if (now.monotonicMs - this.#near.usedMs > idleTimeoutMs) return true;
+    if (now.monotonicMs - this.#near.lastReadAtMs > idleTimeoutMs) return true;
     // Record the time before sending, because the lease is measured from the moment of the request.
     this.#pending.set(++this.#lastRequestId, now);
     this.#send(this.#lastRequestId, 0);
     return true;
   }
 
-  onNews({ cache, ask, leaseMs, number: invalidationId, keys, isAll }: Required<NearNews>): void {
+  onMessage({ cache, ask: requestId, leaseMs, number: invalidationId, keys, isAll }: Required<NearNews>): void {
     if (isAll) this.#near.forgetAll();
     for (const key of keys) this.#near.forget(nameOf(key));
     if (invalidationId !== 0) this.#send(0, invalidationId);
-    const sentAt = this.#pending.get(ask);
-    this.#pending.delete(ask);
+    const sentAt = this.#pending.get(requestId);
+    this.#pending.delete(requestId);
     if (sentAt) this.#near.extend(sentAt, leaseMs);
     // From now on, the leader informs this cache about changes.
     else if (cache !== 0) this.#near.extend(this.#near.now(), 0);

@@ -1,26 +1,26 @@
 import { type Clock, systemClock } from '@dcache/base';
 import type { EntryView } from '@dcache/protocol';
-import { watchNews } from '../calls/watch.js';
+import { watchUpdates } from '../calls/watch.js';
 import type { CallLimit } from '../connection/call-limit.js';
 import type { Servers } from '../connection/servers.js';
 import { type Bytes, toBytes } from '../options/argument.js';
 import type { NearOptions } from '../options/options.js';
-import { Near } from './near.js';
+import { NearCache } from './near.js';
 import { NearLease } from './near-lease.js';
 import { followWatch } from './near-watch.js';
 
 /** Reads through a near cache, with the consistency level of that cache. */
 export class NearReads {
-  readonly near: Near;
+  readonly near: NearCache;
   readonly #lease: NearLease | undefined;
 
   constructor(options: NearOptions, caller: Servers, clock: Clock = systemClock) {
     const filter = { prefix: toBytes('near.prefix', options.prefix ?? '') };
     const lease = options.level === 'lease' ? new NearLease(caller, clock) : undefined;
-    const follow = (near: Near, signal: AbortSignal): Promise<void> =>
-      lease ? lease.follow(near, signal) : followWatch(near, watchNews(caller, filter, '', signal, clock));
+    const follow = (near: NearCache, signal: AbortSignal): Promise<void> =>
+      lease ? lease.follow(near, signal) : followWatch(near, watchUpdates(caller, filter, '', signal, clock));
     this.#lease = lease;
-    this.near = new Near(options, follow, clock);
+    this.near = new NearCache(options, follow, clock);
   }
 
   /**

@@ -15,7 +15,7 @@ test('the entries stay within maxBytes, and those that are read stay longest', (
   const store = new NearStore(100_000);
   for (let i = 0; i < 1_000; i++) {
     store.put(`k${i}`, entry());
-    for (let hits = 0; hits < 4; hits++) assert.ok(store.answer('k0'), `after ${i}`);
+    for (let hits = 0; hits < 4; hits++) assert.ok(store.getValue('k0'), `after ${i}`);
     assert.ok(store.bytes <= 100_000);
   }
   assert.ok(store.size > 90);
@@ -36,7 +36,7 @@ test('entries are removed at most 50 ms before they expire, and leave nothing be
   for (let nowMs = 0; nowMs < 5_000; nowMs += 20) {
     store.expire(nowMs);
     for (const at of times.filter((one) => one > 1)) {
-      const isThere = store.answer(`k${at}`) !== undefined;
+      const isThere = store.getValue(`k${at}`) !== undefined;
       if (nowMs >= 1_000 + at) assert.ok(!isThere, `${at} at ${nowMs}`);
       if (nowMs < 1_000 + at - 50) assert.ok(isThere, `${at} at ${nowMs}`);
     }
@@ -62,7 +62,7 @@ test('the hit ratio is at most 4 points below exact LRU when keys are abandoned'
   const nameFor = (key: number): string => `${key}`.padStart(10);
   for (const [workload, requests] of Object.entries(cacheWorkloads(500))) {
     const store = new NearStore(500 * 720);
-    const get = (key: number): boolean => store.answer(nameFor(key)) !== undefined;
+    const get = (key: number): boolean => store.getValue(nameFor(key)) !== undefined;
     const set = (key: number): void =>
       store.put(nameFor(key), {
         value: new Uint8Array(),

@@ -51,7 +51,7 @@ export class NearStore {
   }
 
   /** Returns a resolved promise for the cached value, or undefined on a miss. */
-  answer(name: string): Promise<Uint8Array> | undefined {
+  getValue(name: string): Promise<Uint8Array> | undefined {
     const promise = this.#promises.get(name);
     if (promise !== undefined && (++this.#hits & 3) === 0) this.#entries.get(name)!.isUsed = true;
     return promise;

@@ -1,5 +1,5 @@
 import type { WatchedNews } from '@dcache/protocol';
-import type { Near } from './near.js';
+import type { NearCache } from './near.js';
 import { nameOf } from './near-store.js';
 
 /**
@@ -9,8 +9,8 @@ import { nameOf } from './near-store.js';
 export const silenceMs = 5_000;
 
 /** Updates a near cache with the changes of a watch, until the watch ends. */
-export async function followWatch(near: Near, news: AsyncIterable<WatchedNews>): Promise<void> {
-  for await (const { changes, isCompacted } of news) {
+export async function followWatch(near: NearCache, updates: AsyncIterable<WatchedNews>): Promise<void> {
+  for await (const { changes, isCompacted } of updates) {
     // After a long time without messages, changes may be missing.
     if (isCompacted || !near.isFresh) near.forgetAll();
     for (const { kind, key, revision } of changes) {

@@ -3,17 +3,17 @@ import { test } from 'node:test';
 import { utf8 } from '@dcache/base';
 import type { EntryView, WatchedChange, WatchedNews } from '@dcache/protocol';
 import { HandClock, turn, until } from '@dcache/testing';
-import { Near, now, type Read } from './near.js';
+import { NearCache, now, type ReadResult } from './near.js';
 import { followWatch, silenceMs } from './near-watch.js';
 
 /** A near cache whose changes come from the test. */
 class Told {
-  readonly near: Near;
+  readonly near: NearCache;
   watches = 0;
   #say: (news: WatchedNews | Error) => void = () => {};
 
   constructor() {
-    this.near = new Near({ maxBytes: 100_000 }, (near, signal) => followWatch(near, this.#watch(signal)));
+    this.near = new NearCache({ maxBytes: 100_000 }, (near, signal) => followWatch(near, this.#watch(signal)));
   }
 
   async *#watch(signal: AbortSignal): AsyncGenerator<WatchedNews> {
@@ -96,7 +96,7 @@ test('a change during a read invalidates its result, unless the read has already
     [4, true],
     [5, true],
   ] as const) {
-    let answer = (_: Read): void => {};
+    let answer = (_: ReadResult): void => {};
     const reading = told.near.fill(
       'a',
       () =>
@@ -115,7 +115,7 @@ test('a change during a read invalidates its result, unless the read has already
 test('a client does not read cached values that it is writing, nor values from before the write', async () => {
   const told = await new Told().begin();
   await told.read('a', 1);
-  let answer = (_: Read): void => {};
+  let answer = (_: ReadResult): void => {};
   const reading = told.near.fill(
     'a',
     () =>
@@ -123,7 +123,7 @@ test('a client does not read cached values that it is writing, nor values from b
         answer = resolve;
       }),
   );
-  const done = told.near.write([utf8('a')]);
+  const done = told.near.beginWrite([utf8('a')]);
   assert.equal(told.revision('a'), undefined);
   await told.read('a', 1);
   done();
@@ -199,19 +199,19 @@ test('after a pause of the process or machine, the next hit detects it; in a bur
       ['local', 63],
     ] as const) {
       const clock = new HandClock();
-      const follow = async (one: Near, signal: AbortSignal): Promise<void> => {
+      const follow = async (one: NearCache, signal: AbortSignal): Promise<void> => {
         one.extend(now(clock), 1_000);
         await new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
       };
-      const near = new Near({ maxBytes: 100_000, level }, follow, clock);
+      const near = new NearCache({ maxBytes: 100_000, level }, follow, clock);
       const fill = (): Promise<unknown> =>
         near.fill('a', async () => ({ entry: { value: Buffer.from('v'), revision: 1, ttlMs: undefined }, keep: true }));
       await fill();
       await fill();
-      for (let i = 0; i < 1_000; i++) assert.ok(near.answer('a'));
+      for (let i = 0; i < 1_000; i++) assert.ok(near.getValue('a'));
       pass(clock);
       let hits = 0;
-      while (hits <= max && near.answer('a')) hits++;
+      while (hits <= max && near.getValue('a')) hits++;
       assert.ok(hits <= max, `${hits} at the level ${level}, ${gap}`);
       near.stop();
     }

@@ -6,6 +6,8 @@ import { type NearEntry, NearStore, nameOf } from './near-store.js';
 
 /** Pause before the next attempt after an error, in milliseconds. */
 const retryMs = 500;
+/** At the `local` level, this many hits within an event loop turn share one clock reading. */
+const hitsPerClockCheck = 64;
 
 /**
  * A timestamp from both clocks. Neither is reliable alone: the monotonic clock may stop while the machine is suspended,
@@ -21,7 +23,7 @@ export function now(clock: Clock = systemClock): ClockReading {
 }
 
 /** The result of a read from a server, and whether it may be cached. */
-export interface Read {
+export interface ReadResult {
   readonly entry: EntryView | undefined;
   readonly keep: boolean;
 }
@@ -36,10 +38,10 @@ interface Fill {
  * The near cache, which keeps recently read values in this process. The `follow` callback reports changes and extends
  * the period for which the cache is known to be up to date. Outside that period, every read is a miss.
  */
-export class Near {
+export class NearCache {
   readonly #prefix: string;
   readonly #store: NearStore;
-  readonly #follow: (near: Near, signal: AbortSignal) => Promise<void>;
+  readonly #follow: (near: NearCache, signal: AbortSignal) => Promise<void>;
   readonly #clock: Clock;
   readonly #fills = new Map<string, Set<Fill>>();
   /** The keys that this client is writing, with the number of writes in progress. */
@@ -63,7 +65,7 @@ export class Near {
   /** `follow` reports changes to the keys under `prefix`. It is restarted whenever it returns or fails. */
   constructor(
     { maxBytes, prefix = '', level = 'local' }: NearOptions,
-    follow: (near: Near, signal: AbortSignal) => Promise<void>,
+    follow: (near: NearCache, signal: AbortSignal) => Promise<void>,
     clock: Clock = systemClock,
   ) {
     this.#clock = clock;
@@ -74,13 +76,13 @@ export class Near {
   }
 
   /** Returns the cached value if the cache is up to date. The buffer is shared, so copy it before modifying it. */
-  answer(key: Bytes): Promise<Buffer> | undefined {
+  getValue(key: Bytes): Promise<Buffer> | undefined {
     if (!this.#mayServeHit()) return undefined;
     // The cast is safe, because `toNearEntry` stores every value as a `Buffer`.
-    return this.#store.answer(typeof key === 'string' ? key : nameOf(key)) as Promise<Buffer> | undefined;
+    return this.#store.getValue(typeof key === 'string' ? key : nameOf(key)) as Promise<Buffer> | undefined;
   }
 
-  /** Like `answer`, but returns the whole entry. */
+  /** Like `getValue`, but returns the whole entry. */
   find(key: Bytes): NearEntry | undefined {
     const entry = this.#mayServeHit() ? this.#store.find(nameOf(key)) : undefined;
     if (entry) entry.isUsed = true;
@@ -98,12 +100,12 @@ export class Near {
   }
 
   /** Whether this key is eligible for caching. */
-  keeps(key: Bytes): boolean {
+  isCacheable(key: Bytes): boolean {
     return nameOf(key).startsWith(this.#prefix);
   }
 
   /** Reads a key from a server, and caches the result unless it changes during the read. */
-  async fill(key: Bytes, read: () => Promise<Read>): Promise<EntryView | undefined> {
+  async fill(key: Bytes, read: () => Promise<ReadResult>): Promise<EntryView | undefined> {
     const fill = this.#beginFill(key);
     const sentAtMs = this.#clock.monotonicMs();
     try {
@@ -125,7 +127,7 @@ export class Near {
    * Stops caching keys that this client is about to write, so that later reads do not return old values. Call the
    * returned function after the write.
    */
-  write(keys: readonly Uint8Array[]): () => void {
+  beginWrite(keys: readonly Uint8Array[]): () => void {
     const names = keys.map(nameOf);
     for (const name of names) {
       this.forget(name);
@@ -157,7 +159,7 @@ export class Near {
   }
 
   /** Approximate time of the last read, on the monotonic clock. */
-  get usedMs(): number {
+  get lastReadAtMs(): number {
     return this.#lastReadAtMs;
   }
 
@@ -206,7 +208,7 @@ export class Near {
   }
 
   #skipClockChecks(): void {
-    this.#uncheckedHits = 63;
+    this.#uncheckedHits = hitsPerClockCheck - 1;
     if (this.#isSkippingClock) return;
     this.#isSkippingClock = true;
     setImmediate(() => {
@@ -215,6 +217,10 @@ export class Near {
     });
   }
 
+  /**
+   * Returns whether the cache is up to date. If so, records the read and removes expired entries. It looks 1 ms ahead,
+   * because other hits in this millisecond skip the check.
+   */
   #checkFreshness(wallMs: number): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#freshUntilMs || wallMs >= this.#freshUntilWallMs) return false;

@@ -45,13 +45,13 @@ export function checkTls(tls: TlsOptions): void {
     throw new ArgumentError(
       'tls.key contains no private key; it must be PEM text with a -----BEGIN PRIVATE KEY----- line',
     );
-  tryContext('tls.ca', 'certificates in PEM format', { ca });
-  tryContext('tls.cert', 'a certificate in PEM format', { cert });
-  tryContext('tls.key', 'a private key in PEM format without a passphrase', { key });
-  tryContext('tls.key', 'the private key that belongs to the certificate', { cert, key });
+  checkUsable('tls.ca', 'certificates in PEM format', { ca });
+  checkUsable('tls.cert', 'a certificate in PEM format', { cert });
+  checkUsable('tls.key', 'a private key in PEM format without a passphrase', { key });
+  checkUsable('tls.key', 'the private key that belongs to the certificate', { cert, key });
 }
 
-function tryContext(name: string, expected: string, tls: TlsOptions): void {
+function checkUsable(name: string, expected: string, tls: TlsOptions): void {
   try {
     secureContext(tls);
   } catch (error) {

@@ -50,16 +50,17 @@ export class BatchSender {
       if (isTransportLimit(error)) this.#reducedUntilMs = performance.now() + reducedSizePeriodMs;
       if (error.code !== 'unknown-outcome') {
         for (const member of unsettled)
-          if (!this.#mayRequeue(member, members.length, error, sharedLimit)) fail(member, error);
+          if (!this.#prepareRequeue(member, members.length, error, sharedLimit)) fail(member, error);
         return unsettled;
       }
       for (const member of unsettled) if (member.call.isWrite) fail(member, error);
     } finally {
       sharedLimit.end();
     }
-    const overtaken =
-      outcomes.length > 0 && outcomes.every((outcome) => outcome.case) ? [] : overtakenReads(members, outcomes);
-    for (const read of overtaken) fail(read, stopReason(read.call.limit, this.#caller.closing) ?? lostRead());
+    // An outcome without a `case` is a read that the server skipped.
+    const hasAllResults = outcomes.length > 0 && outcomes.every((outcome) => outcome.case);
+    const overtaken = hasAllResults ? [] : overtakenReads(members, outcomes);
+    for (const read of overtaken) fail(read, stopReason(read.call.limit, this.#caller.closing) ?? lostReadError());
     for (const [at, outcome] of outcomes.entries()) {
       const member = members[at]!;
       const { toResult } = member.call;
@@ -76,13 +77,13 @@ export class BatchSender {
       v1BatchCall(call.method as BatchMethod, call.toRequest(), call.limit.span?.metadata),
     );
     const writtenKeys = calls.flatMap(({ isWrite, names }) => (isWrite ? names : []));
-    const { results } = await this.#writer.write(writtenKeys, sharedLimit.first, (stamp) => {
+    const { results } = await this.#writer.write(writtenKeys, sharedLimit.initial, (stamp) => {
       const request = v1BatchRequest(parts, stamp);
       const onDoubt = () => {
         request.retry = true;
         return sharedLimit.extend();
       };
-      return this.#caller.call(cacheServiceV1.batch, request, 'leader', 'stamped', sharedLimit.first, { onDoubt });
+      return this.#caller.call(cacheServiceV1.batch, request, 'leader', 'stamped', sharedLimit.initial, { onDoubt });
     });
     const outcomes = results.map(({ response }) => response);
     const matches = ({ case: name }: BatchOutcome, at: number): boolean =>
@@ -95,9 +96,9 @@ export class BatchSender {
    * Returns whether to requeue a call after its batch failed without effect. Another call may have caused the error, so
    * the call's batch size limit is usually reduced as well.
    */
-  #mayRequeue(member: QueuedCall, batchSize: number, { code }: ClientError, sharedLimit: SharedLimit): boolean {
+  #prepareRequeue(member: QueuedCall, batchSize: number, { code }: ClientError, sharedLimit: SharedLimit): boolean {
     if (code === 'unsupported') this.#unsupportedUntilMs = performance.now() + unsupportedBackoffMs;
-    if (code === 'unavailable' && sharedLimit.isOver) return sharedLimit.outlasts(member.call.limit);
+    if (code === 'unavailable' && sharedLimit.isOver) return sharedLimit.canResend(member.call.limit);
     member.maxCalls = code === 'too-large' ? Math.ceil(batchSize / 2) : 1;
     return !member.call.isWrite || ['too-large', 'unsupported', 'disk-full', 'bad-argument'].includes(code);
   }
@@ -124,7 +125,7 @@ function overtakenReads(members: readonly QueuedCall[], outcomes: readonly Batch
   });
 }
 
-function lostRead(): ClientError {
+function lostReadError(): ClientError {
   const message = 'the result of this read was lost, and a later write from this client may have changed the key';
   return new ClientError('unavailable', `${message}; read the key again`, { reason: 'no-answer' });
 }

@@ -23,13 +23,13 @@ test('a call is unblocked and woken exactly when no earlier call conflicts with 
     else {
       const names = Array.from({ length: 1 + random.below(3) }, name);
       const position = order.enter(names, random.below(2) === 0);
-      if (position.blocked === 0) started.add(position);
+      if (position.blockedCount === 0) started.add(position);
       calls.push({ position, names });
     }
     for (const [at, call] of calls.entries()) {
       const isUnblocked = !calls.slice(0, at).some((earlier) => conflicts(earlier, call));
       assert.deepEqual(
-        [call.position.blocked === 0, started.has(call.position)],
+        [call.position.blockedCount === 0, started.has(call.position)],
         [isUnblocked, isUnblocked],
         `step ${step}`,
       );

@@ -13,7 +13,7 @@ export interface Position {
   readonly isWrite: boolean;
   entries: Entry[];
   /** The number of blocked entries. The call can run once this reaches 0. */
-  blocked: number;
+  blockedCount: number;
   onLeave: (() => void)[] | undefined;
 }
 
@@ -30,14 +30,15 @@ export class KeyOrder {
     this.#wake = wake;
   }
 
+  /** Appends a call to the queue of each of its keys. */
   enter(names: readonly string[], isWrite: boolean): Position {
-    const position: Position = { isWrite, entries: [], blocked: 0, onLeave: undefined };
+    const position: Position = { isWrite, entries: [], blockedCount: 0, onLeave: undefined };
     for (const name of names) {
       const previous = this.#tailByKey.get(name);
       if (previous?.position === position) continue;
       const entry: Entry = { name, position, previous, next: undefined, isUnblocked: false };
       entry.isUnblocked = isUnblocked(entry);
-      if (!entry.isUnblocked) position.blocked++;
+      if (!entry.isUnblocked) position.blockedCount++;
       if (previous) previous.next = entry;
       // The first `push` would reserve room for 17 entries, and most calls have one key.
       if (position.entries.length === 0) position.entries = [entry];
@@ -47,6 +48,7 @@ export class KeyOrder {
     return position;
   }
 
+  /** Removes a finished call from its queues, and wakes the calls that this unblocks. */
   leave(position: Position): void {
     for (const entry of position.entries) {
       const { name, previous, next } = entry;
@@ -62,7 +64,7 @@ export class KeyOrder {
         successor = successor.next
       ) {
         successor.isUnblocked = true;
-        if (--successor.position.blocked === 0) this.#wake(successor.position);
+        if (--successor.position.blockedCount === 0) this.#wake(successor.position);
       }
     }
     if (position.onLeave) for (const listener of position.onLeave) listener();

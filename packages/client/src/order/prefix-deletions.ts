@@ -6,8 +6,9 @@ interface Deletion {
   readonly options: TracedOptions;
   /** The keys that later calls have used. They were deleted ahead of those calls, so the scan must skip them. */
   readonly claimed: Set<string>;
-  /** The unfinished requests that add to `trackRemoval`. */
+  /** The unfinished requests whose results are added to `count`. */
   readonly requests: Set<Promise<unknown>>;
+  /** The number of keys deleted so far. */
   count: number;
   error?: unknown;
 }
@@ -62,6 +63,7 @@ export class PrefixDeletions {
       for (const name of names) {
         if (!covers(deletion, name)) continue;
         deletion.claimed.add(name);
+        /** Makes `owner` wait for a request, and adds the request's deleted keys to its count. */
         trackRemoval(deletion, this.#remove([name], deletion.options)).catch((error: ClientError) => {
           // An invalid key cannot exist.
           if (error.code !== 'too-large' && error.code !== 'bad-argument') deletion.error ??= error;

@@ -41,7 +41,7 @@ export class Scheduler {
    */
   run<Result>(call: Call<Result>, isFollowed = false): Promise<Result> {
     const position = this.#order.enter(call.names, call.isWrite);
-    if (position.blocked === 0 && !isFollowed) return this.#sendAlone(position, call);
+    if (position.blockedCount === 0 && !isFollowed) return this.#sendAlone(position, call);
     const texts = call.names.concat(call.limit.span?.metadata ?? []);
     const bytes = texts.reduce((sum, text) => sum + text.length + framingBytes, call.valueBytes);
     const maxCalls = call.method === 'deleteMany' ? 1 : maxBatchCalls;
@@ -65,7 +65,7 @@ export class Scheduler {
       this.#order.leave(position);
       queued.reject(error);
     });
-    if (position.blocked === 0) this.#wake(position);
+    if (position.blockedCount === 0) this.#wake(position);
   }
 
   #wake(position: Position): void {
@@ -79,7 +79,7 @@ export class Scheduler {
     let batch = new Batch(this.#sender.maxBytes);
     for (const position of this.#readyPositions.splice(0)) {
       const queued = this.#queue.get(position);
-      if (!queued || this.#awaitsFences(position, queued)) continue;
+      if (!queued || this.#deferUntilFenced(position, queued)) continue;
       if (!this.#sender.isSupported) queued.maxCalls = 1;
       if (!batch.mayShareWith(queued)) {
         void this.#send(batch);
@@ -91,11 +91,12 @@ export class Scheduler {
   };
 
   /**
-   * Returns whether a call must wait for fences, which are no-op writes that keep an earlier write with an unknown
-   * outcome from being applied late. The cluster may still be serving only reads, so a write stays queued until its
-   * fences finish. If it times out in the queue, nothing was written, and the reads behind it are sent on their own.
+   * Starts any fences that a call needs, and returns whether it must wait for them. A fence is a no-op write that keeps
+   * an earlier write with an unknown outcome from being applied late. The cluster may still be serving only reads, so a
+   * write stays queued until its fences finish. If it times out in the queue, nothing was written, and the reads behind
+   * it are sent on their own.
    */
-  #awaitsFences(position: Position, queued: QueuedCall): boolean {
+  #deferUntilFenced(position: Position, queued: QueuedCall): boolean {
     const fences = !queued.hasAwaitedFences && this.#writer.startFences(queued.call.names);
     if (!fences) return false;
     if (!queued.call.isWrite) {

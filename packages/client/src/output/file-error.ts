@@ -3,6 +3,7 @@ export class FileError extends Error {
   override readonly name = 'FileError';
 
   constructor(file: string, purpose: 'read' | 'written', cause: Error) {
+    // Extract the description from a message such as `ENOENT: no such file or directory, open 'name'`.
     const why = /^\w+: ([^,]+)/.exec(cause.message)?.[1] ?? cause.message;
     super(`${file} cannot be ${purpose}: ${why}`, { cause });
   }

@@ -5,7 +5,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { isatty } from 'node:tty';
 import { untilAborted } from '@dcache/base';
 import { syncFile } from '@dcache/base/sync-file';
-import { stopped } from '../connection/link.js';
+import { cancellationError } from '../connection/link.js';
 import { FileError, isSystemError } from './file-error.js';
 
 /** The permissions for a new snapshot file. Only its owner may read it, because it contains all cached values. */
@@ -119,6 +119,7 @@ async function removeAbandoned(target: string): Promise<void> {
 }
 
 function isRunning(pid: number): boolean {
+  // This process has not created its file yet, so an earlier process with the same ID left this one.
   if (pid === process.pid) return false;
   try {
     return process.kill(pid, 0);
@@ -160,7 +161,7 @@ export async function openFor(
  * which case the process must be terminated with a signal.
  */
 export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  return untilAborted(promise, signal, stopped);
+  return untilAborted(promise, signal, cancellationError);
 }
 
 /** Resolves symbolic links, and returns the file's mode, or the default mode if it does not exist yet. */

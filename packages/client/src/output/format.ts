@@ -1,6 +1,9 @@
 import { isUtf8 } from 'node:buffer';
 import type { NodeStatus, ReadLevel, SavedMoment, ServerInfo } from '@dcache/protocol';
 
+const Ascii = { tab: 9, lineFeed: 10, space: 32, quote: 34, delete: 127 } as const;
+const isPrintableAscii = (byte: number): boolean => byte >= Ascii.space && byte < Ascii.delete;
+
 /** The consistency levels for a snapshot. */
 export type SaveLevel = Extract<ReadLevel, 'linearizable' | 'local'>;
 
@@ -28,6 +31,7 @@ export function formatStatus(
     }
   }
   const completeRows = rows.filter((row) => row.length === rows[0]!.length);
+  // An error row affects only the widths of the ID and address, because its message spans the other columns.
   const widths = rows[0]!.map((_, at) =>
     Math.max(...(at < 2 ? rows : completeRows).map((row) => (row[at] ?? '').length)),
   );
@@ -115,7 +119,7 @@ export function formatValue(value: Uint8Array): { readonly text: string; readonl
     for (let at = 0; at < value.length; at++) {
       const byte = value[at]!;
       text +=
-        byte === 9 || byte === 10 || (byte >= 32 && byte < 127)
+        byte === Ascii.tab || byte === Ascii.lineFeed || isPrintableAscii(byte)
           ? String.fromCharCode(byte)
           : toHex(value.subarray(at, at + 1));
     }
@@ -130,14 +134,15 @@ export function formatValue(value: Uint8Array): { readonly text: string; readonl
 export function formatKey(key: Uint8Array, isForDisplay: boolean): string | Uint8Array {
   const text = isUtf8(key) ? Buffer.from(key).toString() : undefined;
   const controlPattern = isForDisplay ? /[\p{Cc}\p{Bidi_Control}]/u : /\p{Cc}/u;
-  const hasControl = text === undefined ? key.some((byte) => byte < 32 || byte === 127) : controlPattern.test(text);
-  if (!hasControl && key[0] !== 34 && (text !== undefined || !isForDisplay)) return text ?? key;
+  const hasControl =
+    text === undefined ? key.some((byte) => byte < Ascii.space || byte === Ascii.delete) : controlPattern.test(text);
+  if (!hasControl && key[0] !== Ascii.quote && (text !== undefined || !isForDisplay)) return text ?? key;
   const toEscapes = (bytes: Uint8Array): string =>
     Array.from(bytes, (byte) => escapes[byte] ?? `\\x${byte.toString(16).padStart(2, '0')}`).join('');
   const quoted =
     text === undefined
       ? Array.from(key, (byte) =>
-          byte >= 32 && byte < 127 && !escapes[byte] ? String.fromCharCode(byte) : toEscapes(Uint8Array.of(byte)),
+          isPrintableAscii(byte) && !escapes[byte] ? String.fromCharCode(byte) : toEscapes(Uint8Array.of(byte)),
         ).join('')
       : text.replaceAll(/[\p{Cc}\p{Bidi_Control}"\\]/gu, (character) => toEscapes(Buffer.from(character)));
   return `"${quoted}"`;

@@ -46,6 +46,7 @@ export function addressOf(host: string, port: string, reporterAddress: string): 
  * `reporterAddress`.
  */
 export function parsePrimaries(slots: ServerReply, nodes: ServerReply, reporterAddress: string): string[] {
+  // A slot range lists its first slot, its last slot, its primary, and then its replicas.
   const owners = listOf(slots).map((range) => listOf(listOf(range)[2]));
   if (owners.length === 0) throw new ConnectionLostError(`${reporterAddress} reports no slots for its cluster`);
   const usesHostnames = isIP(textOf(owners[0]![0])) === 0;
@@ -62,7 +63,7 @@ export function parsePrimaries(slots: ServerReply, nodes: ServerReply, reporterA
 }
 
 /** Returns a warning if keys in a primary's slots may be on an unreadable node. `info` is its `CLUSTER INFO` reply. */
-export function unreadKeys(
+export function describeUnreadKeys(
   address: string,
   nodes: ServerReply,
   slots: ServerReply,

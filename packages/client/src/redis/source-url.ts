@@ -18,6 +18,7 @@ export function isUrl(source: string): boolean {
 export function parseSourceUrl(text: string, name = 'the source'): SourceUrl {
   try {
     const { protocol, hostname, port, username, password, pathname, search, hash } = new URL(text);
+    // If a part is invalid, using the missing result throws, and the `catch` below reports the URL as invalid.
     const [, secure] = /^(?:redis|valkey)(s?):$/.exec(protocol)!;
     const [, database] = /^(?:\/(\d{1,9})?)?$/.exec(pathname + search + hash)!;
     const address = parseAddress(`${hostname}:${port || 6379}`)!;

@@ -193,7 +193,7 @@ export function sumOf(numbers: Iterable<number>): number {
 /** The fields of a reply to `INFO`. */
 export type Info = ReadonlyMap<string, string>;
 
-export function infoOf(reply: ServerReply | undefined): Info {
+export function parseInfo(reply: ServerReply | undefined): Info {
   return new Map(Array.from(textOf(reply).matchAll(/^(\w+):(.*?)\r?$/gm), ([, name, value]) => [name!, value!]));
 }
 

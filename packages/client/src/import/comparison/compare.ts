@@ -6,7 +6,7 @@ import { Digest } from './digest.js';
 import { type LargeValue, readLarge } from './large-values.js';
 
 /** Expiry times this close together count as equal. A key that expires this soon is allowed to be missing. */
-export const toleranceMs = 2_000;
+export const expiryToleranceMs = 2_000;
 /**
  * Fields that expire within this time are not compared, because they could expire between the reads of the two sides.
  */
@@ -14,9 +14,11 @@ const fieldHorizonMs = 60_000;
 /** Collections above this size are read in pages. Smaller values are batched into requests of about this size. */
 const largeBytes = 1_048_576;
 const maxRequestKeys = 1_000;
+/** The reply to `PEXPIRETIME` for a missing key. */
+const missingKeyExpiry = -2;
 
 /** The expected state of a key in the target. A missing key has an empty digest. */
-export interface Expected extends KeyHead {
+export interface ExpectedKey extends KeyHead {
   readonly digest: Digest;
 }
 
@@ -25,16 +27,17 @@ export function newDigest(target: Pick<Target, 'nowMs'>): Digest {
 }
 
 /** Compares keys with the target. Returns each key's difference, or undefined if it is equal. */
-export async function differences(target: Target, keys: readonly Expected[]): Promise<(string | undefined)[]> {
+export async function findDifferences(target: Target, keys: readonly ExpectedKey[]): Promise<(string | undefined)[]> {
   const faults: (string | undefined)[] = [];
-  for (const batch of requestsOf(keys)) {
+  for (const batch of splitIntoBatches(keys)) {
     const commands = batch.flatMap((expected) => [
       [isLarge(expected) ? 'EXISTS' : 'DUMP', expected.key],
       ['PEXPIRETIME', expected.key],
     ]);
-    const replies = await target.read(batch[0]!.database, commands);
+    const replies = await target.sendPipeline(batch[0]!.database, commands);
     for (const [at, expected] of batch.entries()) {
       const reply = replies[2 * at]!;
+      // 1 is the reply to `EXISTS` for a large collection, which must now be read in pages.
       const actual = reply === 1 ? await digestOfLarge(target, expected) : digestOf(reply, expected.digest);
       faults.push(differenceOf(expected, actual, Number(replies[2 * at + 1]), target));
     }
@@ -58,7 +61,7 @@ export async function compareLibraries(
 }
 
 /** Whether a key can never expire, either through its own TTL or through the TTLs of all its fields. */
-export function isPermanent({ expiresAtMs, digest }: Expected): boolean {
+export function isPermanent({ expiresAtMs, digest }: ExpectedKey): boolean {
   return expiresAtMs === 0 && digest.isPermanent;
 }
 
@@ -72,16 +75,17 @@ export async function confirmTarget(target: Target, report: Report, losses: numb
     report.problems.add(
       `${formatCount(missing, 'key')} disappeared from ${target.direction.target} during the comparison; keep clients disconnected until it finishes`,
     );
-  await target.check();
+  await target.refresh();
   if (target.losses > losses)
     report.problems.add(`${lossText(target.direction)}; repeat the ${target.direction.verb} with --replace`);
 }
 
-function isLarge({ digest }: Expected): boolean {
+function isLarge({ digest }: ExpectedKey): boolean {
   return digest.type !== undefined && digest.bytes > largeBytes;
 }
 
-function* requestsOf(keys: readonly Expected[]): Generator<readonly Expected[]> {
+/** Splits the keys into batches of limited size, each within one database. */
+function* splitIntoBatches(keys: readonly ExpectedKey[]): Generator<readonly ExpectedKey[]> {
   for (let start = 0, end = 0; start < keys.length; start = end) {
     const isFull = (bytes: number): boolean => bytes > largeBytes || end - start === maxRequestKeys;
     for (let bytes = 0; keys[end]?.database === keys[start]!.database && !isFull(bytes); end++)
@@ -92,10 +96,10 @@ function* requestsOf(keys: readonly Expected[]): Generator<readonly Expected[]> 
 
 async function digestOfLarge(
   target: Target,
-  { database, key, digest: expectedDigest }: Expected,
+  { database, key, digest: expectedDigest }: ExpectedKey,
 ): Promise<Digest | Error> {
   const { type, items, bytes, hasTimedFields, horizonMs } = expectedDigest;
-  const send: LargeValue['send'] = async (args) => (await target.read(database, [args]))[0]!;
+  const send: LargeValue['send'] = async (args) => (await target.sendPipeline(database, [args]))[0]!;
   const digest = new Digest(horizonMs);
   for await (const part of readLarge({
     key,
@@ -126,18 +130,18 @@ function digestOf(dump: ServerReply, expectedDigest: Digest): Digest | Error | S
 
 /** Describes how a key differs, or returns undefined if it is equal. `actualExpiry` is the reply to `PEXPIRETIME`. */
 function differenceOf(
-  { digest, expiresAtMs }: Expected,
+  { digest, expiresAtMs }: ExpectedKey,
   actual: Digest | Error | ServerError,
   actualExpiry: number,
   target: Target,
 ): string | undefined {
-  const soonMs = target.nowMs + toleranceMs;
+  const soonMs = target.nowMs + expiryToleranceMs;
   const expiresSoon = (timeMs: number): boolean => timeMs > 0 && timeMs < soonMs;
-  const isGone = actualExpiry === -2 || expiresSoon(actualExpiry);
+  const isGone = actualExpiry === missingKeyExpiry || expiresSoon(actualExpiry);
   if (isGone && (expiresSoon(expiresAtMs) || digest.items === 0)) return undefined;
-  if (actualExpiry === -2) return `it is missing in ${target.direction.product}`;
+  if (actualExpiry === missingKeyExpiry) return `it is missing in ${target.direction.product}`;
   if (!(actual instanceof Digest)) return `it cannot be compared: ${actual.message}`;
   if (actual.text !== digest.text) return 'its value differs';
-  const isSame = digest.items === 0 || Math.abs(Math.max(0, actualExpiry) - expiresAtMs) <= toleranceMs;
+  const isSame = digest.items === 0 || Math.abs(Math.max(0, actualExpiry) - expiresAtMs) <= expiryToleranceMs;
   return isSame ? undefined : 'its expiry time differs';
 }

@@ -1,8 +1,11 @@
 import { CollectionType, type Item, utf8 } from '@dcache/base';
 import { idText, type ValuePart } from '@dcache/protocol';
 
-const score = new Float64Array(1);
-const scoreWords = new Int32Array(score.buffer);
+/** Scratch space for reading a number as two 32-bit words. */
+const tagFloat = new Float64Array(1);
+const tagWords = new Int32Array(tagFloat.buffer);
+/** Distinguishes the parts of a stream. Pending entries use their delivery count, which is never negative. */
+const StreamTag = { entry: -1, lastId: -2, group: -3 } as const;
 /** The overhead that each item adds to `bytes`. */
 const itemBytes = 32;
 
@@ -23,8 +26,10 @@ export class Digest {
   hasTimedFields = false;
   /** Whether the value has an item that never expires. */
   isPermanent = false;
+  /** The two halves of the sum of all item hashes. */
   #sumHigh = 0;
   #sumLow = 0;
+  /** The two halves of the current item's hash. */
   #high = 0;
   #low = 0;
 
@@ -58,6 +63,7 @@ export class Digest {
   /** Adds an item of a collection. The items of a list must arrive in order. */
   addItem(type: CollectionType, { member, value, score }: Item): void {
     this.type = type;
+    // For a hash field, `score` holds the expiry time, or 0 if there is none.
     const isTimed = type === CollectionType.hash && score !== 0;
     if (isTimed) {
       this.hasTimedFields = true;
@@ -72,30 +78,35 @@ export class Digest {
   }
 
   addEntry(id: string, fields: readonly Uint8Array[]): void {
-    this.#hashItem(-1, [utf8(id), ...fields]);
+    this.#hashItem(StreamTag.entry, [utf8(id), ...fields]);
   }
 
   addLastId(id: string): void {
     this.type = CollectionType.stream;
-    this.#hashItem(-2, [utf8(id)]);
+    this.#hashItem(StreamTag.lastId, [utf8(id)]);
   }
 
   addGroup(name: Uint8Array, lastId: string): void {
-    this.#hashItem(-3, [name, utf8(lastId)]);
+    this.#hashItem(StreamTag.group, [name, utf8(lastId)]);
   }
 
   addPending(group: Uint8Array, id: string, consumer: Uint8Array, deliveries: number): void {
     this.#hashItem(deliveries, [group, utf8(id), consumer]);
   }
 
-  #hashItem(number: number, parts: readonly Uint8Array[], isTimed = false): void {
+  /**
+   * Adds one item's hash to the sum. `tag` is a number that belongs to the item, such as its score or list index.
+   * `isTimed` is true if the item expires.
+   */
+  #hashItem(tag: number, parts: readonly Uint8Array[], isTimed = false): void {
     this.isPermanent ||= !isTimed;
     // The addition converts -0 to 0.
-    score[0] = number + 0;
+    tagFloat[0] = tag + 0;
+    // Arbitrary seeds: the first hexadecimal digits of pi's fraction.
     this.#high = 0x243f_6a88;
     this.#low = 0x1319_8a2e;
-    this.#mix(scoreWords[0]!);
-    this.#mix(scoreWords[1]!);
+    this.#mix(tagWords[0]!);
+    this.#mix(tagWords[1]!);
     for (const part of parts) {
       this.#mix(part.length);
       let at = 0;
@@ -104,6 +115,7 @@ export class Digest {
       for (; at < part.length; at++) this.#mix(part[at]!);
       this.bytes += part.length;
     }
+    // Two extra rounds spread the last word across both halves.
     for (let left = 2; left > 0; left--) this.#mix(left);
     this.#sumHigh = (this.#sumHigh + this.#high) | 0;
     this.#sumLow = (this.#sumLow + this.#low) | 0;
@@ -111,6 +123,7 @@ export class Digest {
     this.bytes += itemBytes;
   }
 
+  /** Mixes a word into the current item's hash. The multipliers come from MurmurHash3's finalizer. */
   #mix(word: number): void {
     let high = Math.imul(this.#high ^ word, 0x85eb_ca6b);
     high ^= high >>> 15;

@@ -42,6 +42,7 @@ export async function* readLarge(value: LargeValue): AsyncGenerator<ValuePart> {
   if (pager.error) yield { fault: pager.error.message };
 }
 
+/** Sends the commands that read one collection, adapts the page size, and records the first error reply. */
 class Pager {
   readonly #send: LargeValue['send'];
   /** The number of items in a page. */
@@ -97,7 +98,9 @@ async function* readList(pager: Pager, { key, type }: LargeValue): AsyncGenerato
 async function* readMembers(pager: Pager, { key, type, hasTimedFields }: LargeValue): AsyncGenerator<ValuePart> {
   const isSet = type === CollectionType.set;
   const isHash = type === CollectionType.hash;
-  const command = isSet ? 'SSCAN' : isHash ? 'HSCAN' : 'ZSCAN';
+  let command = 'ZSCAN';
+  if (isSet) command = 'SSCAN';
+  else if (isHash) command = 'HSCAN';
   let cursor = '0';
   do {
     const [next, page] = await pager.page((count) => [command, key, cursor, 'COUNT', String(count)]);

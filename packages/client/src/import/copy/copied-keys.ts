@@ -5,11 +5,12 @@ import type { KeyName } from '../report/report.js';
  * The layout of a hash table slot, in 32-bit words: the key's hash (two words), the value's checksum, the expiry time,
  * and the number of the last pass that saw the key. A pass is one full scan of the source.
  */
-const Word = { high: 0, low: 1, sum: 2, expiry: 3, pass: 4 } as const;
+const Word = { high: 0, low: 1, checksum: 2, expiry: 3, pass: 4 } as const;
 const slotWords = 5;
 /** Reserved values of `Word.pass` that mark an empty slot and a tombstone. */
 const emptySlot = 0;
 const tombstone = 1;
+const minSlots = 1_024;
 const maxLoad = 0.7;
 
 /**
@@ -19,7 +20,7 @@ const maxLoad = 0.7;
  */
 export class CopiedKeys {
   readonly #seed = randomInt(2 ** 31);
-  #words = new Int32Array(1_024 * slotWords);
+  #words = new Int32Array(minSlots * slotWords);
   #usedSlots = 0;
   #size = 0;
   #pass = tombstone + 1;
@@ -32,19 +33,19 @@ export class CopiedKeys {
     return this.#size;
   }
 
-  /** Whether any known key has not been passed to `note` since `beginPass`. */
+  /** Whether any known key has not been passed to `record` since `beginPass`. */
   get hasUnseen(): boolean {
     return this.#seenCount < this.#size;
   }
 
-  /** Makes the next `note` of each key report a change. */
-  forgetValues(): void {
-    for (let at = Word.sum; at < this.#words.length; at += slotWords) this.#words[at]!++;
+  /** Makes the next `record` of each key report a change. */
+  invalidateChecksums(): void {
+    for (let at = Word.checksum; at < this.#words.length; at += slotWords) this.#words[at]!++;
   }
 
-  /** Whether `note` would report a change. */
+  /** Whether `record` would report a change. */
   differs(name: KeyName, checksum: number, expiresAtMs: number, toleranceMs: number): boolean {
-    return this.#differsAt(this.#find(name), checksum, expiresAtMs, toleranceMs);
+    return this.#differsAt(this.#hashAndFind(name), checksum, expiresAtMs, toleranceMs);
   }
 
   beginPass(): void {
@@ -56,9 +57,9 @@ export class CopiedKeys {
    * Records the state of a key. Returns whether it is new, or has a different value, or an expiry time that differs by
    * more than `toleranceMs`.
    */
-  note(name: KeyName, checksum: number, expiresAtMs: number, toleranceMs: number): boolean {
+  record(name: KeyName, checksum: number, expiresAtMs: number, toleranceMs: number): boolean {
     if (this.#usedSlots * slotWords >= this.#words.length * maxLoad) this.#rebuild();
-    const at = this.#find(name);
+    const at = this.#hashAndFind(name);
     const words = this.#words;
     const pass = words[at + Word.pass]!;
     if (pass === emptySlot) this.#usedSlots++;
@@ -69,23 +70,23 @@ export class CopiedKeys {
     if (!differs) return false;
     words[at + Word.high] = this.#hashHigh;
     words[at + Word.low] = this.#hashLow;
-    words[at + Word.sum] = checksum;
+    words[at + Word.checksum] = checksum;
     words[at + Word.expiry] = expiresAtMs;
     return true;
   }
 
   has(name: KeyName): boolean {
-    return this.#words[this.#find(name) + Word.pass]! > tombstone;
+    return this.#words[this.#hashAndFind(name) + Word.pass]! > tombstone;
   }
 
-  /** Whether the key is known but has not been passed to `note` since `beginPass`. */
+  /** Whether the key is known but has not been passed to `record` since `beginPass`. */
   isUnseen(name: KeyName): boolean {
-    return this.#isUnseenAt(this.#find(name));
+    return this.#isUnseenAt(this.#hashAndFind(name));
   }
 
   /** Removes a key, and returns whether it was known. */
   remove(name: KeyName): boolean {
-    return this.#removeAt(this.#find(name));
+    return this.#removeAt(this.#hashAndFind(name));
   }
 
   removeUnseen(): void {
@@ -97,7 +98,9 @@ export class CopiedKeys {
     // Only the lowest 32 bits of the time are stored.
     const expiryDifferenceMs = Math.abs((words[at + Word.expiry]! - expiresAtMs) | 0);
     return (
-      words[at + Word.pass]! <= tombstone || words[at + Word.sum] !== (checksum | 0) || expiryDifferenceMs > toleranceMs
+      words[at + Word.pass]! <= tombstone ||
+      words[at + Word.checksum] !== (checksum | 0) ||
+      expiryDifferenceMs > toleranceMs
     );
   }
 
@@ -115,8 +118,11 @@ export class CopiedKeys {
     return true;
   }
 
-  /** Returns the position of the key's slot, or of the free slot that it would use. */
-  #find({ database, key }: KeyName): number {
+  /**
+   * Returns the position of the key's slot, or of the free slot that it would use. Leaves the key's hash in `#hashHigh`
+   * and `#hashLow`.
+   */
+  #hashAndFind({ database, key }: KeyName): number {
     let high = Math.imul(this.#seed ^ database, 0x9e37_79b1);
     let low = key.length ^ (database << 20);
     for (let at = 0; at < key.length; at++) {
@@ -142,7 +148,7 @@ export class CopiedKeys {
   /** Rehashes the keys into a table at half of the maximum load. */
   #rebuild(): void {
     const oldWords = this.#words;
-    this.#words = new Int32Array(Math.max(1_024, Math.ceil((2 * this.#size) / maxLoad)) * slotWords);
+    this.#words = new Int32Array(Math.max(minSlots, Math.ceil((2 * this.#size) / maxLoad)) * slotWords);
     for (let at = 0; at < oldWords.length; at += slotWords)
       if (oldWords[at + Word.pass]! > tombstone)
         this.#words.set(

@@ -23,9 +23,9 @@ import {
 import { textOf } from '../../redis/wire.js';
 import type { KeyName, Report } from '../report/report.js';
 import type { SourceKey } from '../source/source-key.js';
-import { Batches, type Outgoing, type Write } from '../target/batches.js';
+import { Batches, type OutgoingKey, type Write } from '../target/batches.js';
 import type { Target } from '../target/target.js';
-import { deletedPending, entryWrite, itemWrites, streamEndWrites } from '../target/value-writes.js';
+import { deletedPendingMessage, entryWrite, itemWrites, streamEndWrites } from '../target/value-writes.js';
 import { visitShifted } from '../time/shifted-times.js';
 import type { CopiedKeys } from './copied-keys.js';
 import { MemoryEstimate } from './memory-estimate.js';
@@ -43,7 +43,7 @@ const maxRestoreStreamBytes = 2 * 1_048_576;
 const ambiguousSizes = [16_378, 2_097_146];
 
 /** The key that is being read. */
-interface CurrentKey extends Outgoing {
+interface CurrentKey extends OutgoingKey {
   /** Whether the rest of the key is ignored, because it has expired or cannot be imported. */
   isDropped: boolean;
   hasWrites: boolean;
@@ -53,9 +53,10 @@ interface CurrentKey extends Outgoing {
   type: CollectionType | undefined;
   /** The number of items or entries that were written. */
   written: number;
+  /** The IDs of a stream's first and last entries so far. */
   firstId: StreamId | undefined;
   topId: StreamId | undefined;
-  /** The buffered data that has not been written yet, and its size. */
+  /** The data that has not been written yet, and its size. `nodes` holds a stream's raw RDB nodes for `RESTORE`. */
   items: Item[];
   entries: DumpedEntry[];
   nodes: Uint8Array[];
@@ -74,7 +75,7 @@ export class KeyWriter implements FileVisitor {
   /** The code of the function libraries that have not been sent yet. */
   readonly #libraries: Uint8Array[] = [];
   /** The libraries that the target has accepted. */
-  readonly loaded: Map<string, Uint8Array> = new Map();
+  readonly loadedLibraries: Map<string, Uint8Array> = new Map();
   #current!: CurrentKey;
   /** The keys seen so far, to detect duplicates across files. */
   seenKeys: CopiedKeys | undefined;
@@ -130,8 +131,9 @@ export class KeyWriter implements FileVisitor {
     if (items.length > 0) this.#writeItems();
     if (!current.hasWrites) return;
     current.isCounted = true;
-    if (this.seenKeys?.note(current, 0, 0, 0) === false)
-      this.#report.partial.add(current, 'it occurs in several files, and only the last value is kept');
+    // With a constant checksum and expiry time, only a new key counts as changed.
+    const isDuplicate = this.seenKeys?.record(current, 0, 0, 0) === false;
+    if (isDuplicate) this.#report.partial.add(current, 'it occurs in several files, and only the last value is kept');
     else this.#report.keys++;
     this.#report.neededBytes += current.memory.bytes;
     if (type !== undefined && expiresAtMs !== 0) this.#write([{ args: ['PEXPIREAT', key, String(expiresAtMs)] }]);
@@ -202,11 +204,11 @@ export class KeyWriter implements FileVisitor {
       const name = textOf(reply);
       if (reply instanceof ServerError)
         report.problems.add(`skipped the library ${JSON.stringify(title)}: ${reply.message}`);
-      else if (this.loaded.has(name))
+      else if (this.loadedLibraries.has(name))
         report.problems.add(`several files have the library ${name}, and only the last version is kept`);
-      if (!(reply instanceof ServerError)) this.loaded.set(name, code);
+      if (!(reply instanceof ServerError)) this.loadedLibraries.set(name, code);
     }
-    report.libraries = this.loaded.size;
+    report.libraries = this.loadedLibraries.size;
   }
 
   #keyFault({ database, key }: KeyName): string | undefined {
@@ -223,7 +225,7 @@ export class KeyWriter implements FileVisitor {
 
   #addString(value: Uint8Array): void {
     const { key, expiresAtMs, memory } = this.#current;
-    if (!this.#checkValueSize(value.length)) return;
+    if (!this.#acceptSizeOrDrop(value.length)) return;
     memory.addString(value.length);
     this.#write([{ args: expiresAtMs === 0 ? ['SET', key, value] : ['SET', key, value, 'PXAT', String(expiresAtMs)] }]);
   }
@@ -233,8 +235,9 @@ export class KeyWriter implements FileVisitor {
     current.type = type;
     for (const item of items) {
       const bytes = item.value.length + (type === CollectionType.list ? 0 : item.member.length);
-      if (!this.#checkValueSize(Math.max(item.member.length, item.value.length))) return;
-      current.memory.addItem(type, bytes, type === CollectionType.hash && item.score !== 0 ? item.member.length : -1);
+      if (!this.#acceptSizeOrDrop(Math.max(item.member.length, item.value.length))) return;
+      const isExpiringField = type === CollectionType.hash && item.score !== 0;
+      current.memory.addItem(type, bytes, isExpiringField ? item.member.length : -1);
       if (current.items.length > 0 && current.bufferedBytes + bytes > pieceBytes) this.#writeItems();
       current.items.push(item);
       current.bufferedBytes += bytes + itemBytes;
@@ -256,7 +259,7 @@ export class KeyWriter implements FileVisitor {
     current.firstId ??= entries[0]?.id;
     for (const entry of entries) {
       const bytes = entry.fields.reduce((sum, field) => sum + field.length, 0);
-      if (!this.#checkValueSize(bytes)) return;
+      if (!this.#acceptSizeOrDrop(bytes)) return;
       current.memory.addEntry(bytes + entry.fields.length);
       current.entries.push(entry);
       current.topId = entry.id;
@@ -264,12 +267,12 @@ export class KeyWriter implements FileVisitor {
         current.needsCommands ||= entry.fields.some(({ length }) => ambiguousSizes.includes(length));
       current.bufferedBytes += bytes + itemBytes;
     }
-    if (!this.#fitsOneCommand(raw)) this.#writeEntries();
+    if (!this.#addSizeAndCheckFit(raw)) this.#writeEntries();
     else current.nodes.push(raw);
   }
 
   /** Adds these bytes to the buffered size. Returns whether the stream is still small enough for one command. */
-  #fitsOneCommand(raw: Uint8Array): boolean {
+  #addSizeAndCheckFit(raw: Uint8Array): boolean {
     const current = this.#current;
     current.bufferedBytes += raw.length;
     return (
@@ -290,7 +293,7 @@ export class KeyWriter implements FileVisitor {
     current.type = CollectionType.stream;
     memory.addGroups(end.groups);
     if (end.hasProducers) this.#report.partial.add(current, 'the idempotency IDs of XADD … IDMP are not copied');
-    if (this.#fitsOneCommand(raw)) {
+    if (this.#addSizeAndCheckFit(raw)) {
       const payload = sealed([Uint8Array.of(type), lengthBytes(nodes.length), ...nodes, raw]);
       this.#write([{ args: ['RESTORE', key, '0', payload, 'REPLACE'] }]);
       return;
@@ -308,11 +311,12 @@ export class KeyWriter implements FileVisitor {
     const { highestDeletedId } = end.about;
     const ids = end.groups.flatMap(({ pending }) => pending.map(({ id }) => id));
     if (ids.some((id) => firstId === undefined || id < firstId || id === highestDeletedId))
-      this.#report.partial.add(current, deletedPending);
+      this.#report.partial.add(current, deletedPendingMessage);
     else if (ids.some((id) => id < highestDeletedId))
       this.#report.notes.add('large streams may have pending entries that were deleted; a dry run cannot detect these');
   }
 
+  /** Queues writes for the current key. A collection's first write also deletes any old value. */
   #write(writes: Write[]): void {
     const current = this.#current;
     if (!current.hasWrites && current.type !== undefined) writes.unshift({ args: ['DEL', current.key] });
@@ -320,7 +324,8 @@ export class KeyWriter implements FileVisitor {
     this.#batches?.add(current, writes);
   }
 
-  #checkValueSize(bytes: number): boolean {
+  /** Returns true if a value of this size is within the limit. Otherwise, drops the current key. */
+  #acceptSizeOrDrop(bytes: number): boolean {
     const fault = valueSizeFault(bytes, this.#limits);
     if (fault) this.#drop(fault);
     return fault === undefined;

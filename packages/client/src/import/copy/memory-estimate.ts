@@ -10,6 +10,9 @@ const entryOverheadBytes = 40;
 const maxPackedItems = 128;
 const maxPackedBytes = 4_096;
 const treeItemBytes = 16;
+const scoreBytes = 8;
+/** The approximate overhead of each part of a stream. */
+const streamOverheadBytes = { entry: 20, metadata: 48, group: 48, consumer: 16, pending: 33, pendingIndex: 24 };
 
 /** Estimates how much one key counts toward `--max-bytes`. */
 export class MemoryEstimate {
@@ -35,22 +38,27 @@ export class MemoryEstimate {
   /** Adds a collection item. `expiringFieldBytes` is the length of the field name if the field expires, or else -1. */
   addItem(type: CollectionType, bytes: number, expiringFieldBytes: number): void {
     const isSorted = type === CollectionType.sortedSet;
-    this.#add(bytes + (isSorted ? 9 : type === CollectionType.hash ? 2 : 1));
-    if (isSorted) this.#indexBytes += bytes + 8 + treeItemBytes;
+    const lengthPrefixBytes = type === CollectionType.hash ? 2 : 1;
+    this.#add(bytes + lengthPrefixBytes + (isSorted ? scoreBytes : 0));
+    if (isSorted) this.#indexBytes += bytes + scoreBytes + treeItemBytes;
+    // A hash keeps its fields' expiry times in a sorted set.
     if (expiringFieldBytes >= 0) this.addItem(CollectionType.sortedSet, expiringFieldBytes, -1);
   }
 
   addEntry(bytes: number): void {
-    this.#add(bytes + 20);
+    this.#add(bytes + streamOverheadBytes.entry);
   }
 
   addGroups(groups: readonly DumpedGroup[]): void {
-    this.#add(48);
+    this.#add(streamOverheadBytes.metadata);
     for (const { name, consumers, pending } of groups) {
-      this.#add(name.length + 48);
-      for (const consumer of consumers) this.#add(consumer.name.length + 16);
+      this.#add(name.length + streamOverheadBytes.group);
+      for (const consumer of consumers) this.#add(consumer.name.length + streamOverheadBytes.consumer);
       // A pending entry is stored twice: in its group, and in its consumer's index.
-      for (const { consumer } of pending) for (const bytes of [33, 24]) this.#add(consumer.length + bytes);
+      for (const { consumer } of pending) {
+        this.#add(consumer.length + streamOverheadBytes.pending);
+        this.#add(consumer.length + streamOverheadBytes.pendingIndex);
+      }
     }
   }
 

@@ -2,11 +2,11 @@ import { PayloadError, ServerError } from '@dcache/protocol';
 import { keyCounts, sumOf } from '../../redis/wire.js';
 import {
   compareLibraries,
-  differences,
-  type Expected,
+  type ExpectedKey,
+  expiryToleranceMs,
+  findDifferences,
   isPermanent,
   newDigest,
-  toleranceMs,
 } from '../comparison/compare.js';
 import { formatCount, type Report } from '../report/report.js';
 import { PagedValue } from '../source/paged-value.js';
@@ -29,6 +29,7 @@ export interface MirrorOptions {
 export interface PassOptions {
   /** Called after each chunk, with the number of keys read and the total. It can reject to cancel the pass. */
   readonly onProgress: (read: number, total: number) => Promise<void> | void;
+  /** Whether to also compare each key with the target, and report the differences. */
   readonly isComparing?: boolean;
 }
 
@@ -65,15 +66,15 @@ export class Mirror {
   }
 
   /** Returns whether the target has lost keys since the last call. If so, the next pass rewrites every key. */
-  async checkTarget(): Promise<boolean> {
+  async resetIfTargetLostKeys(): Promise<boolean> {
     const { target, writer } = this.#options;
     await writer.flush();
-    await target!.check();
+    await target!.refresh();
     if (target!.losses === this.#repairedLosses) return false;
     this.#repairedLosses = target!.losses;
-    this.#copiedKeys.forgetValues();
+    this.#copiedKeys.invalidateChecksums();
     this.#libraries = new Map();
-    writer.loaded.clear();
+    writer.loadedLibraries.clear();
     return true;
   }
 
@@ -92,7 +93,7 @@ export class Mirror {
   }
 
   /** Scans the whole source, copies changed keys, and deletes copied keys that the source no longer has. */
-  async pass(source: Source, { onProgress, isComparing = false }: PassOptions): Promise<void> {
+  async runPass(source: Source, { onProgress, isComparing = false }: PassOptions): Promise<void> {
     const { report, writer } = this.#options;
     const parts: { address: string; database: number }[] = [];
     let keysRead = 0;
@@ -115,7 +116,7 @@ export class Mirror {
           const unseenKeys = isComparing
             ? keys.filter((entry) => !this.#copiedKeys.has(entry) || this.#copiedKeys.isUnseen(entry))
             : [];
-          await this.#copy(keys, source.hasExactTimes(address) ? 0 : toleranceMs / 2);
+          await this.#copy(keys, source.hasExactTimes(address) ? 0 : expiryToleranceMs / 2);
           if (isComparing) await this.#compare(source, address, unseenKeys);
           keysRead += keys.length;
           await onProgress(keysRead, total);
@@ -146,7 +147,7 @@ export class Mirror {
       const code = current.get(name);
       if (code && Buffer.compare(code, previousCode) === 0) continue;
       this.#libraries.delete(name);
-      writer.loaded.delete(name);
+      writer.loadedLibraries.delete(name);
       await target!.write([{ database: 0, args: ['FUNCTION', 'DELETE', name] }]);
       if (this.#changeCount !== undefined) this.#changeCount++;
     }
@@ -161,11 +162,11 @@ export class Mirror {
 
   compareLibraries(): Promise<void> {
     const { target, writer, report } = this.#options;
-    return compareLibraries(target!, writer.loaded, report);
+    return compareLibraries(target!, writer.loadedLibraries, report);
   }
 
   /** Reports keys that exist only in the target. */
-  async reportOwnKeys(): Promise<void> {
+  async reportTargetOnlyKeys(): Promise<void> {
     for await (const { database, page } of this.#options.target!.pages())
       for (const key of page)
         if (!this.#copiedKeys.has({ database, key }) && !this.#options.target!.isFence({ database, key }))
@@ -200,14 +201,18 @@ export class Mirror {
   async #countPermanent(source: Source): Promise<number> {
     const counts: number[] = [];
     for (const address of source.primaries) {
-      const info = await source.infoOf(address, 'keyspace');
+      const info = await source.fetchInfo(address, 'keyspace');
       for (const [database, count] of keyCounts(info))
         if (this.#databases.has(database)) counts.push(count - keyCounts(info, 'expires').get(database)!);
     }
     return sumOf(counts);
   }
 
-  async #copy(keys: readonly SourceKey[], expiryToleranceMs: number): Promise<void> {
+  /**
+   * Writes or deletes each key that has changed since it was copied. An expiry time that has moved by at most
+   * `maxExpiryDriftMs` is not a change.
+   */
+  async #copy(keys: readonly SourceKey[], maxExpiryDriftMs: number): Promise<void> {
     const { writer, report } = this.#options;
     for (const entry of keys)
       if (entry.payload instanceof PagedValue && (this.#copiedKeys.has(entry) || this.#changeCount !== undefined))
@@ -215,7 +220,7 @@ export class Mirror {
     if (this.#changeCount !== undefined) {
       const changed = keys.filter((entry) =>
         entry.payload
-          ? this.#copiedKeys.differs(entry, checksumOf(entry), entry.expiresAtMs, expiryToleranceMs)
+          ? this.#copiedKeys.differs(entry, checksumOf(entry), entry.expiresAtMs, maxExpiryDriftMs)
           : this.#copiedKeys.has(entry),
       );
       this.#changeCount += (await this.#findDifferences(changed)).filter(([, fault]) => fault).length;
@@ -230,7 +235,7 @@ export class Mirror {
         this.deletions++;
       } else {
         const wasCopied = this.#copiedKeys.has(entry);
-        if (!this.#copiedKeys.note(entry, checksumOf(entry), entry.expiresAtMs, expiryToleranceMs)) continue;
+        if (!this.#copiedKeys.record(entry, checksumOf(entry), entry.expiresAtMs, maxExpiryDriftMs)) continue;
         report.skipped.delete(entry);
         const isWritten =
           payload instanceof PagedValue ? await this.#copyPages(entry, payload) : writer.restore(entry, payload);
@@ -246,9 +251,9 @@ export class Mirror {
    * wrong, because the source may fail between two pages.
    */
   async #copyPages(entry: SourceKey, value: PagedValue): Promise<boolean> {
-    this.#copiedKeys.note(entry, ~value.checksum, entry.expiresAtMs, 0);
+    this.#copiedKeys.record(entry, ~value.checksum, entry.expiresAtMs, 0);
     const isWritten = await this.#options.writer.writePages(entry, value.parts());
-    this.#copiedKeys.note(entry, value.checksum, entry.expiresAtMs, 0);
+    this.#copiedKeys.record(entry, value.checksum, entry.expiresAtMs, 0);
     return isWritten;
   }
 
@@ -260,7 +265,7 @@ export class Mirror {
     report.compared! += keys.filter((entry) => entry.payload && !report.skipped.has(entry)).length;
     // Copy and compare mismatched keys again, because they may have changed between the two reads.
     for await (const reread of source.read(address, keys[0]?.database ?? 0, mismatched)) {
-      await this.#copy(reread, toleranceMs / 2);
+      await this.#copy(reread, expiryToleranceMs / 2);
       for (const [entry, fault] of await this.#findDifferences(reread))
         if (fault) report.different.add(entry, fault);
         else if (isPermanent(entry)) report.permanentKeys++;
@@ -268,12 +273,12 @@ export class Mirror {
   }
 
   /** Returns each key with its difference, if any. Omits keys that are already reported as skipped or incomplete. */
-  async #findDifferences(keys: readonly SourceKey[]): Promise<(readonly [Expected, string | undefined])[]> {
+  async #findDifferences(keys: readonly SourceKey[]): Promise<(readonly [ExpectedKey, string | undefined])[]> {
     const { writer, report, target } = this.#options;
     if (keys.length === 0) return [];
     await writer.flush();
     const expected = keys.filter((entry) => report.isFullyCopied(entry)).map((entry) => expectedOf(entry, target!));
-    const faults = await differences(target!, expected);
+    const faults = await findDifferences(target!, expected);
     return expected.map((entry, at) => [entry, faults[at]]);
   }
 
@@ -298,7 +303,7 @@ function checksumOf({ payload, shiftMs }: SourceKey): number {
     : 0;
 }
 
-function expectedOf({ database, key, expiresAtMs, payload, shiftMs }: SourceKey, target: Target): Expected {
+function expectedOf({ database, key, expiresAtMs, payload, shiftMs }: SourceKey, target: Target): ExpectedKey {
   const digest = payload instanceof PagedValue ? payload.digest! : newDigest(target);
   try {
     if (payload instanceof Uint8Array) visitShifted(payload, shiftMs, (part) => digest.add(part));

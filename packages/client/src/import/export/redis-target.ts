@@ -5,9 +5,9 @@ import {
   type Access,
   ConnectionLostError,
   type Info,
-  infoOf,
   keyCounts,
   listOf,
+  parseInfo,
   rejectionError,
   scanKeyPages,
   sumOf,
@@ -18,6 +18,8 @@ import { isInClusterMode, Shards } from './shards.js';
 
 /** How many random keys to generate so that every shard of a large cluster gets at least one. */
 const sampledKeys = 1_000;
+/** How many of those keys are read to find out whether the target redirects commands. */
+const redirectTestKeys = 32;
 
 /**
  * The Redis deployment that receives an export. It is written with single-key commands and no transactions, so any
@@ -73,7 +75,7 @@ export class RedisTarget extends Target {
     return writes.map(({ database }) => replies.get(database)!.next().value);
   }
 
-  read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+  sendPipeline(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     return this.#withRetries(() => this.#shards.route(database, commands));
   }
 
@@ -138,21 +140,21 @@ export class RedisTarget extends Target {
   /** Returns an unused key for each shard. Rejects if the target redirects commands without listing its shards. */
   async probeKeys(): Promise<Uint8Array[]> {
     const keys = Array.from({ length: sampledKeys }, () => Buffer.from(`dcache-export-${randomUUID()}`));
-    await this.read(
+    await this.sendPipeline(
       0,
-      keys.slice(0, 32).map((key) => ['EXISTS', key]),
+      keys.slice(0, redirectTestKeys).map((key) => ['EXISTS', key]),
     );
     return [...new Map(keys.map((key) => [this.#shards.ownerOf(key), key])).values()];
   }
 
-  check(): Promise<void> {
+  refresh(): Promise<void> {
     return this.#withRetries(() => this.#connect());
   }
 
   async release(): Promise<void> {
     this.#isReleased = true;
     // A batch that is still in flight must not open a connection after the export has ended.
-    await this.repeat(async () => {});
+    await this.runWithRetries(async () => {});
   }
 
   [Symbol.dispose](): void {
@@ -171,7 +173,7 @@ export class RedisTarget extends Target {
   }
 
   #withRetries<Result>(attempt: () => Promise<Result>): Promise<Result> {
-    return this.repeat(async () => {
+    return this.runWithRetries(async () => {
       if (this.#isReleased) throw new ClientError('aborted', 'the export has ended');
       if (!this.#isConnected) await this.#connect();
       return attempt();
@@ -182,10 +184,10 @@ export class RedisTarget extends Target {
   async #connect(check?: (info: Info) => void): Promise<void> {
     const shards = this.#shards;
     await shards.discover(check);
-    const runIds = (await this.#sendToShards(['INFO', 'server'], 0)).map((reply) => infoOf(reply).get('run_id'));
+    const runIds = (await this.#sendToShards(['INFO', 'server'], 0)).map((reply) => parseInfo(reply).get('run_id'));
     if (this.#runIds.some((runId) => !runIds.includes(runId))) this.losses++;
     this.#runIds = runIds;
-    await this.readClock(await shards.wireTo(shards.primaries[0]!));
+    await this.updateClock(await shards.wireTo(shards.primaries[0]!));
     this.#isConnected = true;
   }
 
@@ -200,7 +202,7 @@ export class RedisTarget extends Target {
   }
 
   async #infos(): Promise<Info[]> {
-    return (await this.#call(['INFO'])).map(infoOf);
+    return (await this.#call(['INFO'])).map(parseInfo);
   }
 }
 

@@ -3,7 +3,7 @@ import { type RequestArguments, ServerError, type ServerReply, slotCount, slotOf
 import { ClientError } from '../../errors/errors.js';
 import { splitAddress } from '../../options/address.js';
 import { addressInSlots, addressOf, parsePrimaries } from '../../redis/source-cluster.js';
-import { type Access, ConnectionLostError, type Info, infoOf, listOf, textOf, Wire } from '../../redis/wire.js';
+import { type Access, ConnectionLostError, type Info, listOf, parseInfo, textOf, Wire } from '../../redis/wire.js';
 
 const maxRedirections = 5;
 
@@ -48,7 +48,7 @@ export class Shards {
     for (const address of knownAddresses)
       try {
         const wire = await this.wireTo(address);
-        const info = infoOf(await wire.call('INFO'));
+        const info = parseInfo(await wire.call('INFO'));
         check?.(info);
         return await this.#readSlots(wire, info);
       } catch (error) {
@@ -90,7 +90,8 @@ export class Shards {
   async route(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     const byKey = new Map<string, Route>();
     for (const [position, args] of commands.entries()) {
-      const key = args[args[0] === 'XGROUP' || args[0] === 'XINFO' ? 2 : 1] as Uint8Array;
+      const hasSubcommand = args[0] === 'XGROUP' || args[0] === 'XINFO';
+      const key = args[hasSubcommand ? 2 : 1] as Uint8Array;
       const name = textOf(key);
       if (!byKey.has(name)) byKey.set(name, { positions: [], address: this.ownerOf(key), needsAsking: false });
       byKey.get(name)!.positions.push(position);
@@ -111,7 +112,7 @@ export class Shards {
         );
         for (const [index, at] of positions.entries()) if (at >= 0) replies[at] = shardReplies[index]!;
       }
-      routes = routes.flatMap((route) => this.#findRedirect(route, replies) ?? []);
+      routes = routes.flatMap((route) => this.#applyRedirect(route, replies) ?? []);
     }
     return replies;
   }
@@ -120,7 +121,8 @@ export class Shards {
     for (const { wire } of this.#connections.values()) wire.close();
   }
 
-  #findRedirect({ positions, address: from }: Route, replies: readonly ServerReply[]): Route | undefined {
+  /** Returns a key's new route if one of its replies is a redirect. For MOVED, also updates the slot's owner. */
+  #applyRedirect({ positions, address: from }: Route, replies: readonly ServerReply[]): Route | undefined {
     for (const at of positions) {
       const reply = replies[at];
       const match = reply instanceof ServerError && /^(MOVED|ASK) (\d+) (.*):(\d+)$/.exec(reply.message);

@@ -59,7 +59,7 @@ export async function findMissingCapabilities(
     const parse = (line: string): RequestArguments => line.split(' ').map((word) => placeholders[word] ?? word);
     for (const [capability, lines] of Object.entries(probes))
       if (!missing.has('keys'))
-        recordErrors(capability as Capability, await target.read(database, [...lines, 'DEL KEY'].map(parse)));
+        recordErrors(capability as Capability, await target.sendPipeline(database, [...lines, 'DEL KEY'].map(parse)));
   }
   recordErrors('keys', await target.sendToShards(['SCAN', '0'], database));
   if (needsFunctions) {

@@ -1,5 +1,5 @@
 import type { FileVisitor, KeyHead, ValuePart } from '@dcache/protocol';
-import { differences, type Expected, isPermanent, newDigest, toleranceMs } from '../comparison/compare.js';
+import { type ExpectedKey, expiryToleranceMs, findDifferences, isPermanent, newDigest } from '../comparison/compare.js';
 import type { Report } from '../report/report.js';
 import type { Target } from '../target/target.js';
 
@@ -9,8 +9,8 @@ const batchKeys = 4_000;
 export class FileComparison implements FileVisitor {
   readonly #target: Target;
   readonly #report: Report;
-  readonly #buffered: Expected[] = [];
-  #current!: Expected;
+  readonly #buffered: ExpectedKey[] = [];
+  #current!: ExpectedKey;
 
   constructor(target: Target, report: Report) {
     this.#target = target;
@@ -44,10 +44,10 @@ export class FileComparison implements FileVisitor {
     while (this.#buffered.length > 0) {
       const keys = this.#buffered.splice(-batchKeys).filter((expected) => this.#isComparable(expected));
       keys.sort((a, b) => a.database - b.database);
-      const faults = await differences(this.#target, keys);
+      const faults = await findDifferences(this.#target, keys);
       for (const [at, expected] of keys.entries()) {
         const fault = faults[at];
-        if (fault && expected.digest.firstExpiryMs < this.#target.nowMs + toleranceMs) {
+        if (fault && expected.digest.firstExpiryMs < this.#target.nowMs + expiryToleranceMs) {
           report.notes.add('hashes whose fields have expired since they were read from the pipe are not compared');
           continue;
         }
@@ -59,7 +59,7 @@ export class FileComparison implements FileVisitor {
   }
 
   /** Whether a key was copied completely and has not expired. The report already covers the other keys. */
-  #isComparable(expected: Expected): boolean {
+  #isComparable(expected: ExpectedKey): boolean {
     const hasExpired = expected.expiresAtMs !== 0 && expected.expiresAtMs <= this.#target.nowMs;
     return !hasExpired && expected.digest.items > 0 && this.#report.isFullyCopied(expected);
   }

@@ -13,6 +13,7 @@ const archiveAdvice = (name: string, command: string): string =>
 const signatures: readonly (readonly [signature: RegExp, advice: string])[] = [
   [/^504b0[35]0[46]/, archiveAdvice('zip', 'unzip')],
   [/^377abcaf271c/, archiveAdvice('7z', '7z x')],
+  // `ustar` at byte 257.
   [/^.{514}7573746172/, archiveAdvice('tar', 'tar xf')],
   [/^1f8b/, compressionAdvice('gzip twice', 'gunzip')],
   [/^425a68/, compressionAdvice('bzip2', 'bunzip2')],

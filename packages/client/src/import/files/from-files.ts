@@ -63,7 +63,7 @@ export async function importFiles({
   report.compared = 0;
   for (const file of regularFiles) await read(file, comparison, 'compared');
   await comparison.flush();
-  await compareLibraries(target, writer.loaded, report);
+  await compareLibraries(target, writer.loadedLibraries, report);
   const extraKeys = existing === 'merge' ? 0 : (await target.size()) - report.keys;
   if (extraKeys > 0)
     report.problems.add(

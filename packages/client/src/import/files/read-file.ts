@@ -15,6 +15,8 @@ export interface FileConsumer extends FileVisitor {
 }
 
 const chunkBytes = 131_072;
+/** Size of the signature and version, such as `REDIS0011`. */
+const rdbHeaderBytes = 9;
 
 /**
  * Passes the content of an RDB file, which may be compressed, to `consumer`. `-` is standard input. `verb` starts the
@@ -38,7 +40,7 @@ export async function readFile(
     for await (const chunk of contentOf(stream)) {
       reader.push(chunk);
       await consumer.advance();
-      display.progress(
+      display.showProgress(
         `${verb} ${formatBytes(stream.bytesRead)} of ${name}`,
         size ? stream.bytesRead / size : undefined,
       );
@@ -48,7 +50,7 @@ export async function readFile(
     const isGzipError = String((error as NodeJS.ErrnoException).code).startsWith('Z_');
     if (!isGzipError && isSystemError(error)) throw new FileError(file, 'read', error);
     if (!isGzipError && !(error instanceof PayloadError)) throw error;
-    const location = reader.position > 9 ? ` at byte ${reader.position}` : '';
+    const location = reader.position > rdbHeaderBytes ? ` at byte ${reader.position}` : '';
     const reason = `${isGzipError ? 'its gzip data is corrupt: ' : ''}${(error as Error).message}`;
     throw new ClientError('bad-argument', `${name} cannot be imported${location}: ${reason}`, { cause: error });
   } finally {

@@ -11,6 +11,7 @@ export class Changes {
   #bytes = 0;
   /** Whether changes may have been missed, so that a full pass over the source is required. */
   needsPass = true;
+  /** Whether the function libraries may have changed, so that they must be copied again. */
   needsLibraries = false;
 
   add(address: string, key: Uint8Array): void {

@@ -32,12 +32,12 @@ const stillWritingAdvice =
  */
 export async function compareSides(options: FinalComparison): Promise<void> {
   const { source, target, mirror, report, isMerging, copyChanges } = options;
-  await mirror.checkTarget();
+  await mirror.resetIfTargetLostKeys();
   const { losses } = target;
   await source.check();
   await copyChanges();
-  await mirror.pass(source, { onProgress: progressReporter(options, 'compared'), isComparing: true });
-  if (!isMerging) await mirror.reportOwnKeys();
+  await mirror.runPass(source, { onProgress: progressReporter(options, 'compared'), isComparing: true });
+  if (!isMerging) await mirror.reportTargetOnlyKeys();
   await mirror.compareLibraries();
   await confirmSource(options);
   await source.check();
@@ -55,7 +55,7 @@ async function confirmSource(options: FinalComparison): Promise<void> {
     let hasSeenAll = false;
     const changes = await mirror.countChanges(async () => {
       hasSeenAll = await copyChanges();
-      if (!hasSeenAll) await mirror.pass(source, { onProgress: progressReporter(options, 'checked') });
+      if (!hasSeenAll) await mirror.runPass(source, { onProgress: progressReporter(options, 'checked') });
     });
     if (changes > 0) report.problems.add(`the source changed during the comparison, ${stillWritingAdvice}`);
     for (const address of source.primaries) await awaitPrimary(source, address, report);
@@ -81,6 +81,6 @@ async function confirmSource(options: FinalComparison): Promise<void> {
 function progressReporter({ display, signal }: FinalComparison, verb: string): (read: number, total: number) => void {
   return (keysRead, total) => {
     signal?.throwIfAborted();
-    display.progress(`${verb} ${formatCount(keysRead, 'key')}`, keysRead / total);
+    display.showProgress(`${verb} ${formatCount(keysRead, 'key')}`, keysRead / total);
   };
 }

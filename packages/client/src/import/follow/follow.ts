@@ -68,11 +68,13 @@ export class Follower {
   #feedsReportAllChanges = false;
   /** Whether the source is a replica that may be missing writes from its primary. */
   #isStale = false;
+  /** The last seen value of `Clocks.changes`. A new clock offset requires a full pass. */
   #clockChanges = 0;
   /** The number of keys that the source had at the start. */
   #initialKeyCount = 0;
   /** All changes made before this time have been copied. Undefined until the initial copy is complete. */
   #syncedUntilMs: number | undefined;
+  /** When the total of copied writes and deletions last grew, and that total. */
   #changedAtMs = 0;
   #changeCount = 0;
 
@@ -99,7 +101,8 @@ export class Follower {
         return await this.#finish(source);
       } catch (error) {
         if (!(error instanceof ConnectionLostError)) throw error;
-        if (this.#cancelSignal?.aborted || ((signal.aborted || !isFollowing) && ++reconnects > maxReconnects))
+        const hasReconnectLimit = signal.aborted || !isFollowing;
+        if (this.#cancelSignal?.aborted || (hasReconnectLimit && ++reconnects > maxReconnects))
           throw new ClientError(
             'unknown-outcome',
             `${error.message}; the last changes may be missing, and nothing was compared`,
@@ -118,7 +121,10 @@ export class Follower {
     return this.#syncedUntilMs === undefined ? this.#options.signal : undefined;
   }
 
-  /** Throws if the source restarted and lost most of its keys, because following it would empty the target. */
+  /**
+   * Throws if the source restarted and lost most of its keys, because following it would empty the target. Also
+   * discards the tracked changes if the primaries have changed.
+   */
   async #checkDataRetained(source: Source, previousSource: Source): Promise<void> {
     if (source.primaries.join() !== previousSource.primaries.join()) {
       this.#changes.forget();
@@ -137,12 +143,15 @@ export class Follower {
       );
   }
 
+  /**
+   * Opens a feed for each primary: replication if possible, or else key tracking. Without either, only scans remain.
+   */
   async #openFeeds(source: Source): Promise<void> {
     const { display, maySync } = this.#options;
     this.#hasAllFeeds = true;
     this.#feedsReportAllChanges = true;
     for (const address of source.primaries) {
-      display.progress(`requesting changes from ${address}`);
+      display.showProgress(`requesting changes from ${address}`);
       const risk = maySync ? await describeReplicaRisk(source, address) : undefined;
       if (risk) display.printOnce(`not connecting as a replica of ${address}, because ${risk}`);
       const replica =
@@ -190,7 +199,7 @@ export class Follower {
 
   async #checkHealth(source: Source): Promise<void> {
     const { mirror, clocks, display } = this.#options;
-    if (await mirror.checkTarget()) {
+    if (await mirror.resetIfTargetLostKeys()) {
       display.print(`${lossText(this.#options.report.direction)}; copying all keys again`);
       this.#changes.needsPass = true;
     }
@@ -199,7 +208,7 @@ export class Follower {
     this.#clockChanges = clocks.changes;
     this.#isStale = false;
     for (const address of source.primaries) {
-      const fault = linkFault(address, await source.infoOf(address, 'replication'));
+      const fault = linkFault(address, await source.fetchInfo(address, 'replication'));
       if (fault) display.print(fault);
       this.#isStale ||= fault !== undefined;
     }
@@ -214,13 +223,13 @@ export class Follower {
       if (this.#syncedUntilMs !== undefined) this.#showLag();
       else {
         signal.throwIfAborted();
-        display.progress(`copied ${formatCount(keysRead, 'key')}`, keysRead / total);
+        display.showProgress(`copied ${formatCount(keysRead, 'key')}`, keysRead / total);
       }
       if (performance.now() - copiedAtMs < maxPauseMs) return;
       await this.#copyChanges(source);
       copiedAtMs = performance.now();
     };
-    await mirror.pass(source, { onProgress }).catch((error: unknown) => {
+    await mirror.runPass(source, { onProgress }).catch((error: unknown) => {
       this.#changes.needsPass = true;
       throw error;
     });
@@ -257,7 +266,7 @@ export class Follower {
     const nowMs = performance.now();
     if (mirror.writes + mirror.deletions !== this.#changeCount) this.#changedAtMs = nowMs;
     this.#changeCount = mirror.writes + mirror.deletions;
-    display.lag({
+    display.showLag({
       lagMs: Math.round(nowMs - this.#syncedUntilMs),
       keys: mirror.size,
       quietMs: Math.round(nowMs - this.#changedAtMs),

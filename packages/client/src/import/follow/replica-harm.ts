@@ -8,7 +8,7 @@ export function needsGoodReplicas(info: Info): boolean {
 
 /** Explains why connecting as a replica that stores nothing could harm this server. Undefined if no risk is known. */
 export async function describeReplicaRisk(source: Source, address: string): Promise<string | undefined> {
-  if (needsGoodReplicas(await source.infoOf(address, 'replication')))
+  if (needsGoodReplicas(await source.fetchInfo(address, 'replication')))
     return 'the import would count toward min-replicas-to-write';
   // Each Sentinel subscribes to this channel on the servers that it watches.
   const [reply] = await source.send(address, 0, [['PUBSUB', 'NUMSUB', '__sentinel__:hello']]);

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { maxLimits, ReplyReader, ServerError } from '@dcache/protocol';
-import { ConnectionLostError, type Info, infoOf, listOf, textOf, type Wire } from '../../redis/wire.js';
+import { ConnectionLostError, type Info, listOf, parseInfo, textOf, type Wire } from '../../redis/wire.js';
 import type { Source } from '../source/source.js';
 import type { Changes, Feed } from './changes.js';
 import { needsGoodReplicas } from './replica-harm.js';
@@ -20,6 +20,7 @@ const maxSilenceMs = 90_000;
 const pollMs = 5;
 const eofMarkerBytes = 40;
 const keylessCommands = new Set(['select', 'ping', 'multi', 'exec', 'publish', 'spublish', 'script']);
+/** Commands that can affect any key, and therefore require a full pass. */
 const globalCommands = new Set(['flushall', 'flushdb', 'swapdb', 'sflush', 'trimslots', 'cluster']);
 
 /**
@@ -36,6 +37,7 @@ export class ReplicationFeed implements Feed {
   readonly #timer = setInterval(() => this.#acknowledge(), ackIntervalMs);
   /** Advances with each command. */
   readonly position: Position;
+  /** What the server sends next: the `PSYNC` reply, the RDB file's size, the file, or replicated commands. */
   #state: 'reply' | 'size' | 'file' | 'commands' = 'reply';
   #buffered: Buffer = Buffer.alloc(0);
   /** How to detect the end of the RDB file: either the number of bytes remaining, or the end marker. */
@@ -53,8 +55,8 @@ export class ReplicationFeed implements Feed {
     from: Position | undefined,
     signal: AbortSignal | undefined,
   ): Promise<ReplicationFeed | ServerError> {
-    const keyPositions = await keyPositionsOf(source, address);
-    const info = await source.infoOf(address);
+    const keyPositions = await fetchKeyPositions(source, address);
+    const info = await source.fetchInfo(address);
     if (isShuttingDown(info)) throw new ConnectionLostError(`${address} is shutting down`);
     const position = from ?? {
       id: info.get('master_replid') ?? '?',
@@ -97,9 +99,10 @@ export class ReplicationFeed implements Feed {
   }
 
   async catchUp(): Promise<void> {
-    const info = await this.#source.infoOf(this.#wire.address, 'replication');
+    const info = await this.#source.fetchInfo(this.#wire.address, 'replication');
     if (needsGoodReplicas(info)) this.#wire.close('min-replicas-to-write is now enabled');
     const offset = Number(info.get('master_repl_offset'));
+    // The negated comparison also ends the wait if the server reports no offset (NaN).
     await this.#waitUntil(() => !(this.position.offset < offset));
   }
 
@@ -125,7 +128,7 @@ export class ReplicationFeed implements Feed {
   /** A server that is shutting down waits for lagging replicas. The import always appears to lag, so it disconnects. */
   async #leaveAtShutdown(): Promise<void> {
     const wire = await this.#source.connect(this.#wire.address);
-    const info = infoOf(await wire.call('INFO', 'server').finally(() => wire.close()));
+    const info = parseInfo(await wire.call('INFO', 'server').finally(() => wire.close()));
     if (isShuttingDown(info)) this.#wire.close('it is shutting down');
   }
 
@@ -159,7 +162,9 @@ export class ReplicationFeed implements Feed {
       this.#changes.needsPass = true;
       this.#state = 'size';
     } else if (word.startsWith('$')) {
-      this.#fileEnd = word.startsWith('$EOF:') ? Buffer.from(word.slice(5), 'latin1') : Number(word.slice(1));
+      this.#fileEnd = word.startsWith('$EOF:')
+        ? Buffer.from(word.slice('$EOF:'.length), 'latin1')
+        : Number(word.slice(1));
       this.#state = 'file';
     } else if (line !== '') this.#rejection = new ServerError(line.slice(1));
     return chunk.subarray(end);
@@ -181,6 +186,7 @@ export class ReplicationFeed implements Feed {
   }
 
   #onCommand(args: readonly Uint8Array[]): void {
+    // Advance by the command's size in RESP. A header is a type byte, a count and CRLF, and each argument ends in CRLF.
     const headerBytes = (count: number): number => String(count).length + 3;
     this.position.offset += args.reduce(
       (sum, { length }) => sum + headerBytes(length) + length + 2,
@@ -204,7 +210,7 @@ function isShuttingDown(info: Info): boolean {
 }
 
 /** Returns the key positions of each command that has its keys at fixed positions. */
-async function keyPositionsOf(source: Source, address: string): Promise<ReadonlyMap<string, KeyPositions>> {
+async function fetchKeyPositions(source: Source, address: string): Promise<ReadonlyMap<string, KeyPositions>> {
   const keyPositions = new Map<string, KeyPositions>([['xgroup', [2, 2, 1]]]);
   for (const row of listOf((await source.send(address, 0, [['COMMAND']]))[0])) {
     const [name, , flags, first, last, step] = listOf(row);

@@ -29,7 +29,7 @@ export class Display {
   }
 
   /** Shows a progress bar. `fraction` is the completed fraction, from 0 to 1. */
-  progress(text: string, fraction?: number): void {
+  showProgress(text: string, fraction?: number): void {
     const filled = '#'.repeat(Math.floor(Math.min(1, fraction || 0) * barWidth));
     this.#progress.show(fraction === undefined ? text : `[${filled.padEnd(barWidth, '-')}] ${text}`, fraction);
   }
@@ -45,7 +45,7 @@ export class Display {
     this.#printedMessages.add(message);
   }
 
-  lag(lag: Lag): void {
+  showLag(lag: Lag): void {
     const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
     const text = `lag ${seconds(lag.lagMs)}, ${formatCount(lag.keys, 'key')}, last change ${seconds(lag.quietMs)} ago`;
     if (this.#output.isTTY && !this.#isJson) this.#progress.show(text);

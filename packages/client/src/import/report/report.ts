@@ -125,11 +125,8 @@ export class Report {
     const { isDryRun, compared, different, neededBytes } = this;
     const content = `${formatCount(this.keys, 'key')} and ${formatCount(this.libraries, 'function library', 'function libraries')}`;
     const expired = this.expired > 0 ? `; ${formatCount(this.expired, 'key')} had expired` : '';
-    const outcome = this.isComplete
-      ? 'both sides are equal'
-      : different.size > 0
-        ? 'source and target differ'
-        : `the ${this.direction.verb} is incomplete`;
+    const failure = different.size > 0 ? 'source and target differ' : `the ${this.direction.verb} is incomplete`;
+    const outcome = this.isComplete ? 'both sides are equal' : failure;
     return [
       `${isDryRun ? 'would import' : `${this.direction.verb}ed`} ${content}${expired}`,
       ...(isDryRun ? [`memory needed: about ${formatBytes(neededBytes)} of --max-bytes`] : []),

@@ -32,7 +32,7 @@ export async function readLibraries(source: Source): Promise<SourceLibraries> {
 
 /** Describes the source's current data that an import does not copy. */
 export async function describeOmissions(source: Source): Promise<string[]> {
-  const texts = [...(await source.unreadKeys()), ...(await readLibraries(source)).faults];
+  const texts = [...(await source.unreadKeyWarnings()), ...(await readLibraries(source)).faults];
   // Do not send FT._LIST to a dcache node, which would log it as an unknown command.
   if (source.info.has('dcache_version')) return texts;
   for (const address of source.primaries) {
@@ -45,5 +45,5 @@ export async function describeOmissions(source: Source): Promise<string[]> {
 
 async function mayHaveLibraries(source: Source, address: string): Promise<boolean> {
   if (Number.parseInt(source.info.get('redis_version')!, 10) < 7) return false;
-  return (await source.infoOf(address, 'memory')).get('number_of_libraries') !== '0';
+  return (await source.fetchInfo(address, 'memory')).get('number_of_libraries') !== '0';
 }

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatAddress } from '@dcache/base';
 import { ClientError } from '../../errors/errors.js';
-import { type Info, infoOf } from '../../redis/wire.js';
+import { type Info, parseInfo } from '../../redis/wire.js';
 import type { Report } from '../report/report.js';
 import type { Source } from './source.js';
 
@@ -22,8 +22,8 @@ function isReplica(info: Info): boolean {
  */
 export function linkFault(address: string, info: Info): string | undefined {
   const isUp = info.get('master_link_status') === 'up';
-  if (!isReplica(info) || (isUp && !(1_000 * Number(info.get('master_last_io_seconds_ago')) > maxSilenceMs)))
-    return undefined;
+  const isSilent = 1_000 * Number(info.get('master_last_io_seconds_ago')) > maxSilenceMs;
+  if (!isReplica(info) || (isUp && !isSilent)) return undefined;
   return `${address} is a replica that ${isUp ? 'is receiving no data from' : 'has no link to'} its primary ${primaryOf(info)}, so it may be missing writes; import from the primary, or promote this replica with REPLICAOF NO ONE`;
 }
 
@@ -37,7 +37,7 @@ export function hasNeverSynchronized(info: Info): boolean {
  * verified.
  */
 export async function awaitPrimary(source: Source, address: string, report: Report): Promise<void> {
-  let info = await source.infoOf(address, 'replication');
+  let info = await source.fetchInfo(address, 'replication');
   const isDcache = source.info.has('dcache_version');
   const primaryOffset =
     isReplica(info) && !isDcache && !linkFault(address, info) ? await rootPrimaryOffset(source, info) : undefined;
@@ -53,7 +53,7 @@ export async function awaitPrimary(source: Source, address: string, report: Repo
     if (fault) report.problems.add(fault);
     if (fault || isDcache) return;
     if (offsetOf(info) >= targetOffset) break;
-    info = await source.infoOf(address, 'replication');
+    info = await source.fetchInfo(address, 'replication');
   }
   if (isReplica(info) && primaryOffset === undefined)
     report.notes.add(
@@ -67,7 +67,7 @@ async function rootPrimaryOffset(source: Source, replica: Info): Promise<number 
   try {
     for (let left = maxChainLength; left > 0 && isReplica(info); left--) {
       const wire = await source.connect(primaryOf(info));
-      info = infoOf(await wire.call('INFO', 'replication').finally(() => wire.close()));
+      info = parseInfo(await wire.call('INFO', 'replication').finally(() => wire.close()));
     }
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;

@@ -7,8 +7,11 @@ import type { Source } from './source.js';
 const unrestrictiveRulePattern =
   /^(on|nopass|[#>].*|(skip-)?sanitize-payload|~\*|%RW~\*|&\*|all(keys|channels|dbs)|resetchannels)$/;
 
-/** Lists the source's users who would gain permissions with a token, because tokens apply to all keys. */
-export async function restrictedUsers(source: Source): Promise<string | undefined> {
+/**
+ * Returns a warning about the source's users who would gain permissions with a dcache token, because tokens apply to
+ * all keys. Undefined if there are none.
+ */
+export async function describeRestrictedUsers(source: Source): Promise<string | undefined> {
   const [reply] = await source.send(source.primaries[0]!, 0, [['ACL', 'LIST']]);
   const tokenNote = 'dcache tokens grant either read-only or read-write access to all keys';
   if (reply instanceof ServerError) {
@@ -25,6 +28,6 @@ export async function restrictedUsers(source: Source): Promise<string | undefine
 
 function isRestricted(rules: readonly string[]): boolean {
   if (!rules.includes('on')) return false;
-  const hasAll = rules.some((rule) => /^(%RW)?~\*$/.test(rule)) && rules.includes('&*');
-  return !hasAll || rules.filter((rule) => !unrestrictiveRulePattern.test(rule)).join(' ') !== '+@all';
+  const hasAllKeysAndChannels = rules.some((rule) => /^(%RW)?~\*$/.test(rule)) && rules.includes('&*');
+  return !hasAllKeysAndChannels || rules.filter((rule) => !unrestrictiveRulePattern.test(rule)).join(' ') !== '+@all';
 }

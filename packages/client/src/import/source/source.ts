@@ -1,13 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type RequestArguments, ServerError, type ServerReply } from '@dcache/protocol';
 import { ClientError } from '../../errors/errors.js';
-import { addressOf, parsePrimaries, unreadKeys } from '../../redis/source-cluster.js';
+import { addressOf, describeUnreadKeys, parsePrimaries } from '../../redis/source-cluster.js';
 import {
   type Access,
   ConnectionLostError,
   type Info,
-  infoOf,
   keyCounts,
+  parseInfo,
   rejectionError,
   scanKeyPages,
   Wire,
@@ -102,12 +102,12 @@ export class Source {
     });
   }
 
-  async infoOf(address: string, ...section: string[]): Promise<Info> {
-    return infoOf(await this.#withConnection(address, (wire) => wire.call('INFO', ...section)));
+  async fetchInfo(address: string, ...section: string[]): Promise<Info> {
+    return parseInfo(await this.#withConnection(address, (wire) => wire.call('INFO', ...section)));
   }
 
   async keyCounts(address: string): Promise<Map<number, number>> {
-    return keyCounts(await this.infoOf(address, 'keyspace'));
+    return keyCounts(await this.fetchInfo(address, 'keyspace'));
   }
 
   /** Whether the server reports absolute expiry times. Otherwise they are computed from the remaining TTL. */
@@ -117,7 +117,7 @@ export class Source {
 
   /** Measures the clock offsets again. Rejects with a `ConnectionLostError` if the source's primaries have changed. */
   async check(): Promise<void> {
-    const current = await this.#primariesOf(this.primaries[0]!);
+    const current = await this.#fetchPrimaries(this.primaries[0]!);
     if (current.join() !== this.primaries.join()) throw new ConnectionLostError("the source's primaries have changed");
     await this.#readClocks();
   }
@@ -125,7 +125,7 @@ export class Source {
   /** Reads the write counters of all primaries. Returns undefined if a server does not count its writes. */
   async counters(): Promise<Counters | undefined> {
     const infos: Info[] = [];
-    for (const address of this.primaries) infos.push(await this.infoOf(address));
+    for (const address of this.primaries) infos.push(await this.fetchInfo(address));
     const counterOf = (info: Info): string =>
       info.has('dcache_version') ? 'dcache_revision' : 'rdb_changes_since_last_save';
     if (infos.some((info) => !info.has(counterOf(info)))) return undefined;
@@ -142,7 +142,7 @@ export class Source {
   }
 
   /** Returns warnings about keys that may be on cluster nodes that the import does not read. */
-  async unreadKeys(): Promise<string[]> {
+  async unreadKeyWarnings(): Promise<string[]> {
     const texts: (string | undefined)[] = [];
     for (const address of this.#isCluster ? this.primaries : []) {
       const [nodes, slots, info] = await this.send(
@@ -150,7 +150,7 @@ export class Source {
         0,
         ['NODES', 'SLOTS', 'INFO'].map((name) => ['CLUSTER', name]),
       );
-      texts.push(unreadKeys(address, nodes!, slots!, info!));
+      texts.push(describeUnreadKeys(address, nodes!, slots!, info!));
     }
     return texts.filter((text) => text !== undefined);
   }
@@ -197,7 +197,7 @@ export class Source {
     this.#wires.get(address)?.close();
     this.#wires.set(address, wire);
     try {
-      const runId = infoOf(await wire.call('INFO', 'server')).get('run_id');
+      const runId = parseInfo(await wire.call('INFO', 'server')).get('run_id');
       if (!this.#runIds.has(address)) this.#runIds.set(address, runId);
       if (runId !== this.#runIds.get(address)) throw new ConnectionLostError(`${address} has restarted`);
       await this.#options.clocks.measure(wire);
@@ -209,7 +209,7 @@ export class Source {
   }
 
   async #discover(seed: string): Promise<void> {
-    this.info = await this.infoOf(seed);
+    this.info = await this.fetchInfo(seed);
     if ((this.info.get('redis_mode') ?? this.info.get('server_mode')) === 'sentinel')
       throw new ClientError('bad-argument', `${seed} is a Sentinel; specify the address of its primary`);
     this.#isCluster = this.info.get('cluster_enabled') === '1' && !this.info.has('dcache_version');
@@ -227,8 +227,8 @@ export class Source {
   /** Returns the primaries once two nodes agree on them. Gossip takes a while to spread a failover or a new replica. */
   async #agreedPrimaries(seed: string): Promise<string[]> {
     for (let attempt = 1; ; attempt++) {
-      const primaries = await this.#primariesOf(seed);
-      if ((await this.#primariesOf(primaries[0]!)).join() === primaries.join()) return primaries;
+      const primaries = await this.#fetchPrimaries(seed);
+      if ((await this.#fetchPrimaries(primaries[0]!)).join() === primaries.join()) return primaries;
       if (attempt === agreementAttempts || this.#options.signal?.aborted)
         throw new ConnectionLostError(
           `${seed} and ${primaries[0]} disagree about the primaries; compare their CLUSTER NODES`,
@@ -237,7 +237,7 @@ export class Source {
     }
   }
 
-  async #primariesOf(address: string): Promise<string[]> {
+  async #fetchPrimaries(address: string): Promise<string[]> {
     if (!this.#isCluster) return [address];
     const [slots, nodes] = await this.send(
       address,
@@ -286,6 +286,10 @@ export class Source {
     return payload && { database, key, shiftMs, expiresAtMs, payload };
   }
 
+  /**
+   * Reads each key's payload and expiry time, and follows cluster redirects. `needsAsking` sends ASKING before each
+   * command, and `redirections` counts the redirects so far.
+   */
   async #read(
     address: string,
     database: number,
@@ -310,7 +314,8 @@ export class Source {
     for (const [at, key] of keys.entries()) {
       const payload = replies[2 * at] as SourceKey['payload'];
       const time = replies[2 * at + 1];
-      const error = payload instanceof ServerError ? payload : time instanceof ServerError ? time : undefined;
+      const timeError = time instanceof ServerError ? time : undefined;
+      const error = payload instanceof ServerError ? payload : timeError;
       if (error && /unknown command|to run the/.test(error.message))
         throw rejectionError(address, names.join(' or '), error);
       const redirection = error && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(error.message)?.slice(1).join(' ');
@@ -324,6 +329,7 @@ export class Source {
           key,
           shiftMs,
           expiresAtMs: this.#expiryOf(time, isExact ? shiftMs : nowMs),
+          // -2 means that the key no longer exists.
           payload: error ?? (time === -2 ? null : payload),
         });
     }
@@ -347,6 +353,7 @@ export class Source {
     return results;
   }
 
+  /** Converts a `PEXPIRETIME` or `PTTL` reply to target time by adding `shiftMs`. Returns 0 if there is no expiry. */
   #expiryOf(time: ServerReply | undefined, shiftMs: number): number {
     return Number(time) >= 0 ? shiftTime(Number(time), shiftMs) : 0;
   }

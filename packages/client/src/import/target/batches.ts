@@ -5,7 +5,7 @@ import type { Report } from '../report/report.js';
 import type { Target } from './target.js';
 
 /** A key that is being written to the target. */
-export interface Outgoing extends KeyHead {
+export interface OutgoingKey extends KeyHead {
   /** Whether the report counts it as imported. */
   isCounted: boolean;
   hasFailed: boolean;
@@ -14,17 +14,18 @@ export interface Outgoing extends KeyHead {
 export interface Write {
   readonly args: RequestArguments;
   /** The expected reply. */
-  readonly expects?: number;
+  readonly expectedReply?: number;
   /** Matches the error that the write returns if an earlier attempt was applied. */
-  readonly repeated?: RegExp;
+  readonly alreadyAppliedPattern?: RegExp;
   /** The data loss to report if the reply is an empty list. */
   readonly lossIfEmpty?: string;
 }
 
-type Batch = { readonly owner: Outgoing; readonly write: Write }[];
+type Batch = { readonly owner: OutgoingKey; readonly write: Write }[];
 
 const maxBatchCommands = 1_000;
 const maxBatchBytes = 524_288;
+const argumentOverheadBytes = 16;
 
 /** Sends writes in batches. Only one batch is in flight while the next is collected, so retries preserve the order. */
 export class Batches {
@@ -41,10 +42,10 @@ export class Batches {
   }
 
   /** Adds writes to the same batch, so that they are always retried together. */
-  add(owner: Outgoing, writes: readonly Write[]): void {
+  add(owner: OutgoingKey, writes: readonly Write[]): void {
     for (const write of writes) {
       this.#current.push({ owner, write });
-      for (const arg of write.args) this.#currentBytes += arg.length + 16;
+      for (const arg of write.args) this.#currentBytes += arg.length + argumentOverheadBytes;
     }
     if (this.#current.length >= maxBatchCommands || this.#currentBytes >= maxBatchBytes) this.#sealBatch();
   }
@@ -75,7 +76,7 @@ export class Batches {
   async #send(queuedWrites: Batch): Promise<void> {
     const batch = queuedWrites.filter(({ owner }) => !owner.hasFailed);
     const replies = await this.#run(batch);
-    const failedKeys: Outgoing[] = [];
+    const failedKeys: OutgoingKey[] = [];
     for (const [at, { owner, write }] of batch.entries()) {
       const reply = replies[at]!;
       if (write.lossIfEmpty && Array.isArray(reply) && reply.length === 0)
@@ -97,6 +98,7 @@ export class Batches {
     const isPermanent = ({ owner }: Batch[number]): boolean =>
       owner.expiresAtMs === 0 && owner.isCounted && !owner.hasFailed;
     const sample = batch.findLast(isPermanent);
+    // Test one key first. A `PTTL` of -1 means that it has no TTL, so there is no default.
     if (!sample || (await this.#run(commandForEach([sample.owner], 'PTTL')))[0] === -1) return;
     await this.#run(commandForEach([...new Set(batch.filter(isPermanent).map(({ owner }) => owner))], 'PERSIST'));
   }
@@ -111,14 +113,11 @@ export class Batches {
   }
 }
 
-function commandForEach(owners: readonly Outgoing[], command: string): Batch {
+function commandForEach(owners: readonly OutgoingKey[], command: string): Batch {
   return owners.map((owner) => ({ owner, write: { args: [command, owner.key] } }));
 }
 
-function faultOf(
-  { expects: expectedReply, repeated: alreadyAppliedPattern }: Write,
-  reply: ServerReply,
-): string | undefined {
+function faultOf({ expectedReply, alreadyAppliedPattern }: Write, reply: ServerReply): string | undefined {
   if (reply instanceof ServerError) return alreadyAppliedPattern?.test(reply.message) ? undefined : reply.message;
   return expectedReply === undefined || reply === expectedReply
     ? undefined

@@ -36,11 +36,11 @@ export class Fence {
   }
 
   /** The command that creates or changes the key. */
-  mark(): RequestArguments {
+  nextMarkCommand(): RequestArguments {
     return ['HSET', fenceKey, this.#id, String(++this.#markCount)];
   }
 
-  unmark(): RequestArguments {
+  unmarkCommand(): RequestArguments {
     return ['HDEL', fenceKey, this.#id];
   }
 
@@ -50,6 +50,7 @@ export class Fence {
     return this.#sendAndWatch(wire, commands);
   }
 
+  /** Sends the commands, and in the same pipeline watches the fence key for the next batch. */
   async #sendAndWatch(wire: Wire, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     this.#watcher = undefined;
     const replies = await wire.send([...commands, ...this.#watchCommands(), ['HEXISTS', fenceKey, this.#id]]);
@@ -61,13 +62,14 @@ export class Fence {
     return [['SELECT', String(this.database)], ['UNWATCH'], ['WATCH', fenceKey]];
   }
 
+  /** Writes this import's field, which aborts abandoned batches, and tries to make `wire` the watcher. */
   async #acquire(wire: Wire): Promise<void> {
     const exists = (await wire.send([...this.#watchCommands(), ['EXISTS', fenceKey]])).at(-1);
     if (exists === 0 && this.#wasWritten) this.losses++;
     // Delete the key on first use, to clean up after killed imports. Any import still running restores its own field.
     const cleanup = this.#markCount === 0 ? [['DEL', fenceKey]] : [];
     if (exists === 0) this.#wasWritten = false;
-    const writes = [...cleanup, this.mark(), ['PERSIST', fenceKey]];
+    const writes = [...cleanup, this.nextMarkCommand(), ['PERSIST', fenceKey]];
     const replies = await this.#sendAndWatch(wire, [['MULTI'], ...writes, ['EXEC']]);
     const error = replies.flat().find((reply) => reply instanceof ServerError);
     if (error) throw rejectionError(wire.address, 'writes', error);

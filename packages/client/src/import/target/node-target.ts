@@ -4,9 +4,9 @@ import {
   type Access,
   ConnectionLostError,
   type Info,
-  infoOf,
   keyCounts,
   listOf,
+  parseInfo,
   rejectionError,
   scanKeyPages,
   sumOf,
@@ -77,11 +77,12 @@ export class NodeTarget extends Target {
           `the import is incomplete: --addr must be a port that supports database ${database}`,
         );
       if (at > 0 && database !== writes[at - 1]!.database) commands.push(['SELECT', String(database)]);
+      // The command's index in the reply to EXEC, which has no entry for MULTI.
       return commands.push(args) - 2;
     });
     this.#isFenced = true;
     let replies: ServerReply[];
-    do replies = await this.read(writes[0]!.database, [...commands, ['EXEC']]);
+    do replies = await this.sendPipeline(writes[0]!.database, [...commands, ['EXEC']]);
     while (replies.at(-1) === nullArray);
     const result = replies.at(-1);
     if (Array.isArray(result)) return replyIndexes.map((index) => result[index]!);
@@ -95,12 +96,12 @@ export class NodeTarget extends Target {
   /** Deletes all keys and functions. */
   async clear(): Promise<void> {
     const { database } = this.#fence;
-    const commands = [['FLUSHALL'], ['FUNCTION', 'FLUSH'], this.#fence.mark(), ['PERSIST', fenceKey]];
+    const commands = [['FLUSHALL'], ['FUNCTION', 'FLUSH'], this.#fence.nextMarkCommand(), ['PERSIST', fenceKey]];
     for (const reply of await this.write(commands.map((args) => ({ database, args }))))
       if (reply instanceof ServerError) throw rejectionError(this.#wire.address, 'FLUSHALL', reply);
   }
 
-  async read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
+  async sendPipeline(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     // A batch may still be pending when the import fails. It must not reconnect or recreate the fence key.
     if (this.#isReleased) throw new ClientError('aborted', 'the import has ended');
     const pipeline = [['SELECT', String(database)], ...commands];
@@ -123,7 +124,7 @@ export class NodeTarget extends Target {
   async info(): Promise<Info> {
     // Use DBSIZE as a read barrier, so that this node has applied all writes before it responds to INFO.
     await this.#call(['DBSIZE']);
-    return infoOf(await this.#call(['INFO']));
+    return parseInfo(await this.#call(['INFO']));
   }
 
   async size(kind: 'all' | 'permanent' = 'all'): Promise<number> {
@@ -133,11 +134,11 @@ export class NodeTarget extends Target {
   }
 
   /** Updates `losses` and the clock. Do not call it in a dry run, because it creates the fence. */
-  async check(): Promise<void> {
+  async refresh(): Promise<void> {
     this.#isFenced = true;
     // The first call detects that the key has changed, and the second call finds out why.
-    for (let left = 2; left > 0; left--) await this.read(0, []);
-    await this.#withRetries((wire) => this.readClock(wire));
+    for (let left = 2; left > 0; left--) await this.sendPipeline(0, []);
+    await this.#withRetries((wire) => this.updateClock(wire));
   }
 
   /**
@@ -147,7 +148,7 @@ export class NodeTarget extends Target {
   async release(shouldRetry: boolean): Promise<void> {
     this.#isReleased = true;
     if (!this.#isFenced) return;
-    const commands = [['SELECT', String(this.#fence.database)], this.#fence.unmark()];
+    const commands = [['SELECT', String(this.#fence.database)], this.#fence.unmarkCommand()];
     await this.#withRetries((wire) => wire.send(commands), shouldRetry ? undefined : this.#addresses.length + 1);
   }
 
@@ -157,13 +158,13 @@ export class NodeTarget extends Target {
 
   /** Sends a read. Rejects with a `ClientError` for an error reply. */
   async #call(args: RequestArguments, database = 0): Promise<ServerReply> {
-    const [reply] = await this.read(database, [args]);
+    const [reply] = await this.sendPipeline(database, [args]);
     if (reply instanceof ServerError) throw rejectionError(this.#wire.address, String(args[0]), reply);
     return reply!;
   }
 
   #withRetries<Result>(attempt: (wire: Wire) => Promise<Result>, maxAttempts?: number): Promise<Result> {
-    return this.repeat(async () => {
+    return this.runWithRetries(async () => {
       if (this.#wire.failure)
         this.#wire = await Wire.open(this.#addresses[++this.#addressIndex % this.#addresses.length]!, this.#access);
       return attempt(this.#wire);
@@ -172,12 +173,12 @@ export class NodeTarget extends Target {
 
   async #initialize(): Promise<void> {
     const wire = this.#wire;
-    if (!infoOf(await wire.call('INFO', 'server')).has('dcache_version'))
+    if (!parseInfo(await wire.call('INFO', 'server')).has('dcache_version'))
       throw new ClientError(
         'bad-argument',
         `${wire.address} is not a dcache node; --addr must point to the new cluster. To copy to Redis, use export`,
       );
-    await this.readClock(wire);
+    await this.updateClock(wire);
     this.#fence = await Fence.open(wire);
     const [, maxValueBytes] = listOf(await wire.call('CONFIG', 'GET', 'proto-max-bulk-len'));
     if (maxValueBytes) this.limits = { ...defaultLimits, maxValueBytes: Number(textOf(maxValueBytes)) };

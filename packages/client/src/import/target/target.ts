@@ -56,7 +56,7 @@ export abstract class Target {
   /** Applies writes, and returns their replies. */
   abstract write(writes: readonly TargetWrite[]): Promise<ServerReply[]>;
   /** Sends a pipeline to one database. Error replies are returned rather than thrown. */
-  abstract read(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]>;
+  abstract sendPipeline(database: number, commands: readonly RequestArguments[]): Promise<ServerReply[]>;
   /** Sends a command without a key, and returns the reply of each shard. */
   abstract sendToShards(args: RequestArguments): Promise<ServerReply[]>;
   /** Deletes the target's existing data, for `--replace`. */
@@ -67,10 +67,10 @@ export abstract class Target {
   /** Counts the keys in the databases being copied. If `kind` is `permanent`, counts only keys without a TTL. */
   abstract size(kind?: 'all' | 'permanent'): Promise<number>;
   /** Brings `losses` and the clock up to date. */
-  abstract check(): Promise<void>;
+  abstract refresh(): Promise<void>;
   /** Ends the copy. Later commands are rejected. */
   abstract release(shouldRetry: boolean): Promise<void>;
-  /** Closes the connections. The next attempt of `repeat` opens new ones. */
+  /** Closes the connections. The next attempt of `runWithRetries` opens new ones. */
   abstract [Symbol.dispose](): void;
 
   /** Whether this is the fence key, which the import creates temporarily to invalidate abandoned batches. */
@@ -78,14 +78,14 @@ export abstract class Target {
     return false;
   }
 
-  protected async readClock(wire: Wire): Promise<void> {
+  protected async updateClock(wire: Wire): Promise<void> {
     this.#clock = (await readClock(wire)) ?? this.#clock;
   }
 
   /**
    * Runs `attempt`, and retries after a `ConnectionLostError` until `maxAttempts` or the reconnect timeout is reached.
    */
-  protected repeat<Result>(attempt: () => Promise<Result>, maxAttempts?: number): Promise<Result> {
+  protected runWithRetries<Result>(attempt: () => Promise<Result>, maxAttempts?: number): Promise<Result> {
     const result = this.#queue.then(async () => {
       for (let attemptCount = 1, failedAtMs: number | undefined; ; attemptCount++, await delay(retryDelayMs))
         try {
@@ -95,11 +95,10 @@ export abstract class Target {
           this[Symbol.dispose]();
           if (failedAtMs === undefined) this.#notify(`${error.message}; reconnecting to ${this.direction.target}`);
           failedAtMs ??= performance.now();
-          if (
-            maxAttempts
-              ? attemptCount >= maxAttempts
-              : this.signal?.aborted || performance.now() - failedAtMs > reconnectTimeoutMs
-          )
+          const shouldGiveUp = maxAttempts
+            ? attemptCount >= maxAttempts
+            : this.signal?.aborted || performance.now() - failedAtMs > reconnectTimeoutMs;
+          if (shouldGiveUp)
             throw new ClientError('unknown-outcome', `${error.message}; the ${this.direction.verb} is incomplete`, {
               cause: error,
             });

@@ -5,14 +5,16 @@ import type { Write } from './batches.js';
 /*
  * The commands that create a collection piece by piece. Each piece is idempotent.
  *
- * A piece is a run of items that is sent in one batch. If a command fails when it is sent twice, its `repeated` pattern
- * matches that error, so that a retry counts as a success. For hash items, `score` is the expiry time, or 0 for none.
+ * A piece is a run of items that is sent in one batch. If a command fails when it is sent twice, its
+ * `alreadyAppliedPattern` matches that error, so that a retry counts as a success. For hash items, `score` is the
+ * expiry time, or 0 for none.
  */
 
 /** Returns the commands for one piece of a collection. `offset` is the number of items in earlier pieces. */
 export function itemWrites(key: Uint8Array, type: CollectionType, items: readonly Item[], offset: number): Write[] {
   const args: (string | Uint8Array)[] = [commandOf(type), key];
-  const writes: Write[] = [type === CollectionType.list ? { args, expects: offset + items.length } : { args }];
+  const writes: Write[] = [type === CollectionType.list ? { args, expectedReply: offset + items.length } : { args }];
+  // Remove any items that an earlier attempt has appended.
   if (type === CollectionType.list && offset > 0) writes.unshift({ args: ['LTRIM', key, '0', String(offset - 1)] });
   for (const { member, value, score } of items) {
     if (type === CollectionType.sortedSet) args.push(String(score).replace('Infinity', 'inf'));
@@ -31,11 +33,11 @@ function commandOf(type: CollectionType): string {
 }
 
 export function entryWrite(key: Uint8Array, { id, fields }: DumpedEntry): Write {
-  return { args: ['XADD', key, idText(id), ...fields], repeated: /equal or smaller/ };
+  return { args: ['XADD', key, idText(id), ...fields], alreadyAppliedPattern: /equal or smaller/ };
 }
 
 /** `XCLAIM` cannot recreate pending entries that were deleted from the stream. */
-export const deletedPending = 'entries that were deleted from the stream are no longer pending';
+export const deletedPendingMessage = 'entries that were deleted from the stream are no longer pending';
 
 /**
  * Yields the commands that restore a stream's counters and consumer groups. `written` is the number of entries already
@@ -49,19 +51,20 @@ export function* streamEndWrites(
 ): Generator<Write> {
   if (canSetCounters) {
     // Creates a stream without entries.
-    if (entryCount === 0) yield { args: ['XADD', key, 'MAXLEN', '0', '0-1', '', ''], repeated: /equal or smaller/ };
+    if (entryCount === 0)
+      yield { args: ['XADD', key, 'MAXLEN', '0', '0-1', '', ''], alreadyAppliedPattern: /equal or smaller/ };
     const counterArgs = ['ENTRIESADDED', String(metadata.added), 'MAXDELETEDID', idText(metadata.highestDeletedId)];
     yield { args: ['XSETID', key, idText(metadata.lastId), ...counterArgs] };
   } else if (metadata.lastId !== lastEntryId) yield* lastIdWrites(key, metadata.lastId);
-  yield { args: ['XLEN', key], expects: entryCount };
+  yield { args: ['XLEN', key], expectedReply: entryCount };
   for (const { name: groupName, lastId, read: entriesRead, consumers, pending } of groups) {
     const positionArgs = [idText(lastId), ...(canSetCounters ? ['ENTRIESREAD', String(entriesRead ?? -1)] : [])];
-    yield { args: ['XGROUP', 'CREATE', key, groupName, ...positionArgs], repeated: /^BUSYGROUP/ };
+    yield { args: ['XGROUP', 'CREATE', key, groupName, ...positionArgs], alreadyAppliedPattern: /^BUSYGROUP/ };
     for (const consumer of consumers) yield { args: ['XGROUP', 'CREATECONSUMER', key, groupName, consumer.name] };
     for (const { id, consumer, deliveredMs: deliveredAtMs, deliveries } of pending) {
       const deliveryArgs = ['TIME', String(deliveredAtMs), 'RETRYCOUNT', String(deliveries)];
       const args = ['XCLAIM', key, groupName, consumer, '0', idText(id), ...deliveryArgs, 'FORCE', 'JUSTID'];
-      yield { args, lossIfEmpty: deletedPending };
+      yield { args, lossIfEmpty: deletedPendingMessage };
     }
   }
 }
@@ -73,11 +76,11 @@ export function* streamEndWrites(
 function lastIdWrites(key: Uint8Array, id: StreamId): Write[] {
   if (id === 0n)
     return [
-      { args: ['XGROUP', 'CREATE', key, 'dcache-export', '0', 'MKSTREAM'], repeated: /^BUSYGROUP/ },
+      { args: ['XGROUP', 'CREATE', key, 'dcache-export', '0', 'MKSTREAM'], alreadyAppliedPattern: /^BUSYGROUP/ },
       { args: ['XGROUP', 'DESTROY', key, 'dcache-export'] },
     ];
   return [
-    { args: ['XADD', key, idText(id), '-', '-'], repeated: /equal or smaller/ },
+    { args: ['XADD', key, idText(id), '-', '-'], alreadyAppliedPattern: /equal or smaller/ },
     { args: ['XDEL', key, idText(id)] },
   ];
 }

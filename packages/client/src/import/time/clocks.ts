@@ -1,5 +1,5 @@
 import { ServerError } from '@dcache/protocol';
-import { infoOf, listOf, textOf, type Wire } from '../../redis/wire.js';
+import { listOf, parseInfo, textOf, type Wire } from '../../redis/wire.js';
 
 /** A measurement of a server's clock. Its time is `performance.now() + offsetMs`, or up to `errorMs` later. */
 export interface ClockReading {
@@ -21,7 +21,7 @@ export async function readClock(wire: Wire): Promise<ClockReading | undefined> {
     const [seconds, microseconds] = listOf(time).map((part) => Number(textOf(part)));
     const timeMs =
       time instanceof ServerError
-        ? Number(infoOf(await wire.call('INFO', 'server')).get('server_time_usec')) / 1_000
+        ? Number(parseInfo(await wire.call('INFO', 'server')).get('server_time_usec')) / 1_000
         : 1_000 * seconds! + microseconds! / 1_000;
     if (Number.isNaN(timeMs)) return undefined;
     const endMs = performance.now();

@@ -1,7 +1,7 @@
 import { CollectionType, item } from '@dcache/base';
 import { type ValuePart, visitDump } from '@dcache/protocol';
 
-/** Converts a source expiry time to the target's clock. */
+/** Converts a source expiry time to the target's clock. The result is at least 1, because 0 means no expiry. */
 export function shiftTime(timeMs: number, shiftMs: number): number {
   return Math.max(1, Math.min(timeMs + shiftMs, Number.MAX_SAFE_INTEGER));
 }
@@ -11,6 +11,7 @@ export function visitShifted(payload: Uint8Array, shiftMs: number, visit: (part:
   return visitDump(payload, (part) => visit(shiftPart(part, shiftMs)));
 }
 
+/** Converts the expiry times of hash fields, which are held in `score`. Returns other parts unchanged. */
 export function shiftPart(part: ValuePart, shiftMs: number): ValuePart {
   if (shiftMs === 0 || !('items' in part) || part.collection !== CollectionType.hash) return part;
   const items = part.items.map(({ member, value, score }) => item(member, value, score && shiftTime(score, shiftMs)));
