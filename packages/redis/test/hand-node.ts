@@ -27,13 +27,13 @@ import type { ReplyReservation, Resources } from '#src/node/resources.js';
 
 const ignore = (): void => {};
 const endless: ReplyReservation = {
-  fits: () => true,
+  tryReserve: () => true,
   hold: ignore,
   read: (read) => read(ignore),
   begin: ignore,
   nextTurn: () => turn(),
   release: ignore,
-  moved: ignore,
+  recordProgress: ignore,
 };
 
 /** The arguments of a command, separated by spaces. A tab stands for a space inside of one. */
@@ -106,7 +106,7 @@ export class HandNode {
     const budget = new SharedBudget({ maxBytes: 2 ** 30, clock });
     const resources: Resources = {
       requests: budget,
-      answers: budget,
+      responses: budget,
       slices: { checkTimeLeft: () => true, next: () => turn() },
       responseShareOf: () => budget.open(ignore),
       createReservation: () => endless,

@@ -265,7 +265,7 @@ export function unblockClient(args: Arguments, server: RespServer): RespReply | 
 }
 
 function queryPeers(args: Arguments, { relay }: RespServer, position = ''): Promise<readonly Arguments[]> {
-  return relay.ask([Buffer.from(queryKind), Buffer.from(position), ...args]);
+  return relay.queryAll([Buffer.from(queryKind), Buffer.from(position), ...args]);
 }
 
 async function sumPeerCounts(args: Arguments, server: RespServer): Promise<number> {

@@ -245,11 +245,11 @@ async function runPubsub(args: Arguments, client: RespClient): Promise<RespReply
   const { query, toReply } = parseQuery(args);
   const { relay, publisher } = server;
   if (!publisher.usesStream)
-    return runAcrossTurns(toReply([handlePubsubQuery(server, query), ...(await relay.ask(query))]), client);
+    return runAcrossTurns(toReply([handlePubsubQuery(server, query), ...(await relay.queryAll(query))]), client);
   // Every node caches the cluster's counts, but only the leader is sure to have them before a SUBSCRIBE is confirmed.
   const leader = relay.stream!.remoteLeader;
   const clusterQuery = [allNodes, ...query];
-  const leaderReply = leader === undefined ? undefined : await relay.links!.ask(leader, clusterQuery);
+  const leaderReply = leader === undefined ? undefined : await relay.links!.query(leader, clusterQuery);
   return runAcrossTurns(
     toReply([leaderReply?.length ? leaderReply.slice(1) : subscriptionsOf(server, query, true)]),
     client,

@@ -58,7 +58,7 @@ function sessionRunner(client: RespClient): (command: SessionCommand, args: Argu
     const bytes = replyMemoryBytes(reply);
     if (bytes <= maxUnchargedReplyBytes) return reply;
     if (reservedBytes > smallBytes && !slices.checkTimeLeft()) await slices.next();
-    if (reservedBytes + bytes > maxReadBytes || (reservedBytes > 0 && !memory.fits(reservedBytes + bytes)))
+    if (reservedBytes + bytes > maxReadBytes || (reservedBytes > 0 && !memory.tryReserve(reservedBytes + bytes)))
       return replyDroppedError;
     reservedBytes += bytes;
     return reply;

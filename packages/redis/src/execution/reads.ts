@@ -98,7 +98,7 @@ function readWithinLimits(steps: readonly Step[], find: Find): readonly (RespRep
       if (reply === mustRunAlone) break;
       const bytes = replyMemoryBytes(reply);
       // A large reply may have to wait for memory, in which case the command is retried.
-      if (bytes > smallBytes && !step.openReplyMemory().fits(bytes)) break;
+      if (bytes > smallBytes && !step.openReplyMemory().tryReserve(bytes)) break;
       totalBytes += bytes;
       results.push(reply);
     } catch (error) {

@@ -26,7 +26,7 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
   // Whether to send script sources instead of digests. Set once the leader reports an unknown digest.
   let hasTexts = false;
   let maxBytes =
-    hints.replyBytes > unreservedBytes && first.openReplyMemory().fits(hints.replyBytes)
+    hints.replyBytes > unreservedBytes && first.openReplyMemory().tryReserve(hints.replyBytes)
       ? hints.replyBytes
       : unreservedBytes;
   // Halve the estimate for each task, so that one large reply stops affecting later reservations.
@@ -39,7 +39,7 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
       maxBytes,
       isAlone: endTracking !== undefined,
       hasTexts,
-      tryReserve: (bytes) => bytes <= maxBytes || first.openReplyMemory().fits(bytes),
+      tryReserve: (bytes) => bytes <= maxBytes || first.openReplyMemory().tryReserve(bytes),
     };
     let result: JobResult | undefined;
     try {

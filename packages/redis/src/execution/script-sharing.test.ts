@@ -15,7 +15,7 @@ function cluster() {
     receiveScript(parts[0]!, topic === RelayTopic.readerScript ? parts[1] : undefined, nodes[1]);
   const server = {
     scripts: nodes[0],
-    relay: { send, ask: async () => [] },
+    relay: { send, queryAll: async () => [] },
     monitors: new Monitors(),
     isolation: { isIsolatedOrStuck: false },
   };

@@ -51,7 +51,7 @@ function ensureConfirmationState(scripts: Scripts): NonNullable<ReturnType<typeo
 /** Resolves once all responsive nodes have this node's scripts. An empty query suffices, as delivery is ordered. */
 export function waitUntilShared({ scripts, relay }: Node): Promise<unknown> {
   const state = ensureConfirmationState(scripts);
-  if (state.confirmed < state.sent) state.confirmation = relay.ask([]);
+  if (state.confirmed < state.sent) state.confirmation = relay.queryAll([]);
   state.confirmed = state.sent;
   return state.confirmation;
 }

@@ -120,7 +120,7 @@ export class WriteBatch implements WriteReceiver {
         // The replies exceed the planned size only if other clients have enlarged the values in the meantime.
         if (
           this.#readBytes <= maxBatchReadBytes + smallBytes ||
-          this.#steps.at(-1)!.openReplyMemory().fits(this.#readBytes)
+          this.#steps.at(-1)!.openReplyMemory().tryReserve(this.#readBytes)
         )
           step.reply = reply;
         else step.error = missedReadError();

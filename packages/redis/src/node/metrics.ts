@@ -16,21 +16,21 @@ export interface Metrics {
   /** Counts subscribers disconnected because the node missed messages (`gap`) or they read too slowly (`slow`). */
   readonly disconnectedSubscribers: Record<'gap' | 'slow', number>;
   /** Returns the series for a protocol and command name, creating it on first use. */
-  of(protocol: string, verb: string): Series;
+  seriesFor(protocol: string, verb: string): Series;
   /** Allocates a request ID for the debug log. Returns undefined if requests are not being logged. */
   nextId(): number | undefined;
   /**
    * Records a finished request. Times come from `performance.now()`, and `endMs` defaults to now. The slow log measures
    * from `turnMs`, the time at which the request's turn came, if that is later than `startMs`.
    */
-  done(
+  recordRequest(
     series: Series,
     startMs: number,
     about: { id?: number | undefined; key?: Uint8Array | undefined; error?: DcacheError | undefined; turnMs?: number },
     endMs?: number,
   ): void;
   /** Records `count` successful requests that ran as a group. */
-  doneTogether(series: Series, startMs: number, count: number, key: Uint8Array): void;
+  recordBatch(series: Series, startMs: number, count: number, key: Uint8Array): void;
   /** Counts a failed request by its error code. */
   failed(protocol: string, code: ErrorCode | 'unknown-command'): void;
   /** Records the message of an error that was sent to a client. */

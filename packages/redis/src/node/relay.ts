@@ -5,7 +5,7 @@ import type { RespStream } from './message-stream.js';
 export interface RespRelay {
   send(message: RelayMessage): void;
   /** Queries all other nodes, and resolves with the replies that arrive in time. */
-  ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]>;
+  queryAll(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]>;
   /** Test server only: resolves once the other nodes have all earlier messages. Undefined without other nodes. */
   confirm?(): Promise<unknown> | undefined;
   /** Handles a message from another node. `from` is the sender's ID in `links`. */
@@ -25,7 +25,7 @@ export interface RelayLinks {
   /** Sends immediately and in order. Returns false if the connection is congested, or must first be opened. */
   send(to: number, message: RelayMessage): boolean;
   /** Queries one node. Resolves with undefined after a short timeout. */
-  ask(to: number, parts: readonly Uint8Array[]): Promise<readonly Uint8Array[] | undefined>;
+  query(to: number, parts: readonly Uint8Array[]): Promise<readonly Uint8Array[] | undefined>;
   /** Called when a connection opens or closes. Messages may have been lost when it closes. */
   onChange: (id: number, isUp: boolean) => void;
 }

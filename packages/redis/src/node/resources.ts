@@ -7,7 +7,7 @@ export interface Resources {
   /** The memory budget for partially received requests. */
   readonly requests: SharedBudget;
   /** The memory budget for replies that clients have not read yet. */
-  readonly answers: SharedBudget;
+  readonly responses: SharedBudget;
   /** Divides event loop time among large requests, so that they do not starve other clients. */
   readonly slices: {
     /** Whether a large request may run in this turn of the event loop. */
@@ -15,7 +15,7 @@ export interface Resources {
     /** Resolves in a later turn. `bytes` is the size of the work, if known. */
     next(bytes?: number): Promise<void>;
   };
-  /** Returns a connection's share of the `answers` budget. */
+  /** Returns a connection's share of the `responses` budget. */
   responseShareOf(socket: Socket): Share;
   /** Creates an empty reservation for one reply, charged to a connection's share. */
   createReservation(share: Share): ReplyReservation;
@@ -24,7 +24,7 @@ export interface Resources {
 /** The memory reserved for one reply. Sizes are in bytes. */
 export interface ReplyReservation {
   /** Tries to reserve memory. Returns false if not enough is available. */
-  fits(bytes: number): boolean;
+  tryReserve(bytes: number): boolean;
   /** Reserves memory for a reply that has already been built. */
   hold(bytes: number): void;
   /**
@@ -38,5 +38,5 @@ export interface ReplyReservation {
   nextTurn(bytes?: number): Promise<void>;
   release(): void;
   /** Call when the client has accepted part of the reply. */
-  moved(): void;
+  recordProgress(): void;
 }

@@ -101,7 +101,7 @@ function runScriptCommand(args: Arguments, client: RespClient, table: GetCommand
         throw new RespError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
       scripts.cache.clear();
       server.relay.send({ topic: RelayTopic.forgetScripts, parts: [] });
-      return server.relay.ask([]).then(() => ok);
+      return server.relay.queryAll([]).then(() => ok);
     default:
       // KILL. No other command can run while a script is running, so there is never anything to kill.
       throw new RespError('NOTBUSY No scripts in execution right now.');

@@ -11,7 +11,7 @@ function load(source: string): { reply: unknown; sent: readonly RelayMessage[] }
   const sent: RelayMessage[] = [];
   const server = {
     scripts: new Scripts({ monotonicMs: () => 0 }),
-    relay: { send: (message: RelayMessage) => void sent.push(message), ask: async () => [] },
+    relay: { send: (message: RelayMessage) => void sent.push(message), queryAll: async () => [] },
   };
   const script = commands.get('script') as SessionCommand;
   try {

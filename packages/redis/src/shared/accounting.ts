@@ -86,12 +86,12 @@ export class Accounting {
   ): void {
     let series = this.#series.get(command);
     if (!series) {
-      series = this.#metrics.of('resp', command.name);
+      series = this.#metrics.seriesFor('resp', command.name);
       this.#series.set(command, series);
     }
     const key = firstKey(command, args);
     const error = thrown === undefined || isProbeReply(thrown) ? undefined : toMetricsError(thrown);
-    this.#metrics.done(series, startMs, { id: this.#metrics.nextId(), key, error, turnMs }, endMs);
+    this.#metrics.recordRequest(series, startMs, { id: this.#metrics.nextId(), key, error, turnMs }, endMs);
   }
 
   /** Counts key accesses for OBJECT FREQ. The keys must include their database prefix. */
@@ -105,8 +105,8 @@ export class Accounting {
   countGets({ count, hits, key }: GetFastPath, startMs: number): void {
     this.#metrics.hits += hits;
     this.#metrics.misses += count - hits;
-    this.#getSeries ??= this.#metrics.of('resp', 'get');
-    this.#metrics.doneTogether(this.#getSeries, startMs, count, key);
+    this.#getSeries ??= this.#metrics.seriesFor('resp', 'get');
+    this.#metrics.recordBatch(this.#getSeries, startMs, count, key);
   }
 
   /** Counts an error reply by its prefix. The number of prefixes is capped, because scripts can invent them. */

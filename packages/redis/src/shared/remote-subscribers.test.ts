@@ -20,7 +20,7 @@ function twoNodes() {
         if (network.isUp) nodes[to]?.receive(bytes!, id);
         return network.isUp;
       },
-      ask: async (to, parts) => (network.isUp ? nodes[to]?.handleQuery(parts, id) : undefined),
+      query: async (to, parts) => (network.isUp ? nodes[to]?.handleQuery(parts, id) : undefined),
       onChange: () => {},
     }),
   );

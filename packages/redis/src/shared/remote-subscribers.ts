@@ -134,7 +134,7 @@ export class RemoteSubscribers {
 
   /** Asks a peer to start sending its subscriber counts. */
   async #requestFeed(id: number, peer: Peer): Promise<void> {
-    const reply = await this.#links.ask(id, [feedQuery]);
+    const reply = await this.#links.query(id, [feedQuery]);
     if (!reply) throw new Error('the node did not respond');
     if (reply.length === 0 && this.#peers.get(id) === peer) this.#replaceCounts(peer, [], Number.POSITIVE_INFINITY);
   }
