@@ -12,7 +12,7 @@ import { RequestMetrics } from '#src/observe/metrics-requests.js';
 import { SlowLog } from '#src/observe/slow-log.js';
 import { InputGuard } from '#src/security/input-guard.js';
 
-export interface Visit extends Pick<ClientResources, 'requests' | 'answers'> {
+export interface Visit extends Pick<ClientResources, 'requests' | 'responses'> {
   readonly connection: RespConnection;
   readonly socket: Duplex;
   /** The values of each run. */
@@ -93,7 +93,7 @@ export function visit(options: VisitOptions = {}): Visit {
       version: '0',
       status: () => ({ isReady: true }),
       notifyKeyspaceEvents: '',
-      relay: { send: () => {}, ask: async () => [], confirm, onMessage: () => {}, onQuery: () => [] },
+      relay: { send: () => {}, queryAll: async () => [], confirm, onMessage: () => {}, onQuery: () => [] },
     } as never,
     new Map(),
   );
@@ -110,7 +110,7 @@ export function visit(options: VisitOptions = {}): Visit {
   const connection = new RespConnection(socket as unknown as Socket, 1, server);
   return {
     requests: resources.requests,
-    answers: resources.answers,
+    responses: resources.responses,
     connection,
     socket,
     written,

@@ -5,7 +5,7 @@ import type { Access, Tokens } from '../security/tokens.js';
 /** Throws a `DcacheError` if the token in `authorization` does not allow the access. */
 export type Authorize = (authorization: string | undefined, access: Access) => void;
 
-/** Closes an open call or connection when its token is revoked. See `Tokens.hold`. */
+/** Registers a callback that runs if a token is revoked, and returns a function that unregisters it. */
 export type HoldToken = Tokens['hold'];
 
 /** Creates the error for a call whose token was revoked. */
@@ -25,7 +25,9 @@ export function isReadOnlyCall(path: string): boolean {
 }
 
 /** Returns a check that rejects unauthorized gRPC calls before their handler runs. */
-export function checkTokens(authorize: Authorize): (path: string, metadata: CallMetadata) => StatusError | undefined {
+export function createTokenCheck(
+  authorize: Authorize,
+): (path: string, metadata: CallMetadata) => StatusError | undefined {
   return (path, metadata) => {
     if (publicCalls.test(path)) return undefined;
     try {

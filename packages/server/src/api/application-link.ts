@@ -27,14 +27,14 @@ export interface ApplicationLinkContext extends Pick<NodeContext, 'metrics' | 'c
  */
 export class ApplicationLink {
   readonly #context: ApplicationLinkContext;
-  readonly #memory = new SharedArrayBuffer(8 * Object.keys(SharedIndex).length);
+  readonly #memory = new SharedArrayBuffer(Float64Array.BYTES_PER_ELEMENT * Object.keys(SharedIndex).length);
   readonly #numbers = new SharedNumbers(this.#memory);
 
   constructor(context: ApplicationLinkContext) {
     this.#context = context;
     this.#numbers.store(SharedIndex.clockAhead, Number.POSITIVE_INFINITY);
-    context.resp.onMainThreadRequired = (isOn) => {
-      this.#numbers.store(SharedIndex.needsAll, Number(isOn));
+    context.resp.onMainThreadRequired = (isRequired) => {
+      this.#numbers.store(SharedIndex.needsAll, Number(isRequired));
     };
     // A promoted standby is a new node with a new store, so it takes over the port. The old lease has ended
     // permanently.
@@ -66,6 +66,7 @@ export class ApplicationLink {
     else this.#start();
   }
 
+  /** Sends the application the shared memory that it needs to read the store. */
   #start(): void {
     const { sharing, group, metrics } = this.#context;
     openedPorts.add(this.#context.port);
@@ -79,11 +80,12 @@ export class ApplicationLink {
     this.#context.port.postMessage(message, transferList);
   }
 
+  /** Adds the application's reads to the node's metrics and the store's access statistics. */
   #recordReport({ calls, sent, hits, misses, reads, missedKeys }: ApplicationReport): void {
     const { metrics, resp, group } = this.#context;
     for (const [name, count] of calls) {
       // Record zero latency. These reads are far below the first bucket, and timing them would slow them noticeably.
-      metrics.of('resp', name).observe(0, count);
+      metrics.seriesFor('resp', name).observe(0, count);
       metrics.accelerated.application += count;
       resp.addThreadCounts(count, []);
     }

@@ -79,6 +79,7 @@ export class ClientApis {
     };
   }
 
+  /** Returns a connection handler that calls `load` for its first connection. */
   #onDemand(load: () => Promise<HttpApi | GrpcApi>): (socket: Socket) => void {
     let loading: ReturnType<typeof load> | undefined;
     return (socket) => {
@@ -126,11 +127,12 @@ export class ClientApis {
   }
 }
 
+/** Loads the Redis server, and registers its commands with the metrics. */
 export async function openResp(shared: SharedContext, options: NonNullable<ProtocolContext['resp']>): Promise<RespApi> {
   const { RespApi, definitions } = await import('@dcache/redis');
-  const { authorize, hold, ...rest } = shared;
+  const { authorize, hold, ...common } = shared;
   shared.metrics.addRedisCommands(definitions);
-  return new RespApi({ ...rest, ...(authorize && { authorize }), ...(hold && { hold }), version, ...options });
+  return new RespApi({ ...common, ...(authorize && { authorize }), ...(hold && { hold }), version, ...options });
 }
 
 async function openGrpc(shared: SharedContext, options: NonNullable<ProtocolContext['grpc']>): Promise<GrpcApi> {

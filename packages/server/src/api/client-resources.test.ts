@@ -6,7 +6,7 @@ import { ClientResources } from './client-resources.js';
 test('a connection that moves through many nodes has one listener, and holds memory only at the last', () => {
   const socket = new Socket();
   const nodes = [1, 2, 3].map(() => new ClientResources());
-  const used = (): number[] => nodes.map(({ answers }) => answers.usedBytes);
+  const used = (): number[] => nodes.map(({ responses }) => responses.usedBytes);
   for (const node of nodes) node.responseShareOf(socket).hold(100);
   assert.deepEqual([socket.listenerCount('close'), used()], [1, [0, 0, 100]]);
   socket.emit('close');

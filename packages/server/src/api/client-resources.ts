@@ -12,15 +12,18 @@ export interface ClientResourcesOptions {
 
 type MemorySettings = Pick<ResolvedOptions, 'clientMemory' | 'ioThreads'>;
 
-/** Returns `maxBytes` for one I/O thread. Together, the I/O threads get half of the client memory. */
-export function threadBytes({ clientMemory, ioThreads }: MemorySettings): number {
+/**
+ * Returns `maxBytes` for one I/O thread. Together, the I/O threads get half of the client memory: a quarter for
+ * requests and a quarter for responses.
+ */
+export function ioThreadBudgetBytes({ clientMemory, ioThreads }: MemorySettings): number {
   return Math.floor(clientMemory / 4 / ioThreads);
 }
 
-/** Returns `maxBytes` for the main thread. */
-export function mainBytes(settings: MemorySettings): number {
+/** Returns `maxBytes` for the main thread, which gets the memory that the I/O threads do not use. */
+export function mainThreadBudgetBytes(settings: MemorySettings): number {
   const threads = settings.ioThreads;
-  return settings.clientMemory / 2 - (threads > 0 ? threads * threadBytes(settings) : 0);
+  return settings.clientMemory / 2 - (threads > 0 ? threads * ioThreadBudgetBytes(settings) : 0);
 }
 
 const latestShares = new WeakMap<Socket, Share>();
@@ -43,13 +46,13 @@ export class ClientResources {
   /** Memory for partially received requests. */
   readonly requests: SharedBudget;
   /** Memory for responses that clients have not read yet. */
-  readonly answers: SharedBudget;
+  readonly responses: SharedBudget;
   readonly slices: TimeSlices = new TimeSlices();
   readonly #responseShares = new WeakMap<Socket, Share>();
 
   constructor({ maxBytes = 268_435_456, clock = systemClock }: ClientResourcesOptions = {}) {
     this.requests = new SharedBudget({ maxBytes, clock, pausesWaiting: true });
-    this.answers = new SharedBudget({ maxBytes, clock });
+    this.responses = new SharedBudget({ maxBytes, clock });
   }
 
   /** Creates the memory reservation for one response. */
@@ -58,13 +61,13 @@ export class ClientResources {
   }
 
   /**
-   * Returns a connection's share of the response budget. A client that reads nothing while others are waiting for
-   * memory is disconnected.
+   * Returns a connection's share of the response budget, and opens it on first use. A client that reads nothing while
+   * others are waiting for memory is disconnected.
    */
   responseShareOf(socket: Socket): Share {
     const existing = this.#responseShares.get(socket);
     if (existing) return existing;
-    const share = this.answers.open(() => socket.destroy());
+    const share = this.responses.open(() => socket.destroy());
     this.#responseShares.set(socket, share);
     if (socket.destroyed) share.close();
     else closeWith(socket, share);

@@ -1,14 +1,16 @@
 import type { Socket } from 'node:net';
 import { endWith, type Logger, settingAdvice, settingName } from '@dcache/base';
 import { preface, type Route } from '@dcache/mux';
-import { refusal } from './http/responses.js';
+import { formatErrorResponse } from './http/responses.js';
 
 /* Tells the client of a disabled protocol, in that protocol, which flag enables it. */
 
 /** Redis clients send each command as an array. */
 export const respArray: Route['matcher'] = preface(Buffer.from('*'));
 
+/** Maximum number of error replies per Redis connection. */
 const maxReplies = 16;
+/** Time after which a rejected connection is closed. */
 const maxOpenMs = 3_000;
 
 /**
@@ -21,6 +23,7 @@ export function refuseResp(socket: Socket): void {
   closeSoon(socket);
   socket.on('end', () => socket.end());
   socket.on('data', (chunk: Buffer) => {
+    // Estimate the number of commands by counting the lines that start a RESP array.
     const count = Math.min(repliesLeft, chunk.toString('latin1').match(/^\*/gm)?.length ?? 0);
     repliesLeft -= count;
     if (count > 0) socket.write(error.repeat(count));
@@ -30,7 +33,10 @@ export function refuseResp(socket: Socket): void {
 
 export function refuseHttp(socket: Socket): void {
   socket.on('error', () => socket.destroy());
-  endWith(socket, refusal(501, 'unsupported', `this node does not serve HTTP; start it with ${settingName('http')}`));
+  endWith(
+    socket,
+    formatErrorResponse(501, 'unsupported', `this node does not serve HTTP; start it with ${settingName('http')}`),
+  );
 }
 
 export function refuseGrpc(socket: Socket, logger: Logger): void {

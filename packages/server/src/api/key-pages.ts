@@ -40,6 +40,7 @@ export class KeyPages {
   /** Returns about `limit` keys. Rejects with `bad-argument` if the cursor is not from this cluster. */
   async page(prefix: Uint8Array, cursor: string, limit: number, options: ReadOptions): Promise<KeyPage> {
     return this.#cache.readStore(options, () => {
+      // Reserve no memory, but let the caller postpone the scan by throwing.
       options.admit?.(0);
       return this.#read(prefix, cursor, limit);
     });
@@ -51,14 +52,14 @@ export class KeyPages {
     let position = parseCursor(cursor, order);
     const nowMs = this.#cache.nowMs();
     const keys: FoundKey[] = [];
-    const step = Math.ceil(limit / 4);
+    const entriesPerStep = Math.ceil(limit / 4);
     let keyBytes = 0;
     for (
       let scanned = 0;
-      scanned < maxScanned && keys.length + step <= limit && keyBytes < maxPageKeyBytes;
-      scanned += step
+      scanned < maxScanned && keys.length + entriesPerStep <= limit && keyBytes < maxPageKeyBytes;
+      scanned += entriesPerStep
     ) {
-      const { entries, next } = store.scanFrom(position, step, 0);
+      const { entries, next } = store.scanFrom(position, entriesPerStep, 0);
       for (const entry of entries) {
         keyBytes += entry.key.length;
         if (hasExpired(entry.expiresAtMs, nowMs) || !startsWith(entry.key, prefix)) continue;
@@ -72,6 +73,7 @@ export class KeyPages {
   }
 }
 
+/** Returns the position in a cursor of the form `<position>-<order>`. Throws unless the cursor has this `order`. */
 function parseCursor(cursor: string, order: string): number {
   if (cursor === '') return 0;
   const [, digits, cursorOrder] = /^(\d{1,10})-(.+)$/s.exec(cursor) ?? [];

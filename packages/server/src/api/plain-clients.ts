@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { endWith, settingName } from '@dcache/base';
 import { http1 } from '@dcache/mux';
-import { refusal } from './http/responses.js';
+import { formatErrorResponse } from './http/responses.js';
 
 /** Whether a client connected to a loopback address. An IPv6 socket reports IPv4 loopback as `::ffff:127.0.0.1`. */
 export function isFromThisMachine({ localAddress = '' }: Socket): boolean {
@@ -16,5 +16,5 @@ export function refusePlain(socket: Socket): void {
   const rule = `this node requires TLS for remote clients (${settingName('tls-only')}); connect to its client port with`;
   const isHttp = http1((socket.read() as Buffer | null) ?? new Uint8Array()) === 'yes';
   socket.on('error', () => socket.destroy());
-  endWith(socket, isHttp ? refusal(400, 'bad-argument', `${rule} https://`) : `-ERR ${rule} rediss://\r\n`);
+  endWith(socket, isHttp ? formatErrorResponse(400, 'bad-argument', `${rule} https://`) : `-ERR ${rule} rediss://\r\n`);
 }

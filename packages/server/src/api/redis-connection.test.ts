@@ -237,7 +237,7 @@ test('only a few large answers are in memory for a client that does not read the
   one.stopReading();
   await one.tell('GET a\r\n'.repeat(1_000));
   for (let i = 0; i < 10; i++) await one.answer();
-  const { usedBytes } = one.answers;
+  const { usedBytes } = one.responses;
   assert.ok(usedBytes > 0 && usedBytes <= 10_100_000, `${usedBytes} bytes are held`);
 });
 
@@ -338,7 +338,7 @@ test('writes of a client that has disconnected are applied in order, up to the f
 
 test('a new client is answered at once while others have used the memory for replies', async () => {
   const resources = new ClientResources({ maxBytes: 1_000_000, clock: new HandClock() });
-  resources.answers.open(() => {}).hold(2_000_000);
+  resources.responses.open(() => {}).hold(2_000_000);
   const one = visit({ resources });
   for (let i = 0; i < 3; i++) await one.tell('PING\r\n');
   assert.equal(one.said, '+PONG\r\n'.repeat(3));
@@ -357,7 +357,7 @@ test('large replies of one client that wait for memory get it in their order', a
 
 test('a client is read from while its replies wait for memory, because this shows that it has disconnected', async () => {
   const resources = new ClientResources({ maxBytes: 1_000_000, clock: new HandClock() });
-  resources.answers.open(() => {}).hold(2_000_000);
+  resources.responses.open(() => {}).hold(2_000_000);
   const one = visit({ valueBytes: 100_000, resources });
   await one.tell('GET a\r\n'.repeat(20));
   await one.answer();

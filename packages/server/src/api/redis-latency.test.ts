@@ -48,7 +48,7 @@ test('with --slow-request=0, LATENCY returns no events', () => {
 
 test('LATENCY HISTOGRAM counts the calls since CONFIG RESETSTAT, each with the faster ones', () => {
   const { metrics, accounting, latency } = start(100);
-  const series = metrics.of('resp', 'get');
+  const series = metrics.seriesFor('resp', 'get');
   series.observe(0.00002);
   accounting.reset();
   series.observe(0.00002, 2);
@@ -67,7 +67,7 @@ test('LATENCY HISTOGRAM counts the calls since CONFIG RESETSTAT, each with the f
 
 test('INFO tells within which time half of the calls ended, and nearly all', () => {
   const { metrics, accounting } = start(100);
-  const series = metrics.of('resp', 'get');
+  const series = metrics.seriesFor('resp', 'get');
   series.observe(0.00002, 98);
   series.observe(0.0004);
   series.observe(60);

@@ -46,7 +46,7 @@ function make(confirm?: () => Promise<void>) {
       guard: new InputGuard(logger, clock),
       metrics: new RequestMetrics(new SlowLog(1_000_000, clock, logger), {}),
       status: () => ({ isReady: true }),
-      relay: { send: () => {}, ask: async () => [], confirm, onMessage: () => {}, onQuery: () => [] },
+      relay: { send: () => {}, queryAll: async () => [], confirm, onMessage: () => {}, onQuery: () => [] },
     } as never,
     new Map(),
   );

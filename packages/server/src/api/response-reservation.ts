@@ -12,7 +12,10 @@ class PostponedError extends Error {
   }
 }
 
-/** Reserves memory for one response from the budget that all clients share. */
+/**
+ * Reserves memory for one response from the budget that all clients share. Responses of up to `smallBytes` need no
+ * reservation.
+ */
 export class ResponseReservation {
   readonly #share: Share;
   readonly #slices: TimeSlices;
@@ -26,7 +29,7 @@ export class ResponseReservation {
   }
 
   /** Tries to grow the reservation to `bytes`. Returns false if there is not enough memory. */
-  fits(bytes: number): boolean {
+  tryReserve(bytes: number): boolean {
     const extraBytes = bytes - this.#bytes;
     if (bytes <= smallBytes || extraBytes <= 0) return true;
     if (!this.#share.fits(extraBytes) && !this.#share.isOnly(this.#bytes)) return false;
@@ -85,7 +88,7 @@ export class ResponseReservation {
   }
 
   /** Records that the client has received part of the response. */
-  moved(): void {
+  recordProgress(): void {
     this.#share.moved();
   }
 
@@ -93,14 +96,15 @@ export class ResponseReservation {
     if (bytes <= smallBytes) return;
     if (this.#share.isClosed) throw disconnectedError();
     this.begin();
-    if (!this.fits(bytes)) throw new PostponedError(bytes);
+    if (!this.tryReserve(bytes)) throw new PostponedError(bytes);
   };
 
+  /** Waits until `bytes` are reserved, and then for a later event loop turn. */
   async #wait(bytes: number): Promise<void> {
     if (bytes > this.#bytes) {
       // Release first, because reads that hold memory while waiting for more could deadlock.
       this.release();
-      if (!this.fits(bytes)) {
+      if (!this.tryReserve(bytes)) {
         if (!(await this.#share.wait(bytes))) throw disconnectedError();
         this.#bytes = bytes;
       }

@@ -10,6 +10,7 @@ import { listenOnAll, makePort, noClients, type PortOptions } from './port.js';
  * and limits, and run on the main thread.
  */
 export class RolePorts {
+  /** The port number that `listen` has bound for each role. */
   readonly bound: Partial<Record<RedisRole, number>> = {};
   readonly muxes: Mux[] = [];
   #sentinel: RespApi | undefined;
@@ -28,7 +29,9 @@ export class RolePorts {
         resp: (socket) => api.accept(socket, role),
       });
       this.muxes.push(mux);
-      this.bound[role] = await bindAvoiding(hosts[0]!, port, portsOf(settings), () => listenOnAll(mux, hosts, port));
+      this.bound[role] = await bindAvoiding(hosts[0]!, port, secondaryPortsOf(settings), () =>
+        listenOnAll(mux, hosts, port),
+      );
     }
   }
 
@@ -44,6 +47,6 @@ export class RolePorts {
 }
 
 /** The configured ports that a node binds after its main port. */
-export function portsOf(settings: ResolvedOptions): (number | undefined)[] {
+export function secondaryPortsOf(settings: ResolvedOptions): (number | undefined)[] {
   return [settings.serfAddress.port, settings.serfRpc?.port, ...redisPorts.map(({ option }) => settings[option])];
 }

@@ -14,6 +14,7 @@ export class TimeSlices {
    * queue.
    */
   readonly #queues: readonly [short: (() => void)[], long: (() => void)[]] = [[], []];
+  /** Whether the last resumed request came from the long queue. */
   #wasLong = true;
   #isScheduled = false;
   #sliceStartMs: number | undefined;

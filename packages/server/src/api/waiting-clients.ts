@@ -56,6 +56,7 @@ export class WaitingClients {
     else if (!this.isHolding) this.#flush();
   };
 
+  /** Starts holding new connections, until `release` is called or the time limit expires. */
   hold(): void {
     if (this.#state !== 'open') return;
     this.#state = 'holding';
@@ -65,6 +66,7 @@ export class WaitingClients {
     });
   }
 
+  /** Stops holding connections, and passes the held connections to the current node. */
   release(): void {
     this.#cancelTimeout?.();
     this.#state = 'open';

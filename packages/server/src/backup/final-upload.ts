@@ -9,7 +9,7 @@ import { ForeignBackupError } from './upload/uploader.js';
 
 /**
  * Timeout for the final upload, which must fit in the 15-second shutdown. It is shorter than the S3 request timeout, so
- * a stalled request is retried only by request hedging (see `hedged`).
+ * a stalled request is retried only by request hedging (see `withHedging`).
  */
 const timeoutMs = 10_000;
 

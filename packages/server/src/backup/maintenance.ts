@@ -59,7 +59,7 @@ export class Maintenance {
     const deleted = await prune(chain.archive, head, {
       retentionMs,
       nowMs: node.nowMs(),
-      ranMs: this.#lastPruneAtMs - this.#startedAtMs,
+      uptimeMs: this.#lastPruneAtMs - this.#startedAtMs,
       isFull: [...tasks.errors.values()].some(isFull),
       damaged: this.#damagedObjects,
       onDamage: ({ message }, isLatest) => {

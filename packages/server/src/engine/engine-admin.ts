@@ -11,7 +11,7 @@ import type { EngineLink } from './engine-link.js';
 import { EngineRestore } from './engine-restore.js';
 
 /** The node components that the administrative calls need. */
-export interface EngineNode extends NodeContext {
+export interface EngineAdminContext extends NodeContext {
   readonly cache: EngineCache;
   readonly link: EngineLink;
   readonly diagnostics: Diagnostics;
@@ -19,15 +19,15 @@ export interface EngineNode extends NodeContext {
   readonly stop: () => void;
 }
 
-/** Implements the administrative calls in engine mode. */
+/** Implements the administrative calls in engine mode, where an external Redis-compatible server holds the data. */
 export class EngineAdmin implements AdminHandler {
   readonly diagnostics: Diagnostics;
-  readonly #node: EngineNode;
+  readonly #context: EngineAdminContext;
   #isBusy = false;
 
-  constructor(node: EngineNode) {
-    this.#node = node;
-    this.diagnostics = node.diagnostics;
+  constructor(context: EngineAdminContext) {
+    this.#context = context;
+    this.diagnostics = context.diagnostics;
   }
 
   transferLeadership(): Promise<string> {
@@ -37,7 +37,7 @@ export class EngineAdmin implements AdminHandler {
   }
 
   async leave(id: string | undefined): Promise<() => void> {
-    if (id === undefined || id === this.#node.settings.id) return this.#node.stop;
+    if (id === undefined || id === this.#context.settings.id) return this.#context.stop;
     throw new DcacheError(
       'unsupported',
       `nodes do not form a cluster with --engine; send the request directly to ${id}`,
@@ -45,10 +45,10 @@ export class EngineAdmin implements AdminHandler {
   }
 
   async saveSnapshot(): Promise<SavedSnapshot> {
-    const { link, clock, logger, settings } = this.#node;
+    const { link, clock, logger, settings } = this.#context;
     // A cluster that restores the snapshot needs the same limit.
     const { id, maxBytes } = settings;
-    this.#markBusy();
+    this.#beginSnapshotOperation();
     try {
       const store = await new EngineBackup(link, () => clock.wallMs(), logger, maxBytes).run();
       const entries = keyCountOf(store);
@@ -70,9 +70,9 @@ export class EngineAdmin implements AdminHandler {
   }
 
   restoreSnapshot(): PendingRestore {
-    const { cache, link, clock, logger, settings } = this.#node;
+    const { cache, link, clock, logger, settings } = this.#context;
     const { maxBytes, maxValueBytes } = settings;
-    this.#markBusy();
+    this.#beginSnapshotOperation();
     const reader = SnapshotFileReader.forStore(maxBytes, (message) => logger.warn({}, message));
     return {
       write: (chunk) => reader.write(chunk),
@@ -88,7 +88,8 @@ export class EngineAdmin implements AdminHandler {
     };
   }
 
-  #markBusy(): void {
+  /** Marks this node as busy. Throws if another save or restore is running. */
+  #beginSnapshotOperation(): void {
     if (this.#isBusy)
       throw new DcacheError('busy', 'this node is already saving or restoring a snapshot for another client');
     this.#isBusy = true;

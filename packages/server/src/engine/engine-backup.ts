@@ -13,14 +13,14 @@ import {
 import { type FunctionFlag, FunctionLibraries, loadDumpedStream, Stream } from '@dcache/redis';
 import { hasExpired, Store } from '@dcache/store';
 import type { EngineLink } from './engine-link.js';
-import { bulkLane, describeKey, type UsedDatabase, usedDatabases } from './keyspace.js';
+import { bulkLane, describeKey, listUsedDatabases, type UsedDatabase } from './keyspace.js';
 import { parseStoredType } from './media-type.js';
 import { companionKey, isCompanionKey, revisionOf } from './names.js';
 import { EngineError, type EngineReply } from './wire/reply.js';
 import { fieldsOf, textOf } from './wire/topology.js';
 
 /** Number of keys to read per page. */
-const pageKeys = 250;
+const keysPerPage = 250;
 const { maxKeyBytes } = defaultLimits;
 
 /**
@@ -46,7 +46,7 @@ export class EngineBackup {
 
   /** Copies the engine's data, and returns the filled store. Rejects with a `DcacheError`. */
   async run(): Promise<Store> {
-    const databases = await usedDatabases(this.#link);
+    const databases = await listUsedDatabases(this.#link);
     const unsupportedDatabase = databases.find(({ database }) => database >= databaseCount);
     if (unsupportedDatabase)
       throw new DcacheError(
@@ -63,7 +63,7 @@ export class EngineBackup {
   async #copyDatabase({ primary, database }: UsedDatabase): Promise<void> {
     let cursor = '0';
     do {
-      const page = await primary.read(['SCAN', cursor, 'COUNT', `${pageKeys}`], bulkLane(database));
+      const page = await primary.read(['SCAN', cursor, 'COUNT', `${keysPerPage}`], bulkLane(database));
       const [next, keys] = page as unknown as readonly [Uint8Array, readonly Uint8Array[]];
       const userKeys = keys.filter((key) => database !== 0 || !isCompanionKey(key));
       await Promise.all(userKeys.map((key) => this.#copyKey(database, key)));
@@ -105,10 +105,11 @@ export class EngineBackup {
     this.#add(prefixedKey, dump, Math.min(expiresAtMs, Number.MAX_SAFE_INTEGER), type as Uint8Array | null);
   }
 
+  /** Stores a key, or throws if the store is full. `storedType` is its encoded media type, if it has one. */
   #add(key: Uint8Array, dump: Dumped, expiresAtMs: number, storedType: Uint8Array | null): void {
     const store = this.#store;
     const revision = ++this.#revision;
-    let isStored = this.#fits();
+    let isStored = this.#isWithinLimit();
     if (isStored && 'value' in dump) {
       const { flags = 0, contentType } = storedType ? parseStoredType(storedType, revisionOf(dump.value)) : {};
       const value = contentType === undefined ? dump.value : typedValue(contentType, dump.value).value;
@@ -117,6 +118,7 @@ export class EngineBackup {
       const [type, items] = itemsOf(dump);
       const change: Parameters<Store['edit']>[3] = (draft) => {
         for (const item of items) {
+          // For a hash field, `score` holds the expiry time, or 0 if there is none.
           const fieldExpiresAtMs = type === CollectionType.hash ? item.score : 0;
           if (type === CollectionType.list) draft.insert(draft.size, item.value);
           else if (!hasExpired(fieldExpiresAtMs, store.nowMs)) draft.put(item);
@@ -126,14 +128,14 @@ export class EngineBackup {
       };
       store.edit(key, type, revision, change, expiresAtMs);
     }
-    if (!isStored || !this.#fits())
+    if (!isStored || !this.#isWithinLimit())
       throw new DcacheError(
         'too-large',
         `the engine holds more than ${this.#maxBytes} bytes, which exceeds this node's --max-bytes`,
       );
   }
 
-  #fits(): boolean {
+  #isWithinLimit(): boolean {
     return this.#store.stats().liveBytes <= this.#maxBytes;
   }
 

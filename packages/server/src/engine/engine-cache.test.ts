@@ -7,11 +7,11 @@ import { EngineCache } from './engine-cache.js';
 function engine(): { readonly cache: EngineCache; readonly reads: () => number } {
   const value = new Uint8Array(500_000);
   let reads = 0;
-  const run = async () => {
+  const runScript = async () => {
     reads++;
     return [value, -1, null];
   };
-  const link = { run, read: async () => null, primaries: () => [], isCluster: false };
+  const link = { runScript, read: async () => null, primaries: () => [], isCluster: false };
   return { cache: new EngineCache(link, new HandClock(), () => []), reads: () => reads };
 }
 

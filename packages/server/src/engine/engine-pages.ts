@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { DcacheError, type FoundKey } from '@dcache/protocol/commands';
 import type { KeyPage, KeyScan } from '../api/key-pages.js';
 import type { EngineLink, EnginePrimary } from './engine-link.js';
-import { internalKeyPrefix, revisionFrom } from './names.js';
+import { internalKeyPrefix, revisionFromDigest } from './names.js';
 import { metadataScript } from './scripts.js';
 
 /**
@@ -30,7 +30,8 @@ export class EnginePages implements KeyScan {
       const [next, scannedKeys] = await scanNode(node, engineCursor, prefix, scanCount);
       const keys = scannedKeys.filter((key) => !returned.has(fingerprintOf(key)));
       const remaining = limit - pageKeys.length;
-      // The engine can return more keys than requested.
+      // The engine can return more keys than requested. Leave them for the next page, or retry with a smaller count. As
+      // a last resort, return some of them and record those in the cursor.
       if (keys.length > remaining) {
         if (pageKeys.length > 0) break;
         if (scanCount > 1) {
@@ -54,12 +55,13 @@ export class EnginePages implements KeyScan {
     return { keys: await this.#describe(pageKeys), cursor: formatCursor(engineCursor, node, returned) };
   }
 
+  /** Fetches each key's revision and expiry time. Omits keys that are missing or are not strings. */
   async #describe(keys: readonly Uint8Array[]): Promise<readonly FoundKey[]> {
-    const replies = await Promise.all(keys.map((key) => this.#link.run(metadataScript, true, [key], [])));
+    const replies = await Promise.all(keys.map((key) => this.#link.runScript(metadataScript, true, [key], [])));
     return replies.flatMap((reply, at) => {
       if (reply === null) return [];
       const [digest, ttlMs] = reply as unknown as readonly [Uint8Array, number];
-      const revision = revisionFrom(Buffer.from(digest).toString());
+      const revision = revisionFromDigest(Buffer.from(digest).toString());
       return [{ key: keys[at]!, revision, expiresAtMs: ttlMs < 0 ? 0 : this.#nowMs() + ttlMs }];
     });
   }
@@ -88,6 +90,7 @@ interface ScanPosition {
   readonly returned: Set<string>;
 }
 
+/** Formats a `ScanPosition` as `<engine cursor>[+<fingerprint>...]@<server name>`. */
 function formatCursor(engineCursor: string, node: EnginePrimary, returned: ReadonlySet<string>): string {
   return `${engineCursor}${[...returned].map((fingerprint) => `+${fingerprint}`).join('')}@${node.name}`;
 }

@@ -39,9 +39,11 @@ export class EngineRelay implements RespRelay {
     );
   }
 
+  /** Does nothing, because the engine itself delivers published messages. */
   send(): void {}
 
-  async ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
+  /** Sends a query to all other nodes. Resolves with the replies that arrive before the timeout. */
+  async queryAll(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
     const id = Buffer.from(String(++this.#lastId));
     const replies: (readonly Uint8Array[])[] = [];
     const message = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [Buffer.from(this.#name), id, ...parts] }]);

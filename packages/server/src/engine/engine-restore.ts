@@ -17,12 +17,12 @@ import { type FrozenEntry, hasExpired, Store } from '@dcache/store';
 import { SnapshotRestore } from '../admin/snapshot-restore.js';
 import { TimeSlices } from '../api/time-slices.js';
 import type { EngineLink } from './engine-link.js';
-import { bulkLane, describeKey, usedDatabases } from './keyspace.js';
+import { bulkLane, describeKey, listUsedDatabases } from './keyspace.js';
 import { EngineError } from './wire/reply.js';
 
 /** Limits for one pipelined batch. */
-const batchKeys = 250;
-const batchBytes = 4 * 1_048_576;
+const maxBatchKeys = 250;
+const maxBatchBytes = 4 * 1_048_576;
 
 export interface RestoreContext {
   readonly link: EngineLink;
@@ -53,7 +53,7 @@ export class EngineRestore {
    */
   async run(replace: boolean): Promise<RestoreResult & { readonly replaced: number }> {
     const { link, clock, maxValueBytes, write } = this.#context;
-    const databases = (await usedDatabases(link)).filter(({ database }) => database < databaseCount);
+    const databases = (await listUsedDatabases(link)).filter(({ database }) => database < databaseCount);
     const replaced = databases.reduce((sum, { keys }) => sum + keys, 0);
     if (replaced > 0 && !replace)
       throw new DcacheError(
@@ -84,6 +84,7 @@ export class EngineRestore {
     };
   }
 
+  /** Rejects if the snapshot uses a database that the engine does not have. */
   async #checkDatabases(): Promise<void> {
     const entries = this.#snapshot.freeze();
     let highestDatabase = 0;
@@ -131,10 +132,12 @@ export class EngineRestore {
     try {
       for (const entry of entries) {
         if (!this.#slices.checkTimeLeft()) await this.#slices.next();
-        if (entry.collection ? entry.collection.size === 0 : databaseOf(entry.key) === 0) continue;
+        const isEmptyCollection = entry.collection?.size === 0;
+        const isDefaultDatabaseString = !entry.collection && databaseOf(entry.key) === 0;
+        if (isEmptyCollection || isDefaultDatabaseString) continue;
         const payload = await this.#dump(entry);
         bytes += payload.length;
-        if (batch.push([entry, payload]) === batchKeys || bytes >= batchBytes) await send();
+        if (batch.push([entry, payload]) === maxBatchKeys || bytes >= maxBatchBytes) await send();
       }
       await send();
     } finally {

@@ -5,6 +5,7 @@ import type { EngineLink } from './engine-link.js';
 import { EngineError } from './wire/reply.js';
 import { textFieldOf } from './wire/topology.js';
 
+/** The key counts of one database. `timedHashes` counts the hashes that have expiring fields. */
 type DatabaseCount = Pick<StoreStats, 'entries' | 'expiringEntries'> & { readonly timedHashes: number };
 
 const noEntries: DatabaseCount = { entries: 0, expiringEntries: 0, timedHashes: 0 };
@@ -57,7 +58,7 @@ export class EngineStats {
       // HELLO needs no permissions.
       const helloReplies = await Promise.all(primaries.map(({ read }) => read(['HELLO', '2'])));
       if (helloReplies.some((fields) => /^(replica|slave)$/.test(textFieldOf(fields, 'role'))))
-        void this.#link.client.search();
+        void this.#link.client.discover();
       const infoReplies = await Promise.all(primaries.map(({ read }) => read(['INFO'])));
       const sum = (name: string): number =>
         infoReplies.reduce<number>((total, text) => total + Number(fieldOf(String(text), name) ?? 0), 0);

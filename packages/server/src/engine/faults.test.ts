@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { faultOf } from './faults.js';
+import { classifyError } from './faults.js';
 import { MissingReplicasError } from './wire/client.js';
 import { EngineError, EngineLostError } from './wire/reply.js';
 
@@ -23,7 +23,7 @@ test('an error of the engine keeps its meaning, and only a request that was cert
     [new MissingReplicasError('1 of 2'), false, false, 'unknown-outcome'],
     [new Error('no response within 5000 ms'), false, false, 'unknown-outcome'],
   ] as const) {
-    const fault = faultOf(thrown, isRead);
+    const fault = classifyError(thrown, isRead);
     assert.deepEqual([fault.isTransient, fault.error.code], [isTransient, code], thrown.message);
   }
 });
@@ -32,7 +32,7 @@ test('an error does not contain the place in a script', () => {
   // Valkey 9 does not name the script.
   for (const place of [`${'0a'.repeat(20)}, on @user_script:2.`, 'on @user_script:2.'])
     assert.equal(
-      faultOf(new EngineError(`WRONGTYPE Operation against a key script: ${place}`), true).error.message,
+      classifyError(new EngineError(`WRONGTYPE Operation against a key script: ${place}`), true).error.message,
       'the engine rejected the request: WRONGTYPE Operation against a key',
     );
 });

@@ -4,7 +4,7 @@ import { EngineError, EngineLostError } from './wire/reply.js';
 
 /** Describes how an engine error affects a request. */
 export interface Fault {
-  /** True if the request definitely did not run, and a retry may succeed. */
+  /** True if a retry is safe and may succeed. It is safe for a read, and for a write that definitely did not run. */
   readonly isTransient: boolean;
   /** The error to return to the client if the request is not retried. */
   readonly error: DcacheError;
@@ -14,7 +14,7 @@ export interface Fault {
 const transientPattern = /^(LOADING|CLUSTERDOWN|MASTERDOWN|READONLY|TRYAGAIN|NOREPLICAS|MOVED|ASK)\b/;
 
 /** Classifies an error reply from the engine, or a connection failure. */
-export function faultOf(thrown: unknown, isRead: boolean): Fault {
+export function classifyError(thrown: unknown, isRead: boolean): Fault {
   if (thrown instanceof DcacheError) return { isTransient: false, error: thrown };
   const cause = thrown instanceof Error ? thrown : new Error(String(thrown));
   const fault = (isTransient: boolean, code: ConstructorParameters<typeof DcacheError>[0], text: string): Fault => ({

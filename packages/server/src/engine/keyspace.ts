@@ -6,10 +6,12 @@ import { textOf } from './wire/topology.js';
 export interface UsedDatabase {
   readonly primary: EnginePrimary;
   readonly database: number;
+  /** The number of keys. */
   readonly keys: number;
 }
 
-export async function usedDatabases(link: EngineLink): Promise<readonly UsedDatabase[]> {
+/** Asks every primary which of its databases contain keys. */
+export async function listUsedDatabases(link: EngineLink): Promise<readonly UsedDatabase[]> {
   const perPrimary = link.primaries().map(async (primary) => {
     const lines = textOf(await primary.read(['INFO', 'keyspace'])).matchAll(/^db(\d+):keys=([1-9]\d*)/gm);
     return [...lines].map(([, database, keys]) => ({ primary, database: Number(database), keys: Number(keys) }));
@@ -17,6 +19,7 @@ export async function usedDatabases(link: EngineLink): Promise<readonly UsedData
   return (await Promise.all(perPrimary)).flat();
 }
 
+/** Selects the RESP2 connection for backup and restore traffic, which is separate from client traffic. */
 export function bulkLane(database: number): LaneKind {
   return { database, version: 2, isBulk: true };
 }

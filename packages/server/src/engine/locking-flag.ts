@@ -6,6 +6,11 @@ const flag = 'allow-key-locking';
 /** Maximum number of cached digests. After an eviction, the client gets NOSCRIPT and resends the script. */
 const maxScripts = 1_000;
 
+const sha1HexLength = 40;
+/** Only this much of a script is searched for its `#!` line. */
+const maxShebangBytes = 1_024;
+
+/** Decodes a prefix of an argument. To compare it with a word, decode one extra byte so that longer text differs. */
 const textOf = (bytes: Uint8Array | undefined, maxBytes?: number): string =>
   bytes ? Buffer.from(bytes.subarray(0, maxBytes)).toString('latin1') : '';
 const sha1Of = (bytes: Uint8Array): string => createHash('sha1').update(bytes).digest('hex');
@@ -14,26 +19,28 @@ const sha1Of = (bytes: Uint8Array): string => createHash('sha1').update(bytes).d
  * Strips Upstash's `allow-key-locking` flag from scripts. It only enables an optimization, and Redis and Valkey reject
  * it. Clients keep using the digest of their original script.
  */
-export class LockingFlag {
+export class LockingFlagRewriter {
   /** Maps the client's digest to the digest of the modified script. */
   readonly #digests = new Map<string, Uint8Array>();
 
   /** Rewrites a command's script or digest for the engine. */
-  remove(name: string, args: Arguments): Arguments {
+  rewriteArguments(name: string, args: Arguments): Arguments {
     if (name === 'eval' || name === 'eval_ro') return args.map((arg, at) => (at === 1 ? this.#stripFlag(arg) : arg));
-    if (isLoad(name, args)) return args.map((arg, at) => (at === 2 ? this.#stripFlag(arg) : arg));
+    if (isScriptLoad(name, args)) return args.map((arg, at) => (at === 2 ? this.#stripFlag(arg) : arg));
     if (this.#digests.size === 0 || !(name === 'script' || name.startsWith('evalsha'))) return args;
-    const digestOf = (digest: Uint8Array): Uint8Array => this.#digests.get(textOf(digest, 41).toLowerCase()) ?? digest;
+    const digestOf = (digest: Uint8Array): Uint8Array =>
+      this.#digests.get(textOf(digest, sha1HexLength + 1).toLowerCase()) ?? digest;
     return args.map((arg, at) => (at === 1 || name === 'script' ? digestOf(arg) : arg));
   }
 
   /** Rewrites the engine's reply to use the client's digest. `args` are the client's original arguments. */
-  reply(name: string, args: Arguments, reply: RespReply): RespReply {
-    return isLoad(name, args) && reply instanceof Uint8Array ? Buffer.from(sha1Of(args[2]!)) : reply;
+  rewriteReply(name: string, args: Arguments, reply: RespReply): RespReply {
+    return isScriptLoad(name, args) && reply instanceof Uint8Array ? Buffer.from(sha1Of(args[2]!)) : reply;
   }
 
+  /** Removes the flag from the script's `#!` line, and remembers the new digest. */
   #stripFlag(script: Uint8Array): Uint8Array {
-    const line = /^#![^\r\n]*/.exec(textOf(script, 1_024))?.[0];
+    const line = /^#![^\r\n]*/.exec(textOf(script, maxShebangBytes))?.[0];
     if (!line?.includes(flag)) return script;
     const strippedLine = line.replace(/ flags=(\S*)/g, (_, flags: string) => {
       const others = flags.split(',').filter((name) => name !== flag);
@@ -46,6 +53,6 @@ export class LockingFlag {
   }
 }
 
-function isLoad(name: string, args: Arguments): boolean {
-  return name === 'script' && args.length === 3 && textOf(args[1], 5).toLowerCase() === 'load';
+function isScriptLoad(name: string, args: Arguments): boolean {
+  return name === 'script' && args.length === 3 && textOf(args[1], 'load'.length + 1).toLowerCase() === 'load';
 }

@@ -2,7 +2,8 @@ import { type Found, hasTypePrefix, splitTyped } from '@dcache/protocol/commands
 import { revisionOf } from './names.js';
 
 /**
- * Parses a stored media type. It is ignored unless its revision matches, because other clients update only the value.
+ * Parses a media type stored as `<revision> <flags> <content type>`. It is ignored unless its revision matches, because
+ * the engine's other clients update only the value.
  */
 export function parseStoredType(
   storedType: Uint8Array | null | undefined,

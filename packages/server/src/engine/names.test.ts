@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { slotOf } from '@dcache/redis';
-import { companionKey, digestOf, isCompanionKey, revisionFrom, revisionOf } from './names.js';
+import { companionKey, digestOf, isCompanionKey, revisionFromDigest, revisionOf } from './names.js';
 
 test('additional data of a key is in the same shard of the engine', () => {
   const text = (key: string): string => {
@@ -22,8 +22,8 @@ test('additional data of a key is in the same shard of the engine', () => {
 test('a revision and the beginning of a digest are the same number', () => {
   const revision = revisionOf(Buffer.from('hello'));
   assert.equal(digestOf(revision), 'aaf4c61ddcc5');
-  assert.equal(revisionFrom('aaf4c61ddcc5e8a2dabede0f3b482cd9aea9434d'), revision);
-  assert.equal(revisionFrom(''), 0);
+  assert.equal(revisionFromDigest('aaf4c61ddcc5e8a2dabede0f3b482cd9aea9434d'), revision);
+  assert.equal(revisionFromDigest(''), 0);
 });
 
 test("a client's key is not mistaken for a companion key because of its prefix", () => {

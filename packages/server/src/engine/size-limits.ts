@@ -3,6 +3,8 @@ import { type Limits, RespError } from '@dcache/protocol/commands';
 import type { Arguments, RespCommand } from '@dcache/redis';
 import { checkSize, keysIn, keywordOf } from '@dcache/redis';
 
+/** The default maximum size of a Redis string, 512 MiB. */
+const engineMaxValueBytes = 2 ** 29;
 const tooLong = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)';
 
 /** Appends ARGV[1] to the value at KEYS[1], unless the result would exceed the size limit in ARGV[2]. */
@@ -25,14 +27,16 @@ export function enforceLimits(command: RespCommand, args: Arguments, limits: Lim
   const { maxValueBytes } = limits;
   for (const key of keysIn(command, args) ?? []) checkSize(key, undefined, limits);
   for (const arg of args) checkSize(noBytes, arg, limits);
-  const endBytes =
-    name === 'setrange' && args[3]!.length > 0
-      ? Number(keywordOf(args[2])) + args[3]!.length
-      : name === 'setbit'
-        ? Math.floor(Number(keywordOf(args[2])) / 8) + 1
-        : 0;
+  const endBytes = writeEndOffset(name, args);
   // Beyond the engine's own maximum offset, let the engine report its error.
-  if (endBytes > maxValueBytes && endBytes < 2 ** 29) throw new RespError(tooLong);
+  if (endBytes > maxValueBytes && endBytes < engineMaxValueBytes) throw new RespError(tooLong);
   if (name !== 'append') return args;
   return [utf8('EVAL'), utf8(appendScript), utf8('1'), args[1]!, args[2]!, utf8(`${maxValueBytes}`)];
+}
+
+/** Returns the offset after the last byte that SETRANGE or SETBIT writes, or 0 for any other command. */
+function writeEndOffset(name: string, args: Arguments): number {
+  if (name === 'setrange' && args[3]!.length > 0) return Number(keywordOf(args[2])) + args[3]!.length;
+  if (name === 'setbit') return Math.floor(Number(keywordOf(args[2])) / 8) + 1;
+  return 0;
 }

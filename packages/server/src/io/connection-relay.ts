@@ -10,6 +10,7 @@ const windowBytes = 65_536;
 const ackBytes = 8_192;
 
 export interface RelayOptions extends RelayEvents {
+  /** Called when a peer connection has authenticated. */
   readonly onProven?: (() => void) | undefined;
 }
 
@@ -19,8 +20,11 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
   readonly #link: MainLink;
   readonly #socket: Socket;
   readonly #options: RelayOptions;
+  /** Total client bytes sent to the main thread. */
   #sentBytes = 0;
+  /** Client bytes that the main thread has not consumed yet. */
   #unacknowledgedBytes = 0;
+  /** Bytes written to the client since the last acknowledgment to the main thread. */
   #writtenBytes = 0;
   #hasEnded = false;
   /** If set, the relay outlives its socket, and the owner must call `close`. */
@@ -38,6 +42,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
     });
   }
 
+  /** Closes the main thread's end, after sending it the client's `last` bytes. */
   close(last?: Uint8Array): void {
     if (last) this.send(last);
     this.#link.send(['close', this.id]);
@@ -54,6 +59,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
     this.#link.sendBytes(this.id, bytes);
   }
 
+  /** Tells the main thread that a write in the client's pipeline has failed on this thread. */
   failPipeline(): void {
     this.#link.send(['failed', this.id]);
   }
@@ -66,7 +72,7 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
     this.#socket.write(bytes, () => this.#acknowledgeWritten(bytes.length));
   }
 
-  accepted(bytes: number): void {
+  onAcknowledged(bytes: number): void {
     this.#unacknowledgedBytes -= bytes;
     if (!this.isFull) this.#options.onDrain();
   }
@@ -83,16 +89,18 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
     else this.#socket.destroy();
   }
 
-  authenticated(): void {
+  onAuthenticated(): void {
     this.#options.onProven?.();
   }
 
-  plain(receivedBytes: number, state: PlainState): void {
+  onIdle(receivedBytes: number, state: PlainState): void {
+    // Ignore the notification if more input is already on its way to the main thread.
     if (receivedBytes === this.#sentBytes) this.#options.onIdle?.(state);
   }
 
   #acknowledgeWritten(bytes: number): void {
     this.#writtenBytes += bytes;
+    // After the end, acknowledge every byte, because the main thread is waiting for the output to be flushed.
     if (this.#writtenBytes < (this.#hasEnded ? 1 : ackBytes)) return;
     this.#link.send(['accepted', this.id, this.#writtenBytes]);
     this.#writtenBytes = 0;
@@ -100,7 +108,12 @@ export class ConnectionRelay implements RelayTarget, MainConnection {
 }
 
 /** Relays a connection to the main thread, which serves it from now on. */
-export function relay(link: MainLink, socket: Socket, protocol: RelayedProtocol, onProven?: () => void): void {
+export function relayToMainThread(
+  link: MainLink,
+  socket: Socket,
+  protocol: RelayedProtocol,
+  onProven?: () => void,
+): void {
   const connection = new ConnectionRelay(link, socket, protocol, {
     onDrain: () => socket.resume(),
     onEnd: () => void socket.end(),

@@ -22,7 +22,7 @@ export function createThreadHttpServer(options: HttpClientsOptions): HttpFastPat
     ...options,
     handler: cache,
     nowMs: () => state.nowMs,
-    // Never called, because `takes` excludes these requests.
+    // Never called, because `shouldServe` excludes these requests.
     pages: { page: mainThreadOnly },
     watches: { open: mainThreadOnly, leave: () => {} },
     internal: mainThreadOnly,
@@ -30,7 +30,7 @@ export function createThreadHttpServer(options: HttpClientsOptions): HttpFastPat
   return createFastPath(new HttpService(parts), {
     ...parts,
     views: (level) => cache.views(level),
-    takes: ({ target }) => !isInternalPath(target),
+    shouldServe: ({ target }) => !isInternalPath(target),
   });
 }
 

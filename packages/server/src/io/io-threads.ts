@@ -54,15 +54,15 @@ export class IoThreads implements ClientPort {
     const { port, settings } = options;
     this.#gate = new ReadGate(options.group.requests, options.clock);
     this.#state = SharedState.create(settings.ioThreads + 2);
-    this.#peerMux = makePort({ ...port, ...noClients, counts: this.#state.countsOf(settings.ioThreads + 1) });
+    this.#peerMux = makePort({ ...port, ...noClients, counts: this.#state.countersFor(settings.ioThreads + 1) });
     if (options.resp)
-      options.resp.onMainThreadRequired = (isOn) => {
-        this.#state.holdsCommands = isOn;
+      options.resp.onMainThreadRequired = (isRequired) => {
+        this.#state.holdsCommands = isRequired;
       };
   }
 
   get mainCounts(): PortOptions['counts'] {
-    return this.#state.countsOf(this.#options.settings.ioThreads);
+    return this.#state.countersFor(this.#options.settings.ioThreads);
   }
 
   /**
@@ -80,7 +80,7 @@ export class IoThreads implements ClientPort {
     return boundAddress;
   }
 
-  announce(): void {
+  logConfiguration(): void {
     const { settings, logger } = this.#options;
     const fields = { threads: settings.ioThreads, cores: availableParallelism() };
     logger.info(fields, 'started I/O threads for client connections');
@@ -103,6 +103,7 @@ export class IoThreads implements ClientPort {
   stats(): PortStats {
     const { ioThreads } = this.#options.settings;
     const serving = this.#addresses.length > 0 ? this.#threads.size : 0;
+    // List the main thread first, then the I/O threads.
     const slots = [ioThreads, ...Array(ioThreads).keys()];
     return {
       ...sumOfPorts([this.#peerMux.stats(), this.#pastCounts, ...[...this.#reports.values()].map(({ port }) => port)]),
@@ -168,7 +169,8 @@ export class IoThreads implements ClientPort {
         slot,
         state: this.#state.buffer,
         lease: group.leaseTable.memory,
-        // Any delay between the two clock readings makes leases appear shorter to the I/O thread, never longer.
+        // Any delay between the two clock readings makes leases appear shorter to the I/O thread, never longer. Use the
+        // best of three samples.
         originMs: Math.max(...[0, 1, 2].map(() => sharedMs() - clock.monotonicMs())),
         frequencies: metrics.frequencies.buffer,
         maxConnections: port.maxConnections,
@@ -219,6 +221,7 @@ export class IoThreads implements ClientPort {
     const markHasData = (): void => {
       this.#state.hasData = true;
     };
+    // A local read succeeds only once the node has data. If it fails, the next call tries again.
     group.requests.readStore({ level: 'local' }, markHasData).catch(() => {});
   }
 

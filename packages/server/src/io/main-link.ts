@@ -25,14 +25,14 @@ import { decodeOutcomes, writeNumbered } from './write-codec.js';
 /** The I/O thread's end of a connection or call that the main thread serves. */
 export interface RelayTarget extends RelayEnd {
   /** Called when a gRPC call has ended. `status` is undefined if it succeeded. */
-  finished?(status: CallStatus | undefined): void;
+  onFinished?(status: CallStatus | undefined): void;
   /** Called when the peer has authenticated. */
-  authenticated?(): void;
+  onAuthenticated?(): void;
   /** Called when the main thread has replied to all commands in the first `receivedBytes` and is idle. */
-  plain?(receivedBytes: number, state: PlainState): void;
+  onIdle?(receivedBytes: number, state: PlainState): void;
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly resolve: (result: unknown) => void;
   readonly reject: (error: Error) => void;
 }
@@ -52,7 +52,7 @@ export class MainLink {
   readonly #outbox: Outbox<ToMain>;
   readonly #targets = new Map<number, RelayTarget>();
   /** Pending writes, reads and barriers, keyed by request ID. */
-  readonly #pendingRequests = new Map<number, Waiting>();
+  readonly #pendingRequests = new Map<number, PendingRequest>();
   /** The encoded writes of the current event loop turn. */
   #writer: ByteWriter | undefined;
   /** The barrier shared by this turn's reads, its request ID, and the number of those reads. */
@@ -129,7 +129,9 @@ export class MainLink {
   }
 
   #awaitResponse<Result>(requestId: number): Promise<Result> {
-    return new Promise((resolve, reject) => this.#pendingRequests.set(requestId, { resolve, reject } as Waiting));
+    return new Promise((resolve, reject) =>
+      this.#pendingRequests.set(requestId, { resolve, reject } as PendingRequest),
+    );
   }
 
   #settle(requestId: number, outcome: unknown): void {
@@ -151,11 +153,11 @@ export class MainLink {
       this.#settle(requestId, new DcacheError(code, message, { statesOutcome: true })),
     readTooLarge: (requestId, bytes) => this.#settle(requestId, new ValuesTooLargeError(bytes)),
     data: (id, bytes) => this.#targets.get(id)?.receive(bytes),
-    accepted: (id, bytes) => this.#targets.get(id)?.accepted(bytes),
+    accepted: (id, bytes) => this.#targets.get(id)?.onAcknowledged(bytes),
     end: (id) => this.#targets.get(id)?.receiveEnd(),
     close: (id) => this.#targets.get(id)?.receiveClose(),
-    finished: (id, status) => this.#targets.get(id)?.finished?.(status),
-    authenticated: (id) => this.#targets.get(id)?.authenticated?.(),
-    plain: (id, receivedBytes, state) => this.#targets.get(id)?.plain?.(receivedBytes, state),
+    finished: (id, status) => this.#targets.get(id)?.onFinished?.(status),
+    authenticated: (id) => this.#targets.get(id)?.onAuthenticated?.(),
+    plain: (id, receivedBytes, state) => this.#targets.get(id)?.onIdle?.(receivedBytes, state),
   };
 }

@@ -22,7 +22,7 @@ export type RelayedProtocol = 'peer' | 'grpc' | 'http' | 'resp' | 'long';
 export interface RelayEnd {
   receive(bytes: Uint8Array): void;
   /** Called when the other side has consumed this many bytes, which frees space in the flow control window. */
-  accepted(bytes: number): void;
+  onAcknowledged(bytes: number): void;
   /** Called when the other side has finished sending. */
   receiveEnd(): void;
   /** Called when the other side has closed the connection, or its thread has exited. */
@@ -37,7 +37,7 @@ export type Handlers<Message extends readonly [string, ...unknown[]]> = {
 };
 
 /** Passes a message to its handler. */
-export function handle<Message extends readonly [string, ...unknown[]]>(
+export function dispatchMessage<Message extends readonly [string, ...unknown[]]>(
   handlers: Handlers<Message>,
   [type, ...rest]: Message,
 ): void {

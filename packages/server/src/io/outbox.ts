@@ -30,7 +30,10 @@ export class Outbox<Message> {
   }
 }
 
+/** A view is posted as it is if its buffer is at most this much larger. */
+const maxSlackBytes = 1_024;
+
 /** Copies a small view of a large buffer, because posting it to another thread would clone the whole buffer. */
 export function compact(bytes: Uint8Array): Uint8Array {
-  return bytes.buffer.byteLength <= bytes.byteLength + 1_024 ? bytes : new Uint8Array(bytes);
+  return bytes.buffer.byteLength <= bytes.byteLength + maxSlackBytes ? bytes : new Uint8Array(bytes);
 }

@@ -22,10 +22,13 @@ export class ReadGate {
     this.#clock = clock;
   }
 
-  /** Calls `done` once the store has all earlier writes. If `hasPassed` is false, the main thread must do the read. */
-  pass(reads: number, done: (hasPassed: boolean) => void): void {
+  /**
+   * Adds `readCount` reads to the batch, and calls `done` once the store has all earlier writes. If `hasPassed` is
+   * false, the barrier failed and the main thread must do the reads.
+   */
+  waitForBarrier(readCount: number, done: (hasPassed: boolean) => void): void {
     this.#waiters.push(done);
-    this.#readCount += reads;
+    this.#readCount += readCount;
     if (this.#batchSize.isMoreThan(this.#readCount))
       this.#cancelTimer ??= this.#clock.after(maxWaitMs, () => this.#flushBatch());
     else this.#flushBatch();

@@ -10,8 +10,8 @@ const windowBytes = 65_536;
 export class ThreadCall implements RelayEnd {
   readonly #call: RelayedCall | undefined;
   readonly #onEnd: () => void;
-  #unacceptedBytes = 0;
-  #acceptedBytes = 0;
+  #unacknowledgedBytes = 0;
+  #acknowledgedBytes = 0;
 
   /** `connection` is the same object for all calls of a client. `onEnd` is called once. */
   constructor(
@@ -27,19 +27,19 @@ export class ThreadCall implements RelayEnd {
   ) {
     const { run, send, onEnd, clock } = options;
     this.#onEnd = onEnd;
-    const getAcceptedBytes = (): number => this.#acceptedBytes;
+    const getAcknowledgedBytes = (): number => this.#acknowledgedBytes;
     this.#call = run(path, {
       headers,
       peer,
       connection,
       deadlineMs: clock.monotonicMs() + timeoutMs,
       get progress() {
-        return getAcceptedBytes();
+        return getAcknowledgedBytes();
       },
       send: (message) => {
         send(['data', id, compact(message)]);
-        this.#unacceptedBytes += message.length;
-        return this.#unacceptedBytes < windowBytes;
+        this.#unacknowledgedBytes += message.length;
+        return this.#unacknowledgedBytes < windowBytes;
       },
       end: (error) => {
         send(['finished', id, error && statusOf(error)]);
@@ -62,10 +62,10 @@ export class ThreadCall implements RelayEnd {
     this.#onEnd();
   }
 
-  accepted(bytes: number): void {
-    this.#acceptedBytes += bytes;
-    this.#unacceptedBytes -= bytes;
-    if (this.#unacceptedBytes < windowBytes) this.#call?.drained();
+  onAcknowledged(bytes: number): void {
+    this.#acknowledgedBytes += bytes;
+    this.#unacknowledgedBytes -= bytes;
+    if (this.#unacknowledgedBytes < windowBytes) this.#call?.drained();
   }
 }
 

@@ -67,7 +67,7 @@ export class RelayedSocket extends Duplex implements RelayEnd {
   }
 
   /** Handles an acknowledgment that bytes were written to the client's socket. */
-  accepted(bytes: number): void {
+  onAcknowledged(bytes: number): void {
     this.#refreshTimeout();
     this.#unacknowledgedOutputBytes -= bytes;
     if (this.#unacknowledgedOutputBytes > (this.#isFlushing ? 0 : windowBytes)) return;

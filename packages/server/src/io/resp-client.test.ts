@@ -24,7 +24,7 @@ const value: StoredValue = {
 const get = Buffer.from('*2\r\n$3\r\nGET\r\n$3\r\nkey\r\n');
 
 function threadWith(resources: ClientResources, clock: HandClock, onRelay: (id: number) => void): RespThread {
-  const plain = (target: RelayTarget): void => target.plain?.(0, { version: 2, canWrite: true });
+  const plain = (target: RelayTarget): void => target.onIdle?.(0, { version: 2, canWrite: true });
   let lastId = 0;
   const link = {
     open: (_: unknown, target: RelayTarget) => {
@@ -80,5 +80,5 @@ test('the main thread answers when clients that do not read use the memory of th
   await until('the main thread has the second command', () => relayed.length > 0);
   assert.deepEqual(relayed, [1]);
   for (const socket of stalled) socket.destroy();
-  await until('the memory is free', () => resources.answers.usedBytes === 0);
+  await until('the memory is free', () => resources.responses.usedBytes === 0);
 });

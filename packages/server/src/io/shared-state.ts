@@ -8,9 +8,9 @@ export function sharedMs(): number {
 }
 
 /** The buffer has a header with flags and times, followed by one cache line of counters per thread. */
-const headBytes = 64;
-const cellBytes = 64;
-const cellWords = cellBytes / 4;
+const headerBytes = 64;
+const slotBytes = 64;
+const slotWords = slotBytes / Int32Array.BYTES_PER_ELEMENT;
 /** Indexes of the header's 32-bit flags. */
 const Flag = { hasData: 0, holdsCommands: 1 } as const;
 /** Indexes of the header's 64-bit numbers. */
@@ -20,6 +20,11 @@ const slowFloorIndex = 3;
 /** The counters of each thread: all open connections, and those identified as clients. */
 export const Count = { open: 0, clients: 1 } as const;
 export type Count = (typeof Count)[keyof typeof Count];
+
+/** Returns the index of a slot's counter among the buffer's 32-bit words. */
+function wordIndexOf(slot: number, count: Count): number {
+  return (headerBytes + slot * slotBytes) / Int32Array.BYTES_PER_ELEMENT + count;
+}
 
 /** State that the main thread and the I/O threads keep in shared memory, so that they can read it without messaging. */
 export class SharedState {
@@ -34,7 +39,7 @@ export class SharedState {
   }
 
   static create(threads: number): SharedState {
-    return new SharedState(new SharedArrayBuffer(headBytes + threads * cellBytes));
+    return new SharedState(new SharedArrayBuffer(headerBytes + threads * slotBytes));
   }
 
   /** Whether this node has data that `local` reads may see. */
@@ -75,34 +80,34 @@ export class SharedState {
 
   /** Returns the connection count across all threads. */
   total(count: Count): number {
-    return this.countOf(0, count).total;
+    return this.counterFor(0, count).total;
   }
 
   /** Returns the connection count of the thread in `slot`. */
   at(slot: number, count: Count): number {
-    return Atomics.load(this.#words, (headBytes + slot * cellBytes) / 4 + count);
+    return Atomics.load(this.#words, wordIndexOf(slot, count));
   }
 
   /** Returns a counter that totals all threads, and applies changes to the slot `slot`. */
-  countOf(slot: number, count: Count): SharedCount {
+  counterFor(slot: number, count: Count): SharedCount {
     const words = this.#words;
     return {
-      change: (by) => void Atomics.add(words, (headBytes + slot * cellBytes) / 4 + count, by),
+      change: (by) => void Atomics.add(words, wordIndexOf(slot, count), by),
       get total() {
         let total = 0;
-        for (let at = headBytes / 4 + count; at < words.length; at += cellWords) total += Atomics.load(words, at);
+        for (let at = wordIndexOf(0, count); at < words.length; at += slotWords) total += Atomics.load(words, at);
         return total;
       },
     };
   }
 
   /** Returns the connection counters for the listener that owns `slot`. */
-  countsOf(slot: number): { readonly all: SharedCount; readonly clients: SharedCount } {
-    return { all: this.countOf(slot, Count.open), clients: this.countOf(slot, Count.clients) };
+  countersFor(slot: number): { readonly all: SharedCount; readonly clients: SharedCount } {
+    return { all: this.counterFor(slot, Count.open), clients: this.counterFor(slot, Count.clients) };
   }
 
   /** Resets the counters of a thread that has ended. */
   clear(slot: number): void {
-    for (const count of Object.values(Count)) Atomics.store(this.#words, (headBytes + slot * cellBytes) / 4 + count, 0);
+    for (const count of Object.values(Count)) Atomics.store(this.#words, wordIndexOf(slot, count), 0);
   }
 }

@@ -31,7 +31,10 @@ export interface ThreadCacheOptions {
   readonly clock: Clock;
 }
 
-/** An I/O thread's access to the cache. It reads the shared store directly, and sends writes to the main thread. */
+/**
+ * An I/O thread's access to the cache. It reads the shared store directly, and sends writes to the main thread. A
+ * lookup returns `ask` if the main thread must read that key.
+ */
 export class ThreadCache implements CommandHandler {
   readonly #options: ThreadCacheOptions;
   readonly #viewLeased: FindView;
@@ -151,6 +154,7 @@ export class ThreadCache implements CommandHandler {
   readonly #view: FindView = (key) => {
     const found = this.#options.reader.view(key);
     if (found === 'ask') return found;
+    // Let the main thread decide about an entry that may have expired.
     return unlessExpired(found, this.#maxLogTimeMs) ?? (found && 'ask');
   };
 }

@@ -9,8 +9,8 @@ import type { InputGuard } from '../security/input-guard.js';
 import { ValuesTooLargeError } from './main-link.js';
 import {
   type CallStart,
+  dispatchMessage,
   type Handlers,
-  handle,
   type RelayEnd,
   type RelayedClient,
   type ThreadReport,
@@ -81,7 +81,7 @@ export class ThreadHandle {
     );
     let failure: Error | undefined;
     this.#worker.on('message', (messages: readonly ToMain[]) => {
-      for (const message of messages) options.guard.run('client', () => handle(this.#handlers, message));
+      for (const message of messages) options.guard.run('client', () => dispatchMessage(this.#handlers, message));
     });
     this.#worker.on('error', (error) => {
       failure = error;
@@ -93,7 +93,7 @@ export class ThreadHandle {
     open: (id, client) => this.#open(id, client),
     call: (id, call) => this.#openCall(id, call),
     data: (id, bytes) => this.#updateTarget(id, (target) => this.#receive(target, bytes)),
-    accepted: (id, bytes) => this.#updateTarget(id, (target) => target.accepted(bytes)),
+    accepted: (id, bytes) => this.#updateTarget(id, (target) => target.onAcknowledged(bytes)),
     end: (id) => this.#targets.get(id)?.receiveEnd(),
     close: (id) => this.#targets.get(id)?.receiveClose(),
     failed: (id) => this.#updateTarget(id, (target) => respConnectionOf(target)?.failPipeline()),
@@ -112,12 +112,12 @@ export class ThreadHandle {
         );
     },
     barrier: (requestId, reads) =>
-      this.#options.gate.pass(reads, (hasPassed) => this.send(['barrierResult', requestId, hasPassed])),
+      this.#options.gate.waitForBarrier(reads, (hasPassed) => this.send(['barrierResult', requestId, hasPassed])),
     renew: () => this.#options.renewLease(),
     read: (...args) => void this.#read(...args),
     report: (report, wasRequested) => {
       this.#options.onReport(report);
-      this.#noteActive(report);
+      this.#recordClientActivity(report);
       // Ignore periodic reports here, because they may have been sent before the main thread asked.
       if (wasRequested) this.#reportCallbacks.shift()?.();
     },
@@ -160,7 +160,7 @@ export class ThreadHandle {
     this.#hasEnded = true;
     this.#options.sharing.close(this.#storePort);
     this.#storePort.close();
-    for (const socket of this.#targets.values()) socket.receiveClose();
+    for (const target of this.#targets.values()) target.receiveClose();
     for (const callback of this.#listenCallbacks.splice(0)) callback('the thread has exited');
     for (const callback of this.#reportCallbacks.splice(0)) callback();
   }
@@ -249,7 +249,8 @@ export class ThreadHandle {
     }
   }
 
-  #noteActive({ resp }: ThreadReport): void {
+  /** Updates the last command and activity time of the Redis clients that the I/O thread has served itself. */
+  #recordClientActivity({ resp }: ThreadReport): void {
     const nowMs = this.#options.clock.monotonicMs();
     for (const [id, command] of resp.active) {
       const client = respConnectionOf(this.#targets.get(id))?.client;

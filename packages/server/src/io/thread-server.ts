@@ -6,7 +6,7 @@ import type { Mux } from '@dcache/mux';
 import { defaultLimits, type Limits } from '@dcache/protocol/commands';
 import { RespThread } from '@dcache/redis/thread';
 import { SharedReader } from '@dcache/store';
-import { ClientResources, threadBytes } from '../api/client-resources.js';
+import { ClientResources, ioThreadBudgetBytes } from '../api/client-resources.js';
 import type { HttpFastPath } from '../api/http/fast-path.js';
 import { hostCheckFor } from '../api/http/origin.js';
 import { makePort } from '../api/port.js';
@@ -16,13 +16,13 @@ import { KeyFrequencies } from '../observe/key-frequencies.js';
 import { RequestMetrics } from '../observe/metrics-requests.js';
 import { ClientSecurity } from '../security/client-security.js';
 import { InputGuard } from '../security/input-guard.js';
-import { ConnectionRelay, relay } from './connection-relay.js';
+import { ConnectionRelay, relayToMainThread } from './connection-relay.js';
 import { createThreadGrpcServer } from './grpc-clients.js';
 import { createThreadHttpServer } from './http-clients.js';
 import { MainLink } from './main-link.js';
 import {
+  dispatchMessage,
   type Handlers,
-  handle,
   type RelayedProtocol,
   type ThreadReport,
   type ThreadStart,
@@ -72,7 +72,7 @@ export class ThreadServer {
     const limits: Limits = { ...defaultLimits, maxValueBytes: settings.maxValueBytes };
     const security = new ClientSecurity(settings, clock.wallMs());
     const { tokens, tls } = security;
-    const resources = new ClientResources({ maxBytes: threadBytes(settings), clock });
+    const resources = new ClientResources({ maxBytes: ioThreadBudgetBytes(settings), clock });
     const authorize = tokens?.check.bind(tokens);
     const context: ThreadContext = { link, cache, state, limits, metrics, resources, authorize, clock, logger };
     this.#resp = new RespThread({
@@ -80,7 +80,7 @@ export class ThreadServer {
       guard,
       relay: (socket, events) => new ConnectionRelay(link, socket, 'resp', events),
     });
-    const relayAs = (protocol: RelayedProtocol) => (socket: Socket) => relay(link, socket, protocol);
+    const relayAs = (protocol: RelayedProtocol) => (socket: Socket) => relayToMainThread(link, socket, protocol);
     this.#grpc = createThreadGrpcServer(context);
     this.#http = createThreadHttpServer({
       ...context,
@@ -93,7 +93,7 @@ export class ThreadServer {
       return start.relaysAll ? relayAs(protocol) : (socket: Socket) => localServer.accept(socket);
     };
     this.#mux = makePort({
-      peers: (socket, onProven) => relay(link, socket, 'peer', onProven),
+      peers: (socket, onProven) => relayToMainThread(link, socket, 'peer', onProven),
       grpc: handlerFor('grpc', this.#grpc),
       http: handlerFor('http', this.#http),
       resp: handlerFor('resp', this.#resp),
@@ -102,7 +102,7 @@ export class ThreadServer {
       guard,
       maxKeyBytes: limits.maxKeyBytes,
       maxConnections: start.maxConnections,
-      counts: state.countsOf(slot),
+      counts: state.countersFor(slot),
       logger,
     });
     this.#handlers = this.#createHandlers(security);
@@ -112,7 +112,7 @@ export class ThreadServer {
 
   /** Handles a message from the main thread. */
   receive(message: ToThread): void {
-    this.#guard.run('client', () => handle(this.#handlers, message));
+    this.#guard.run('client', () => dispatchMessage(this.#handlers, message));
   }
 
   #createCache(start: ThreadStart, clock: Clock): ThreadCache {

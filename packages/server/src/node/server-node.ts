@@ -362,7 +362,7 @@ export class ServerNode {
       const bind = formatAddress(serfRpc.host, serfRpc.port);
       this.#serfRpc = await startAgentRpc(serf, { bind, ...(authKey === undefined ? {} : { authKey }) });
     }
-    this.apiServer.announce();
+    this.apiServer.logConfiguration();
     // Gossip picks one of this machine's addresses, and may correct it after first contacting another node.
     const rpcAddr = (): string => this.apiServer.addressOf(port, serf.localMember().address);
     serf.on('member-update', () => this.member.localNode.changeAddress(rpcAddr()));

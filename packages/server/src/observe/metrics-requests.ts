@@ -134,7 +134,7 @@ export class RequestMetrics {
   }
 
   /** Returns the series for a protocol and verb, creating it if necessary. Protocol servers keep the result. */
-  of(protocol: string, verb: string): RequestSeries {
+  seriesFor(protocol: string, verb: string): RequestSeries {
     let series = this.#series.find((series) => series.protocol === protocol && series.verb === verb);
     if (!series) {
       series = new RequestSeries(protocol, verb);
@@ -147,7 +147,7 @@ export class RequestMetrics {
    * Call this when a request has been answered. `startMs` is from `performance.now()`. `details` is for the debug log,
    * the slow log and tracing.
    */
-  done(
+  recordRequest(
     series: RequestSeries,
     startMs: number,
     details: RequestDetails = {},
@@ -181,8 +181,10 @@ export class RequestMetrics {
     return this.#debug !== undefined || this.#tracing?.isOn === true;
   }
 
-  /** Like `done`, for several requests that started and were answered together. `key` is any one of their keys. */
-  doneTogether(series: RequestSeries, startMs: number, count: number, key: Uint8Array): void {
+  /**
+   * Like `recordRequest`, for several requests that started and were answered together. `key` is any one of their keys.
+   */
+  recordBatch(series: RequestSeries, startMs: number, count: number, key: Uint8Array): void {
     const ms = performance.now() - startMs;
     series.observe(ms / 1_000, count);
     if (this.frequencies.isOn) this.#countKey(series, key);
@@ -243,7 +245,7 @@ export class RequestMetrics {
   /** Adds the counts of another instance. */
   add(counts: RequestCounts): void {
     for (const { protocol, verb, counts: bucketCounts, count, sumSeconds } of counts.series) {
-      const series = this.of(protocol, verb);
+      const series = this.seriesFor(protocol, verb);
       for (const [at, number] of bucketCounts.entries()) series.counts[at]! += number;
       series.count += count;
       series.sumSeconds += sumSeconds;

@@ -27,8 +27,8 @@ function samples(text: string): Map<string, number> {
 
 test('durations become cumulative buckets by protocol and verb, with their sum and count', async () => {
   const metrics = requestMetrics();
-  const series = metrics.of('http', 'get');
-  assert.equal(metrics.of('http', 'get'), series);
+  const series = metrics.seriesFor('http', 'get');
+  assert.equal(metrics.seriesFor('http', 'get'), series);
   for (const seconds of [0.00002, 0.0001, 0.2, 60]) series.observe(seconds);
   const text = await metricsText(requestFamilies(metrics));
   const found = samples(text);
@@ -49,9 +49,9 @@ test('durations become cumulative buckets by protocol and verb, with their sum a
 
 test('errors are counted by code, hits and misses separately, and labels are escaped', async () => {
   const metrics = requestMetrics();
-  const series = metrics.of('grpc', 'set');
-  metrics.done(series, performance.now(), { key: utf8('k'), error: new DcacheError('busy', 'later') });
-  metrics.done(series, performance.now());
+  const series = metrics.seriesFor('grpc', 'set');
+  metrics.recordRequest(series, performance.now(), { key: utf8('k'), error: new DcacheError('busy', 'later') });
+  metrics.recordRequest(series, performance.now());
   metrics.observeRead(true);
   metrics.observeRead(true);
   metrics.observeRead(false);

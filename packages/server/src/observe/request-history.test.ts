@@ -11,14 +11,14 @@ test('the history has the counters of the last hour, and ends when it is closed'
   const metrics = new RequestMetrics(new SlowLog(0, clock, silentLogger));
   const history = new RequestHistory(metrics, clock);
   history.start();
-  metrics.of('http', 'get').observe(0.5, 3);
+  metrics.seriesFor('http', 'get').observe(0.5, 3);
   metrics.addRedisCommands([
     { name: 'mget', kind: 'read' },
     { name: 'ping', kind: 'session' },
   ]);
-  metrics.of('resp', 'ping').observe(8);
-  metrics.of('resp', 'mget').observe(0.25);
-  metrics.of('http', 'set').observe(1, 2);
+  metrics.seriesFor('resp', 'ping').observe(8);
+  metrics.seriesFor('resp', 'mget').observe(0.25);
+  metrics.seriesFor('http', 'set').observe(1, 2);
   metrics.observeRead(true);
   clock.pass(5_000);
   const [first, second] = history.samples;

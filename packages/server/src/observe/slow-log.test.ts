@@ -72,10 +72,10 @@ test('an old burst of slow requests does not hide newer requests', () => {
   const { log, clock } = slowLog(0);
   const metrics = new RequestMetrics(log);
   new RequestHistory(metrics, clock).start();
-  const series = metrics.of('http', 'get');
-  for (let i = 0; i < 20; i++) metrics.done(series, 0, {}, 900);
+  const series = metrics.seriesFor('http', 'get');
+  for (let i = 0; i < 20; i++) metrics.recordRequest(series, 0, {}, 900);
   for (let minute = 0; minute < 11; minute++) clock.pass(60_000);
-  metrics.done(series, 0, {}, 50);
+  metrics.recordRequest(series, 0, {}, 50);
   assert.deepEqual(
     log.slowest().map(({ ms }) => ms),
     [50],

@@ -45,12 +45,12 @@ async function traced(): Promise<RequestMetrics> {
 
 test('without a provider there are no spans, and a provider that is registered later receives them', async () => {
   const metrics = await traced();
-  const series = metrics.of('http', 'get');
-  metrics.done(series, performance.now());
+  const series = metrics.seriesFor('http', 'get');
+  metrics.recordRequest(series, performance.now());
   const told: Told[] = [];
   trace.setGlobalTracerProvider(provider(told));
   assert.deepEqual([...told], []);
-  metrics.done(series, performance.now() - 50, { headers: {} });
+  metrics.recordRequest(series, performance.now() - 50, { headers: {} });
   assert.equal(told.length, 1);
   assert.equal(told[0]!.name, 'http get');
   assert.ok(told[0]!.endMs! - Number(told[0]!.options?.startTime) >= 50, 'it has the times of the request');
@@ -62,7 +62,10 @@ test('a failed request gives a span with an error, and gRPC metadata is read lik
   const told: Told[] = [];
   trace.setGlobalTracerProvider(provider(told));
   const headers = { getMap: () => ({ traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }) };
-  metrics.done(metrics.of('grpc', 'set'), performance.now(), { headers, error: new DcacheError('busy', 'later') });
+  metrics.recordRequest(metrics.seriesFor('grpc', 'set'), performance.now(), {
+    headers,
+    error: new DcacheError('busy', 'later'),
+  });
   assert.deepEqual(
     told.map(({ name, status }) => [name, status]),
     [['grpc set', SpanStatusCode.ERROR]],
@@ -78,7 +81,7 @@ test('a provider that an earlier version of the package has registered receives 
   const own = shared[name]!;
   shared[name] = { ...own, version: '1.0.0' };
   try {
-    metrics.done(metrics.of('http', 'get'), performance.now(), { headers: {} });
+    metrics.recordRequest(metrics.seriesFor('http', 'get'), performance.now(), { headers: {} });
   } finally {
     shared[name] = own;
   }

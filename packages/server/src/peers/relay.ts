@@ -11,7 +11,7 @@ const maxWaitingBytes = 4_194_304;
 const maxFrameBytes = 1_048_576;
 /** The estimated size of a message's framing. */
 const messageOverheadBytes = 16;
-/** How long `ask` waits for all nodes to respond, in milliseconds. */
+/** How long `queryAll` waits for all nodes to respond, in milliseconds. */
 const broadcastTimeoutMs = 1_000;
 /** The timeout for a query to a single node, in milliseconds. */
 const singleTimeoutMs = 250;
@@ -61,7 +61,7 @@ export class Relay {
   readonly links: RelayLinks = {
     others: () => this.#peers.others(),
     send: (to, message) => this.#sendFrame(to, encodeRelayMessages([message])) === 'sent',
-    ask: async (to, parts) => {
+    query: async (to, parts) => {
       const [response] = await this.#runQuery(parts, singleTimeoutMs, (frame) => {
         this.#sendOrWait(to, frame);
         return 1;
@@ -86,7 +86,7 @@ export class Relay {
   }
 
   /** Queries all reachable nodes, and returns the responses that arrive before the timeout. */
-  ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
+  queryAll(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
     this.#flush();
     const others = this.#peers.others();
     return this.#runQuery(
@@ -101,7 +101,7 @@ export class Relay {
     parts: readonly Uint8Array[],
     maxMs: number,
     send: (frame: Uint8Array) => number,
-  ): ReturnType<Relay['ask']> {
+  ): ReturnType<Relay['queryAll']> {
     const id = ++this.#lastQueryId;
     const frame = encodeRelayMessages([{ topic: RelayTopic.ask, parts: [encodeVarint(id), ...parts] }]);
     return new Promise((resolve) => {

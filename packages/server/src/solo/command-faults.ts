@@ -48,26 +48,27 @@ export class CommandFaults {
   /** Discards the planned faults, and lets delayed commands run. */
   clear(): void {
     this.#pendingFaults = [];
-    for (const end of this.#delays) end();
+    for (const release of this.#delays) release();
   }
 
-  /** Runs a command, unless a fault is due. `end` disconnects the client. */
-  run(name: string, run: () => RespReply | Promise<RespReply>, end: () => void): RespReply | Promise<RespReply> {
+  /** Runs a command, unless a fault is due. `disconnect` disconnects the client. */
+  run(name: string, run: () => RespReply | Promise<RespReply>, disconnect: () => void): RespReply | Promise<RespReply> {
     const next = this.#pendingFaults.find(({ command }) => command === undefined || command === name);
     if (!next) return run();
     if (--next.remaining === 0) this.#pendingFaults.splice(this.#pendingFaults.indexOf(next), 1);
     const { fault } = next;
     if (fault.kind === 'error') throw new RespError(fault.message);
     if (fault.kind === 'delay') return this.#delay(fault.ms).then(run);
-    end();
+    disconnect();
+    // The client is gone, so the command never gets a reply.
     return new Promise(() => {});
   }
 
   async #delay(ms: number): Promise<void> {
     const abortController = new AbortController();
-    const end = (): void => abortController.abort();
-    this.#delays.add(end);
+    const release = (): void => abortController.abort();
+    this.#delays.add(release);
     await pause(this.#clock, ms, abortController.signal);
-    this.#delays.delete(end);
+    this.#delays.delete(release);
   }
 }

@@ -16,7 +16,7 @@ const saveIntervalMs = 1_000;
 export class DataFile {
   readonly #path: string;
   readonly #cache: SoloCache;
-  readonly #stop: () => void;
+  readonly #stopSaveTimer: () => void;
   #savedRevision: number;
   #saving: Promise<void> = Promise.resolve();
 
@@ -24,7 +24,8 @@ export class DataFile {
     this.#path = path;
     this.#cache = cache;
     this.#savedRevision = cache.revision;
-    this.#stop = clock.every(saveIntervalMs, () => void this.#save().catch(() => {}));
+    // A failed save is retried at the next interval, and `close` reports a failure that persists.
+    this.#stopSaveTimer = clock.every(saveIntervalMs, () => void this.#save().catch(() => {}));
   }
 
   /** Loads the file if it exists. Rejects with an error that names the file if it cannot be read or written. */
@@ -45,7 +46,7 @@ export class DataFile {
 
   /** Saves the last changes. Rejects with an error that names the file. */
   async close(): Promise<void> {
-    this.#stop();
+    this.#stopSaveTimer();
     await this.#save();
   }
 

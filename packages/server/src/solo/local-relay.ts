@@ -8,6 +8,7 @@ export class LocalRelay implements RespRelay {
   onQuery: RespRelay['onQuery'] = () => [];
   readonly links: RelayLinks;
 
+  /** Adds this relay to `relays`, which all nodes share. A node's ID is its position in that set. */
   constructor(relays: Set<LocalRelay>) {
     this.#relays = relays;
     const id = relays.add(this).size - 1;
@@ -17,7 +18,7 @@ export class LocalRelay implements RespRelay {
         [...relays][to]!.onMessage(message, id);
         return true;
       },
-      ask: async (to, parts) => [...relays][to]!.onQuery(parts, id),
+      query: async (to, parts) => [...relays][to]!.onQuery(parts, id),
       onChange: () => {},
     };
   }
@@ -26,11 +27,13 @@ export class LocalRelay implements RespRelay {
     for (const other of this.#relays) if (other !== this) setImmediate(() => other.onMessage(message));
   }
 
+  /** Resolves once the messages sent so far have been delivered. Returns undefined if there are no other nodes. */
   confirm(): Promise<void> | undefined {
     return this.#relays.size > 1 ? new Promise((resolve) => setImmediate(resolve)) : undefined;
   }
 
-  async ask(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
+  /** Sends a query to all other nodes, and returns their replies. */
+  async queryAll(parts: readonly Uint8Array[]): Promise<readonly (readonly Uint8Array[])[]> {
     return [...this.#relays].filter((other) => other !== this).map((other) => other.onQuery(parts));
   }
 }

@@ -14,10 +14,11 @@ const maxDelayMs = 2 ** 30;
 export class MovingClock implements Clock {
   readonly #clock: Clock;
   readonly #timers = new Set<Timer>();
+  /** The total time that `advance` has skipped. */
   #aheadMs = 0;
   /** The part of `#aheadMs` that `rewind` has removed from the wall clock. */
   #rewoundMs = 0;
-  #cancelNext: (() => void) | undefined;
+  #cancelRealTimer: (() => void) | undefined;
 
   constructor(clock: Clock = systemClock) {
     this.#clock = clock;
@@ -42,7 +43,7 @@ export class MovingClock implements Clock {
   /** Advances the clock, stopping at each timer that falls due to run it. */
   advance(ms: number): void {
     const endMs = this.monotonicMs() + ms;
-    for (let next = this.#next(); next && next.dueMs <= endMs; next = this.#next()) {
+    for (let next = this.#earliestTimer(); next && next.dueMs <= endMs; next = this.#earliestTimer()) {
       this.#aheadMs += Math.max(0, next.dueMs - this.monotonicMs());
       this.#fire(next, endMs);
     }
@@ -58,7 +59,7 @@ export class MovingClock implements Clock {
   /** Cancels all timers. */
   stop(): void {
     this.#timers.clear();
-    this.#cancelNext?.();
+    this.#cancelRealTimer?.();
   }
 
   #add(timer: Timer): () => void {
@@ -67,7 +68,7 @@ export class MovingClock implements Clock {
     return () => void this.#timers.delete(timer);
   }
 
-  #next(): Timer | undefined {
+  #earliestTimer(): Timer | undefined {
     let first: Timer | undefined;
     for (const timer of this.#timers) if (!first || timer.dueMs < first.dueMs) first = timer;
     return first;
@@ -84,14 +85,19 @@ export class MovingClock implements Clock {
     timer.run();
   }
 
+  /** Sets the single real timer to fire when the earliest timer is due. */
   #schedule(): void {
-    this.#cancelNext?.();
-    const next = this.#next();
+    this.#cancelRealTimer?.();
+    const next = this.#earliestTimer();
     if (!next) return;
-    this.#cancelNext = this.#clock.after(Math.min(maxDelayMs, Math.max(0, next.dueMs - this.monotonicMs())), () => {
-      const nowMs = this.monotonicMs();
-      for (let due = this.#next(); due && due.dueMs <= nowMs; due = this.#next()) this.#fire(due, nowMs);
-      this.#schedule();
-    });
+    this.#cancelRealTimer = this.#clock.after(
+      Math.min(maxDelayMs, Math.max(0, next.dueMs - this.monotonicMs())),
+      () => {
+        const nowMs = this.monotonicMs();
+        for (let due = this.#earliestTimer(); due && due.dueMs <= nowMs; due = this.#earliestTimer())
+          this.#fire(due, nowMs);
+        this.#schedule();
+      },
+    );
   }
 }

@@ -35,6 +35,8 @@ const knownOptions: Known<RedisOptions> = {
   keepsAlive: true,
 };
 
+const defaultMaxBytes = 1_073_741_824;
+
 interface SoloContext {
   readonly nodes: readonly SoloNode[];
   readonly apis: readonly ClientApis[];
@@ -44,6 +46,7 @@ interface SoloContext {
   readonly file: DataFile | undefined;
 }
 
+/** The test server. Its nodes share one unreplicated cache. `TestRedis` documents the methods. */
 class SoloRedis implements TestRedis {
   readonly #context: SoloContext;
   #stopped: Promise<void> | undefined;
@@ -69,7 +72,7 @@ class SoloRedis implements TestRedis {
   }
 
   async advance(time: string | number): Promise<void> {
-    const ms = timeMs(time);
+    const ms = parseTimeMs(time);
     await this.#settle();
     this.#context.clock.advance(ms);
     await this.#settle();
@@ -95,18 +98,18 @@ class SoloRedis implements TestRedis {
 
   fail(error: string, options?: FaultOptions): void {
     if (!error) throw new ArgumentError("fail() requires a Redis error, for example 'OOM'");
-    this.#plan({ kind: 'error', message: error }, options);
+    this.#injectFault({ kind: 'error', message: error }, options);
   }
 
   delay(time: string | number, options?: FaultOptions): void {
-    this.#plan({ kind: 'delay', ms: timeMs(time) }, options);
+    this.#injectFault({ kind: 'delay', ms: parseTimeMs(time) }, options);
   }
 
   disconnect(options?: FaultOptions): void {
-    this.#plan({ kind: 'disconnect' }, options);
+    this.#injectFault({ kind: 'disconnect' }, options);
   }
 
-  #plan(fault: CommandFault, options: FaultOptions = {}): void {
+  #injectFault(fault: CommandFault, options: FaultOptions = {}): void {
     warnOfUnknownOptions('a startRedis fault', options, { count: true, command: true });
     const { count = 1, command } = options;
     if (!Number.isSafeInteger(count) || count < 1)
@@ -134,7 +137,7 @@ class SoloRedis implements TestRedis {
 type Accept = (socket: Socket) => void;
 
 /** Returns the handler for new connections. Most tests need only Redis, so protocol detection is loaded on demand. */
-async function connectionHandlerOf({ protocols }: ClientApis): Promise<Accept> {
+async function loadConnectionHandler({ protocols }: ClientApis): Promise<Accept> {
   if (!protocols.http && !protocols.grpc) return protocols.resp!;
   return (await import('../api/port.js')).createHostClientRouter(protocols, defaultLimits.maxKeyBytes);
 }
@@ -192,7 +195,7 @@ class SoloNode implements RedisNode {
         const why = isTaken ? 'the port is already in use; choose another port, or 0 for any free port' : error.message;
         reject(
           new StartError(
-            error.code === 'EADDRINUSE' ? 'address-in-use' : 'bind-failed',
+            isTaken ? 'address-in-use' : 'bind-failed',
             `cannot listen on ${formatAddress(this.host, this.#port)}: ${why}`,
             { cause: error },
           ),
@@ -236,7 +239,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
     }));
   const leader = (): SoloNode | undefined => nodes.find(({ isRunning }) => isRunning);
   const eviction = maxBytes === undefined ? 'none' : 'sieve';
-  const cache = new SoloCache({ maxBytes: maxBytes ?? 1_073_741_824, eviction }, clock, servers);
+  const cache = new SoloCache({ maxBytes: maxBytes ?? defaultMaxBytes, eviction }, clock, servers);
   const apis: ClientApis[] = [];
   const faults = new CommandFaults(clock);
   const relays = new Set<LocalRelay>();
@@ -245,7 +248,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
       throw new DcacheError('unauthenticated', 'the password is wrong');
   };
   const file = options.file === undefined ? undefined : await DataFile.open(options.file, cache, clock);
-  const isAlive = (name: string): boolean => nodes[Number(name.slice(4)) - 1]?.isRunning ?? false;
+  const isAlive = (name: string): boolean => nodes[Number(name.slice('node'.length)) - 1]?.isRunning ?? false;
   try {
     for (let at = 0; at < count; at++) {
       // Create the node first, because the Redis server asks for its status while the other protocols are still
@@ -261,7 +264,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
         resp: { faults, relay: new LocalRelay(relays), isAlive, firstClientId: at * 2 ** 32 + 1 },
       });
       apis.push(api);
-      accept = await connectionHandlerOf(api);
+      accept = await loadConnectionHandler(api);
     }
     for (const node of nodes) await node.start();
   } catch (error) {
@@ -274,7 +277,7 @@ export async function startRedis(options: RedisOptions = {}): Promise<TestRedis>
 }
 
 /** Parses a duration. A number means milliseconds. A string without a unit gets a warning, as it may mean seconds. */
-function timeMs(time: string | number): number {
+function parseTimeMs(time: string | number): number {
   const warning = typeof time === 'string' && missingUnitWarning('time', time, 10_000);
   if (warning) process.emitWarning(warning);
   return parseDuration(String(time), 'time');

@@ -23,6 +23,7 @@ import { ChangeFeed } from '../watch/change-feed.js';
 
 /** Interval at which expired entries are removed, in milliseconds. */
 const expiryIntervalMs = 100;
+/** Size of the buffer of recent changes, from which watches resume. */
 const watchBytes = 1_048_576;
 
 /**
@@ -161,6 +162,7 @@ export class SoloCache implements RespCache, RequestTarget {
 
   readonly #view: FindView = (key) => viewIn(this.store, key, this.#nowMs);
 
+  /** Applies commands as one log entry. An entry without commands only advances time, which expires keys. */
   #apply(...commands: readonly Command[]): Reply {
     return this.#applyAt(Math.floor(this.nowMs()), commands);
   }
@@ -180,7 +182,7 @@ export class SoloCache implements RespCache, RequestTarget {
   }
 }
 
-/** The seed is fixed, so that a scan can continue after a restart with a data file. */
+/** Creates the state machine. Its seed is fixed, so that a scan can continue after a restart with a data file. */
 function newMachine(bounds: Bounds): CacheStateMachine {
   return new CacheStateMachine({ ...bounds, seed: 0, evictionVersion: latestEvictionVersion });
 }

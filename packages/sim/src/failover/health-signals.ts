@@ -1,5 +1,5 @@
 import { utf8 } from '@dcache/base';
-import { faultOf } from '@dcache/client/simulation';
+import { findClusterFault } from '@dcache/client/simulation';
 import { ReadLevel } from '@dcache/protocol';
 import { RedisClient } from '../platform/redis-client.js';
 import { Violation } from '../violation.js';
@@ -55,7 +55,7 @@ export async function checkSignals(site: Site): Promise<void> {
 /** Whether `dcache-client status` would exit with 0. */
 function statusSucceeds({ running }: Site): boolean {
   const views = running.map(({ status }) => status);
-  return faultOf(views[0]?.servers ?? [], views) === undefined;
+  return findClusterFault(views[0]?.servers ?? [], views) === undefined;
 }
 
 /** Returns a function that reads the readiness probe, and sends a PING and a read. Their results arrive later. */

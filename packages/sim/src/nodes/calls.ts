@@ -1,4 +1,4 @@
-import { AttemptError, type ServerLink, type Servers, stopped, toFailure } from '@dcache/client/simulation';
+import { AttemptError, cancellationError, type ServerLink, type Servers, toFailure } from '@dcache/client/simulation';
 import type { GrpcMethod } from '@dcache/protocol';
 import type { VirtualProcess } from '../platform/process.js';
 import type { NodeCalls, SimulatedNode } from '../platform/simulated-node.js';
@@ -124,7 +124,7 @@ export class ClientCalls implements Servers {
     const address = addressOf(member.id);
     const failed = (error: ServiceError, signal: AbortSignal | undefined): AttemptError =>
       signal?.aborted || this.isClosed
-        ? new AttemptError({ kind: 'unknown', isLinkDown: false, error: stopped(signal) })
+        ? new AttemptError({ kind: 'unknown', isLinkDown: false, error: cancellationError(signal) })
         : new AttemptError(toFailure(error, address));
     const duplexStream: ServerLink['duplexStream'] = (method, signal, begin) =>
       new Promise((resolve, reject) => {

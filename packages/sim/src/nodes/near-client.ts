@@ -90,7 +90,7 @@ export class NearClient {
     const { history, scheduler } = this.#world;
     const { near } = this.#reads;
     // Uses the methods that `get` and `getEntry` use.
-    const held = this.#isLease && scheduler.chance(0.5) ? near.answer(key) : near.view(key);
+    const held = this.#isLease && scheduler.chance(0.5) ? near.getValue(key) : near.view(key);
     if (held && !this.#isLease) return this.#checkLag(key, (held as EntryView).revision);
     const operation = history.invoke(this.#name, key, [{ f: 'get', key }]);
     try {
@@ -110,7 +110,7 @@ export class NearClient {
     const asked: CacheAction = [{ f: 'set', key, value: textOf(Buffer.from(value)) }];
     const set = { type: CommandType.set, key: bytes, value: Buffer.from(value), ttlMs: 0, flags: 0 } as const;
     const operation = history.invoke(this.#name, key, asked);
-    const done = this.#reads.near.write([bytes]);
+    const done = this.#reads.near.beginWrite([bytes]);
     try {
       const { type, revision } = await this.#calls.ask(
         () => this.#calls.any(),

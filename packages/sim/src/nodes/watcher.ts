@@ -1,4 +1,4 @@
-import { ClientError, type Servers, watchNews } from '@dcache/client/simulation';
+import { ClientError, type Servers, watchUpdates } from '@dcache/client/simulation';
 import type { WatchedNews, WatchFilter } from '@dcache/protocol';
 import { isBefore, type Position, parsePosition } from 'dcache/simulation';
 import type { VirtualProcess } from '../platform/process.js';
@@ -56,7 +56,7 @@ export class Watcher {
 
   async #watch(servers: Servers, process: VirtualProcess, read: ReadRevisions, signal: AbortSignal): Promise<void> {
     let { position, held } = this.#kept;
-    for await (const news of watchNews(servers, this.#filter, position, signal, process.clock)) {
+    for await (const news of watchUpdates(servers, this.#filter, position, signal, process.clock)) {
       this.#check(positionOf(position), news);
       if (position === '' || news.isCompacted) held = await this.#read(read);
       if (process.isEnded) return;

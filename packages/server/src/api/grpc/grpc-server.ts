@@ -1,7 +1,7 @@
 import { GrpcServer, type GrpcServerOptions } from '@dcache/grpc';
 import { cacheServiceV1, keepByteOrderMarks } from '@dcache/protocol';
 import { valueLimitName } from '@dcache/protocol/commands';
-import { checkTokens, isReadOnlyCall } from '../access.js';
+import { createTokenCheck, isReadOnlyCall } from '../access.js';
 import type { ApiOptions } from '../api-options.js';
 import { withErrorTrailers } from './failure.js';
 
@@ -18,8 +18,8 @@ export function createGrpcServer(
     // Leave room for the key and framing, so that a slightly oversized value gets dcache's own error.
     maxMessageBytes: limits.maxValueBytes + limits.maxKeyBytes + 65_536,
     maxCalls,
-    ...(resources ? { requests: resources.requests, answers: resources.answers } : {}),
-    ...(authorize ? { authorize: checkTokens(authorize) } : {}),
+    ...(resources ? { requests: resources.requests, answers: resources.responses } : {}),
+    ...(authorize ? { authorize: createTokenCheck(authorize) } : {}),
     onFailure: (error, path) => {
       // A client splits a batch that is too large, so no value is lost.
       if (error.fault === 'too-large' && path !== cacheServiceV1.batch.path)

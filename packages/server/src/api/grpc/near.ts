@@ -12,10 +12,12 @@ import {
 } from '@dcache/protocol';
 import type { NearCache } from '../../near/near-cache.js';
 import type { NearCaches } from '../../near/near-caches.js';
-import { type Run, toServiceError } from './unary.js';
+import { toServiceError, type UnaryHandler } from './unary.js';
 
 type GetNear =
-  (typeof cacheServiceV1)['getNear'] extends GrpcMethod<infer Request, infer Response> ? Run<Request, Response> : never;
+  (typeof cacheServiceV1)['getNear'] extends GrpcMethod<infer Request, infer Response>
+    ? UnaryHandler<Request, Response>
+    : never;
 
 /** Maximum number of unread messages. The near cache of a client that exceeds it is closed. */
 const maxUnread = 1_000;

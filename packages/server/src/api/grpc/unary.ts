@@ -23,17 +23,17 @@ export interface CallContext {
 }
 
 /** Handles a call. */
-export type Run<Request, Response> = (request: Request, call: CallContext) => Promise<Response>;
+export type UnaryHandler<Request, Response> = (request: Request, call: CallContext) => Promise<Response>;
 
 /** The handlers of the unary methods of a service. */
 export type UnaryCalls<Methods> = {
   readonly [Name in keyof Methods]: Methods[Name] extends GrpcMethod<infer Request, infer Response>
-    ? Run<Request, Response> | WriteCall<Request, Response>
+    ? UnaryHandler<Request, Response> | WriteCall<Request, Response>
     : never;
 };
 
 /** The state shared by all calls of a method. */
-interface Unary {
+interface MethodContext {
   readonly logger: Logger;
   readonly metrics: RequestMetrics | undefined;
   readonly series: RequestSeries | undefined;
@@ -45,14 +45,18 @@ interface Unary {
 class RunningCall implements RequestDetails, WriteReceiver {
   readonly id: number | undefined;
   error: DcacheError | undefined = undefined;
-  readonly #unary: Unary;
+  readonly #method: MethodContext;
   readonly #call: { readonly request: unknown; readonly metadata: CallMetadata };
   readonly #respond: Answer;
   readonly #startMs: number;
 
-  constructor(unary: Unary, call: { readonly request: unknown; readonly metadata: CallMetadata }, respond: Answer) {
-    const { metrics } = unary;
-    this.#unary = unary;
+  constructor(
+    method: MethodContext,
+    call: { readonly request: unknown; readonly metadata: CallMetadata },
+    respond: Answer,
+  ) {
+    const { metrics } = method;
+    this.#method = method;
     this.#call = call;
     this.#respond = respond;
     this.#startMs = metrics ? performance.now() : 0;
@@ -71,7 +75,7 @@ class RunningCall implements RequestDetails, WriteReceiver {
   }
 
   resolve(result: unknown): void {
-    const { toResponse } = this.#unary;
+    const { toResponse } = this.#method;
     let response = result;
     try {
       if (toResponse) response = toResponse(result as Reply);
@@ -85,27 +89,27 @@ class RunningCall implements RequestDetails, WriteReceiver {
   reject(thrown: unknown): void {
     // The read will be retried, so do not count it yet.
     if (thrown instanceof ResponsePostponed) return void this.#respond(thrown);
-    this.#respond(toServiceError(thrown, this.#unary.logger));
-    if (this.#unary.metrics) this.error = toDcacheError(thrown);
+    this.#respond(toServiceError(thrown, this.#method.logger));
+    if (this.#method.metrics) this.error = toDcacheError(thrown);
     this.#recordMetrics();
   }
 
   #recordMetrics(): void {
-    const { metrics, series } = this.#unary;
-    if (series) metrics?.done(series, this.#startMs, this);
+    const { metrics, series } = this.#method;
+    if (series) metrics?.recordRequest(series, this.#startMs, this);
   }
 }
 
 /** Returns a handler that responds to a call with the result or error of `run`. */
 export function unary<Request, Response>(
-  run: Run<Request, Response> | WriteCall<Request, Response>,
+  run: UnaryHandler<Request, Response> | WriteCall<Request, Response>,
   logger: Logger,
   instrumentation?: { readonly metrics: RequestMetrics; readonly verb: string } | undefined,
 ): (call: UnaryCall & { readonly request: Request }, respond: Answer) => void {
-  const method: Unary = {
+  const method: MethodContext = {
     logger,
     metrics: instrumentation?.metrics,
-    series: instrumentation?.metrics.of('grpc', instrumentation.verb),
+    series: instrumentation?.metrics.seriesFor('grpc', instrumentation.verb),
     toResponse: run instanceof WriteCall ? run.toResponse : undefined,
   };
   return (call, respond) => {
@@ -127,8 +131,9 @@ export function unaryCalls<Methods>(
 ): Implementation {
   return Object.fromEntries(
     Object.entries(calls).map(([name, run]) => {
+      // Metric labels use snake case: `getMany` becomes `get_many`.
       const verb = name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-      return [name, unary(run as Run<object, object>, logger, metrics && { metrics, verb })];
+      return [name, unary(run as UnaryHandler<object, object>, logger, metrics && { metrics, verb })];
     }),
   );
 }

@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { endWith } from '@dcache/base';
 import { allowedMethods } from '@dcache/protocol/commands';
-import { refusal } from './responses.js';
+import { formatErrorResponse } from './responses.js';
 
 /** An error from the `node:http` parser. */
 export interface ParseError extends Error {
@@ -15,9 +15,12 @@ export interface ParseError extends Error {
 const requestLine = /(?:^|\n)[!#$%&'*+\-.^_`|~0-9A-Za-z]+ [!-~]+ HTTP\/1\.\d\r?$/;
 
 const longTargetResponse = (maxTargetBytes: number): string =>
-  refusal(414, 'too-large', `the request target is longer than the limit of ${maxTargetBytes} characters`);
+  formatErrorResponse(414, 'too-large', `the request target is longer than the limit of ${maxTargetBytes} characters`);
 
-/** Responds to a malformed request and closes the connection. */
+/**
+ * Responds to a malformed request and closes the connection. `isInTarget` is true if the previous packet ended inside
+ * the request target.
+ */
 export function refuseBrokenRequest(
   error: ParseError,
   socket: Duplex,
@@ -37,16 +40,16 @@ function responseFor(error: ParseError, maxTargetBytes: number, isInTarget: bool
     case 'HPE_HEADER_OVERFLOW':
       return isTargetLong(error, maxTargetBytes, isInTarget)
         ? longTargetResponse(maxTargetBytes)
-        : refusal(431, 'too-large', 'the request line and headers are too large');
+        : formatErrorResponse(431, 'too-large', 'the request line and headers are too large');
     case 'ERR_HTTP_REQUEST_TIMEOUT':
-      return refusal(408, 'timeout', 'the request did not arrive in time');
+      return formatErrorResponse(408, 'timeout', 'the request did not arrive in time');
     case 'HPE_INVALID_METHOD':
       if (!isRequestLine(error)) break;
-      return refusal(501, 'method-not-allowed', `unknown HTTP method; use ${allowedMethods}`, {
+      return formatErrorResponse(501, 'method-not-allowed', `unknown HTTP method; use ${allowedMethods}`, {
         allow: allowedMethods,
       });
   }
-  return refusal(400, 'bad-argument', `this is not a valid HTTP/1.1 request: ${error.message}`);
+  return formatErrorResponse(400, 'bad-argument', `this is not a valid HTTP/1.1 request: ${error.message}`);
 }
 
 /** Whether the request line is valid except for its method. */

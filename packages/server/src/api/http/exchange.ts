@@ -7,7 +7,7 @@ import { nameOf as toLatin1 } from '@dcache/state';
 import type { ClientResources } from '../client-resources.js';
 import { ResponseReservation } from '../response-reservation.js';
 import { readBody } from './body.js';
-import { absoluteTarget } from './head.js';
+import { parseAbsoluteTarget } from './head.js';
 import { respondEarly } from './linger.js';
 
 /** Response headers, with lowercase names. */
@@ -38,7 +38,7 @@ export function whenClosed(socket: Socket, listener: () => void, includesHalfClo
 /** One request and its response, independent of the parser. */
 export interface HttpExchange {
   readonly method: string;
-  /** The target, exactly as it appears in the request line. */
+  /** The request's path and query string, still percent-encoded. */
   readonly target: string;
   readonly headers: HttpHeaders;
   readonly client: HttpClient;
@@ -85,7 +85,7 @@ export class NodeExchange implements HttpExchange {
   readonly #response: ServerResponse;
   readonly #resources: ClientResources;
   readonly #decideClose: (hasCloseHeader: boolean) => boolean;
-  readonly #absoluteTarget: ReturnType<typeof absoluteTarget>;
+  readonly #absoluteTarget: ReturnType<typeof parseAbsoluteTarget>;
   #reservation: ResponseReservation | undefined;
 
   /**
@@ -102,7 +102,7 @@ export class NodeExchange implements HttpExchange {
     this.#response = response;
     this.#resources = resources;
     this.#decideClose = decideClose;
-    this.#absoluteTarget = absoluteTarget(request.url ?? '');
+    this.#absoluteTarget = parseAbsoluteTarget(request.url ?? '');
   }
 
   get method(): string {
@@ -178,7 +178,7 @@ export class NodeExchange implements HttpExchange {
 
   #sendParts(parts: Iterator<Uint8Array, void>): void {
     if (this.#response.destroyed) return;
-    this.reservation.moved();
+    this.reservation.recordProgress();
     const { value } = parts.next();
     if (!value) return void this.#response.end();
     this.#response.write(value, () => {

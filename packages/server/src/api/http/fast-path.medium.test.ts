@@ -44,7 +44,7 @@ async function start() {
     idleMs: 60_000,
     serve: (exchange) => new Promise((resolve) => exchanges.push({ exchange, done: resolve })),
     handOver: (socket) => handedOver.push((socket.read() as Buffer | null) ?? Buffer.alloc(0)),
-    cutOff: (socket) => {
+    rejectTruncated: (socket) => {
       cutOff.push(socket);
       socket.destroy();
     },
@@ -215,7 +215,7 @@ test('a large answer is written in parts, so that the time limit of a slow TLS c
     idleMs: 60_000,
     serve: async (exchange) => exchange.respond(200, { 'content-length': 64_000_000 }, Buffer.alloc(64_000_000)),
     handOver: () => {},
-    cutOff: () => {},
+    rejectTruncated: () => {},
     maxBodyBytes: 1_000,
   });
   cleanups.push(() => fastPath.close());

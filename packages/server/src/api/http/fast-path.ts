@@ -6,7 +6,7 @@ import {
   type HttpFastPathOptions,
   idleCheckMs,
 } from './fast-path-connection.js';
-import { PlainRequests } from './plain-request.js';
+import { PlainRequestParser } from './plain-request.js';
 import { keepAliveEndingOf } from './responses.js';
 
 /**
@@ -22,11 +22,11 @@ const incompleteTimeoutMs = 1_000;
  */
 export class HttpFastPath implements FastPathHost {
   readonly options: HttpFastPathOptions;
-  readonly requests: PlainRequests = new PlainRequests();
+  readonly parser: PlainRequestParser = new PlainRequestParser();
   readonly waiting: Map<FastPathConnection, number> = new Map();
   isLeaving: boolean = false;
   readonly keepAliveEnding: string;
-  readonly idleChecks: number;
+  readonly maxIdleChecks: number;
   readonly #connections = new Set<FastPathConnection>();
   /** Functions that stop the timers. Empty while there are no connections. */
   #timers: readonly (() => void)[] = [];
@@ -34,7 +34,7 @@ export class HttpFastPath implements FastPathHost {
   constructor(options: HttpFastPathOptions) {
     this.options = options;
     this.keepAliveEnding = keepAliveEndingOf(options.idleMs);
-    this.idleChecks = Math.max(1, Math.ceil(options.idleMs / idleCheckMs));
+    this.maxIdleChecks = Math.max(1, Math.ceil(options.idleMs / idleCheckMs));
   }
 
   /** The number of connections on the fast path. */

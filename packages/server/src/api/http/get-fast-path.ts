@@ -5,8 +5,8 @@ import type { RequestSeries } from '../../observe/metrics-requests.js';
 import { maxInlineBodyBytes } from './exchange.js';
 import { isBrowser } from './origin.js';
 import type { PlainRequest } from './plain-request.js';
-import { PlainLines, passes, readTarget } from './plain-target.js';
-import { noSuchKeyResponse, valueResponse } from './responses.js';
+import { HeaderCheckCache, parsePlainTarget, passes } from './plain-target.js';
+import { formatNoSuchKeyResponse, formatValueResponse } from './responses.js';
 import type { HttpServiceOptions } from './service.js';
 
 /**
@@ -46,7 +46,7 @@ interface WaitingRead {
 /** Reads with the same query string that arrived in one event loop turn. They share a read barrier. */
 interface Batch {
   /** Resolves to the lookup function once the read barrier has passed. */
-  readonly views: Promise<FindView>;
+  readonly pendingFind: Promise<FindView>;
   readonly query: string;
   readonly waiting: WaitingRead[];
 }
@@ -81,13 +81,13 @@ const generalPathHeaders = ['if-match', 'if-none-match', 'origin'] as const;
 export class HttpGetFastPath {
   readonly #options: HttpGetOptions;
   readonly #series: RequestSeries | undefined;
-  readonly #eligibleHeaders = new PlainLines((headers) => this.#asksOnlyForValue(headers));
+  readonly #headerChecks = new HeaderCheckCache((headers) => this.#asksOnlyForValue(headers));
   /** The most recent batch that is still waiting for its barrier. Further reads may join it. */
   #openBatch: Batch | undefined;
 
   constructor(options: HttpGetOptions) {
     this.#options = options;
-    this.#series = options.metrics?.of('http', 'get');
+    this.#series = options.metrics?.seriesFor('http', 'get');
   }
 
   /**
@@ -101,9 +101,9 @@ export class HttpGetFastPath {
     view?: OpenView,
   ): string | 'later' | undefined {
     const { metrics, authorize, maxKeyBytes } = this.#options;
-    if (metrics?.tracesRequests || !this.#eligibleHeaders.has(lines)) return undefined;
+    if (metrics?.tracesRequests || !this.#headerChecks.isEligible(lines)) return undefined;
     const startMs = metrics ? performance.now() : 0;
-    const parsedTarget = readTarget(target, maxKeyBytes);
+    const parsedTarget = parsePlainTarget(target, maxKeyBytes);
     if (parsedTarget === undefined) return undefined;
     const level = parsedTarget.query === '' ? undefined : levelsByQuery[parsedTarget.query];
     if (parsedTarget.query !== '' && level === undefined) return undefined;
@@ -130,11 +130,11 @@ export class HttpGetFastPath {
   }
 
   #addToBatch(pendingFind: Promise<FindView>, query: string, read: WaitingRead): void {
-    if (this.#openBatch?.views === pendingFind && this.#openBatch.query === query) {
+    if (this.#openBatch?.pendingFind === pendingFind && this.#openBatch.query === query) {
       this.#openBatch.waiting.push(read);
       return;
     }
-    const batch: Batch = { views: pendingFind, query, waiting: [read] };
+    const batch: Batch = { pendingFind, query, waiting: [read] };
     this.#openBatch = batch;
     pendingFind.then(
       (find) => this.#settleBatch(batch, find),
@@ -155,14 +155,15 @@ export class HttpGetFastPath {
     const entry = find(key);
     if (entry === undefined) {
       this.#recordMetrics(false, startMs, key);
-      return noSuchKeyResponse(this.#options.ending);
+      return formatNoSuchKeyResponse(this.#options.ending);
     }
+    // `ask` means that the view cannot serve this key.
     if (entry === 'ask' || entry.length > maxInlineBodyBytes) return undefined;
     const { expiresAtMs } = entry;
     const logTimeMs = expiresAtMs === 0 ? 0 : nowMs();
     // Only the log may expire an entry, and the reader may have to wait for that.
     if (hasExpired(expiresAtMs, logTimeMs)) return undefined;
-    const response = valueResponse(entry, logTimeMs, this.#options.ending);
+    const response = formatValueResponse(entry, logTimeMs, this.#options.ending);
     this.#recordMetrics(true, startMs, key);
     return response;
   }
@@ -171,6 +172,6 @@ export class HttpGetFastPath {
     const { metrics } = this.#options;
     if (metrics === undefined) return;
     metrics.observeRead(isHit);
-    metrics.doneTogether(this.#series!, startMs, 1, key);
+    metrics.recordBatch(this.#series!, startMs, 1, key);
   }
 }

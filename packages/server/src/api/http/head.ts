@@ -15,7 +15,7 @@ const maxHeaderLines = 1_000;
  * Headers that may appear only once. If one is repeated, `node:http` silently keeps the first value (see
  * `message.headers`).
  */
-const singletons: ReadonlySet<string> = new Set(['authorization', 'content-type']);
+const singletonHeaders: ReadonlySet<string> = new Set(['authorization', 'content-type']);
 
 /** Matches `uri-host [ ":" port ]` (RFC 9112 §3.2, RFC 3986 §3.2.2), which may be empty. */
 const hostPattern = /^(?:\[[0-9A-Fa-fv:.]+\]|(?:[\w\-.~!$&'()*+,;=]|%[0-9A-Fa-f]{2})*)(?::\d*)?$/;
@@ -31,7 +31,7 @@ const absoluteForm = /^https?:\/\/([^/?#]*)((?:[/?#].*)?)$/i;
  * Returns the host and the path of a target in absolute form. The host replaces the `Host` header. Undefined for other
  * targets.
  */
-export function absoluteTarget(target: string): { readonly host: string; readonly path: string } | undefined {
+export function parseAbsoluteTarget(target: string): { readonly host: string; readonly path: string } | undefined {
   if (target.startsWith('/')) return undefined;
   const [, host, path] = absoluteForm.exec(target) ?? [];
   if (host === undefined || path === undefined) return undefined;
@@ -39,7 +39,7 @@ export function absoluteTarget(target: string): { readonly host: string; readonl
 }
 
 /** Finds errors that `node:http` accepts or silently corrects, but that a server must reject. */
-export function headFault({ rawHeaders, httpVersion, url = '' }: IncomingMessage): HeadFault | undefined {
+export function findHeadFault({ rawHeaders, httpVersion, url = '' }: IncomingMessage): HeadFault | undefined {
   const lines = rawHeaders.length / 2;
   if (lines > maxHeaderLines)
     return {
@@ -54,22 +54,22 @@ export function headFault({ rawHeaders, httpVersion, url = '' }: IncomingMessage
     const name = rawHeaders[i]!.toLowerCase();
     if (name === 'host') hosts.push(rawHeaders[i + 1]!);
     if (name === 'transfer-encoding') codings.push(rawHeaders[i + 1]!);
-    if (singletons.has(name) && seen.has(name)) return badRequest(`the header ${name} must not be repeated`);
+    if (singletonHeaders.has(name) && seen.has(name)) return badRequest(`the header ${name} must not be repeated`);
     seen.add(name);
   }
   // RFC 9112 §3.2.
   if (hosts.length > 1 || (hosts.length === 0 && httpVersion === '1.1'))
     return badRequest(`an HTTP/1.1 request must have exactly one Host header, got ${hosts.length}`);
-  const invalidHost = [...hosts, absoluteTarget(url)?.host].find((host) => host !== undefined && !isHost(host));
+  const invalidHost = [...hosts, parseAbsoluteTarget(url)?.host].find((host) => host !== undefined && !isHost(host));
   if (invalidHost !== undefined)
     return badRequest(
       `${JSON.stringify(invalidHost.slice(0, 100))} is not a valid Host; use a host name or address with an optional port`,
     );
-  return codingFault(codings, httpVersion);
+  return findCodingFault(codings, httpVersion);
 }
 
 /** Rejects unknown transfer codings, so that an encoded body is not stored as the value. (RFC 9112 §6.1) */
-function codingFault(codings: readonly string[], httpVersion: string): HeadFault | undefined {
+function findCodingFault(codings: readonly string[], httpVersion: string): HeadFault | undefined {
   if (codings.length === 0) return undefined;
   if (httpVersion !== '1.1') return badRequest(`HTTP/${httpVersion} does not support Transfer-Encoding`);
   const coding = codings.join();

@@ -299,7 +299,7 @@ test('a refused page request is not counted as a read, and the first request wit
   const ask = (path: string, more = '') => client.send(`GET ${path} HTTP/1.1\r\nHost: h\r\n${more}\r\n`);
   const counted = () => ({
     errors: [...metrics.errors()].map(({ count }) => count),
-    reads: metrics.of('http', 'get').count,
+    reads: metrics.seriesFor('http', 'get').count,
   });
   ask('/-/overview');
   await client.answers(1);

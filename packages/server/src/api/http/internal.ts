@@ -34,7 +34,7 @@ export interface Diagnostics {
 }
 
 /** Whether a path can be read without a token. */
-export function isOpenPath(path: string): boolean {
+export function isPublicPath(path: string): boolean {
   return probes.has(path) || pagePaths.has(path);
 }
 
@@ -45,12 +45,13 @@ const probes: ReadonlySet<string> = new Set(['/-/live', '/-/ready']);
 export const restPath = '/-/redis';
 export const restMethods = 'GET, POST, PUT';
 
+/** Whether a request target is `restPath`, optionally followed by a subpath or a query string. */
 export function isRestTarget(target: string): boolean {
   return target.startsWith(restPath) && '/?'.includes(target[restPath.length] ?? '/');
 }
 
 /** The `Allow` header for one of the server's own paths. */
-export function allowedInternally(path: string): string {
+export function allowedInternalMethods(path: string): string {
   if (path === '/-/keys') return 'GET, HEAD, DELETE';
   if (isRestTarget(path)) return restMethods;
   if (path === '/-/watch') return 'GET';

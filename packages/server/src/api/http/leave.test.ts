@@ -93,7 +93,7 @@ test('a connection whose response is still being sent is not idle', async () => 
     await until('the connection closes when the client has read everything', () => {
       const bytes = unreadBytes;
       unreadBytes = 0;
-      socket.accepted(bytes);
+      socket.onAcknowledged(bytes);
       api.closeIdle();
       return socket.destroyed;
     });

@@ -2,7 +2,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { lingerMs, maxDroppedBytes } from '@dcache/base';
 
 /**
- * Responds before the request body has arrived. The response and connection end once it is complete (see `endWith`).
+ * Responds before the request body has arrived, then discards the body. The response ends only after that, because
+ * closing a socket with unread input resets the connection, and the client could lose the response.
  */
 export function respondEarly(
   request: IncomingMessage,

@@ -17,7 +17,9 @@ export function createHostCheck(advertised: readonly string[]): (host: string | 
   return (host) => {
     if (host === undefined || host === lastValidHost) return;
     const name = hostnameOf(host).toLowerCase();
-    if (name !== '' && name !== 'localhost' && !name.endsWith('.localhost') && isIP(name) === 0 && !names.has(name))
+    const isLocalhost = name === 'localhost' || name.endsWith('.localhost');
+    const isAllowed = name === '' || isLocalhost || isIP(name) !== 0 || names.has(name);
+    if (!isAllowed)
       throw new DcacheError(
         'forbidden',
         `${JSON.stringify(host.slice(0, 100))} is not a name of this server; without a token, use localhost, an ` +
@@ -43,6 +45,7 @@ function insecureAdvice(): string {
   return settingAdvice('insecure', (name) => ` (${name} disables this check)`);
 }
 
+/** Removes the port, and the brackets of an IPv6 address, from a `Host` header. */
 function hostnameOf(host: string): string {
   return host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
 }

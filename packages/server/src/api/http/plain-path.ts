@@ -8,7 +8,7 @@ import { HttpSetFastPath } from './set-fast-path.js';
 
 export interface PlainPathOptions
   extends HttpServiceOptions,
-    Pick<HttpFastPathOptions, 'resources' | 'idleMs' | 'handOver' | 'takes'> {
+    Pick<HttpFastPathOptions, 'resources' | 'idleMs' | 'handOver' | 'shouldServe'> {
   /** Gives reads direct access to the store. If undefined, all reads go through the `HttpService`. */
   readonly views?: ValueViews | undefined;
 }
@@ -17,12 +17,14 @@ export interface PlainPathOptions
 export function createFastPath(service: HttpService, options: PlainPathOptions): HttpFastPath {
   const { views, idleMs } = options;
   const { maxKeyBytes, maxValueBytes } = options.limits;
+  // Percent-encoding can turn each byte of a key into three characters.
+  const maxTargetBytes = maxKeyBytes * 3;
   return new HttpFastPath({
     ...options,
     gets: views && new HttpGetFastPath({ ...options, views, ending: keepAliveEndingOf(idleMs), maxKeyBytes }),
     sets: new HttpSetFastPath({ ...options, service }),
     serve: (exchange) => service.serve(exchange),
-    cutOff: (socket) => refuseBrokenRequest(new Error('the request is incomplete'), socket, maxKeyBytes * 3),
+    rejectTruncated: (socket) => refuseBrokenRequest(new Error('the request is incomplete'), socket, maxTargetBytes),
     maxBodyBytes: maxValueBytes,
   });
 }

@@ -4,9 +4,9 @@ import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { test } from 'node:test';
 import { SeededRandom } from '@dcache/base';
-import { type PlainRequest, PlainRequests } from './plain-request.js';
+import { type PlainRequest, PlainRequestParser } from './plain-request.js';
 
-const read = (text: string) => new PlainRequests().read(Buffer.from(text, 'latin1'));
+const read = (text: string) => new PlainRequestParser().read(Buffer.from(text, 'latin1'));
 
 test('a plain request is parsed, with lower-case header names and trimmed values', () => {
   const text =
@@ -66,7 +66,7 @@ test('rare or ambiguous requests are left to the complete parser', () => {
 });
 
 test('requests with the same header lines share their headers, and others do not', () => {
-  const requests = new PlainRequests();
+  const requests = new PlainRequestParser();
   const one = (text: string) => {
     const request = requests.read(Buffer.from(text));
     assert.ok(typeof request === 'object');
@@ -117,7 +117,7 @@ test('a request is read the same way with and without the header lines of the la
     const text = usual.slice(0, at) + odd[random.below(odd.length)]! + usual.slice(at + random.below(3));
     const expected = view(read(text));
     if (typeof expected === 'object') plain++;
-    const actual = view(new PlainRequests().read(Buffer.from(text, 'latin1'), 0, known));
+    const actual = view(new PlainRequestParser().read(Buffer.from(text, 'latin1'), 0, known));
     assert.deepEqual(actual, expected, JSON.stringify(text));
   }
   assert.ok(plain > 1_000, `${plain} of them were plain`);

@@ -8,6 +8,7 @@ export interface HeaderLines {
   /** The text before and after the Content-Length value. If that header is absent, `before` contains all the lines. */
   readonly before: string;
   readonly after: string;
+  /** The Content-Length value of the request that these lines were parsed from. */
   readonly lengthText: string | undefined;
   /**
    * For a request without Content-Length, the text after the target: the HTTP version, these lines and a blank line.
@@ -121,7 +122,7 @@ const headEnd = Buffer.from('\r\n\r\n');
  * a body with one Content-Length (RFC 9112). Everything else is `other`, never an error, and is left to a complete
  * parser.
  */
-export class PlainRequests {
+export class PlainRequestParser {
   /** The header lines of the last request. Most requests have the same lines as the one before. */
   #lastLines: HeaderLines | undefined;
 
@@ -138,6 +139,7 @@ export class PlainRequests {
     const end = bytes.indexOf(headEnd, start);
     if (end === -1) return bytes.length - start > maxHeadBytes ? 'other' : 'more';
     if (end - start > maxHeadBytes) return 'other';
+    // Include the last header's CRLF, but not the blank line.
     const head = bytes.toString('latin1', start, end + 2);
     const lineEnd = head.indexOf('\r\n');
     const methodEnd = head.indexOf(' ');
@@ -163,7 +165,8 @@ export class PlainRequests {
         ? undefined
         : head.slice(at + lines.before.length, head.length - lines.after.length);
     const request = new PlainRequest(method, target, lines, start, end + 4, lengthText);
-    return (kind === 'body' ? lengthText === undefined : request.bodyBytes > 0) ? 'other' : request;
+    const hasUnsupportedBody = kind === 'body' ? lengthText === undefined : request.bodyBytes > 0;
+    return hasUnsupportedBody ? 'other' : request;
   }
 }
 
@@ -173,7 +176,7 @@ function readRepeated(bytes: Buffer, lines: HeaderLines, rest: string): PlainReq
   const text = bytes.toString('latin1');
   const targetEnd = text.length - rest.length;
   if (!text.startsWith('GET /') || !text.endsWith(rest)) return undefined;
-  const target = text.slice(4, targetEnd);
+  const target = text.slice('GET '.length, targetEnd);
   return visibleAsciiPattern.test(target)
     ? new PlainRequest('GET', target, lines, 0, text.length, undefined)
     : undefined;

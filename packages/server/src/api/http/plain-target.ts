@@ -1,7 +1,7 @@
 import type { HttpHeaders } from '@dcache/protocol/commands';
 import type { HeaderLines } from './plain-request.js';
 
-/** Matches a key that has no percent-encoded bytes. */
+/** Matches a key that needs no decoding: visible ASCII characters other than `%` and `?`. */
 const plainKey = /^[!-$&->@-~]+$/;
 
 /** The parts of a target that consists of a key and optionally a query. */
@@ -13,7 +13,7 @@ export interface PlainTarget {
 }
 
 /** Splits a request target into key and query. Returns undefined if the key has escapes or the path is internal. */
-export function readTarget(target: string, maxKeyBytes: number): PlainTarget | undefined {
+export function parsePlainTarget(target: string, maxKeyBytes: number): PlainTarget | undefined {
   const queryStart = target.indexOf('?');
   const end = queryStart === -1 ? target.length : queryStart;
   const key = target.slice(1, end);
@@ -22,25 +22,25 @@ export function readTarget(target: string, maxKeyBytes: number): PlainTarget | u
 }
 
 /** Caches, for each `HeaderLines` object, whether a fast path can handle requests with those headers. */
-export class PlainLines {
+export class HeaderCheckCache {
   readonly #check: (headers: HttpHeaders) => boolean;
-  readonly #isPlain = new WeakMap<HeaderLines, boolean>();
+  readonly #results = new WeakMap<HeaderLines, boolean>();
   /** The most recent lines that passed the check. */
-  #last: HeaderLines | undefined;
+  #lastEligible: HeaderLines | undefined;
 
   constructor(check: (headers: HttpHeaders) => boolean) {
     this.#check = check;
   }
 
-  has(lines: HeaderLines): boolean {
-    if (lines === this.#last) return true;
-    let isPlain = this.#isPlain.get(lines);
-    if (isPlain === undefined) {
-      isPlain = this.#check(lines.headers);
-      this.#isPlain.set(lines, isPlain);
+  isEligible(lines: HeaderLines): boolean {
+    if (lines === this.#lastEligible) return true;
+    let isEligible = this.#results.get(lines);
+    if (isEligible === undefined) {
+      isEligible = this.#check(lines.headers);
+      this.#results.set(lines, isEligible);
     }
-    if (isPlain) this.#last = lines;
-    return isPlain;
+    if (isEligible) this.#lastEligible = lines;
+    return isEligible;
   }
 }
 

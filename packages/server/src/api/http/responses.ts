@@ -25,7 +25,7 @@ export const closeEnding = 'connection: close\r\n\r\n';
 const fieldPattern = /^[\t\x20-\x7e\x80-\xff]*$/;
 
 /** Formats a response's status line and headers. `ending` is `closeEnding` or the result of `keepAliveEndingOf`. */
-export function responseHead(status: number, headers: ResponseHeaders, ending: string): string {
+export function formatResponseHead(status: number, headers: ResponseHeaders, ending: string): string {
   return headLines(status, headers) + dateHeader() + ending;
 }
 
@@ -50,26 +50,35 @@ export function errorHeaders(code: ErrorCode, body: string): Record<string, stri
 }
 
 /** Formats a complete error response with `Connection: close`. */
-export function refusal(status: number, code: ErrorCode, text: string, headers: ResponseHeaders = {}): string {
+export function formatErrorResponse(
+  status: number,
+  code: ErrorCode,
+  text: string,
+  headers: ResponseHeaders = {},
+): string {
   const body = `${text}\n`;
-  return responseHead(status, { ...errorHeaders(code, body), ...headers }, closeEnding) + body;
+  return formatResponseHead(status, { ...errorHeaders(code, body), ...headers }, closeEnding) + body;
 }
 
 /** Formats the complete response to a write. */
-export function writeResponse(revision: number, ending: string): string {
+export function formatWriteResponse(revision: number, ending: string): string {
   const head = `HTTP/1.1 200 OK\r\netag: ${formatEtag(revision)}\r\ncontent-length: 0\r\n`;
   return head + dateHeader() + ending;
 }
 
 /** Formats the complete response to a read of a small value. See `httpFoundHeaders`. */
-export function valueResponse(found: StoredValue, nowMs: number, ending: string): string {
+export function formatValueResponse(found: StoredValue, nowMs: number, ending: string): string {
   const { bytes, at, length, flags, revision, expiresAtMs } = found;
-  const custom = hasTypePrefix(flags) ? splitTyped(bytes.subarray(at, at + length)) : undefined;
-  const valueBytes = custom ? custom.value.length : length;
-  const ttl = expiresAtMs === 0 ? '' : `dcache-ttl: ${ttlLeft(expiresAtMs, nowMs)}\r\n`;
-  const securityHeaders = custom || (flags & 0xff) !== 0 ? sandboxHeaders : '';
-  const head = `HTTP/1.1 200 OK\r\ncontent-type: ${custom?.contentType ?? contentTypeOf(flags)}\r\ncontent-length: ${valueBytes}\r\netag: ${formatEtag(revision)}\r\n`;
-  return head + ttl + securityHeaders + dateHeader() + ending + storedText(bytes, at + length - valueBytes, valueBytes);
+  const customTyped = hasTypePrefix(flags) ? splitTyped(bytes.subarray(at, at + length)) : undefined;
+  const valueBytes = customTyped ? customTyped.value.length : length;
+  const ttlHeader = expiresAtMs === 0 ? '' : `dcache-ttl: ${ttlLeft(expiresAtMs, nowMs)}\r\n`;
+  // The low byte of the flags identifies a well-known content type. Sandbox any value whose type a client chose, so
+  // that a browser does not run it.
+  const securityHeaders = customTyped || (flags & 0xff) !== 0 ? sandboxHeaders : '';
+  const head = `HTTP/1.1 200 OK\r\ncontent-type: ${customTyped?.contentType ?? contentTypeOf(flags)}\r\ncontent-length: ${valueBytes}\r\netag: ${formatEtag(revision)}\r\n`;
+  return (
+    head + ttlHeader + securityHeaders + dateHeader() + ending + storedText(bytes, at + length - valueBytes, valueBytes)
+  );
 }
 
 /** Cached `Buffer` views of the store's memory. Creating a view per read would cost more than copying a small value. */
@@ -88,7 +97,7 @@ function storedText(bytes: Uint8Array, at: number, length: number): string {
 const sandboxHeaders = 'x-content-type-options: nosniff\r\ncontent-security-policy: sandbox\r\n';
 
 /** Formats the complete response to a read of a missing key. */
-export function noSuchKeyResponse(ending: string): string {
+export function formatNoSuchKeyResponse(ending: string): string {
   return noSuchKeyHead + dateHeader() + ending + noSuchKeyText;
 }
 

@@ -9,7 +9,7 @@ test('the log of an internal error has neither a query nor the arguments of a co
   const service = new HttpService({ logger } as unknown as HttpServiceOptions);
   for (const target of ['/key?_token=secret', '/-/redis/set/key/value?_token=secret']) {
     const exchange = { method: 'PUT', target, headers: {}, isComplete: true, respond: () => {} };
-    service.refuseWrite(exchange as unknown as HttpExchange, new Error('a bug'), 0, new Uint8Array(0));
+    service.sendWriteError(exchange as unknown as HttpExchange, new Error('a bug'), 0, new Uint8Array(0));
   }
   assert.deepEqual(urls, ['/key', '/-/redis']);
 });

@@ -10,7 +10,7 @@ import {
 import type { RequestSeries } from '../../observe/metrics-requests.js';
 import type { HttpExchange } from './exchange.js';
 import type { PlainRequest } from './plain-request.js';
-import { PlainLines, passes, readTarget } from './plain-target.js';
+import { HeaderCheckCache, parsePlainTarget, passes } from './plain-target.js';
 import type { HttpService, HttpServiceOptions } from './service.js';
 import { logUnitWarning } from './unit-warning.js';
 
@@ -26,8 +26,8 @@ export interface HttpSetOptions
  */
 export interface SetClient {
   onWritten(revision: number): void;
-  /** Called if the write fails. Call `refuse` to send the error response. */
-  onFailed(refuse: (exchange: HttpExchange) => void): void;
+  /** Called if the write fails. Call `sendError` to send the error response. */
+  onFailed(sendError: (exchange: HttpExchange) => void): void;
 }
 
 /** Headers that change the effect of a write. */
@@ -39,27 +39,27 @@ const generalPathHeaders = ['if-match', 'if-none-match', 'idempotency-key', 'con
 export class HttpSetFastPath {
   readonly #options: HttpSetOptions;
   readonly #series: RequestSeries | undefined;
-  readonly #eligibleHeaders = new PlainLines((headers) => this.#isPlainWrite(headers));
+  readonly #headerChecks = new HeaderCheckCache((headers) => this.#isPlainWrite(headers));
   #lastQuery: { readonly text: string; readonly ttlMs: number | undefined } = { text: '', ttlMs: 0 };
 
   constructor(options: HttpSetOptions) {
     this.#options = options;
-    this.#series = options.metrics?.of('http', 'set');
+    this.#series = options.metrics?.seriesFor('http', 'set');
   }
 
   /** Starts the write in `bytes` if it qualifies, and returns whether it did. If so, `client` receives the result. */
   tryWrite({ method, target, lines, start, bodyStart, end }: PlainRequest, bytes: Buffer, client: SetClient): boolean {
     const { metrics, authorize, limits, handler } = this.#options;
-    if (metrics?.tracesRequests || (method !== 'POST' && method !== 'PUT') || !this.#eligibleHeaders.has(lines))
+    if (metrics?.tracesRequests || (method !== 'POST' && method !== 'PUT') || !this.#headerChecks.isEligible(lines))
       return false;
     const startMs = metrics ? performance.now() : 0;
-    const parts = readTarget(target, limits.maxKeyBytes);
+    const parts = parsePlainTarget(target, limits.maxKeyBytes);
     if (parts === undefined) return false;
     const { authorization, 'content-type': contentType } = lines.headers as Readonly<
       Record<string, string | undefined>
     >;
     if (authorize !== undefined && !passes(() => authorize(authorization, 'write'))) return false;
-    const ttlMs = parts.query === '' ? 0 : this.#ttlOf(parts.query);
+    const ttlMs = parts.query === '' ? 0 : this.#parseTtl(parts.query);
     if (ttlMs === undefined) return false;
     // The key begins after the method, a space and a slash.
     const keyStart = start + method.length + 2;
@@ -94,22 +94,23 @@ export class HttpSetFastPath {
       this.#onError(error, client, startMs, key);
       return;
     }
-    this.#options.metrics?.doneTogether(this.#series!, startMs, 1, key);
+    this.#options.metrics?.recordBatch(this.#series!, startMs, 1, key);
     client.onWritten(revision);
   }
 
   #onError(error: unknown, client: SetClient, startMs: number, key: Uint8Array): void {
-    client.onFailed((exchange) => this.#options.service.refuseWrite(exchange, error, startMs, key));
+    client.onFailed((exchange) => this.#options.service.sendWriteError(exchange, error, startMs, key));
   }
 
   /**
    * Parses a query that contains only a TTL, and returns undefined for any other query. Caches the last result, because
    * most queries repeat.
    */
-  #ttlOf(query: string): number | undefined {
+  #parseTtl(query: string): number | undefined {
     if (this.#lastQuery.text !== query) {
       let ttlMs: number | undefined;
       passes(() => {
+        // Reuse the general parser, with a placeholder key.
         const request = parseHttpRequest('PUT', `/k${query}`, {}, this.#options.limits);
         if (request.kind !== 'write') return;
         ttlMs = request.ttlMs;

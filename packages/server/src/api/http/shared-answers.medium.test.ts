@@ -22,7 +22,7 @@ async function visit(maxBytes: number) {
   };
   const isFull = (): boolean => {
     clock.pass(1);
-    return !resources.answers.open(() => {}).fits(megabyte);
+    return !resources.responses.open(() => {}).fits(megabyte);
   };
   return { cache, clock, isFull, mux, port, resources, silent };
 }
@@ -36,12 +36,12 @@ test('unread answers of many connections have a common limit, while other client
     await turn(1);
   }
   // Two clients may exceed the limit.
-  assert.ok(resources.answers.usedBytes <= 23 * megabyte, `${resources.answers.usedBytes} bytes`);
+  assert.ok(resources.responses.usedBytes <= 23 * megabyte, `${resources.responses.usedBytes} bytes`);
   const other = new Client(port).send(get('small'));
   await other.answers(1);
   assert.deepEqual(other.statuses, [200]);
   for (const { socket } of clients) socket.destroy();
-  await until('everything is given back', () => resources.answers.usedBytes === 0);
+  await until('everything is given back', () => resources.responses.usedBytes === 0);
 });
 
 test('a slow client gets its complete answers while others read nothing, and these are disconnected', async () => {
@@ -81,7 +81,7 @@ test('clients that have disconnected hold no memory for their answers', async ()
     clock.pass(1);
     return mux.stats().open === 0;
   });
-  assert.equal(resources.answers.usedBytes, 0);
+  assert.equal(resources.responses.usedBytes, 0);
 });
 
 test('large answers are created in parts, and other clients are served in between', async () => {

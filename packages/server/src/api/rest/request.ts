@@ -46,6 +46,7 @@ export function parseRestRequest(method: string, target: string, headers: HttpHe
   return { kind, database, words, options, authorization, format };
 }
 
+/** Decodes percent-encoding into a string with one character per byte. */
 function decode(text: string): string {
   return Buffer.from(decodeKey(text)).toString('latin1');
 }
@@ -53,6 +54,7 @@ function decode(text: string): string {
 function kindOf(words: Words): RestRequest['kind'] {
   const name = words[0]?.toLowerCase() ?? '';
   if (streamingCommands.has(name)) return 'events';
+  // The path has arguments. A trailing slash only adds an empty second word, which does not count.
   if (words.length > 2 || words[1]) return 'path';
   if (name === '') return 'json';
   return name === 'pipeline' || name === 'multi-exec' ? name : 'path';

@@ -63,7 +63,7 @@ export class RestResponse {
   /** Charges the unread bytes to the shared response budget. */
   #chargeUnread(bytes: number): void {
     this.#exchange.reservation.hold(bytes);
-    this.#exchange.reservation.moved();
+    this.#exchange.reservation.recordProgress();
   }
 
   /** Finishes the response. Returns false without sending anything if some commands have no reply yet. */

@@ -65,16 +65,17 @@ export class RestApi {
     const isMany = kind === 'pipeline' || kind === 'multi-exec';
     const steps =
       kind === 'path'
-        ? batch.add([...words, ...valueIn(body, method, words), ...options])
+        ? batch.add([...words, ...bodyArgument(body, method, words), ...options])
         : readCommands(body, isMany, (command) => batch.add(command));
+    // Iterating fills the batch. Let other clients run between the steps of a large request.
     for (const _ of steps) await exchange.reservation.nextTurn();
     const isBase64 = format === 'base64';
     if (kind !== 'multi-exec') {
       const results = format === 'resp2' ? new RespFormat(batch) : new JsonFormat(batch, isMany, isBase64);
       return this.#run(exchange, request, batch.text, results);
     }
-    const [refusal] = batch.rejections.values();
-    if (refusal !== undefined) return respondWithError(exchange, refusal);
+    const [rejection] = batch.rejections.values();
+    if (rejection !== undefined) return respondWithError(exchange, rejection);
     return this.#run(exchange, request, batch.text + encodeCommand(['EXEC']), new TransactionFormat(batch, isBase64));
   }
 
@@ -117,6 +118,7 @@ export class RestApi {
     }
   }
 
+  /** Yields the commands that prepare the connection. The token is the Basic password or the Bearer token. */
   *#setupCommands({ authorization, database, kind }: RestRequest): Iterable<Words> {
     if (this.#options.authorize)
       yield ['AUTH', basicPasswordOf(authorization) ?? authorization!.trim().split(' ').at(-1)!];
@@ -126,7 +128,7 @@ export class RestApi {
 }
 
 /** Returns the body as an argument. An empty body is omitted, except for `SET key`, which needs a value. */
-function valueIn(body: Buffer, method: string, words: Words): Words {
+function bodyArgument(body: Buffer, method: string, words: Words): Words {
   const needsValue = method !== 'GET' && words.length === 2 && words[0]!.toLowerCase() === 'set';
   return body.length > 0 || needsValue ? [body.toString('latin1')] : [];
 }

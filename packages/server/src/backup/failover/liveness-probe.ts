@@ -49,10 +49,10 @@ export class LivenessProbe {
     const address = await this.#recordOtherProber();
     const nowMs = clock.monotonicMs();
     if (this.#renewedAtMs === undefined || nowMs - this.#renewedAtMs >= timing.signalMs) {
-      await archive.renew('standby', address);
+      await archive.renewSignal('standby', address);
       this.#renewedAtMs = nowMs;
     }
-    const heartbeat = await archive.signal('heartbeat');
+    const heartbeat = await archive.readSignal('heartbeat');
     // Take the time after the response, because the writer's lease may have been renewed while the request was in
     // flight.
     const observation = { writer: head?.cluster, hash: head?.hash, heartbeat, atMs: clock.monotonicMs() };

@@ -123,7 +123,7 @@ export class LocationCheck {
     const isReadDue = nowMs - this.#lastCheckAtMs >= readIntervalMs;
     // After an error, only a successful write proves that access is restored.
     if (peers.some(isDue) || (isReadDue && this.#error)) await this.#runCheck(() => this.#compare(peers));
-    else if (isReadDue && isFollowingVoter) await this.#runCheck(() => chain.archive.signal('standby'));
+    else if (isReadDue && isFollowingVoter) await this.#runCheck(() => chain.archive.readSignal('standby'));
     this.#saveAndWarn();
   }
 

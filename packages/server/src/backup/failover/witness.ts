@@ -1,4 +1,4 @@
-import { hasAtomicCondition } from '@dcache/backup';
+import { testConditionalWriteAtomicity } from '@dcache/backup';
 import { pause } from '@dcache/base';
 import type { BackupContext } from '../backup-context.js';
 
@@ -107,7 +107,7 @@ export class Witness {
 
   async #testObjectStore(): Promise<boolean> {
     const { chain, logger } = this.#context;
-    const [isAtomic] = await Promise.all([hasAtomicCondition(chain.archive.storage), chain.archive.probe()]);
+    const [isAtomic] = await Promise.all([testConditionalWriteAtomicity(chain.archive.storage), chain.archive.probe()]);
     if (isAtomic) return true;
     logger.warn(
       {},

@@ -22,8 +22,8 @@ class Node {
 
   constructor(stored: readonly number[] = [], hasReadBackup = false) {
     const archive = {
-      signal: async () => (this.isProbed ? String(this.clock.monotonicMs()) : undefined),
-      renew: async () => {},
+      readSignal: async () => (this.isProbed ? String(this.clock.monotonicMs()) : undefined),
+      renewSignal: async () => {},
       storage: { delete: async () => {} },
     };
     this.lease = new WriterLease(archive as never, timing, this.clock, {

@@ -130,7 +130,7 @@ export class WriterLease {
   async poll(): Promise<void> {
     const { takeoverMs, signalMs } = this.#timing;
     const startMs = this.#time.nowMs();
-    const mark = await this.#archive.signal('standby');
+    const mark = await this.#archive.readSignal('standby');
     if (mark !== undefined && mark !== this.#probe?.mark) {
       this.#probe = { mark, untilMs: this.#time.nowMs() + takeoverMs };
       this.#probers.add((this.#probers.size < maxProbers && senderIn(mark)) || '');
@@ -225,7 +225,7 @@ export class WriterLease {
 
   async #sendHeartbeat(): Promise<void> {
     const sentAtMs = this.#time.nowMs();
-    await this.#archive.renew('heartbeat');
+    await this.#archive.renewSignal('heartbeat');
     this.#lastHeartbeatAtMs = sentAtMs;
     // Count from the send time, because a standby may have read the heartbeat long before the response arrived here.
     if (this.#remainingAsLeaderMs > 0) this.#renewFrom(sentAtMs);

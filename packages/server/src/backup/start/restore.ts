@@ -1,7 +1,6 @@
 import {
-  type Addition,
   BackupError,
-  type Claim,
+  type ClaimOptions,
   claim,
   claimAfter,
   firstPosition,
@@ -9,6 +8,7 @@ import {
   type Head,
   isFull,
   prune,
+  type RecordDraft,
   Replay,
   rewindPrefix,
   skippedRevisions,
@@ -46,7 +46,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   let hasWaited = false;
   let waitsForVolume = false;
   let setsTimeBack = false;
-  const options: Claim = {
+  const options: ClaimOptions = {
     cluster,
     clock,
     takeoverMs: timing.takeoverMs,
@@ -88,7 +88,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   });
   if (!claimRecord) throw overtakenError();
   // Overwrite any concurrent handover request. Those instances will join this cluster, and must not seal it.
-  if (verdict?.kind === 'unreachable') await archive.request(cluster).catch(() => {});
+  if (verdict?.kind === 'unreachable') await archive.requestHandover(cluster).catch(() => {});
   chain.head = claimRecord;
   chain.missingObject = undefined;
   const { head } = replay;
@@ -140,7 +140,7 @@ async function buildFirstRecord(
   cluster: string,
   head: Head | undefined,
   setsTimeBack: boolean,
-): Promise<Addition> {
+): Promise<RecordDraft> {
   // After a crash, skip the revisions that the previous writer may have assigned to lost writes.
   const revision = machine.revision + (!head || head.isReleased ? 0 : skippedRevisions);
   const position = { ...firstPosition(machine), revision };
@@ -185,7 +185,7 @@ async function pruneIfFull<Result>({ chain, settings, clock }: Context, run: () 
     return await run();
   } catch (error) {
     if (!chain.head || !isFull(error)) throw error;
-    const retention = { retentionMs: settings.backupRetentionMs, nowMs: clock.wallMs(), ranMs: 0, isFull: true };
+    const retention = { retentionMs: settings.backupRetentionMs, nowMs: clock.wallMs(), uptimeMs: 0, isFull: true };
     if ((await prune(chain.archive, chain.head, retention).catch(() => 0)) === 0) throw error;
     return run();
   }

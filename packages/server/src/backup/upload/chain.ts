@@ -1,4 +1,4 @@
-import { type Archive, type Head, isDamage, isRequest, NewerFormatError, originOf } from '@dcache/backup';
+import { type Archive, type Head, isDamage, isPendingRequest, NewerFormatError, originOf } from '@dcache/backup';
 
 /** Evidence that `cluster` wrote record number `sequence` of the chain identified by `origin`. */
 export interface WrittenRecord {
@@ -51,7 +51,7 @@ export class Chain {
 
   /** Whether another cluster is asking the current writer for a handover. */
   get isRequested(): boolean {
-    return this.head !== undefined && isRequest(this.requester, this.head);
+    return this.head !== undefined && isPendingRequest(this.requester, this.head);
   }
 
   /**
@@ -62,7 +62,7 @@ export class Chain {
   async poll(checksNext: boolean): Promise<void> {
     const { archive, head } = this;
     const next = checksNext && head !== undefined && archive.has(head.sequence + 1);
-    const [requester, hasNext] = await Promise.all([archive.requester(), next]);
+    const [requester, hasNext] = await Promise.all([archive.handoverRequester(), next]);
     if (!head || this.newerFormat || hasNext || requester !== this.requester) await this.read();
     this.requester = requester;
     this.pollCount++;

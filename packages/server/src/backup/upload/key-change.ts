@@ -39,7 +39,7 @@ export class KeyChange {
    */
   async checkDue({ keyId }: Head): Promise<boolean> {
     const { archive, clock, logger } = this.#context;
-    if (keyId === archive.keys.writing?.id) return false;
+    if (keyId === archive.keys.encryptionKey?.id) return false;
     const label = archive.keys.labels![0]!;
     // The result is undefined if no standby is probing, and null if the request failed.
     const standbyKeys = await archive.keyLabelsOf('standby').catch(() => null);

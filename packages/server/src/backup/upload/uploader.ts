@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { type Addition, BackupError, formatTime, type Head, type WriterHosts } from '@dcache/backup';
+import { BackupError, formatTime, type Head, type RecordDraft, type WriterHosts } from '@dcache/backup';
 import { assert, type Logger } from '@dcache/base';
 import type { BufferingMachine } from './buffering-machine.js';
 import type { Chain } from './chain.js';
@@ -188,7 +188,7 @@ export class Uploader {
 
   /** Returns the entries applied since a record, or undefined if this node no longer has them or is behind it. */
   #entriesAfter({ position: savedPosition }: Head): Uint8Array[] | undefined {
-    const entries = this.#machine.buffer.after(savedPosition);
+    const entries = this.#machine.buffer.borrowEntriesAfter(savedPosition);
     if (entries?.length !== 0) return entries;
     const { hash, revision } = this.#machine.position;
     return hash === savedPosition.hash && revision === savedPosition.revision ? entries : undefined;
@@ -226,7 +226,7 @@ export class Uploader {
     const { archive } = this.#chain;
     let failure: Error | undefined;
     try {
-      await archive.announce(
+      await archive.publishCheckpoint(
         head,
         await archive.upload(snapshotView.chunks(), head.timeMs, head).finally(() => snapshotView.close()),
       );
@@ -256,14 +256,14 @@ export class Uploader {
       .finally(() => snapshotView.close());
     if (!(await this.#append({ timeMs, position, snapshot, isReleased, changesKey }))) return false;
     this.#logger.warn({}, `uploaded a snapshot to ${archive.url}, because ${reason}`);
-    await archive.announce(this.head!, snapshot);
+    await archive.publishCheckpoint(this.head!, snapshot);
     this.#chain.missingObject = undefined;
     this.#node.onCheckpoint();
     return true;
   }
 
   /** Appends a record. Returns false if another node appended one first. */
-  async #append(addition: Omit<Addition, 'cluster' | 'term'>): Promise<boolean> {
+  async #append(addition: Omit<RecordDraft, 'cluster' | 'term'>): Promise<boolean> {
     const { takeoverMs } = this.#node;
     const cluster = this.#node.cluster()!;
     assert(!this.head || this.head.cluster === cluster, 'only a claim may follow the record of another cluster');

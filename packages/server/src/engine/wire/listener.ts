@@ -40,6 +40,7 @@ export class EngineListener {
   readonly #client: EngineClient;
   readonly #clock: Clock;
   readonly #guard: InputGuard;
+  /** Keyed by subscription ID, which is `<command> <name>`. */
   readonly #subscriptions = new Map<string, Subscription>();
   readonly #subscribersByNode = new Map<EngineNode, Promise<Subscriber>>();
   readonly #openSubscribers = new Set<Subscriber>();
@@ -71,8 +72,8 @@ export class EngineListener {
         }
       }
       // The channel's slot has moved to another server.
-      await this.#client.search();
-      await pause(this.#clock, retryDelayMs, this.#client.connection.signal);
+      await this.#client.discover();
+      await pause(this.#clock, retryDelayMs, this.#client.connectionOptions.signal);
     }
   }
 
@@ -92,7 +93,7 @@ export class EngineListener {
   }
 
   async #repair(): Promise<void> {
-    const { signal } = this.#client.connection;
+    const { signal } = this.#client.connectionOptions;
     while (!signal.aborted) {
       const attempts = [...this.#subscriptions.keys()].map((id) => this.#ensureSubscribed(id));
       if ((await Promise.allSettled(attempts)).every(({ status }) => status === 'fulfilled')) return;
@@ -105,8 +106,8 @@ export class EngineListener {
     const { command, name } = this.#subscriptions.get(id)!;
     const bytes = Buffer.from(name, 'latin1');
     await Promise.all(
-      this.#nodesFor(command, bytes).map(async (node) => {
-        const { connection, requested } = await this.#subscriberAt(node);
+      this.#selectNodes(command, bytes).map(async (node) => {
+        const { connection, requested } = await this.#getOrOpenSubscriber(node);
         if (!this.#subscriptions.has(id)) return;
         let request = requested.get(id);
         if (!request) {
@@ -122,19 +123,19 @@ export class EngineListener {
     );
   }
 
-  #nodesFor(command: SubscribeCommand, name: Buffer): readonly EngineNode[] {
-    if (command === 'ssubscribe') return [this.#client.nodeOf(name)];
+  #selectNodes(command: SubscribeCommand, name: Buffer): readonly EngineNode[] {
+    if (command === 'ssubscribe') return [this.#client.requirePrimary(name)];
     if (name.indexOf('__key') === 0) return this.#client.primaries.map(({ node }) => node);
     // Keep the same server while its connection is open, because a second server would duplicate every message.
     if (!this.#defaultNode || !this.#subscribersByNode.has(this.#defaultNode))
-      this.#defaultNode = this.#client.nodeOf(undefined);
+      this.#defaultNode = this.#client.requirePrimary(undefined);
     return [this.#defaultNode];
   }
 
-  #subscriberAt(node: EngineNode): Promise<Subscriber> {
+  #getOrOpenSubscriber(node: EngineNode): Promise<Subscriber> {
     const existing = this.#subscribersByNode.get(node);
     if (existing) return existing;
-    const pendingSubscriber = EngineConnection.open(node.address, this.#client.connection).then((connection) => {
+    const pendingSubscriber = EngineConnection.open(node.address, this.#client.connectionOptions).then((connection) => {
       const subscriber: Subscriber = { connection, requested: new Map() };
       this.#openSubscribers.add(subscriber);
       connection.onMessage = (reply) => this.#handleMessage(subscriber, reply);
@@ -150,6 +151,7 @@ export class EngineListener {
     return pendingSubscriber;
   }
 
+  /** Handles an unsolicited pub/sub message. Returns false if `reply` is the reply to a command. */
   #handleMessage({ requested }: Subscriber, reply: EngineReply): boolean {
     if (!Array.isArray(reply)) return false;
     const kind = textOf(reply[0]);
@@ -165,7 +167,7 @@ export class EngineListener {
     }
     // The engine sends an unsolicited `sunsubscribe` when a slot moves.
     const isMoved = requested.delete(`ssubscribe ${name}`);
-    if (isMoved) void this.#client.search().then(() => this.repair());
+    if (isMoved) void this.#client.discover().then(() => this.repair());
     return isMoved;
   }
 }

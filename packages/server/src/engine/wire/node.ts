@@ -11,9 +11,9 @@ interface Lanes {
   /** Carries writes that replicas must confirm. */
   readonly writes: ReplicatedLane;
   /** Exclusive connections for blocking commands. */
-  readonly waits: LanePool;
+  readonly blockingPool: LanePool;
   /** Exclusive connections for transactions with watched keys. */
-  readonly watched: LanePool;
+  readonly transactionPool: LanePool;
 }
 
 /** An engine server and the connections to it. */
@@ -41,25 +41,25 @@ export class EngineNode {
         data: new Lane(address, options, kind, onLost),
         writes: new ReplicatedLane(new Lane(address, options, kind, onLost), replicas, options.clock),
         // The request timeout does not apply to blocking commands. TCP keepalive detects a lost server instead.
-        waits: pool(true),
-        watched: pool(false),
+        blockingPool: pool(true),
+        transactionPool: pool(false),
       };
     };
-    this.data = this.lanesOf({ database: 0, version: 2 }).data;
+    this.data = this.getOrCreateLanes({ database: 0, version: 2 }).data;
   }
 
   get isOpen(): boolean {
     return [...this.#lanes.values()].some(({ data, writes }) => data.isOpen || writes.lane.isOpen);
   }
 
-  lanesOf(kind: LaneKind): Lanes {
+  getOrCreateLanes(kind: LaneKind): Lanes {
     const key = `${kind.database} ${kind.version} ${kind.isBulk === true}`;
     if (!this.#lanes.has(key)) this.#lanes.set(key, this.#makeLanes(kind));
     return this.#lanes.get(key)!;
   }
 
   close(): void {
-    for (const { data, writes, waits, watched } of this.#lanes.values())
-      for (const lane of [data, writes.lane, waits, watched]) lane.close();
+    for (const { data, writes, blockingPool, transactionPool } of this.#lanes.values())
+      for (const lane of [data, writes.lane, blockingPool, transactionPool]) lane.close();
   }
 }

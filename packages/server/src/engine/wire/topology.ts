@@ -23,27 +23,34 @@ export interface Primary {
   readonly firstSlot: number;
 }
 
+/** The weight of a rank's main criterion. It exceeds the tiebreaker, which is a replication offset or an epoch. */
+const majorRankWeight = 2 ** 50;
+const sentinelRank = -0.5;
+const replicaRank = -1;
+
 type NodeAt = (address: Address) => EngineNode;
 
 /** Returns one server's view of the topology. Rejects if the server cannot be queried. */
-export async function topologyFrom(node: EngineNode, nodeAt: NodeAt): Promise<Topology> {
+export async function fetchTopology(node: EngineNode, nodeAt: NodeAt): Promise<Topology> {
   // Unlike INFO and ROLE, HELLO needs no permissions.
   const hello = await query(node, 'HELLO', '2');
   const mode = textFieldOf(hello, 'mode');
-  if (mode === 'cluster') return clusterFrom(node, nodeAt);
-  if (mode === 'sentinel') return sentinelFrom(node);
+  if (mode === 'cluster') return fetchClusterTopology(node, nodeAt);
+  if (mode === 'sentinel') return fetchSentinelTopology(node);
+  // After the role's name, a replica reports its primary's host and port. A primary reports its offset and replicas.
   const [, ...role] = (await query(node, 'ROLE').catch(() => [])) as readonly EngineReply[];
   if (textFieldOf(hello, 'role') !== 'master') {
     // Add this replica's primary as a candidate, because `--engine` may not list it.
     const replicas = role.length > 0 ? [{ host: textOf(role[0]), port: Number(role[1]) }] : [];
-    return { isCluster: false, primaries: [], owners: [], replicas, rank: -1 };
+    return { isCluster: false, primaries: [], owners: [], replicas, rank: replicaRank };
   }
   const [offset = 0, followers = []] = role;
   const replicas = (followers as readonly (readonly EngineReply[])[]).map(([host, port]) => ({
     host: textOf(host),
     port: Number(textOf(port)),
   }));
-  const rank = replicas.length * 2 ** 50 + Number(offset);
+  // Prefer the primary with the most replicas, then the highest replication offset.
+  const rank = replicas.length * majorRankWeight + Number(offset);
   return { isCluster: false, primaries: [{ node, firstSlot: 0 }], owners: [], replicas, rank };
 }
 
@@ -54,25 +61,25 @@ export function fieldsOf(reply: EngineReply): ReadonlyMap<string, EngineReply> {
 }
 
 /** Returns a text field from a map reply, such as HELLO's. */
-export function textFieldOf(hello: EngineReply, name: string): string {
-  return textOf(fieldsOf(hello).get(name));
+export function textFieldOf(reply: EngineReply, name: string): string {
+  return textOf(fieldsOf(reply).get(name));
 }
 
 /**
  * Gets the primary's address from a Sentinel, to query it next. This view ranks above a replica's and below a
  * primary's, whose rank is 0 if the user may not call ROLE.
  */
-async function sentinelFrom(node: EngineNode): Promise<Topology> {
+async function fetchSentinelTopology(node: EngineNode): Promise<Topology> {
   const masters = (await query(node, 'SENTINEL', 'MASTERS')) as readonly EngineReply[];
   if (masters.length !== 1)
     throw new Error(
       `the Sentinel ${node.name} monitors ${masters.length} primaries; set --engine to the address of the primary to use`,
     );
   const address = { host: textFieldOf(masters[0]!, 'ip'), port: Number(textFieldOf(masters[0]!, 'port')) };
-  return { isCluster: false, primaries: [], owners: [], replicas: [address], rank: -0.5 };
+  return { isCluster: false, primaries: [], owners: [], replicas: [address], rank: sentinelRank };
 }
 
-async function clusterFrom(node: EngineNode, nodeAt: NodeAt): Promise<Topology> {
+async function fetchClusterTopology(node: EngineNode, nodeAt: NodeAt): Promise<Topology> {
   const [ranges, info] = await Promise.all([query(node, 'CLUSTER', 'SLOTS'), query(node, 'CLUSTER', 'INFO')]);
   const owners = new Array<EngineNode | undefined>(slotCount).fill(undefined);
   const firstSlots = new Map<EngineNode, number>();
@@ -89,7 +96,8 @@ async function clusterFrom(node: EngineNode, nodeAt: NodeAt): Promise<Topology> 
   }
   const primaries = [...firstSlots].map(([primary, firstSlot]) => ({ node: primary, firstSlot }));
   const epoch = Number(/^cluster_current_epoch:(\d+)/m.exec(textOf(info))?.[1] ?? 0);
-  const rank = /^cluster_state:ok/m.test(textOf(info)) ? 2 ** 50 + epoch : epoch;
+  // Prefer a healthy cluster state, then the latest epoch.
+  const rank = /^cluster_state:ok/m.test(textOf(info)) ? majorRankWeight + epoch : epoch;
   return { isCluster: true, primaries: primaries.sort((a, b) => a.firstSlot - b.firstSlot), owners, replicas, rank };
 }
 

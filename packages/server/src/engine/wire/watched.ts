@@ -29,11 +29,12 @@ export async function transactIfUnchanged(
   commands: readonly EngineArguments[],
   /** The connection's selected database. */
   database: number,
-  limit: { readonly clock: Clock; readonly untilMs: number; readonly isAsking: boolean },
+  /** `untilMs` is the monotonic deadline. `isAsking` is true after a cluster's ASK redirection. */
+  options: { readonly clock: Clock; readonly untilMs: number; readonly isAsking: boolean },
 ): Promise<readonly EngineReply[]> {
-  const { clock, untilMs, isAsking } = limit;
+  const { clock, untilMs, isAsking } = options;
   const asking = isAsking ? [['ASKING']] : [];
-  const { sent: reads, replyIndexes } = inDatabases(database, watches, ({ key }) => [
+  const { sent: reads, replyIndexes } = withDatabaseSelects(database, watches, ({ key }) => [
     ...asking,
     ['WATCH', key],
     ...asking,
@@ -42,7 +43,7 @@ export async function transactIfUnchanged(
   const replies = await lane.send(reads);
   const fault = replies.find((reply) => reply instanceof EngineError);
   if (fault) throw fault;
-  if (!replyIndexes.every((replyIndex, at) => isRevision(textOf(replies[replyIndex]), watches[at]!.revision))) {
+  if (!replyIndexes.every((replyIndex, at) => matchesRevision(textOf(replies[replyIndex]), watches[at]!.revision))) {
     await lane.send([['UNWATCH']]);
     return [null];
   }
@@ -51,7 +52,7 @@ export async function transactIfUnchanged(
 }
 
 /** Whether a digest returned by `watchScript` matches this revision. */
-function isRevision(digest: string, revision: number): boolean {
+function matchesRevision(digest: string, revision: number): boolean {
   return revision === 0 ? digest === '' : digest.startsWith(digestOf(revision));
 }
 
@@ -60,7 +61,7 @@ function isRevision(digest: string, revision: number): boolean {
  * `initialDatabase` at the end, because clients share the connection. `replyIndexes` holds the index of each item's
  * last command.
  */
-export function inDatabases<Item extends { readonly database: number }>(
+export function withDatabaseSelects<Item extends { readonly database: number }>(
   initialDatabase: number,
   items: readonly Item[],
   commandsOf: (item: Item) => readonly EngineArguments[],
