@@ -20,3 +20,24 @@ test('a name with many addresses causes no memory leak warning', async (context)
   seeker.stop();
   assert.equal(warn.mock.callCount(), 0);
 });
+
+test('a lost member replaces the periodic attempt, so no timer outlives the search', async () => {
+  const clock = new HandClock();
+  const seeker = new Seeker({
+    addresses: ['service'],
+    repeatMs: 60_000,
+    resolve: async () => ['127.0.0.1:1'],
+    join: async () => 'other',
+    isSelf: () => false,
+    isMember: () => false,
+    onStop: () => {},
+    clock,
+    random: systemRandom,
+  });
+  await seeker.start();
+  await new Promise(setImmediate);
+  seeker.lost('127.0.0.1:1');
+  assert.equal(clock.pendingTimers, 1);
+  seeker.stop();
+  assert.equal(clock.pendingTimers, 0);
+});

@@ -125,7 +125,10 @@ export class Seeker {
     for (const target of this.#targets) {
       if (!target.endpoints.includes(endpoint)) continue;
       target.lost.add(endpoint);
-      if (target.state === 'reached') this.#scheduleRetry(target);
+      if (target.state !== 'reached') continue;
+      // The retry replaces the periodic attempt, if one is scheduled.
+      target.cancel();
+      this.#scheduleRetry(target);
     }
   }
 
@@ -154,6 +157,7 @@ export class Seeker {
     if (this.#isStopped) return fault;
     if (fault === undefined) {
       target.state = 'reached';
+      target.cancel = () => {};
       target.lastFault = '';
       const isStillLost = (endpoint: string): boolean =>
         target.lost.has(endpoint) && !isSelf(endpoint) && !isMember(endpoint);
