@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
-import { replay } from './snapshot.js';
+import { HandClock, temporaryDirectory } from '@dcache/testing';
+import { replay, Snapshot } from './snapshot.js';
 
 const lines = (...list: string[]): string => list.map((line) => `${line}\n`).join('');
 
@@ -46,4 +49,28 @@ test('an incomplete last line after a crash is ignored', () => {
 
 test('invalid numbers and numbers that are too large are skipped', () => {
   assert.equal(replay(lines('clock: -3', 'clock: x', 'clock: 99999999999999999999'), false).clocks.member, 0);
+});
+
+test('recording continues after a compaction has failed to replace the file', async () => {
+  const path = join(temporaryDirectory('serf-snapshot-'), 'snapshot');
+  const clock = new HandClock();
+  const member = { name: 'a', address: '10.0.0.1', port: 1 } as never;
+  const logger = { error: (_fields: object) => {} };
+  const failure = new Promise<object>((resolve) => {
+    logger.error = resolve;
+  });
+  const snapshot = (await Snapshot.open({ snapshotPath: path, logger } as never))!;
+  snapshot.start({ clock, clocks: () => ({ member: 1, event: 1, query: 1 }), alive: () => [member] } as never);
+
+  // A file cannot be renamed onto a directory.
+  rmSync(path);
+  mkdirSync(path);
+  for (let count = 0; count < 10_000; count++) snapshot.recordMemberEvent('member-update', member);
+  clock.pass(1_000);
+  assert.match(JSON.stringify(await failure), /rename/);
+
+  rmSync(path, { recursive: true });
+  snapshot.recordMemberEvent('member-update', member);
+  await snapshot.close();
+  assert.deepEqual([...replay(readFileSync(path, 'utf8'), false).alive], [['a', '10.0.0.1:1']]);
 });

@@ -38,7 +38,8 @@ export interface SnapshotHost {
 export class Snapshot {
   readonly #path: string;
   readonly #logger: Logger;
-  #file: FileHandle;
+  /** Undefined after a compaction, even a failed one. The next write reopens the file. */
+  #file: FileHandle | undefined;
   #fileBytes: number;
   #pendingLines: string[] = [];
   #lastWrite: Promise<void> = Promise.resolve();
@@ -107,7 +108,13 @@ export class Snapshot {
     if (!this.#hasLeft) this.#recordClocks();
     this.#flush();
     await this.#lastWrite;
-    await this.#file.close();
+    await this.#closeFile();
+  }
+
+  async #closeFile(): Promise<void> {
+    const file = this.#file;
+    this.#file = undefined;
+    await file?.close();
   }
 
   async #rejoin(host: SnapshotHost): Promise<void> {
@@ -159,6 +166,7 @@ export class Snapshot {
   }
 
   async #write(text: string): Promise<void> {
+    this.#file ??= await open(this.#path, 'a', 0o600);
     await this.#file.appendFile(text);
     this.#fileBytes += Buffer.byteLength(text);
     const members = this.#host?.alive() ?? [];
@@ -179,9 +187,8 @@ export class Snapshot {
     } finally {
       await temporaryFile.close();
     }
-    await this.#file.close();
+    await this.#closeFile();
     await rename(`${this.#path}.compact`, this.#path);
-    this.#file = await open(this.#path, 'a', 0o600);
     this.#fileBytes = Buffer.byteLength(text);
     this.#needsCompaction = false;
   }
