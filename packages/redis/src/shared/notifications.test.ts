@@ -21,3 +21,22 @@ test('a snapshot is a gap in the notifications, but SWAPDB is not', async () => 
   await turn();
   assert.equal(gaps, 1);
 });
+
+test('stored geo searches are sorted set events, not generic ones', async () => {
+  const events = ['georadiusstore', 'geosearchstore'] as const;
+  for (const [flags, expected] of Object.entries({ Kz: events, Kg: [] })) {
+    let emit!: ChangeListener;
+    const received: string[] = [];
+    const notifications = new Notifications(
+      { isEmpty: false, deliver: (_kind, _channel, event) => received.push(String(event)) },
+      (listener) => {
+        emit = listener;
+        return () => {};
+      },
+    );
+    notifications.flags = flags;
+    for (const by of events) emit({ index: 1, place: 0, kind: 'set', key: Buffer.from('k'), revision: 1, by });
+    await turn();
+    assert.deepEqual(received, expected);
+  }
+});

@@ -17,7 +17,7 @@ const classByEvent: ReadonlyMap<string, string> = new Map(
     h: itemsEvents.filter((event) => event.startsWith('h')),
     s: itemsEvents.filter((event) => /^s(add|rem|pop|(inter|union|diff)store)$/.test(event)),
     t: itemsEvents.filter((event) => event.startsWith('x')),
-    z: itemsEvents.filter((event) => event.startsWith('z')),
+    z: itemsEvents.filter((event) => event.startsWith('z') || event.startsWith('geo')),
     l: itemsEvents.filter((event) => /^([lr](push|pop)|l(insert|set|rem|trim)|sortstore)$/.test(event)),
   }).flatMap(([letter, events]) => events.map((event) => [event, letter] as const)),
 );
