@@ -14,20 +14,23 @@ const unrestrictiveRulePattern =
 export async function describeRestrictedUsers(source: Source): Promise<string | undefined> {
   const [reply] = await source.send(source.primaries[0]!, 0, [['ACL', 'LIST']]);
   const tokenNote = 'dcache tokens grant either read-only or read-write access to all keys';
+  const version = source.info.get('redis_version') ?? '';
   if (reply instanceof ServerError) {
-    const hasUsers = Number.parseInt(source.info.get('redis_version')!, 10) >= 6;
+    const hasUsers = Number.parseInt(version, 10) >= 6;
     return hasUsers ? `the source rejected ACL LIST, so its users' permissions are unknown. ${tokenNote}` : undefined;
   }
   const users = listOf(reply).map((line) => textOf(line).split(' ').slice(1));
   const names = users.flatMap(([name, ...rules]) =>
-    isRestricted(rules) ? [formatKey(Buffer.from(name!, 'latin1'), true)] : [],
+    isRestricted(rules, version) ? [formatKey(Buffer.from(name!, 'latin1'), true)] : [],
   );
   if (names.length === 0) return undefined;
   return `these source users are restricted to certain keys, channels or commands: ${names.join(', ')}. ${tokenNote}`;
 }
 
-function isRestricted(rules: readonly string[]): boolean {
+function isRestricted(rules: readonly string[], version: string): boolean {
   if (!rules.includes('on')) return false;
-  const hasAllKeysAndChannels = rules.some((rule) => /^(%RW)?~\*$/.test(rule)) && rules.includes('&*');
+  // Channel rules exist since Redis 6.2.
+  const hasAllChannels = version.startsWith('6.0.') || rules.includes('&*');
+  const hasAllKeysAndChannels = rules.some((rule) => /^(%RW)?~\*$/.test(rule)) && hasAllChannels;
   return !hasAllKeysAndChannels || rules.filter((rule) => !unrestrictiveRulePattern.test(rule)).join(' ') !== '+@all';
 }
