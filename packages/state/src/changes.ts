@@ -20,7 +20,7 @@ export interface Change {
   readonly key: Uint8Array;
   /** The write's revision, or the entry's last revision if it expired or was evicted. */
   readonly revision: number;
-  /** The Redis event name of the update. Undefined if the whole value was written. */
+  /** The Redis event name of the update, or `quiet` for no event. Undefined if the whole value was written. */
   readonly by?: ValueEvent | 'persist' | MoveEvent | ItemsEvent | undefined;
   /** Whether the write set a TTL. */
   readonly isTimed?: boolean | undefined;
