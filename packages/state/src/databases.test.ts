@@ -70,5 +70,6 @@ test('without eviction, an exchange that exceeds the memory limit is refused', (
   const machine = new Machine(500, 'none');
   for (let i = 0; i < 10; i++) machine.one(set(`key-${i}`, 'xxxx'));
   assert.equal(machine.one({ type: CommandType.swap, databases: [0, 1] }).type, ReplyType.full);
+  assert.equal(machine.one({ type: CommandType.swap, databases: [1, 0] }).type, ReplyType.full);
   assert.equal(machine.get('key-9'), 'xxxx');
 });

@@ -285,6 +285,17 @@ test('a combination replaces its key, whatever it contained, and may be made fro
   assert.equal(contentOf(machine, 'to'), undefined, 'no empty collection');
 });
 
+test('a combination of sorted sets accepts a set, whose members have the score 1', () => {
+  const machine = new Machine();
+  machine.one(change(members, 'a', put([item(utf8('x')), item(utf8('y'))])));
+  machine.one(change(sortedSet, 'b', put([scored('y', 2)])));
+  const combining = { how: 'union', weights: [], aggregate: 'sum' } as const;
+  const operation = { type: ItemsOperationType.combine, keys: [utf8('a'), utf8('b')], combining } as const;
+  machine.one(change(sortedSet, 'to', operation, true));
+  assert.deepEqual(contentOf(machine, 'to'), ['x=1', 'y=3']);
+  assert.equal(machine.one(change(members, 'to', operation, true)).type, ReplyType.wrongType);
+});
+
 test('a result that does not fit is refused without eviction, and the old one stays', () => {
   const machine = new Machine(50_000, 'none');
   machine.one(change(members, 'a', put(Array.from({ length: 1_000 }, (_, at) => item(utf8(`member ${at}`))))));
