@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { encodeRespReply, nullArray } from '@dcache/protocol';
-import { ReplyReader, requestBytes } from '@dcache/protocol/commands';
+import { ReplyReader, type RespDouble, requestBytes } from '@dcache/protocol/commands';
 import { slotOf } from '@dcache/redis';
 import { EngineError, type EngineReply, toReply } from './reply.js';
 
@@ -35,6 +35,13 @@ test('replies of RESP3 keep their types', () => {
   const replies: EngineReply[] = [];
   for (let reply = reader.next(); reply !== undefined; reply = reader.next()) replies.push(reply);
   assert.equal(Buffer.concat(replies.map((reply) => encodeRespReply(toReply(reply), 3))).toString(), text);
+});
+
+test('a double has the value of its text', () => {
+  const reader = new ReplyReader();
+  reader.push(Buffer.from(',-3.25\r\n,inf\r\n,-inf\r\n,nan\r\n'));
+  for (const value of [-3.25, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, Number.NaN])
+    assert.equal((reader.next() as RespDouble).value, value);
 });
 
 test('a request has the bytes of its arguments', () => {
