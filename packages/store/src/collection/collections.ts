@@ -30,7 +30,7 @@ import {
 import { Tree } from './tree.js';
 import { type Roots, TreeItems } from './tree-items.js';
 
-/** Number of bytes that are freed for each byte written. */
+/** How many bytes of deleted collections `freeInProportion` frees for each byte written. */
 const FREED_BYTES_PER_BYTE = 4;
 /** Maximum number of pages that one write frees. */
 const MAX_FREED_PAGES = 500;
@@ -42,8 +42,10 @@ const STEP_ITEMS = 256;
 /** An entry has up to two trees for its items, and two for its field expiry times. */
 const ROOTS_PER_ENTRY = 4;
 
-/** Selects a part of an entry: 0 for its items, or 1 for its field expiry times. */
-type PartIndex = 0 | 1;
+/** The two parts of an entry: its items, and the expiry times of its fields. */
+const ITEMS_PART = 0;
+const TIMES_PART = 1;
+type PartIndex = typeof ITEMS_PART | typeof TIMES_PART;
 
 /** A point-in-time view of the trees, for a snapshot. */
 export interface CollectionsView {
@@ -87,6 +89,7 @@ export class Collections implements TreeMemory {
 
   readonly #rootsPageOf = (id: number): Uint32Array => this.#roots.read(id);
 
+  /** Implements `open` for the live state and for views. `rootsPage` returns the page that holds an entry's roots. */
   #open(
     trees: TreeMemory,
     rootsPage: (id: number) => Uint32Array,
@@ -101,11 +104,11 @@ export class Collections implements TreeMemory {
     const page = hasTrees(flags) ? rootsPage(id) : undefined;
     if (!hasFieldExpiry(flags)) {
       const whole = { type, isInTrees: page !== undefined, at: valueAt, end };
-      return new StoredCollection(trees, this.#itemsOf(tree, page, id, bytes, whole, 0), undefined, nowMs);
+      return new StoredCollection(trees, this.#itemsOf(tree, page, id, bytes, whole, ITEMS_PART), undefined, nowMs);
     }
     const parts = partsOf(flags, bytes, valueAt, end);
-    const times = new StoredCollection(trees, this.#itemsOf(tree, page, id, bytes, parts[1]!, 1));
-    return new StoredCollection(trees, this.#itemsOf(tree, page, id, bytes, parts[0], 0), times, nowMs);
+    const times = new StoredCollection(trees, this.#itemsOf(tree, page, id, bytes, parts[1]!, TIMES_PART));
+    return new StoredCollection(trees, this.#itemsOf(tree, page, id, bytes, parts[0], ITEMS_PART), times, nowMs);
   }
 
   #itemsOf(
@@ -131,7 +134,7 @@ export class Collections implements TreeMemory {
     collections: readonly (StoredCollection | undefined)[],
     combining: Combining,
   ): Steps<StoredCollection> {
-    const sources = collections.map((collection) => collection?.inTrees());
+    const sources = collections.map((collection) => collection?.acquireTrees());
     const items = yield* combiningItems(
       this,
       type,
@@ -143,7 +146,7 @@ export class Collections implements TreeMemory {
   }
 
   /** Creates a collection from a range of another collection's items. The result is not yet assigned to an entry. */
-  *parting(collection: StoredCollection, rank: number, count: number): Steps<StoredCollection> {
+  *copyingRange(collection: StoredCollection, rank: number, count: number): Steps<StoredCollection> {
     const { items, type } = collection;
     if (items instanceof PackedItems || count < items.size * ITEM_COPY_FRACTION) {
       const part = this.create(type);
@@ -153,7 +156,9 @@ export class Collections implements TreeMemory {
       }
       return part;
     }
-    const part = this.memory.isAttempting ? collection.draft() : this.twin(collection);
+    // For a large range, copy the whole collection in constant time, and trim both ends. During tentative changes
+    // (`PageMemory.attempt`), pages are not reference-counted, so the copy must be a draft.
+    const part = this.memory.isAttempting ? collection.draft() : this.clone(collection);
     yield* part.removingAt(rank + count, part.size - rank - count);
     yield* part.removingAt(0, rank);
     return packIfSmall(part);
@@ -163,14 +168,14 @@ export class Collections implements TreeMemory {
    * Returns a copy-on-write copy of a collection that belongs to no entry. It has its own `Tree` cursor, so it can be
    * modified in steps.
    */
-  twin({ items, type, times, nowMs }: StoredCollection): StoredCollection {
+  clone({ items, type, times, nowMs }: StoredCollection): StoredCollection {
     const trees = { memory: this.memory, tree: new Tree(this.memory) };
     if (items instanceof TreeItems) this.#share(items.roots);
     const copy =
       items instanceof PackedItems
         ? new PackedItems(type, items.encoded.slice())
         : new TreeItems(trees.tree, type, items.header.copy(), items.roots);
-    return new StoredCollection(trees, copy, times && this.twin(times), nowMs);
+    return new StoredCollection(trees, copy, times && this.clone(times), nowMs);
   }
 
   /** Encodes a collection as an entry's value and flags. */
@@ -195,8 +200,8 @@ export class Collections implements TreeMemory {
   /** Shares one entry's trees with another entry, in constant time. */
   copy(from: number, to: number): void {
     const page = this.#roots.read(from);
-    const items = this.#rootsIn(page, from, 0);
-    const times = this.#rootsIn(page, from, 1);
+    const items = this.#rootsIn(page, from, ITEMS_PART);
+    const times = this.#rootsIn(page, from, TIMES_PART);
     this.#share(items);
     this.#share(times);
     this.setRoots(to, items, times);
@@ -204,7 +209,8 @@ export class Collections implements TreeMemory {
 
   /** Deletes the trees of an entry, in constant time. */
   free(id: number): void {
-    for (const index of [0, 1] as const) freeTrees(this.memory, this.#rootsIn(this.#roots.read(id), id, index));
+    for (const index of [ITEMS_PART, TIMES_PART] as const)
+      freeTrees(this.memory, this.#rootsIn(this.#roots.read(id), id, index));
   }
 
   /**
@@ -222,6 +228,7 @@ export class Collections implements TreeMemory {
     for (const item of addedItems) packedBytes += packedSize(item);
     if (staysPacked(items, addedItems.length, packedBytes))
       return keyBytes + ENTRY_OVERHEAD_BYTES + HEADER_BYTES + packedBytes;
+    // The collection will be converted to trees, in which the existing items also take more space.
     let bytes = growthInTrees(type, keyBytes, addedItems);
     items.each(({ member, value }) => (bytes += itemSize(type, member.length, value.length)));
     return bytes;
@@ -240,13 +247,14 @@ export class Collections implements TreeMemory {
   }
 
   /** Keeps the current trees until the view is closed. */
-  view(): CollectionsView {
+  openView(): CollectionsView {
     const roots = this.#roots.view();
     const trees = { memory: this.memory, tree: new Tree(this.memory) };
     const rootsPage = (id: number): Uint32Array => pageOf(roots, id);
-    return { open: (...entry) => this.#open(trees, rootsPage, ...entry), close: this.memory.view() };
+    return { open: (...entry) => this.#open(trees, rootsPage, ...entry), close: this.memory.openView() };
   }
 
+  /** Adds a reference to each tree, so that its pages are copied before a change. */
   #share({ ordered, scores }: Roots): void {
     for (const root of [ordered, scores]) if (root !== 0) this.memory.share(root);
   }

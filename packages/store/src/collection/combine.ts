@@ -58,6 +58,7 @@ class Source {
   }
 }
 
+/** Scratch space for `Source.seek`, because `Tree.seek` expects a key that starts at offset 0. */
 const soughtKey = new Uint8Array(MAX_KEY_BYTES);
 
 /** Converts NaN to 0. As in Redis, this applies to the sum of opposite infinities and to 0 times infinity. */
@@ -111,6 +112,7 @@ class ResultBuilder {
       accountForSize(this.#header, this.#type, tree.keyBytes, 0, 1);
       this.#members.addKeyOf(tree, scoreValue);
     } else {
+      // The key holds only a prefix and a hash of a long member. The member itself is stored in the value.
       const { member } = readMemberItem(tree, type);
       accountForItem(this.#header, this.#type, item(member, noBytes, score), 1);
       this.#members.addKeyOf(tree, prependLongMember(member, scoreValue));
@@ -120,6 +122,7 @@ class ResultBuilder {
     this.#positions[this.#count++] = this.#members.selectLastPosition();
   }
 
+  /** Completes the member tree and, for a sorted set, builds the tree that orders it by score. */
   *finishInSteps(): Steps<TreeItems> {
     const members = this.#members.finish();
     const { tree } = this.#trees;
@@ -186,6 +189,7 @@ export function* combiningItems(
   return yield* result.finishInSteps();
 }
 
+/** Adds the members of the first source that no other source contains. */
 function* subtract([first, ...others]: readonly Source[], result: ResultBuilder): Steps<void> {
   for (let count = 1; !first!.isDone; first!.step(), count++) {
     if (!others.some((other) => other.seek(first!.tree))) result.add(first!, first!.score);
@@ -193,6 +197,7 @@ function* subtract([first, ...others]: readonly Source[], result: ResultBuilder)
   }
 }
 
+/** Adds the members that all sources contain. Only the first source is scanned, so it should be the smallest. */
 function* intersect(
   [smallest, ...others]: readonly Source[],
   result: ResultBuilder,
@@ -208,6 +213,7 @@ function* intersect(
   }
 }
 
+/** Merges the sources, and adds each distinct member once with its aggregated score. */
 function* unite(
   sources: readonly Source[],
   result: ResultBuilder,

@@ -26,7 +26,7 @@ export class DueFields {
 
   /** Finds the fields that have expired by `nowMs`. Returns undefined if there are none. */
   static of(fields: Items, times: Collection, nowMs: number): DueFields | undefined {
-    const count = times.countBelow(nowMs, true);
+    const count = times.countBelow(nowMs, /* orEqual */ true);
     return count === 0 ? undefined : new DueFields(fields, times, nowMs, count);
   }
 
@@ -51,6 +51,7 @@ export class DueFields {
     let high = this.count;
     while (low < high) {
       const middle = (low + high) >>> 1;
+      // `ranks[middle] - middle` is the number of unexpired fields before this expired field.
       if (ranks[middle]! - middle <= rank) low = middle + 1;
       else high = middle;
     }

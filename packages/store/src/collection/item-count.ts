@@ -8,6 +8,7 @@ import type { Tree } from './tree.js';
 
 // Updates a collection's header as items are added or removed. List elements also need `ItemDigest.updateLink`.
 
+/** Shared by all collections, because it holds only scratch memory. */
 export const itemDigest: ItemDigest = new ItemDigest();
 
 /** Adds (`sign` 1) or removes (`sign` -1) an item of a hash, set, sorted set or stream. */
@@ -16,7 +17,7 @@ export function accountForItem(header: CollectionHeader, type: CollectionType, i
   accountForSize(header, type, item.member.length, item.value.length, sign);
 }
 
-/** Like `accountForItem`, for the ordered tree's selected item. Only long items are copied. */
+/** Like `accountForItem`, for the item at the cursor of `tree`. Short items are read in place, without a copy. */
 export function accountForSelected(header: CollectionHeader, type: CollectionType, tree: Tree, sign: 1 | -1): void {
   const { bytes, keyAt, keyBytes, valueBytes } = tree;
   const isSorted = type === CollectionType.sortedSet;

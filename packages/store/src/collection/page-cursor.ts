@@ -26,11 +26,11 @@ export class PageCursor {
   /** The byte offset of the selected page in its segment. */
   protected base = 0;
   /** The position of the page in `halves`. */
-  #page = 0;
+  #pageWordAt = 0;
   /** The segment that contains the selected page. `keyAt` and `valueAt` are offsets into it. */
   bytes: Uint8Array = noBytes;
   view: DataView = new DataView(noBytes.buffer);
-  /** Stored as a signed integer, because V8 allocates larger numbers on the heap. */
+  /** The selected key's head. Stored as a signed integer, because V8 allocates larger numbers on the heap. */
   #head = 0;
   keyAt = 0;
   keyBytes = 0;
@@ -54,30 +54,31 @@ export class PageCursor {
     this.bytes = memory.bytes[segment]!;
     this.view = memory.views[segment]!;
     this.halves = memory.halves[segment]!;
-    this.base = memory.at(id);
-    this.#page = this.base >> 1;
+    this.base = memory.offsetOf(id);
+    this.#pageWordAt = this.base >> 1;
   }
 
+  /** The number of items in the selected page. */
   protected get count(): number {
-    return this.halves[this.#page + ITEMS]!;
+    return this.halves[this.#pageWordAt + ITEMS]!;
   }
 
   /** The page's height in the tree. 0 for a leaf. */
   protected get level(): number {
-    return this.halves[this.#page + LEVEL]!;
+    return this.halves[this.#pageWordAt + LEVEL]!;
   }
 
   /** Whether any item in the page may have a long value, which is stored in overflow pages. */
   protected get hasLong(): boolean {
-    return this.halves[this.#page + HAS_LONG] !== 0;
+    return this.halves[this.#pageWordAt + HAS_LONG] !== 0;
   }
 
   /** The page's free space in bytes. */
   protected get freeBytes(): number {
-    return this.memory.pageBytes - this.halves[this.#page + USED]! - 2 * SLOT_WORDS * this.count;
+    return this.memory.pageBytes - this.halves[this.#pageWordAt + USED]! - 2 * SLOT_WORDS * this.count;
   }
 
-  /** Selects an item. */
+  /** Decodes an item of the selected page into `head`, `keyAt`, `valueAt` and the related fields. */
   protected selectItem(index: number): void {
     const { bytes, halves } = this;
     const slot = this.#slot(index);
@@ -129,7 +130,10 @@ export class PageCursor {
     return this.keyBytes - keyBytes;
   }
 
-  /** Adds an item at `index`. There must be room for it. */
+  /**
+   * Inserts an item at `index` in the selected page, which must have room. The key and value are copied from the
+   * offsets `keyAt` and `valueAt` of their arrays.
+   */
   protected put(
     index: number,
     head: number,
@@ -142,7 +146,7 @@ export class PageCursor {
     valueAt = 0,
   ): void {
     const { bytes, halves, base } = this;
-    const page = this.#page;
+    const page = this.#pageWordAt;
     const position = halves[page + USED]!;
     const count = halves[page + ITEMS]!;
     const slot = this.#slot(index);
@@ -164,7 +168,7 @@ export class PageCursor {
   /** Removes an item and closes the gap. */
   protected removeItem(index: number): void {
     const { halves, base } = this;
-    const page = this.#page;
+    const page = this.#pageWordAt;
     const used = halves[page + USED]!;
     const count = halves[page + ITEMS]!;
     this.selectItem(index);
@@ -175,7 +179,8 @@ export class PageCursor {
     const end = this.#slot(count - 1);
     if (slot - end > LOOP_WORDS) halves.copyWithin(end + SLOT_WORDS, end, slot);
     else for (let i = slot - 1; i >= end; i--) halves[i + SLOT_WORDS] = halves[i]!;
-    // Adjust the offsets without branching, because the branch would be unpredictable.
+    // Subtract `length` from the offsets of the items that moved. The shift yields a mask of all ones for those items,
+    // which avoids an unpredictable branch.
     for (let i = this.#slot(0) + 2; i > end + SLOT_WORDS; i -= SLOT_WORDS)
       halves[i]! -= length & ((position - halves[i]!) >> 31);
     halves[page + USED] = used - length;
@@ -188,8 +193,8 @@ export class PageCursor {
       for (let last = this.count - 1; last >= index; last--) this.removeItem(last);
       return;
     }
-    this.halves[this.#page + USED] = PAGE_HEADER_BYTES;
-    this.halves[this.#page + ITEMS] = 0;
+    this.halves[this.#pageWordAt + USED] = PAGE_HEADER_BYTES;
+    this.halves[this.#pageWordAt + ITEMS] = 0;
   }
 
   /**
@@ -201,6 +206,7 @@ export class PageCursor {
     const half = (this.memory.pageBytes - PAGE_HEADER_BYTES - this.freeBytes + bytes) / 2;
     let isRight = true;
     let keptCount = 0;
+    // Assign items to the left page in order, including the new item, until it holds half of the bytes.
     for (let left = 0; ; ) {
       const isNew = isRight && keptCount === index;
       if (!isNew) this.selectItem(keptCount);
@@ -212,13 +218,13 @@ export class PageCursor {
     }
   }
 
-  protected readNumber(at: number): number {
+  protected readUint32(at: number): number {
     return uint32At(this.bytes, at);
   }
 
   /** Returns the position of an item's slot in `halves`. */
   #slot(index: number): number {
-    return this.#page + (this.memory.pageBytes >> 1) - SLOT_WORDS * (index + 1);
+    return this.#pageWordAt + (this.memory.pageBytes >> 1) - SLOT_WORDS * (index + 1);
   }
 }
 

@@ -60,6 +60,7 @@ function* sortByNumber(
     if (at % STEP_SCORES === 0) yield;
   }
   let next = new Uint32Array(scores.length);
+  // Sort the 64-bit keys in four passes, starting with the least significant digit. `rests` holds the lower halves.
   for (const numbers of [rests, heads])
     for (const shift of [0, DIGIT_BITS])
       if (yield* sortByDigit(numbers, shift, order, next)) [order, next] = [next, order];
@@ -133,7 +134,10 @@ function packBytes({ bytes, start, end }: TextView, from: number): number {
   return number;
 }
 
-/** One radix sort pass. Returns false if all numbers have the same digit, in which case `order` is already sorted. */
+/**
+ * One radix sort pass: copies the indexes in `order` to `sorted`, ordered by the digit at bit `shift` of their numbers.
+ * Returns false, without filling `sorted`, if all numbers have the same digit.
+ */
 function* sortByDigit(numbers: Uint32Array, shift: number, order: Uint32Array, sorted: Uint32Array): Steps<boolean> {
   const ends = new Uint32Array(DIGITS);
   for (let i = 0; i < numbers.length; i++) {

@@ -9,6 +9,10 @@ export const SPARE_BYTES = 128;
 /** The sizes of a child page reference and a long value reference, as in `tree.ts`. */
 const CHILD_BYTES = 8;
 const LONG_BYTES = 8;
+/** Each reference is a page ID, followed by the child's item count or the value's length. */
+const COUNT_OFFSET = 4;
+const LENGTH_OFFSET = 4;
+const LEAF_LEVEL = 0;
 
 /**
  * Bulk-loads a tree from sorted items. This is much faster than individual insertions, because it needs no searches or
@@ -29,7 +33,7 @@ export class TreeBuilder extends PageCursor {
   /** Appends another cursor's selected item. A long value's pages are shared instead of copied. */
   copy({ head, bytes, keyAt, keyBytes, valueAt, valueBytes, isLong }: PageCursor): void {
     if (isLong) this.memory.share(uint32At(bytes, valueAt));
-    this.#append(0, head, bytes, keyAt, keyBytes, bytes, valueAt, valueBytes, isLong, 1);
+    this.#append(LEAF_LEVEL, head, bytes, keyAt, keyBytes, bytes, valueAt, valueBytes, isLong);
   }
 
   /** Appends an item with the key of another cursor's selected item and the given value. */
@@ -44,29 +48,30 @@ export class TreeBuilder extends PageCursor {
 
   #add(head: number, key: Uint8Array, keyAt: number, keyBytes: number, value: Uint8Array): void {
     assert(keyBytes <= MAX_KEY_BYTES, `a key of ${keyBytes} bytes is too long for a page`);
+    // An item may fill at most half a page. A longer value goes to overflow pages, and the item holds a reference.
     const isLong = itemBytes(keyBytes, value.length) > (this.memory.pageBytes - PAGE_HEADER_BYTES) / 2;
     const stored = isLong ? new Uint8Array(LONG_BYTES) : value;
     if (isLong) {
       writeUint32(stored, 0, this.memory.writeLong(value));
-      writeUint32(stored, 4, value.length);
+      writeUint32(stored, LENGTH_OFFSET, value.length);
     }
-    this.#append(0, head, key, keyAt, keyBytes, stored, 0, stored.length, isLong, 1);
+    this.#append(LEAF_LEVEL, head, key, keyAt, keyBytes, stored, 0, stored.length, isLong);
   }
 
   /** The page of the most recently added item. Valid until the tree changes. */
   get lastPage(): number {
-    return this.#pages[0]!;
+    return this.#pages[LEAF_LEVEL]!;
   }
 
   /** Selects the last leaf page, and returns the position of its last item. */
   selectLastPosition(): number {
-    this.selectPage(this.#pages[0]!);
+    this.selectPage(this.#pages[LEAF_LEVEL]!);
     return this.count - 1;
   }
 
   /** Links the last page of each level to its parent, and returns the root. */
   finish(): number {
-    if (this.#pages.length === 0) return this.memory.take(0);
+    if (this.#pages.length === 0) return this.memory.allocate(LEAF_LEVEL);
     // Adding a page to the level above can add another level.
     for (let level = 0; level < this.#pages.length - 1; level++) this.#linkToParent(level);
     return this.#pages.at(-1)!;
@@ -86,13 +91,16 @@ export class TreeBuilder extends PageCursor {
     valueAt: number,
     valueBytes: number,
     isLong: boolean,
-    itemCount: number,
+    itemCount = 1,
   ): void {
     const page = this.#pages[level];
     if (page !== undefined) this.selectPage(page);
-    if (page === undefined || this.freeBytes < itemBytes(keyBytes, valueBytes) + (level === 0 ? this.#spareBytes : 0)) {
+    if (
+      page === undefined ||
+      this.freeBytes < itemBytes(keyBytes, valueBytes) + (level === LEAF_LEVEL ? this.#spareBytes : 0)
+    ) {
       if (page !== undefined) this.#linkToParent(level);
-      this.#pages[level] = this.memory.take(level);
+      this.#pages[level] = this.memory.allocate(level);
       this.#itemCounts[level] = 0;
       this.selectPage(this.#pages[level]!);
     }
@@ -110,7 +118,7 @@ export class TreeBuilder extends PageCursor {
     // Use a new buffer, because this method recurses if the level above is also full.
     const child = new Uint8Array(CHILD_BYTES);
     writeUint32(child, 0, page);
-    writeUint32(child, 4, itemCount);
-    this.#append(level + 1, head, bytes, keyAt, keyBytes, child, 0, CHILD_BYTES, false, itemCount);
+    writeUint32(child, COUNT_OFFSET, itemCount);
+    this.#append(level + 1, head, bytes, keyAt, keyBytes, child, 0, CHILD_BYTES, /* isLong */ false, itemCount);
   }
 }

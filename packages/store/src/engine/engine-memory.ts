@@ -24,7 +24,7 @@ function indexBytesOf(engine: Engine): number {
   return (
     engine.entries.allocatedBytes +
     engine.table.allocatedBytes +
-    engine.content.allocatedBytes +
+    engine.contentHash.allocatedBytes +
     engine.expiry.allocatedBytes +
     engine.fieldExpiry.allocatedBytes +
     engine.periods.allocatedBytes +
@@ -40,25 +40,26 @@ export function tidy(engine: Engine): void {
   engine.collections.memory.compact(IDLE_PAGES);
   engine.arena.tidy();
   for (const pool of engine.pools) pool.compact(MOVED_SEGMENTS);
-  engine.compactor.idle();
+  engine.compactor.runIfIdle();
 }
 
 /**
  * Whether to copy the remaining entries to a new engine, which happens in one blocking step. The entry table never
- * shrinks, so this is the only way to reclaim its memory.
+ * shrinks, so this is the only way to reclaim its memory. `callsSinceRebuild` counts the calls to `tidy`.
  */
 export function isWorthRebuilding(engine: Engine, callsSinceRebuild: number): boolean {
   const { entries, ghosts, liveBytes, local, collections } = engine;
   if (collections.memory.usedPages > MAX_QUICK_COPIES) return false;
   const emptyIndexBytes = local.sharing ? MIN_INDEX_BYTES : 0;
-  // An estimate of what a new engine would allocate for the same entries.
+  // Estimate generously what a new engine would allocate: a few partly filled segments, the entries, and the ghosts
+  // (fingerprints of recently evicted keys).
   const neededBytes = emptyIndexBytes + 4 * local.segmentBytes + 2 * liveBytes + 1.5 * ghosts.allocatedBytes;
   const savedBytes = allocatedBytesOf(engine) - neededBytes;
   if (savedBytes <= MIN_SAVED_BYTES) return false;
   if (entries.count <= MAX_QUICK_COPIES) return true;
   const copyCount = entries.count + ghosts.size;
-  const isShort = copyCount <= LONG_REBUILD.entries && liveBytes <= LONG_REBUILD.liveBytes;
-  // Without the cooldown, each burst of large values would cause a pause.
+  const isWithinLimits = copyCount <= LONG_REBUILD.entries && liveBytes <= LONG_REBUILD.liveBytes;
+  // Soon after a rebuild, count only the index as savings. Otherwise, each burst of large values would cause a pause.
   const countedBytes = callsSinceRebuild < COOLDOWN_CALLS ? indexBytesOf(engine) - emptyIndexBytes : savedBytes;
-  return isShort && Math.min(savedBytes, countedBytes) >= copyCount * LONG_REBUILD.savedBytes;
+  return isWithinLimits && Math.min(savedBytes, countedBytes) >= copyCount * LONG_REBUILD.savedBytes;
 }

@@ -38,10 +38,11 @@ export function openView(engine: Engine): EngineView {
     expiryTimeOf: engine.expiry.view(),
     ghostRange: engine.ghosts.range,
     ghostAt: engine.ghosts.view(),
-    collections: engine.collections.view(),
+    collections: engine.collections.openView(),
     hasCollections: engine.collectionCount > 0,
     hasExpiringFields: engine.fieldExpiry.size > 0,
   };
+  // From here until `close`, writes copy the memory captured above instead of changing it.
   const epoch = engine.epochs.open();
   const close = (): void => {
     engine.epochs.close(epoch);

@@ -6,9 +6,15 @@ import type { DamageListener, ExpiredFields } from '../types.js';
 import type { Engine } from './engine.js';
 import { admit } from './limits.js';
 
-// Operations that modify existing entries. None of them enforces the limits.
+// Operations that edit, rename, copy and delete entries. None of them enforces the limits. Lookups return the entry ID
+// 0 for a missing key, and `engine.read` decodes an entry into the shared `engine.record`.
 
-/** See `Store.edit`. */
+/**
+ * Applies `change` to a key's collection, creating or deleting the entry as needed. See `Store.edit`.
+ *
+ * A large collection keeps its items in trees. If an entry's flags say that it has trees, the entry owns the roots
+ * registered with `setRoots`. The engine frees them when the entry is removed or rewritten without trees.
+ */
 export function edit(
   engine: Engine,
   key: Uint8Array,
@@ -18,17 +24,22 @@ export function edit(
   newExpiresAtMs: number,
 ): void {
   const { collections } = engine;
+  // `Store.attempt` runs tentative changes and then frees their pages, so a stored entry must not refer to them.
   assert(!collections.memory.isAttempting, 'an attempt cannot change entries');
   const hash = engine.hashOfKey(key);
   let id = engine.findOrExpire(key, hash);
-  const old = id === 0 ? undefined : engine.collectionOf(id);
-  const wasInTrees = id !== 0 && hasTrees(engine.record.flags);
+  const old = id === 0 ? undefined : engine.openCollection(id);
+  // Opening the collection has loaded its entry into `engine.record`. Read the flags before `change` loads another.
+  const entryOwnedTrees = id !== 0 && hasTrees(engine.record.flags);
   const collection = old ?? collections.create(type);
   if (!change(collection)) return;
   collection.pack();
-  if (wasInTrees) collections.setRoots(id, collection.roots, collection.times?.roots);
+  // `change` and `pack` may have replaced or freed the trees. Update the roots first, so that `remove` and `replace`
+  // below do not free stale roots.
+  if (entryOwnedTrees) collections.setRoots(id, collection.roots, collection.times?.roots);
   if (collection.size === 0) {
-    if (!wasInTrees) collection.discard();
+    // No entry owns the trees that `change` may have created, so free them here.
+    if (!entryOwnedTrees) collection.discard();
     if (id !== 0) engine.remove(id, hash);
   } else {
     const { value, flags } = collections.encode(collection);
@@ -38,33 +49,35 @@ export function edit(
       engine.touch(id);
       engine.replace(id, hash, key, value, revision, engine.expiresAtMs(id), flags);
     }
-    if (!wasInTrees && hasTrees(flags)) collections.setRoots(id, collection.roots, collection.times?.roots);
+    // Hand new trees over to the entry. This comes last, because a new entry has no ID before `insert`.
+    if (!entryOwnedTrees && hasTrees(flags)) collections.setRoots(id, collection.roots, collection.times?.roots);
   }
   engine.compactor.run();
 }
 
-/** See `Store.expireFields`. */
+/** Removes up to `maxCount` expired fields from the hash with the earliest field expiry. See `Store.expireFields`. */
 export function expireFields(engine: Engine, revision: number, maxCount: number): ExpiredFields | undefined {
   const { first, firstMs } = engine.fieldExpiry;
   if (firstMs > engine.nowMs) return undefined;
   const key = engine.keyView(first).slice();
-  if (engine.isDue(first)) {
-    engine.expiredFields += engine.collectionOf(first)!.hidden;
+  if (engine.isExpired(first)) {
+    // The key or all of its fields have expired, so remove the whole hash. `hidden` counts its expired fields.
+    engine.expiredFields += engine.openCollection(first)!.hidden;
     engine.remove(first, engine.hashOf(first));
     engine.compactor.run();
     return { key, work: 1, isGone: true };
   }
   let work = 0;
   const remove = (fields: StoredCollection): boolean => {
-    work = fields.removeDue(maxCount);
+    work = fields.removeExpired(maxCount);
     return true;
   };
-  edit(engine, key, CollectionType.hash, revision, remove, 0);
+  edit(engine, key, CollectionType.hash, revision, remove, /* newExpiresAtMs */ 0);
   engine.expiredFields += work;
   return { key, work, isGone: false };
 }
 
-/** See `Store.assign`. */
+/** Stores a collection under a key that must not exist. The new entry takes ownership of its trees. */
 export function assign(
   engine: Engine,
   key: Uint8Array,
@@ -104,7 +117,7 @@ export function exchange(
   }
 }
 
-/** See `Store.findKey`. */
+/** Returns a copy of the first matching key in these groups, in eviction order. */
 export function findKey(
   engine: Engine,
   groups: readonly number[],
@@ -114,7 +127,7 @@ export function findKey(
   return found === undefined ? undefined : engine.keyView(found).slice();
 }
 
-/** See `Store.deleteDuplicates`. */
+/** Where several entries have the same key, keeps the first in eviction order, and reports and removes the others. */
 export function deleteDuplicates(engine: Engine, onDamage: DamageListener | undefined): void {
   const { table, entries } = engine;
   const survivorIds = new Set<number>();
@@ -156,20 +169,24 @@ export function copy(engine: Engine, key: Uint8Array, to: Uint8Array, revision: 
   engine.compactor.run();
 }
 
+/** Changes an entry's key, keeping its ID and its position in the eviction order. */
 function rename(engine: Engine, id: number, key: Uint8Array, revision: number): void {
   const bytes = engine.read(id);
   const { valueAt, valueBytes, flags } = engine.record;
-  // An empty patch keeps a plain value unchanged.
+  // Keep a plain value by patching it with no bytes at offset 0, which avoids a temporary copy. Pass a collection's
+  // value in full, because `replace` reads its size and field expiry from it.
   const isPlain = collectionTypeOf(flags) === undefined;
   const value = isPlain ? noBytes : bytes.slice(valueAt, valueAt + valueBytes);
+  const patchOffset = isPlain ? 0 : WHOLE_VALUE;
   const oldHash = engine.hashOf(id);
   const hash = engine.local.hash(key, 0, key.length);
   const expiresAtMs = engine.expiresAtMs(id);
+  // The lookup tables and group counts depend on the key, so take the entry out of them while the key changes.
   engine.table.remove(oldHash, id);
   engine.index?.remove(oldHash, engine.sharedId(id), engine.entries.offset(id));
-  engine.count(id, -1);
-  engine.replace(id, hash, key, value, revision, expiresAtMs, flags, isPlain ? 0 : WHOLE_VALUE);
-  engine.count(id, 1);
+  engine.adjustGroupCounts(id, -1);
+  engine.replace(id, hash, key, value, revision, expiresAtMs, flags, patchOffset);
+  engine.adjustGroupCounts(id, 1);
   engine.table.add(hash, id);
   engine.index?.add(hash, engine.sharedId(id), engine.entries.offset(id), revision, expiresAtMs);
 }

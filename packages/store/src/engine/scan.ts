@@ -26,7 +26,7 @@ export function scan(engine: Engine, options: ScanOptions, generation: number): 
       return false;
     }
     examinedCount++;
-    if (engine.isDue(id)) return true;
+    if (engine.isExpired(id)) return true;
     const bytes = engine.read(id);
     const { keyAt, keyBytes, valueAt } = engine.record;
     if (keyBytes < prefix.length || !equalAt(bytes, keyAt, prefix)) return true;
@@ -41,7 +41,10 @@ export function scan(engine: Engine, options: ScanOptions, generation: number): 
   return { entries, cursor: undefined };
 }
 
-/** See `Store.scanFrom`. */
+/**
+ * Returns a page of entries in hash order, starting at the hash `position`. `next` is the following page's position, or
+ * 0 at the end. See `Store.scanFrom`.
+ */
 export function scanFrom(
   engine: Engine,
   position: number,
@@ -52,22 +55,23 @@ export function scanFrom(
   const entries: ScanEntry[] = [];
   let previousHash = -1;
   let next = 0;
-  let examinedCount = 0;
+  let otherGroupCount = 0;
   const visit = (hash: number, id: number): boolean => {
-    if (hash !== previousHash && (entries.length >= limit || examinedCount >= MAX_SCANNED)) {
+    // End a page only between different hashes, because the position cannot distinguish keys with the same hash.
+    if (hash !== previousHash && (entries.length >= limit || otherGroupCount >= MAX_SCANNED)) {
       next = hash;
       return false;
     }
     previousHash = hash;
-    if (engine.isDue(id)) return true;
+    if (engine.isExpired(id)) return true;
     const bytes = engine.read(id);
     const { keyAt, keyBytes } = engine.record;
     if (group !== undefined && engine.local.groupOf(bytes, keyAt, keyBytes) !== group) {
-      examinedCount++;
+      otherGroupCount++;
       return true;
     }
     const key = bytes.slice(engine.record.keyAt, engine.record.valueAt);
-    const collection = engine.collectionOf(id);
+    const collection = engine.openCollection(id);
     const details = collection && { items: visibleRanks(collection).count };
     entries.push({ key, ...metaOf(engine, id), ...details });
     return true;
@@ -78,7 +82,7 @@ export function scanFrom(
   };
   // Request slightly more IDs than the page needs, and increase the number if the page is still not full.
   for (let hash = position, targetCount = 1.25 * limit + 16; hash < HASH_SPACE; targetCount *= 4) {
-    hash = engine.table.walkShard(hash, 0, visit, targetCount, prefix && hasPrefix);
+    hash = engine.table.walkShard(hash, /* fromId */ 0, visit, targetCount, prefix && hasPrefix);
     if (next !== 0) return { entries, next };
     // With a prefix, few keys may match, so end the page after one walk to limit the work.
     if (prefix) return { entries, next: hash % HASH_SPACE };
@@ -90,10 +94,12 @@ export function scanFrom(
  * Encodes a cursor. It identifies the store, its engine, and a position: a key hash, with an entry ID to break ties.
  */
 function cursorOf(engine: Engine, hash: number, id: number, generation: number): string {
+  // The hash of the empty key depends only on the store's seed, so it identifies the store.
   const tag = engine.local.hash(new Uint8Array(0), 0, 0);
   return [tag, hash, id, generation].map((part) => part.toString(36)).join('-');
 }
 
+/** Decodes a cursor, and validates it by encoding it again. Throws if this store did not issue it. */
 function readCursor(engine: Engine, cursor: string | undefined, currentGeneration: number): [hash: number, id: number] {
   if (cursor === undefined) return [0, 0];
   const [, hash = Number.NaN, id = Number.NaN, generation] = cursor

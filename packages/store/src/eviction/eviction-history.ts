@@ -20,6 +20,7 @@ const IMBALANCE_WINDOW = 8;
 
 /** A queue's clock advances by this many ticks for every `maxBytes` that the queue evicts. */
 const TICKS_PER_TURNOVER = 1024;
+/** The bit fields of a record. `EvictionHistory` describes the layout. */
 const TIME_SHIFT = 11;
 const IS_WEIGHTED = 0x400;
 const IS_COUNTED = 0x200;
@@ -47,6 +48,7 @@ interface HistoryHost {
  *             | is from the small queue:1 | size class:8
  */
 export class EvictionHistory {
+  /** Each queue's clock, in ticks. It measures evicted bytes rather than time (see `TICKS_PER_TURNOVER`). */
   smallClock = 0;
   mainClock = 0;
   /** The bytes missed because of small queue evictions, minus the bytes missed because of main queue evictions. */
@@ -89,7 +91,7 @@ export class EvictionHistory {
     else this.mainClock += ticks;
     // Sample with a probability proportional to size, so that all large entries are included.
     if ((scramble(hash) >>> 0) * maxBytes > 2 ** 32 * MAX_RECORDS * bytes) return;
-    this.#grow();
+    this.#growIfNeeded();
     const origin = isSmall ? (this.smallClock << TIME_SHIFT) | IS_SMALL : this.mainClock << TIME_SHIFT;
     this.#put(hash, origin | sizeClassOf(bytes));
   }
@@ -172,6 +174,7 @@ export class EvictionHistory {
     return TICKS_PER_TURNOVER * (isSmall ? MAX_SMALL_SHARE - smallShare : smallShare);
   }
 
+  /** Scales the upper 17 bits of a hash to a bucket, and returns that bucket's position in `#words`. */
   #bucketOf(hash: number): number {
     return (((hash >>> 15) * this.#buckets) >>> 17) * BUCKET_WORDS;
   }
@@ -186,11 +189,15 @@ export class EvictionHistory {
     return -1;
   }
 
+  /**
+   * Stores a record in an empty slot of its bucket, or else replaces the record that is furthest past its maximum age.
+   * A record whose miss has been counted ranks as if it had just reached that age.
+   */
   #put(hash: number, record: number): void {
     const words = this.#words;
     const first = this.#bucketOf(hash);
-    const oldestSmall = (this.smallClock - this.#maxAge(true)) | 0;
-    const oldestMain = (this.mainClock - this.#maxAge(false)) | 0;
+    const oldestSmall = (this.smallClock - this.#maxAge(/* isSmall */ true)) | 0;
+    const oldestMain = (this.mainClock - this.#maxAge(/* isSmall */ false)) | 0;
     let victimSlot = first;
     let mostOverdue = -(2 ** 30);
     for (let at = first; at < first + BUCKET_WORDS; at += 2) {
@@ -209,7 +216,7 @@ export class EvictionHistory {
   }
 
   /** Enlarges the table if the number of entries has grown by a quarter. */
-  #grow(): void {
+  #growIfNeeded(): void {
     const slots = SLOTS_PER_ENTRY * Math.min(this.#host.entries.count, MAX_RECORDS);
     const buckets = Math.max(MIN_BUCKETS, Math.floor((2 * slots) / BUCKET_WORDS));
     if (buckets < 1.25 * this.#buckets) return;

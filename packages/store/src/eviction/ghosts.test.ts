@@ -9,7 +9,7 @@ test('a key that is remembered twice loses its oldest place, whatever the layout
     const ghosts = new Ghosts(new IndexPool(), seed);
     for (const key of keys.flatMap((one) => [one, one])) ghosts.push(fingerprintOfKey(key), 1_000);
     for (const [number, key] of keys.entries()) {
-      assert.ok(ghosts.take(key));
+      assert.ok(ghosts.forget(key));
       assert.deepEqual(ghosts.view()(2 * number), [0, 0]);
     }
   }

@@ -9,12 +9,13 @@ import { Eviction, MAX_STEPS } from './eviction.js';
  * within `MAX_STEPS`, the entry that expires next is evicted.
  */
 export abstract class Volatile extends Eviction {
-  victim(): number {
+  selectVictim(): number {
     this.continueAtHand();
     const { entries, expiry, liveBytes, expiringBytes } = this.host;
     for (let step = 0; step <= MAX_STEPS; step++) {
       // If the main queue is too small to hold all entries with a TTL, some must be in the small queue.
       const hasExpiringInSmall = liveBytes - this.smallBytes < expiringBytes;
+      // Spend at most half of the steps looking for those entries, and leave the rest for the main queue.
       const isSmall = entries.counts[Queue.main] === 0 || (hasExpiringInSmall && step < MAX_STEPS / 2);
       const id = entries.oldest[isSmall ? Queue.small : Queue.main];
       const touches = entries.touches(id);

@@ -51,11 +51,12 @@ export class ExpiryTimes {
   write(id: number, timeMs: number): number {
     const pageIndex = id >>> PAGE_SHIFT;
     const at = id & (PAGE_IDS - 1);
-    const page = this.#writablePage(pageIndex, timeMs);
+    const page = this.#ensureWritablePage(pageIndex, timeMs);
     const oldTimeMs = timeOf(page, at);
     if (page.offsets !== undefined && timeMs !== Number.POSITIVE_INFINITY) {
       const offset = timeMs - page.baseMs;
       if (offset < 0 || offset >= NO_OFFSET) {
+        // Clear the old time first, so that it does not count towards the page's new range.
         page.offsets[at] = NO_OFFSET;
         this.#widen(page, timeMs);
       }
@@ -67,7 +68,7 @@ export class ExpiryTimes {
     // Free an empty page, so that it is recreated in the compact format.
     if (page.count === 0 && page.absolute !== undefined) {
       this.#pages[pageIndex] = undefined;
-      this.#pool.give(asBlock(page.absolute));
+      this.#pool.free(asBlock(page.absolute));
       this.#allocatedBytes -= page.absolute.byteLength;
     }
     return oldTimeMs;
@@ -79,7 +80,8 @@ export class ExpiryTimes {
     return (id) => timeOf(pages[id >>> PAGE_SHIFT], id & (PAGE_IDS - 1));
   }
 
-  #writablePage(pageIndex: number, timeMs: number): Page {
+  /** Returns a page that no view can see, copying or creating it if needed. A new page is centered on `timeMs`. */
+  #ensureWritablePage(pageIndex: number, timeMs: number): Page {
     const page = this.#pages[pageIndex];
     if (page !== undefined && page.birth > this.#epochs.newestView) return page;
     while (this.#pages.length < pageIndex) this.#pages.push(undefined);
@@ -87,9 +89,9 @@ export class ExpiryTimes {
     const writablePage: Page = page
       ? { ...page, birth }
       : { baseMs: baseFor(timeMs, timeMs), offsets: undefined, absolute: undefined, count: 0, birth };
-    if (page?.absolute) writablePage.absolute = asTimes(this.#pool.replace(asBlock(page.absolute), page.birth));
-    else if (page) writablePage.offsets = this.#pool.replace(page.offsets!, page.birth);
-    else writablePage.offsets = this.#pool.take(PAGE_IDS).fill(NO_OFFSET);
+    if (page?.absolute) writablePage.absolute = asTimes(this.#pool.copyAndRetire(asBlock(page.absolute), page.birth));
+    else if (page) writablePage.offsets = this.#pool.copyAndRetire(page.offsets!, page.birth);
+    else writablePage.offsets = this.#pool.allocate(PAGE_IDS).fill(NO_OFFSET);
     if (page === undefined) this.#allocatedBytes += PAGE_IDS * 4;
     this.#pages[pageIndex] = writablePage;
     return writablePage;
@@ -108,9 +110,9 @@ export class ExpiryTimes {
       max = Math.max(max, time);
     }
     if (max - min > MAX_SPAN_MS) {
-      page.absolute = asTimes(this.#pool.take(2 * PAGE_IDS));
+      page.absolute = asTimes(this.#pool.allocate(2 * PAGE_IDS));
       page.absolute.set(absolute);
-      this.#pool.give(page.offsets!);
+      this.#pool.free(page.offsets!);
       page.offsets = undefined;
       this.#allocatedBytes += PAGE_IDS * 4;
       return;
@@ -128,6 +130,7 @@ function baseFor(minMs: number, maxMs: number): number {
   return Math.max(0, minMs - Math.floor((NO_OFFSET - (maxMs - minMs)) / 2));
 }
 
+/** Reinterprets a block from the pool as absolute times, without copying it. `asBlock` does the reverse. */
 function asTimes({ buffer, byteOffset }: Uint32Array): Float64Array {
   return new Float64Array(buffer, byteOffset, PAGE_IDS);
 }

@@ -101,10 +101,12 @@ export class ExpiryTree {
 
   /** Adds nodes and levels for all ids up to this one. Nodes are allocated in chunks. */
   #growTo(id: number): void {
+    // Round up to the last ID that the same chunk of level 0 covers.
     const last = (id | (FAN_OUT * CHUNK_NODES - 1)) >>> 0;
     let node = last >>> FAN_SHIFT;
     for (let height = 0; ; height++, node >>>= FAN_SHIFT) {
       if (height === this.#levels.length) {
+        // Add a new root, which starts with the old root's winner.
         const level = new Level();
         level.growTo(0);
         level.winners[0]![0] = this.first;
@@ -120,6 +122,7 @@ export class ExpiryTree {
   /** Updates the nodes above an id whose time has changed, up to the first one that stays the same. */
   #updateAncestors(id: number, oldTimeMs: number, timeMs: number): void {
     let node = id >>> FAN_SHIFT;
+    // The challenger is the winner of the changed subtree, or 0 if it has none. It competes at each level in turn.
     let challenger = timeMs === NEVER ? 0 : id;
     let challengerMs = timeMs;
     for (let height = 0; height < this.#levels.length; height++, node >>>= FAN_SHIFT) {

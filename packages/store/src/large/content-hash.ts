@@ -31,7 +31,7 @@ interface Source {
 export class ContentHash {
   readonly #source: Source;
   readonly #sum = new Digest();
-  /** Cached hashes of large records. Views never read them. */
+  /** Cached hashes of large records, two words per entry. Snapshots never read them, so they use a separate pool. */
   readonly #cachedHashes = new Pages(2, new IndexPool());
   /** The large entries that are not included in `#sum` yet, ordered by their last write. */
   readonly #unhashedIds = new Set<number>();
@@ -69,18 +69,19 @@ export class ContentHash {
    * Updates the sum when only an entry's revision and expiry time change. Call it with -1 before the change, and with 1
    * after it.
    */
-  retime(id: number, length: number, sign: 1 | -1): void {
+  adjustForMetadata(id: number, length: number, sign: 1 | -1): void {
     if (length >= MIN_CACHED_BYTES && this.#unhashedIds.has(id)) return;
     if (sign === 1) this.#loadTerm(id, length).add();
     else this.#loadTerm(id, length).subtract();
   }
 
   /** Hashes the records that are still waiting, and returns the sum for all entries as 16 hexadecimal digits. */
-  total(): string {
+  computeTotal(): string {
     while (this.#unhashedIds.size > 0) this.#hashOldest();
     return this.#sum.toString();
   }
 
+  /** Hashes the record that has waited longest, caches its hash, and adds the entry to the sum. */
   #hashOldest(): void {
     const id = this.#oldest.next().value!;
     const { arena, entries } = this.#source;
@@ -90,7 +91,7 @@ export class ContentHash {
     const length = this.#record.end - at;
     this.#unhashedIds.delete(id);
     this.#unhashedBytes -= length;
-    this.#cachedHashes.write(id).set(Digest.begin(bytes, at, length), this.#cachedHashes.at(id));
+    this.#cachedHashes.write(id).set(Digest.prehash(bytes, at, length), this.#cachedHashes.at(id));
     this.#loadTerm(id, length).add();
   }
 
@@ -100,9 +101,9 @@ export class ContentHash {
     const revision = entries.revision(id);
     const expiresAtMs = this.#source.expiresAtMs(id);
     if (length < MIN_CACHED_BYTES)
-      return this.#sum.ofBytes(arena.views[entries.segment(id)]!, entries.offset(id), length, revision, expiresAtMs);
+      return this.#sum.hashBytes(arena.views[entries.segment(id)]!, entries.offset(id), length, revision, expiresAtMs);
     const page = this.#cachedHashes.read(id);
     const at = this.#cachedHashes.at(id);
-    return this.#sum.ofBegun(page[at]!, page[at + 1]!, revision, expiresAtMs);
+    return this.#sum.hashPrehashed(page[at]!, page[at + 1]!, revision, expiresAtMs);
   }
 }

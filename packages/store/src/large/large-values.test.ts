@@ -25,9 +25,9 @@ function patched(old: Uint8Array, at: number, bytes: Uint8Array): Uint8Array {
 
 test('a term is the same whether its bytes are hashed at once or before the numbers', () => {
   for (const length of [0, 7, 16_383, 16_384, 16_385, 100_003]) {
-    const [a, b] = Digest.begin(noise, 5, length);
-    const whole = new Digest().ofBytes(new DataView(noise.buffer), 5, length, 2 ** 40, 7);
-    assert.deepEqual(new Digest().ofBegun(a, b, 2 ** 40, 7).term, whole.term);
+    const [a, b] = Digest.prehash(noise, 5, length);
+    const whole = new Digest().hashBytes(new DataView(noise.buffer), 5, length, 2 ** 40, 7);
+    assert.deepEqual(new Digest().hashPrehashed(a, b, 2 ** 40, 7).term, whole.term);
   }
 });
 
@@ -78,7 +78,7 @@ test('a small change of a large value neither copies nor hashes it', (t) => {
   const store = new Store();
   store.set(key, noise.subarray(0, 2 ** 21 - 2), { revision: 1 });
   store.stateHash();
-  const begin = t.mock.method(Digest, 'begin');
+  const prehash = t.mock.method(Digest, 'prehash');
   store.expire(key, { revision: 2, expiresAtMs: 5 });
   store.stateHash();
   const { bytes } = store.view(key)!;
@@ -86,16 +86,16 @@ test('a small change of a large value neither copies nor hashes it', (t) => {
   for (let at = 0; at < 10; at++) store.patch(key, 2 ** 21 - 2 + at, utf8('x'), 3 + at);
   store.move(key, utf8('a much longer key'), 20);
   assert.equal(store.view(utf8('a much longer key'))!.bytes, bytes);
-  assert.equal(begin.mock.callCount(), 0);
+  assert.equal(prehash.mock.callCount(), 0);
   assert.equal(store.stateHash(), restored(store.snapshot().chunks()).stateHash());
 });
 
 test('the values that wait to be hashed are limited', (t) => {
   const store = new Store();
   for (let at = 1; at <= 30; at++) store.set(utf8(`key ${at}`), noise, { revision: at });
-  const begin = t.mock.method(Digest, 'begin');
+  const prehash = t.mock.method(Digest, 'prehash');
   store.stateHash();
-  assert.equal(begin.mock.callCount(), Math.floor(2 ** 25 / noise.length));
+  assert.equal(prehash.mock.callCount(), Math.floor(2 ** 25 / noise.length));
 });
 
 test('a freed buffer is used again, shows nothing of its old value, and returns to the system when writes end', () => {

@@ -17,8 +17,9 @@ export function placeRecord(
   valueBytes: number,
   keepsValue: boolean,
 ): boolean {
+  // To leave the value where it is, start the record so that its new header and key end at the old value's offset.
   const start = keepsValue ? old.valueAt + valueBytes - length : offset;
-  const fitsExactly = start === offset && offset + length === old.end && !arena.isSeen(segment);
+  const fitsExactly = start === offset && offset + length === old.end && !arena.isVisibleToView(segment);
   if (fitsExactly || (keepsValue && arena.resize(segment, start, length))) {
     arena.segment = segment;
     arena.offset = start;

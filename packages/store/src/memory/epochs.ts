@@ -10,6 +10,10 @@ export class Epochs {
   newestView: number = -1;
   readonly #openViews: Set<number> = new Set();
 
+  get hasOpenViews(): boolean {
+    return this.newestView >= 0;
+  }
+
   /** Opens a view of all existing memory. Returns the number that `close` needs. */
   open(): number {
     const view = this.current++;
@@ -24,13 +28,13 @@ export class Epochs {
   }
 
   /** Whether an open view sees memory that was created in the epoch `birth`, and freed in the epoch `end`. */
-  wasSeen(birth: number, end: number): boolean {
+  hasViewBetween(birth: number, end: number): boolean {
     for (const view of this.#openViews) if (birth <= view && view < end) return true;
     return false;
   }
 
   /** Whether memory from this epoch may be visible to an open view. */
-  isSeen(epoch: number): boolean {
+  isVisibleToView(epoch: number): boolean {
     return epoch <= this.newestView;
   }
 }

@@ -29,6 +29,7 @@ export class IndexPool {
   readonly #slabs: ArrayBuffer[] = [];
   /** The number of units ever used in the last slab. Only these consume physical memory. */
   #touchedUnits: number;
+  /** The total size of the blocks that have their own buffer instead of a part of a slab. */
   #looseBytes = 0;
   #freeBytes = 0;
   /** The free runs, by their start and by their end. */
@@ -36,11 +37,13 @@ export class IndexPool {
   readonly #startOf = new Map<number, number>();
   /** The start addresses of free runs, indexed by length. The set at `MAX_UNITS` also holds all longer runs. */
   readonly #byLength: (Set<number> | undefined)[] = [];
+  /** Replaced blocks that an open snapshot view may still read, grouped by their range of epochs (see `Epochs`). */
   readonly #retired = new Map<string, Retired>();
 
   constructor(epochs: Epochs = new Epochs(), slabBytes: number = SLAB_BYTES) {
     this.epochs = epochs;
     this.#slabUnits = slabBytes / UNIT_BYTES;
+    // Start as if the last slab were full, so that the first slab is allocated on demand.
     this.#touchedUnits = this.#slabUnits;
   }
 
@@ -50,7 +53,7 @@ export class IndexPool {
   }
 
   /** Allocates a zero-filled block. */
-  take(words: number): Uint32Array {
+  allocate(words: number): Uint32Array {
     this.#reclaim();
     const units = Math.ceil((words * 4) / UNIT_BYTES);
     for (let length = units; length < this.#byLength.length; length++) {
@@ -74,7 +77,7 @@ export class IndexPool {
   }
 
   /** Frees a block that no view can see. */
-  give(block: Uint32Array): void {
+  free(block: Uint32Array): void {
     const slab = this.#slabs.indexOf(block.buffer as ArrayBuffer);
     if (slab < 0) {
       this.#looseBytes -= block.byteLength;
@@ -82,6 +85,7 @@ export class IndexPool {
     }
     const start = slab * (this.#slabUnits + 1) + block.byteOffset / UNIT_BYTES;
     const end = start + Math.ceil(block.byteLength / UNIT_BYTES);
+    // Merge the block with the free runs directly before and after it.
     const before = this.#startOf.get(start);
     if (before !== undefined) this.#removeRun(before);
     this.#addRun(before ?? start, this.#endOf.has(end) ? this.#removeRun(end) : end);
@@ -89,7 +93,9 @@ export class IndexPool {
 
   /** Frees a block from the epoch `birth` after the views that see it have closed. */
   retire(block: Uint32Array, birth: number): void {
-    if (!this.epochs.isSeen(birth) || !this.#slabs.includes(block.buffer as ArrayBuffer)) return this.give(block);
+    // A block with its own buffer is never reused, so it can be freed even while a view refers to it.
+    if (!this.epochs.isVisibleToView(birth) || !this.#slabs.includes(block.buffer as ArrayBuffer))
+      return this.free(block);
     const end = this.epochs.current;
     const key = `${birth}-${end}`;
     if (!this.#retired.has(key)) this.#retired.set(key, { birth, end, blocks: [] });
@@ -97,8 +103,8 @@ export class IndexPool {
   }
 
   /** Copy on write: returns a copy of a block, and retires the original. */
-  replace(block: Uint32Array, birth: number): Uint32Array {
-    const copy = this.take(block.length);
+  copyAndRetire(block: Uint32Array, birth: number): Uint32Array {
+    const copy = this.allocate(block.length);
     copy.set(block);
     this.retire(block, birth);
     return copy;
@@ -107,8 +113,8 @@ export class IndexPool {
   /** Frees a few retired blocks. Freeing all of them when a view closes would pause a large store. */
   #reclaim(): void {
     for (const [key, { birth, end, blocks }] of this.#retired) {
-      if (this.epochs.wasSeen(birth, end)) continue;
-      for (const block of blocks.splice(-RECLAIM_BATCH)) this.give(block);
+      if (this.epochs.hasViewBetween(birth, end)) continue;
+      for (const block of blocks.splice(-RECLAIM_BATCH)) this.free(block);
       if (blocks.length === 0) this.#retired.delete(key);
       return;
     }

@@ -22,7 +22,7 @@ class Model {
 
   constructor() {
     // After this block, all others come from slabs.
-    this.#pool.take(2 ** 18);
+    this.#pool.allocate(2 ** 18);
   }
 
   write(id: number, timeMs: number, ghosts: number): void {
@@ -65,13 +65,13 @@ test('overlapping views keep their rows, times and ghosts, in whichever order th
 
 test('a view keeps a chunk of ghosts that is dropped without being copied', () => {
   const pool = new IndexPool();
-  pool.take(2 ** 18);
+  pool.allocate(2 ** 18);
   const ghosts = new Ghosts(pool, 1, 4_095);
   ghosts.append(0, 0);
   const ghostAt = ghosts.view();
   pool.epochs.open();
   ghosts.push([1, 1], 1);
-  pool.take(8_192).fill(7);
+  pool.allocate(8_192).fill(7);
   assert.deepEqual(ghostAt(4_095), [0, 0]);
 });
 

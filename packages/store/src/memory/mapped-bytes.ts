@@ -47,15 +47,14 @@ export class DedicatedBuffers {
   /** Freed buffers, oldest first. The operation that freed a buffer may still be reading it. */
   readonly #spareBuffers: DedicatedBuffer[] = [];
   #spareBytes = 0;
-  /** Whether a buffer was taken since the last call of `tidy`. */
-  #isBusy = false;
+  #hasAllocatedSinceTidy = false;
 
   /**
    * Returns an uninitialized buffer of at least `length` bytes. A new buffer has room to grow. `count` is passed to
    * `allocateMapped`.
    */
   allocate(length: number, count: number): DedicatedBuffer {
-    this.#isBusy = true;
+    this.#hasAllocatedSinceTidy = true;
     const at = this.#spareBuffers.findLastIndex(
       (spare) => spare.bytes.length >= length && spare.touchedBytes <= MAX_REUSE_RATIO * length,
     );
@@ -73,8 +72,8 @@ export class DedicatedBuffers {
 
   /** Returns the spare buffers to the system, unless they are in demand. Call it between operations. */
   tidy(): void {
-    while (!this.#isBusy && this.#spareBuffers.length > 0) unmap(this.#remove(0).bytes);
-    this.#isBusy = false;
+    while (!this.#hasAllocatedSinceTidy && this.#spareBuffers.length > 0) unmap(this.#remove(0).bytes);
+    this.#hasAllocatedSinceTidy = false;
   }
 
   #remove(at: number): DedicatedBuffer {

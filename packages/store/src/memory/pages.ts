@@ -60,8 +60,8 @@ export class Pages {
       this.#birthEpochs.push(0);
     }
     const page = existing
-      ? this.#pool.replace(existing, this.#birthEpochs[pageIndex]!)
-      : this.#pool.take(PAGE_ROWS * this.#stride);
+      ? this.#pool.copyAndRetire(existing, this.#birthEpochs[pageIndex]!)
+      : this.#pool.allocate(PAGE_ROWS * this.#stride);
     if (existing === undefined) this.#pageCount++;
     this.#pages[pageIndex] = page;
     this.#birthEpochs[pageIndex] = this.#epochs.current;

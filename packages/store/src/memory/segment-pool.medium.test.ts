@@ -9,10 +9,10 @@ const mebibyte = 2 ** 20;
 test('scattered segments move together, and keep their content', () => {
   const pool = new SegmentPool(mebibyte, 4 * mebibyte);
   const segments = new Map<number, Uint8Array>();
-  const owner = { canMove: false, moved: (segment: number, bytes: Uint8Array) => void segments.set(segment, bytes) };
+  const owner = { canMove: false, onMoved: (segment: number, bytes: Uint8Array) => void segments.set(segment, bytes) };
   const buffers = (): number => new Set([...segments.values()].map(({ buffer }) => buffer)).size;
-  for (let i = 0; i < 72; i++) segments.set(i, pool.take(owner, i).fill(i));
-  for (const [i, bytes] of segments) if ((i < 8 || i % 4 !== 0) && segments.delete(i)) pool.give(bytes);
+  for (let i = 0; i < 72; i++) segments.set(i, pool.allocate(owner, i).fill(i));
+  for (const [i, bytes] of segments) if ((i < 8 || i % 4 !== 0) && segments.delete(i)) pool.free(bytes);
   pool.compact(100);
   assert.equal(buffers(), 16, 'not while a view is open');
   owner.canMove = true;

@@ -15,7 +15,7 @@ export interface SegmentOwner {
   /** Whether the segments can be moved now, because only the owner holds references to them. */
   readonly canMove: boolean;
   /** Called after the content of `segment` has moved to `bytes`. */
-  moved(segment: number, bytes: Uint8Array): void;
+  onMoved(segment: number, bytes: Uint8Array): void;
 }
 
 interface Slab {
@@ -35,7 +35,9 @@ export class SegmentPool {
   readonly segmentBytes: number;
   readonly #slabSegments: number;
   readonly #slabs = new Map<ArrayBufferLike, Slab>();
+  /** The total size of the segments that have their own buffer instead of a part of a slab. */
   #looseBytes = 0;
+  /** The number of freed segments in all slabs. It excludes segments that have never been used. */
   #freeSegments = 0;
 
   constructor(segmentBytes: number, slabBytes: number = SLAB_BYTES) {
@@ -49,7 +51,7 @@ export class SegmentPool {
   }
 
   /** Returns an uninitialized segment. `segment` is the number by which the owner refers to it. */
-  take(owner: SegmentOwner, segment: number): Uint8Array {
+  allocate(owner: SegmentOwner, segment: number): Uint8Array {
     if (this.#freeSegments === 0 && this.#looseBytes < LOOSE_BYTES) {
       const bytes = new Uint8Array(this.segmentBytes);
       this.#looseBytes += this.segmentBytes;
@@ -59,7 +61,7 @@ export class SegmentPool {
   }
 
   /** Frees a segment. There must be no remaining references to it. */
-  give(bytes: Uint8Array): void {
+  free(bytes: Uint8Array): void {
     const slab = this.#slabs.get(bytes.buffer);
     if (!slab) {
       this.#looseBytes -= this.segmentBytes;
@@ -80,14 +82,15 @@ export class SegmentPool {
       const slab = [...this.#slabs.values()].reduce((emptiest, next) =>
         next.used.size < emptiest.used.size ? next : emptiest,
       );
+      // The free memory that the other slabs would have left after taking this slab's segments.
       const spareBytes = (this.#freeSegments - slab.free.length - slab.used.size) * this.segmentBytes;
       if (slab.used.size > 0 && spareBytes < MARGIN_BYTES) return;
       for (const [bytes, [owner, segment]] of slab.used) {
         if (!owner.canMove || count-- <= 0) return;
         const destination = this.#takeFrom(this.#fullest(slab)!, owner, segment);
         destination.set(bytes);
-        owner.moved(segment, destination);
-        this.give(bytes);
+        owner.onMoved(segment, destination);
+        this.free(bytes);
       }
       this.#slabs.delete(slab.buffer);
       this.#freeSegments -= slab.free.length;

@@ -28,6 +28,8 @@ const TOLERATED_SEGMENTS = 3;
  * counters. A segment without live records is reused. A record larger than a quarter of a segment gets its own buffer,
  * in which it can also grow.
  *
+ * A view is a snapshot's read-only reference to the segments. `Epochs` determines which segments a view can see.
+ *
  * Invariant: the live bytes of all segments sum to `liveBytes`. In each segment, live bytes <= used bytes <= length.
  */
 export class Arena implements SegmentOwner {
@@ -99,7 +101,7 @@ export class Arena implements SegmentOwner {
   }
 
   /** The size of the used part of a segment, in bytes. */
-  usedOf(segment: number): number {
+  usedBytesOf(segment: number): number {
     return this.#usedBytesBySegment[segment]!;
   }
 
@@ -115,7 +117,7 @@ export class Arena implements SegmentOwner {
   reserve(length: number, stream: Stream): void {
     if (length > this.segmentBytes / 4) {
       const { bytes, touchedBytes } = this.#dedicatedBuffers.allocate(HEADROOM_BYTES + length, this.#dedicatedCount);
-      this.segment = this.#open(bytes, true);
+      this.segment = this.#open(bytes, /* isDedicated */ true);
       this.offset = HEADROOM_BYTES;
       this.#setDedicatedSize(this.segment, length, Math.max(touchedBytes, HEADROOM_BYTES + length));
       this.#dedicatedCount++;
@@ -123,7 +125,7 @@ export class Arena implements SegmentOwner {
     }
     let activeSegment = this.#activeSegments[stream];
     if (activeSegment === NO_SEGMENT || this.#usedBytesBySegment[activeSegment]! + length > this.segmentBytes) {
-      const newSegment = this.#open(this.#allocate(), false);
+      const newSegment = this.#open(this.#allocate(), /* isDedicated */ false);
       this.#standardSegmentCount++;
       this.#activeSegments[stream] = newSegment;
       if (activeSegment !== NO_SEGMENT && this.#liveBytesBySegment[activeSegment] === 0) this.#release(activeSegment);
@@ -138,8 +140,9 @@ export class Arena implements SegmentOwner {
 
   /** Changes the offset and length of a record within its dedicated buffer. Returns false if that is not possible. */
   resize(segment: number, offset: number, length: number): boolean {
+    // An entry's row has only enough bits for offsets within a standard segment.
     const fits = offset >= 0 && offset < this.segmentBytes && offset + length <= this.bytes[segment]!.length;
-    if (!fits || !this.#isDedicated[segment] || this.isSeen(segment)) return false;
+    if (!fits || !this.#isDedicated[segment] || this.isVisibleToView(segment)) return false;
     this.#setDedicatedSize(segment, length, Math.max(this.#usedBytesBySegment[segment]!, offset + length));
     return true;
   }
@@ -156,7 +159,7 @@ export class Arena implements SegmentOwner {
   free(segment: number, offset: number, length: number): void {
     markDead(this.bytes[segment]!, offset);
     if (this.#isDedicated[segment]) {
-      if (!this.isSeen(segment))
+      if (!this.isVisibleToView(segment))
         this.#dedicatedBuffers.free({ bytes: this.bytes[segment]!, touchedBytes: this.#usedBytesBySegment[segment]! });
       this.#setDedicatedSize(segment, 0, 0);
       this.#dedicatedCount--;
@@ -167,20 +170,21 @@ export class Arena implements SegmentOwner {
     this.#liveBytesBySegment[segment] = remainingBytes;
     this.#standardLiveBytes -= length;
     if (remainingBytes > 0) return;
-    if (segment !== this.#activeSegments[0] && segment !== this.#activeSegments[1]) this.#release(segment);
-    else if (!this.isSeen(segment)) this.#usedBytesBySegment[segment] = 0;
+    if (segment !== this.#activeSegments[Stream.fresh] && segment !== this.#activeSegments[Stream.moved])
+      this.#release(segment);
+    else if (!this.isVisibleToView(segment)) this.#usedBytesBySegment[segment] = 0;
   }
 
   /** Whether an open view may read the segment, in which case it must not be overwritten. */
-  isSeen(segment: number): boolean {
-    return this.#epochs.isSeen(this.#birthEpochs[segment]!);
+  isVisibleToView(segment: number): boolean {
+    return this.#epochs.isVisibleToView(this.#birthEpochs[segment]!);
   }
 
   /**
    * The full segment with the fewest live bytes, or -1 if emptying it would free less than an eighth of it. Visits all
    * segments. Called once for each segment that compaction empties.
    */
-  emptiest(): number {
+  findEmptiestSegment(): number {
     let best = NO_SEGMENT;
     let fewestLiveBytes = this.segmentBytes * 0.875;
     for (let segment = 0; segment < this.bytes.length; segment++) {
@@ -190,7 +194,12 @@ export class Arena implements SegmentOwner {
         this.bytes[segment] === noBytes
       )
         continue;
-      if (segment === this.#activeSegments[0] || segment === this.#activeSegments[1] || this.isSeen(segment)) continue;
+      if (
+        segment === this.#activeSegments[Stream.fresh] ||
+        segment === this.#activeSegments[Stream.moved] ||
+        this.isVisibleToView(segment)
+      )
+        continue;
       best = segment;
       fewestLiveBytes = this.#liveBytesBySegment[segment]!;
     }
@@ -204,11 +213,11 @@ export class Arena implements SegmentOwner {
 
   /** Whether the pool may relocate segments, which requires that no view can read them. */
   get canMove(): boolean {
-    return this.#epochs.newestView < 0 && this.#retiredSegments.length === 0;
+    return !this.#epochs.hasOpenViews && this.#retiredSegments.length === 0;
   }
 
   /** Points a segment number at its new memory. The pool calls this after relocating the segment. */
-  moved(segment: number, bytes: Uint8Array): void {
+  onMoved(segment: number, bytes: Uint8Array): void {
     this.bytes[segment] = bytes;
     this.views[segment] = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
@@ -224,8 +233,8 @@ export class Arena implements SegmentOwner {
     if (this.#retiredSegments.length === 0) return;
     for (const retired of this.#retiredSegments.splice(0)) {
       const [bytes, birthEpoch, endEpoch] = retired;
-      if (this.#epochs.wasSeen(birthEpoch, endEpoch)) this.#retiredSegments.push(retired);
-      else this.#pool.give(bytes);
+      if (this.#epochs.hasViewBetween(birthEpoch, endEpoch)) this.#retiredSegments.push(retired);
+      else this.#pool.free(bytes);
     }
   }
 
@@ -237,10 +246,11 @@ export class Arena implements SegmentOwner {
     return segment;
   }
 
+  /** Registers a buffer as an empty segment, and returns its number. */
   #open(bytes: Uint8Array, isDedicated: boolean): number {
     const segment = this.#nextNumber();
     this.#freeNumbers.pop();
-    this.moved(segment, bytes);
+    this.onMoved(segment, bytes);
     this.#isDedicated[segment] = isDedicated;
     this.#usedBytesBySegment[segment] = 0;
     this.#liveBytesBySegment[segment] = 0;
@@ -250,22 +260,24 @@ export class Arena implements SegmentOwner {
     return segment;
   }
 
+  /** Returns the memory for a standard segment, which is shared memory if other threads read the store. */
   #allocate(): Uint8Array {
     if (this.#index) return this.#spareSegments.pop() ?? this.#index.newSegment(this.segmentBytes);
     this.#freeUnreferenced();
-    return this.#pool.take(this, this.#nextNumber());
+    return this.#pool.allocate(this, this.#nextNumber());
   }
 
   /** Frees an empty segment. Its buffer is not reused while a view can see it. */
   #release(segment: number): void {
     const bytes = this.bytes[segment]!;
-    const isSeen = this.isSeen(segment);
+    const isVisibleToView = this.isVisibleToView(segment);
     this.#standardSegmentCount--;
     this.#freeSegmentNumber(segment);
     if (!this.#index) {
-      if (isSeen) this.#retiredSegments.push([bytes, this.#birthEpochs[segment]!, this.#epochs.current]);
-      else this.#pool.give(bytes);
-    } else if (!isSeen && this.#spareSegments.length < 2 + this.#standardSegmentCount / 32) {
+      if (isVisibleToView) this.#retiredSegments.push([bytes, this.#birthEpochs[segment]!, this.#epochs.current]);
+      else this.#pool.free(bytes);
+    } else if (!isVisibleToView && this.#spareSegments.length < 2 + this.#standardSegmentCount / 32) {
+      // Keep a few shared segments for reuse, because each new segment must be announced to all reader threads.
       markReusable(bytes);
       this.#spareSegments.push(bytes);
     } else this.#index.dropSegment(bytes);

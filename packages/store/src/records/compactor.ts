@@ -45,6 +45,7 @@ export class Compactor {
   #debtBytes = 0;
   /** Bytes that must be written or freed before the next search for a segment. */
   #cooldownBytes = 0;
+  /** Whether nothing has been written or freed since the last call to `runIfIdle`. */
   #isIdle = false;
   /** The segment being emptied or -1, its serial number when it was selected, and the offset of its next record. */
   #victim = -1;
@@ -78,7 +79,7 @@ export class Compactor {
    * Runs one step if there have been no writes since the last call. Without this, memory from deleted entries would not
    * be reclaimed until the next write.
    */
-  idle(): void {
+  runIfIdle(): void {
     const isIdle = this.#isIdle;
     this.#isIdle = true;
     if (!isIdle) return;
@@ -89,6 +90,7 @@ export class Compactor {
 
   /** Does the pending work, up to the size of one step. */
   run(): void {
+    // The urgency rises from 0 at `START_RATIO` to 1 at `FULL_PACE_RATIO`.
     const urgency = Math.min(
       1,
       Math.max(0, (this.#arena.fragmentation - START_RATIO) / (FULL_PACE_RATIO - START_RATIO)),
@@ -97,17 +99,22 @@ export class Compactor {
     const budget = Math.min(MAX_STEP_BYTES, this.#debtBytes * pace);
     let remainingBudget = budget;
     while (remainingBudget > 0 && this.#selectVictim()) remainingBudget -= this.#step();
+    // Drop the debt if nothing is worth compacting. Otherwise, carry over the part that this step did not cover.
     this.#debtBytes = remainingBudget > 0 || pace === 0 ? 0 : this.#debtBytes - budget / pace;
   }
 
   /** Keeps the current segment or selects the next. Returns false if none is worth compacting. */
   #selectVictim(): boolean {
     const arena = this.#arena;
-    if (this.#victim >= 0 && arena.serialOf(this.#victim) === this.#victimSerial && !arena.isSeen(this.#victim))
+    if (
+      this.#victim >= 0 &&
+      arena.serialOf(this.#victim) === this.#victimSerial &&
+      !arena.isVisibleToView(this.#victim)
+    )
       return true;
     this.#victim = -1;
     if (this.#cooldownBytes > 0 || arena.fragmentation <= START_RATIO) return false;
-    this.#victim = arena.emptiest();
+    this.#victim = arena.findEmptiestSegment();
     if (this.#victim < 0) {
       this.#cooldownBytes = arena.segmentBytes / 8;
       return false;
@@ -122,7 +129,8 @@ export class Compactor {
     const arena = this.#arena;
     const from = this.#victim;
     const at = this.#nextOffset;
-    if (at >= arena.usedOf(from)) assert(false, `segment ${from} has no more records, but its live count is not zero`);
+    if (at >= arena.usedBytesOf(from))
+      assert(false, `segment ${from} has no more records, but its live count is not zero`);
     const bytes = arena.bytes[from]!;
     this.#record.read(bytes, at);
     const length = this.#record.end - at;
@@ -133,7 +141,7 @@ export class Compactor {
     if (id === 0) assert(false, `the live record at ${at} of segment ${from} has no owner`);
     arena.reserve(length, Stream.moved);
     copyBytes(bytes, at, arena.bytes[arena.segment]!, arena.offset, length);
-    this.#entries.place(id, arena.segment, arena.offset);
+    this.#entries.setPosition(id, arena.segment, arena.offset);
     this.#index?.change(hash, arena.sharedIds[from]!, at, arena.sharedIds[arena.segment]!, arena.offset);
     arena.free(from, at, length);
     return LIVE_COST + length;

@@ -8,7 +8,7 @@ import { maxSegments } from './entry-row.js';
 function entriesIn(...queues: Queue[]): Entries {
   const entries = new Entries(2 ** 20, new IndexPool());
   queues.forEach((queue, i) => {
-    entries.start(entries.take(), i + 1, queue);
+    entries.initialize(entries.allocateId(), i + 1, queue);
   });
   return entries;
 }
@@ -50,7 +50,7 @@ test('revision, bits and position share a row and do not affect each other, up t
   const revisions = [0, 1, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER];
   for (const segmentBytes of [4096, 5000, 2 ** 20, 2 ** 26]) {
     const entries = new Entries(segmentBytes, new IndexPool());
-    entries.start(entries.take(), 1, 1);
+    entries.initialize(entries.allocateId(), 1, 1);
     const last = maxSegments(segmentBytes) - 1;
     for (const revision of revisions)
       for (const segment of [0, 1, last >>> 1, last])
@@ -58,7 +58,7 @@ test('revision, bits and position share a row and do not affect each other, up t
           for (const touches of [0, 3]) {
             entries.setRevision(1, revision);
             entries.setTouches(1, touches);
-            entries.place(1, segment, offset);
+            entries.setPosition(1, segment, offset);
             entries.setExpires(1, touches === 0);
             assert.equal(entries.revision(1), revision);
             assert.deepEqual([entries.touches(1), entries.queue(1)], [touches, 1]);

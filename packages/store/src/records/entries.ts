@@ -15,6 +15,8 @@ export const Bit = {
 
 /** The bits on which the digest depends. */
 const hashedBits = Bit.touches | Bit.small;
+/** Stands for the next entry's revision in the digest term of a queue's newest entry. */
+const NO_REVISION = -1;
 
 /**
  * The eviction queues. The small queue holds new entries under ARC and S3-FIFO, and entries without a TTL under
@@ -59,8 +61,8 @@ export class Entries {
     return this.#pages.allocatedBytes;
   }
 
-  /** Returns an unused id. The caller must fill its row with `place` and `start`. */
-  take(): number {
+  /** Returns an unused id. The caller must fill its row with `setPosition` and `initialize`. */
+  allocateId(): number {
     if (this.#firstFreeId === 0) return ++this.#highestId;
     const id = this.#firstFreeId;
     this.#firstFreeId = this.newer(id);
@@ -68,7 +70,7 @@ export class Entries {
   }
 
   /** Frees an id that is in no queue. */
-  give(id: number): void {
+  freeId(id: number): void {
     const page = this.#pages.write(id);
     page[this.#pages.at(id) + NEWER] = this.#firstFreeId;
     // Clear the revision, so that `StoredLargeValue` detects a read after the removal.
@@ -109,7 +111,7 @@ export class Entries {
   }
 
   /** Sets the position of the record. */
-  place(id: number, segment: number, offset: number): void {
+  setPosition(id: number, segment: number, offset: number): void {
     this.#layout.setPosition(this.#pages.write(id), this.#pages.at(id), segment, offset);
   }
 
@@ -120,43 +122,43 @@ export class Entries {
   }
 
   setTouches(id: number, touches: number): void {
-    this.#digestTerm(id).subtract();
+    this.#loadTerm(id).subtract();
     setBits(this.#pages.write(id), this.#pages.at(id), (this.bits(id) & ~Bit.touches) | touches);
-    this.#digestTerm(id).add();
+    this.#loadTerm(id).add();
   }
 
   /** Sets the revision and updates the digest. This runs for every write, so it avoids reading rows repeatedly. */
   setRevision(id: number, revision: number): void {
     const page = this.#pages.write(id);
     const at = this.#pages.at(id);
-    const before = revisionOf(page, at);
+    const oldRevision = revisionOf(page, at);
     const older = page[at + OLDER]!;
     const newer = page[at + NEWER]!;
     setRevision(page, at, revision);
-    const next = newer === 0 ? -1 : this.revision(newer);
+    const next = newer === 0 ? NO_REVISION : this.revision(newer);
     const bits = bitsOf(page, at) & hashedBits;
-    this.digest.ofNumbers(before, next, bits).subtract();
-    this.digest.ofNumbers(revision, next, bits).add();
+    this.digest.hashNumbers(oldRevision, next, bits).subtract();
+    this.digest.hashNumbers(revision, next, bits).add();
     if (older === 0) return;
     const olderRevision = this.revision(older);
     const olderBits = this.bits(older) & hashedBits;
-    this.digest.ofNumbers(olderRevision, before, olderBits).subtract();
-    this.digest.ofNumbers(olderRevision, revision, olderBits).add();
+    this.digest.hashNumbers(olderRevision, oldRevision, olderBits).subtract();
+    this.digest.hashNumbers(olderRevision, revision, olderBits).add();
   }
 
   /** Initializes a new entry's row with no accesses or expiry, and appends it to a queue. */
-  start(id: number, revision: number, queue: Queue): void {
+  initialize(id: number, revision: number, queue: Queue): void {
     const page = this.#pages.write(id);
     const at = this.#pages.at(id);
     setBits(page, at, 0);
     setRevision(page, at, revision);
-    this.push(id, queue, 0);
+    this.push(id, queue, /* touches */ 0);
   }
 
   /** Adds an entry to a queue as the newest one. It must not be in a queue. */
   push(id: number, queue: Queue, touches: number = this.touches(id)): void {
     const before = this.newest[queue];
-    if (before !== 0) this.#digestTerm(before).subtract();
+    if (before !== 0) this.#loadTerm(before).subtract();
     const page = this.#pages.write(id);
     const at = this.#pages.at(id);
     page[at + OLDER] = before;
@@ -166,11 +168,11 @@ export class Entries {
     if (before === 0) this.oldest[queue] = id;
     else {
       this.#pages.write(before)[this.#pages.at(before) + NEWER] = id;
-      this.#digestTerm(before).add();
+      this.#loadTerm(before).add();
     }
     this.newest[queue] = id;
     this.counts[queue]++;
-    this.#digestTerm(id).add();
+    this.#loadTerm(id).add();
   }
 
   /** Removes an entry from its queue. */
@@ -178,14 +180,14 @@ export class Entries {
     const queue = this.queue(id);
     const older = this.older(id);
     const newer = this.newer(id);
-    this.#digestTerm(id).subtract();
-    if (older !== 0) this.#digestTerm(older).subtract();
+    this.#loadTerm(id).subtract();
+    if (older !== 0) this.#loadTerm(older).subtract();
     if (newer === 0) this.newest[queue] = older;
     else this.#pages.write(newer)[this.#pages.at(newer) + OLDER] = older;
     if (older === 0) this.oldest[queue] = newer;
     else {
       this.#pages.write(older)[this.#pages.at(older) + NEWER] = newer;
-      this.#digestTerm(older).add();
+      this.#loadTerm(older).add();
     }
     this.counts[queue]--;
   }
@@ -207,18 +209,19 @@ export class Entries {
     return new EntriesView(this.#pages.view(), this.#pages, this.#layout, this.oldest, this.counts);
   }
 
+  /** Makes `newer` the successor of `id`. If `newer` is 0, the queue ends at `id`. */
   #link(id: number, newer: number): void {
-    this.#digestTerm(id).subtract();
+    this.#loadTerm(id).subtract();
     this.#pages.write(id)[this.#pages.at(id) + NEWER] = newer;
     if (newer !== 0) this.#pages.write(newer)[this.#pages.at(newer) + OLDER] = id;
-    this.#digestTerm(id).add();
+    this.#loadTerm(id).add();
   }
 
   /** Makes an entry's hash the digest's current term. The caller then adds or subtracts it. */
-  #digestTerm(id: number): Digest {
+  #loadTerm(id: number): Digest {
     const newer = this.newer(id);
     const bits = this.bits(id) & hashedBits;
-    return this.digest.ofNumbers(this.revision(id), newer === 0 ? -1 : this.revision(newer), bits);
+    return this.digest.hashNumbers(this.revision(id), newer === 0 ? NO_REVISION : this.revision(newer), bits);
   }
 }
 
@@ -227,6 +230,7 @@ export class EntriesView {
   readonly oldest: readonly [number, number];
   readonly counts: readonly [number, number];
   readonly #pages: readonly (Uint32Array | undefined)[];
+  /** The live pages, used only to compute a row's position within its page. */
   readonly #addressing: Pages;
   readonly #layout: RowLayout;
 

@@ -95,7 +95,7 @@ export class Table {
   add(hash: number, id: number): void {
     let shard = this.#shardOf(hash);
     while (shard.count + 1 > shard.size * MAX_LOAD) {
-      this.#ensureCapacity(shard);
+      this.#growOrSplit(shard);
       shard = this.#shardOf(hash);
     }
     insertSlot(shard.slots, shard.size, hash, id);
@@ -117,29 +117,31 @@ export class Table {
       if (slots[at * 2 + 1] === 0) break;
       const from = homeSlot(slots[at * 2]!, size);
       // A pair may move back only if the hole lies on its probe path.
-      const isBetween = hole <= at ? hole < from && from <= at : hole < from || from <= at;
-      if (isBetween) continue;
+      const isHomeAfterHole = hole <= at ? hole < from && from <= at : hole < from || from <= at;
+      if (isHomeAfterHole) continue;
       slots[hole * 2] = slots[at * 2]!;
       slots[hole * 2 + 1] = slots[at * 2 + 1]!;
       hole = at;
     }
     slots[hole * 2 + 1] = 0;
     shard.count--;
+    // Shrink a shard that is less than a quarter full.
     if (shard.count * 4 < size && size > MIN_SLOTS * 2) this.#resize(shard, shard.count / LOAD_AFTER_REHASH);
     return true;
   }
 
   /**
-   * Visits the IDs in the shard that contains `hash`, ordered by hash and then ID, starting at (`hash`, `id`). `visit`
-   * returns false to stop, and the result is then the hash at which it stopped. Otherwise, the result is the first hash
-   * of the next shard, or 2^32 after the last shard.
+   * Visits the IDs in the shard that contains `hash`, ordered by hash and then ID, starting at (`hash`, `fromId`).
+   *
+   * `visit` returns false to stop, and the result is then the hash at which it stopped. Otherwise, the result is the
+   * first hash of the next shard, or 2^32 after the last shard.
    *
    * Sorting dominates the cost, so pass `targetCount` to stop after about that many IDs. The result is then the hash to
    * resume from. IDs that `accepts` rejects may be skipped.
    */
   walkShard(
     hash: number,
-    id: number,
+    fromId: number,
     visit: (hash: number, id: number) => boolean,
     targetCount: number = Number.POSITIVE_INFINITY,
     accepts?: (id: number) => boolean,
@@ -147,6 +149,7 @@ export class Table {
     const shard = this.#shardOf(hash);
     const { slots } = shard;
     const span = 2 ** (32 - shard.depth);
+    // The shard covers `span` hashes. Stop at its end, or after the fraction that should hold `targetCount` IDs.
     const end = Math.min((Math.floor(hash / span) + 1) * span, hash + Math.ceil((span * targetCount) / shard.count));
     const hashes = new Uint32Array(shard.count);
     let count = 0;
@@ -156,12 +159,13 @@ export class Table {
     }
     const order = hashes.subarray(0, count).sort();
     for (let i = 0; i < count; i++) {
-      const at = order[i]!;
-      if (i > 0 && at === order[i - 1]) continue;
-      const ids = [this.first(at)];
+      const currentHash = order[i]!;
+      if (i > 0 && currentHash === order[i - 1]) continue;
+      const ids = [this.first(currentHash)];
       for (let other = this.next(); other !== 0; other = this.next()) ids.push(other);
       if (ids.length > 1) ids.sort((a, b) => a - b);
-      for (const other of ids) if ((at !== hash || other >= id) && !visit(at, other)) return at;
+      for (const other of ids)
+        if ((currentHash !== hash || other >= fromId) && !visit(currentHash, other)) return currentHash;
     }
     return end;
   }
@@ -170,7 +174,7 @@ export class Table {
     return this.#directory[this.#depth === 0 ? 0 : hash >>> (32 - this.#depth)]!;
   }
 
-  #ensureCapacity(shard: Shard): void {
+  #growOrSplit(shard: Shard): void {
     const newSize = Math.max(MIN_SLOTS, Math.ceil(shard.size * 1.25));
     if (newSize <= MAX_SLOTS || !this.#split(shard)) this.#resize(shard, newSize);
   }
@@ -181,7 +185,7 @@ export class Table {
     for (let i = 0; i < shard.slots.length; i += 2)
       if (shard.slots[i + 1] !== 0) insertSlot(resized.slots, size, shard.slots[i]!, shard.slots[i + 1]!);
     this.#allocatedBytes += (size - shard.size) * SLOT_BYTES;
-    this.#pool.give(shard.slots);
+    this.#pool.free(shard.slots);
     shard.slots = resized.slots;
     shard.size = size;
   }
@@ -192,6 +196,7 @@ export class Table {
    */
   #split(shard: Shard): boolean {
     const shift = 31 - shard.depth;
+    // Limit the directory to 2^28 elements.
     if (shift < 4) return false;
     let ones = 0;
     for (let i = 0; i < shard.slots.length; i += 2)
@@ -211,7 +216,7 @@ export class Table {
       half.count++;
     }
     this.#allocatedBytes += (halves[0]!.size + halves[1]!.size - shard.size) * SLOT_BYTES;
-    this.#pool.give(shard.slots);
+    this.#pool.free(shard.slots);
     const span = 2 ** (this.#depth - shard.depth);
     const from = this.#directory.indexOf(shard);
     for (let i = 0; i < span; i++) this.#directory[from + i] = halves[i < span / 2 ? 0 : 1]!;
@@ -220,7 +225,7 @@ export class Table {
 }
 
 function newShard(pool: IndexPool, size: number, depth: number): Shard {
-  return { slots: pool.take(size * 2), size, count: 0, depth };
+  return { slots: pool.allocate(size * 2), size, count: 0, depth };
 }
 
 /** The preferred slot for a hash: its product with `MULTIPLIER` in 32 bits, scaled to the number of slots. */

@@ -45,13 +45,14 @@ export class SharedIndex {
   listener: IndexListener | undefined;
   /** The number of leading hash bits that the entries of each shard share. */
   readonly #depths: number[] = [];
+  /** The most recently assigned segment ID. IDs start above the reserved values `EMPTY` and `PRIVATE`. */
   #lastSegment = PRIVATE;
-  /** The current shard. */
+  /** The slab and word offset of the current shard, which `#selectShard` sets for the other private methods. */
   #words: Int32Array = new Int32Array(0);
   #base = 0;
 
   constructor() {
-    this.#addShard(0);
+    this.#addShard(/* depth */ 0);
   }
 
   get allocatedBytes(): number {
@@ -86,6 +87,10 @@ export class SharedIndex {
     this.#lockShard();
   }
 
+  /**
+   * Adds an entry. If its shard is full and cannot be split, the entry is only counted as omitted, so that readers pass
+   * their misses in this shard to the writer.
+   */
   add(hash: number, segment: number, offset: number, revision: number, expiresAtMs: number): void {
     this.#selectShard(hash);
     while (this.#words[this.#base + Head.slots]! >= SPLIT_THRESHOLD && this.#split(hash)) this.#selectShard(hash);
@@ -122,6 +127,7 @@ export class SharedIndex {
     this.#unlockShard();
   }
 
+  /** Removes an entry. If it has no slot, it must be one that `add` counted as omitted. */
   remove(hash: number, segment: number, offset: number): void {
     this.#selectShard(hash);
     this.#lockShard();

@@ -83,8 +83,9 @@ export class StoreSharing implements IndexListener {
    * Runs a multi-entry operation atomically for readers. While it is running, they fall back to the writer's thread.
    */
   together<Result>(operation: () => Result): Result {
+    // The sequence number is odd until the operation ends.
     Atomics.add(this.#words, HEADER_SEQUENCE, 1);
-    // As in `SharedIndex.#lockShard`.
+    // This load is a memory fence, which keeps the operation's writes from being reordered before the increment.
     Atomics.load(this.#words, HEADER_SEQUENCE);
     try {
       return operation();

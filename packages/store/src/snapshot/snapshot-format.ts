@@ -14,7 +14,8 @@ import type { EvictionPolicy } from '../options.js';
  * ```
  *
  * The order is: one `header`, the entries in the order of their queues (small before main, oldest first), the ghosts
- * (oldest first), and `end` with the state hash, which verifies the restored state.
+ * (oldest first), and `end` with the state hash, which verifies the restored state. Ghosts are the fingerprints of
+ * recently evicted keys.
  *
  * ```
  * header     u32 'dcst', u8 version, u8 policy, varint maxBytes, maxKeyBytes, maxValueBytes, nowMs,
@@ -115,6 +116,7 @@ export class SnapshotFrameReader {
     return HEAD_BYTES + new DataView(this.#buffer.buffer).getUint32(0) + TAIL_BYTES;
   }
 
+  /** Validates the length in the buffered frame header, and grows the buffer to hold the whole frame. */
   #reserve(): void {
     const bytes = this.#frameBytes();
     if (bytes > HEAD_BYTES + MAX_PAYLOAD_BYTES + TAIL_BYTES)
@@ -135,10 +137,10 @@ export class SnapshotFrameReader {
 }
 
 /** Runs `read` on a payload once, or repeatedly until the end. It must read the whole payload. */
-export function readPayload(payload: Uint8Array, repeat: boolean, read: (reader: ByteReader) => void): void {
+export function readPayload(payload: Uint8Array, mode: 'once' | 'repeated', read: (reader: ByteReader) => void): void {
   const reader = new ByteReader(payload);
   try {
-    if (!repeat) read(reader);
+    if (mode === 'once') read(reader);
     else while (reader.remaining > 0) read(reader);
     reader.end();
   } catch (cause) {

@@ -66,17 +66,17 @@ export class SnapshotWriter implements StoreSnapshot {
     yield this.#flushFrame(FrameKind.header);
     for (const queue of [Queue.small, Queue.main] as const) {
       for (let id = this.#view.entries.oldest[queue]; id !== 0; id = this.#view.entries.newer(id)) {
-        const value = this.#writeEntry(id);
+        const largeValue = this.#writeEntry(id);
         if (this.#collection) {
           yield this.#flushFrame(FrameKind.entries);
           for (const part of [this.#collection, this.#collection.times])
             if (part?.items instanceof TreeItems) yield* this.#itemFrames(part.items);
           continue;
         }
-        if (value === undefined && writer.length < CHUNK_BYTES) continue;
+        if (largeValue === undefined && writer.length < CHUNK_BYTES) continue;
         yield this.#flushFrame(FrameKind.entries);
-        if (value === undefined) continue;
-        yield* partFrames(value);
+        if (largeValue === undefined) continue;
+        yield* partFrames(largeValue);
       }
     }
     if (writer.length > 0) yield this.#flushFrame(FrameKind.entries);
@@ -95,6 +95,7 @@ export class SnapshotWriter implements StoreSnapshot {
   *#itemFrames(items: TreeItems): Generator<Uint8Array, void, undefined> {
     const { type } = items;
     const writer = this.#writer;
+    // Read about one chunk of items at a time, based on their average size.
     const itemsPerSlice = Math.ceil(Math.min(MAX_SLICE_ITEMS, (CHUNK_BYTES * items.size) / items.bytes));
     for (let rank = 0; rank < items.size; rank += itemsPerSlice) {
       for (const item of items.range(rank, itemsPerSlice)) {
@@ -131,7 +132,10 @@ export class SnapshotWriter implements StoreSnapshot {
       .varint(ghostRange[0]);
   }
 
-  /** Writes an entry. Returns its value if that is too large for the payload and must follow in parts. */
+  /**
+   * Writes an entry, and sets `#collection` if its items must follow in their own frames. Returns its value if that is
+   * too large for the payload and must follow in parts.
+   */
   #writeEntry(id: number): Uint8Array | undefined {
     const { entries, segments, hand, expiryTimeOf, collections } = this.#view;
     const record = new RecordView();
@@ -153,6 +157,7 @@ export class SnapshotWriter implements StoreSnapshot {
     if (hasExpiry) this.#writer.varint(expiryTimeOf(id));
     if (record.flags !== 0) this.#writer.varint(record.flags);
     const value = bytes.subarray(record.valueAt, record.end);
+    // Open the collection as of time 0, because a snapshot includes expired fields that have not been removed yet.
     this.#collection = hasTrees(record.flags) ? collections.open(id, record, bytes, 0) : undefined;
     this.#writer.bytes(bytes.subarray(record.keyAt, record.valueAt)).varint(record.valueBytes);
     if (inParts) return value;
