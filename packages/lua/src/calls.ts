@@ -15,13 +15,17 @@ const maxArgumentBytes = hostLimits().request.luaCallBytes;
  */
 const callFuel = fullFuel / 4;
 
+export type CallTarget = 'command' | 'function';
+
 /** Forwards a script's calls to the host, and returns the host's results to the script. */
 export class HostCalls {
+  /** The host of the running script. */
   host: LuaHost | undefined;
   /** True while host code runs, so that its exceptions can be told apart from interpreter failures. */
   isInHost = false;
   readonly #vm: Vm;
   readonly #writer = new LuaWriter();
+  /** The addresses of constant C strings. */
   readonly #names: Readonly<Record<'ok' | 'err' | 'null' | 'tooDeep', number>>;
   /** The address of the next value to push. */
   #at = 0;
@@ -32,8 +36,11 @@ export class HostCalls {
     this.#names = { ok: vm.intern('ok'), err: vm.intern('err'), null: vm.intern('null'), tooDeep };
   }
 
-  /** Calls the host, replacing the arguments on the stack with its result. Returns whether that is an error. */
-  callHost(L: State, isCommand: boolean): boolean {
+  /**
+   * Calls the host, replacing the arguments on the stack with its result. Returns whether that is an error. The first
+   * argument names a Redis command or a host function such as `sha1`, depending on `target`.
+   */
+  callHost(L: State, target: CallTarget): boolean {
     const vm = this.#vm;
     const args = this.#readArguments(L);
     if (typeof args === 'string') {
@@ -43,11 +50,12 @@ export class HostCalls {
     const result = this.#writer.begin();
     let isError = false;
     this.isInHost = true;
-    if (isCommand) isError = this.host!.call(args, result);
+    if (target === 'command') isError = this.host!.call(args, result);
     else this.host!.callFunction(textOf(args[0]!), args.slice(1), result);
     this.isInHost = false;
+    // Copy the encoded result into the module's memory, where the C API can read its strings.
     this.#at = vm.output.set(result.buffer, result.length);
-    vm.spend(callFuel);
+    vm.spendFuel(callFuel);
     vm.pop(L, args.length);
     this.#push(L);
     return isError;
@@ -75,7 +83,7 @@ export class HostCalls {
 
   #numberText(L: State, number: number): string {
     // Only C can print the sign of NaN. Adding 0 converts -0 to 0.
-    return Number.isNaN(number) ? this.#vm.numberText(L, number, 17) : formatDouble(number + 0);
+    return Number.isNaN(number) ? this.#vm.numberText(L, number, /* digits */ 17) : formatDouble(number + 0);
   }
 
   /** Decodes one value written by `LuaWriter`, and pushes it. */
@@ -98,6 +106,7 @@ export class HostCalls {
     }
   }
 
+  /** Decodes a status, error, list or table, and pushes it as a Lua table. */
   #pushTable(L: State, kind: number | undefined): void {
     const { c } = this.#vm;
     c.luaL_checkstack(L, 4, this.#names.tooDeep);

@@ -19,6 +19,8 @@ export class Compiler {
 
   constructor(vm: Vm) {
     this.#vm = vm;
+    // `lua_dump` passes the bytecode to this `lua_Writer` in pieces. It returns 0 for success, and ignores its fourth
+    // parameter.
     const run = (_: State, from: number, count: number): number => {
       vm.output.addRange(from, count);
       return 0;
@@ -26,6 +28,7 @@ export class Compiler {
     this.#dumpWriterAddress = vm.registerCallback({ run, parameters: 4, hasResult: true });
   }
 
+  /** Returns the bytecode for `source`. Leaves the compiled function on the stack. */
   compile(L: State, source: Uint8Array, name: string): Uint8Array {
     const vm = this.#vm;
     if (source[0] === bytecodeMark) throw compileError('bytecode is not allowed');
@@ -41,6 +44,7 @@ export class Compiler {
     this.checkStatus(L, vm.c.luaL_loadbuffer(L, vm.output.set(code), code.length, vm.intern(name)));
   }
 
+  /** Throws the error on top of the stack as a compile error, unless `status` reports success. */
   checkStatus(L: State, status: number): void {
     if (status !== Status.ok) throw compileError(this.errorMessage(L));
   }

@@ -25,9 +25,10 @@ export function createState(vm: Vm, compiler: Compiler, libraries: readonly Libr
     c.lua_pushcclosure(L, open, 0);
     c.lua_call(L, 0, 0);
   }
+  // Remember the C function behind `string.format`, which `Vm.numberText` calls directly.
   c.lua_getfield(L, Index.globals, vm.intern('string'));
   c.lua_getfield(L, -1, vm.intern('format'));
-  vm.format = c.lua_tocfunction(L, -1);
+  vm.stringFormatAddress = c.lua_tocfunction(L, -1);
   for (const open of libraries) open(L);
   c.lua_settop(L, 0);
   compiler.load(L, bytecode, '=redis');
@@ -41,9 +42,10 @@ export function createState(vm: Vm, compiler: Compiler, libraries: readonly Libr
  * Prepares a state for the memory snapshot that scripts start from: reserves stack slots and delays the next
  * collection.
  */
-export function seal(vm: Vm, L: State): void {
+export function prepareForSnapshot(vm: Vm, L: State): void {
   vm.output.release();
   vm.c.lua_checkstack(L, headroom.slots);
+  // Lua starts collecting garbage when its allocated bytes reach the threshold in its global state.
   const global = vm.word(L + offsets.state.global);
   vm.words[(global + offsets.global.threshold) >> 2] = vm.word(global + offsets.global.totalBytes) + headroom.bytes;
   vm.saveVariables();

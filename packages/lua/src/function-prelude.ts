@@ -2,6 +2,9 @@
  * The Lua 5.1 prelude code that loads function libraries. It adds `library` to the registry, which runs a library's
  * code and returns a dispatcher for `LuaMachine`. The dispatcher calls the function named by the last argument. Given
  * an empty name, it returns each registered function's name, description and flags.
+ *
+ * This text is inserted into `prelude.ts` and uses its locals. In particular, `compile` is the original `loadstring`,
+ * `try` is the original `pcall`, and `registry` is Lua's registry table.
  */
 export const functionPrelude: string = `
 local flagNames = { ['no-writes'] = true, ['allow-oom'] = true, ['allow-stale'] = true, ['no-cluster'] = true, ['allow-cross-slot-keys'] = true,

@@ -31,6 +31,7 @@ class CompiledCache {
     this.#maxBytes = maxBytes;
   }
 
+  /** Notes a script's first run, or caches the result of `create` on its second run. */
   offer(id: string, create: () => CompiledImage): void {
     if (!this.#seenIds.delete(id)) {
       if (this.#seenIds.size >= maxSeenIds) this.#seenIds.clear();
@@ -85,6 +86,7 @@ export class LuaImage {
     (isGuest ? this.#guestCache : this.#mainCache).offer(id, () => this.#diffFromBase(memory, to));
   }
 
+  /** Splits the memory into runs of changed and unchanged blocks, and copies only the changed runs. */
   #diffFromBase(memory: Uint8Array, to: number): CompiledImage {
     const from = this.#from;
     const end = Math.max(to, from + this.#base.length);

@@ -38,6 +38,7 @@ export class LineHook {
     return status;
   }
 
+  /** Runs before each line. `event` is the address of a `lua_Debug`, whose source fields the option `S` fills in. */
   #onLine(L: State, event: number): void {
     const vm = this.#vm;
     const { c } = vm;
@@ -45,12 +46,14 @@ export class LineHook {
     // Stop only in the user's script, not in the prelude or the debugger's own code.
     if (vm.latin1(vm.word(event + offsets.debug.source), scriptName.length + 1) !== `${scriptName}\0`) return;
     const calls = this.#calls;
+    // The flag stays set if the debugger throws, which marks the exception as the host's rather than the interpreter's.
     calls.isInHost = true;
     const shouldInspect = calls.host!.debugger!.beginLine(vm.word(event + offsets.debug.line));
     calls.isInHost = false;
     if (!shouldInspect) return;
     this.#isInspecting = true;
     c.lua_getfield(L, Index.registry, vm.intern('inspect'));
+    // Discard any error from the debugger's code, so that it does not end the script.
     if (c.lua_pcall(L, 0, 0, 0) !== Status.ok) vm.pop(L, 1);
     this.#isInspecting = false;
   }

@@ -1,8 +1,8 @@
 import { Index, type State, Status } from './c-api.js';
-import { HostCalls } from './calls.js';
+import { type CallTarget, HostCalls } from './calls.js';
 import { Compiler } from './compiler.js';
 import { LuaError, outOfMemoryError } from './errors.js';
-import { createState, seal } from './first-state.js';
+import { createState, prepareForSnapshot } from './first-state.js';
 import type { LuaConverters, LuaHost, LuaInput, LuaResult, LuaSource } from './host.js';
 import { LuaImage } from './image.js';
 import { bitLibrary } from './libraries/bit.js';
@@ -49,7 +49,9 @@ export class LuaMachine<Typed> {
   readonly #reader: ResultReader<Typed>;
   readonly #image: LuaImage;
   readonly #state: State;
-  readonly #askAddress: number;
+  /** The C function pointer through which the debugger's code calls `LuaHost.callFunction`. */
+  readonly #hostFunctionAddress: number;
+  /** Pass the input to `#main` and the result back, because Lua calls that method. */
   #input: LuaInput | undefined;
   #result: LuaResult<Typed>;
 
@@ -57,20 +59,21 @@ export class LuaMachine<Typed> {
     const vm = this.#vm;
     const calls = this.#calls;
     vm.dataBytes = () => calls.host?.dataBytes?.() ?? 0;
-    const hostCallback = (isCommand: boolean) => (L: State) => {
-      calls.callHost(L, isCommand);
+    const hostCallback = (target: CallTarget) => (L: State) => {
+      calls.callHost(L, target);
       return 1;
     };
-    const call = (L: State): number => (calls.callHost(L, true) ? vm.c.lua_error(L) : 1);
-    const host = defineLibrary(vm, 'host', { call, pcall: hostCallback(true), ask: hostCallback(false) });
+    const call = (L: State): number => (calls.callHost(L, 'command') ? vm.c.lua_error(L) : 1);
+    const host = defineLibrary(vm, 'host', { call, pcall: hostCallback('command'), ask: hostCallback('function') });
     const libraries = [bitLibrary(vm), jsonLibrary(vm), msgpackLibrary(vm), randomLibrary(vm, this.#random), host];
     const main = vm.registerCallback((L) => this.#main(L));
     this.#options = options;
-    this.#askAddress = vm.registerCallback(hostCallback(false));
+    this.#hostFunctionAddress = vm.registerCallback(hostCallback('function'));
     this.#reader = new ResultReader(vm, options.typed);
     this.#state = createState(vm, this.#compiler, libraries, prelude(options));
+    // Leave `#main` on the stack, so that it is part of the image that every run starts from.
     vm.c.lua_pushcclosure(this.#state, main, 0);
-    seal(vm, this.#state);
+    prepareForSnapshot(vm, this.#state);
     this.#image = new LuaImage(vm.bytes, Vm.imageStart, vm.heapEnd);
   }
 
@@ -107,8 +110,9 @@ export class LuaMachine<Typed> {
       this.#random.seed(host.debugger?.seed);
       if (host.debugger) {
         this.#compiler.load(L, host.debugger.source, '=redis');
-        this.#compiler.checkStatus(L, this.#hook.attach(L, this.#askAddress));
+        this.#compiler.checkStatus(L, this.#hook.attach(L, this.#hostFunctionAddress));
       }
+      // The stack holds the error handler, `#main` and the script. Call `#main` with the script as its argument.
       const status = vm.c.lua_pcall(L, 1, 0, errorHandlerIndex);
       if (status === Status.ok) return this.#result;
       if (status === Status.outOfMemory) throw outOfMemoryError();
@@ -130,7 +134,7 @@ export class LuaMachine<Typed> {
   #cleanUp(): void {
     this.#calls.host = this.#input = this.#result = undefined;
     this.#calls.isInHost = false;
-    if (this.#vm.hasGrown) this.#vm.renew();
+    if (this.#vm.hasGrown) this.#vm.replaceInstance();
   }
 
   /** Restores the image with script `id` compiled. If that is not cached, restores the base image and returns false. */
@@ -138,7 +142,7 @@ export class LuaMachine<Typed> {
     const vm = this.#vm;
     const isCached = this.#image.restore(vm.bytes, id);
     vm.restoreVariables();
-    vm.begin();
+    vm.resetForRun();
     return isCached;
   }
 
@@ -158,11 +162,12 @@ export class LuaMachine<Typed> {
       const status = vm.c.lua_pcall(L, 1, 1, errorHandlerIndex);
       if (status !== Status.ok) throw new LuaError('invalid', this.#parseError(status).text);
     } else {
+      // Restore the memory between compiling and loading, so that the cached image has none of the compiler's garbage.
       const bytecode = this.#compiler.compile(L, source, scriptName);
       this.#restore();
       this.#compiler.load(L, bytecode, scriptName);
     }
-    seal(vm, L);
+    prepareForSnapshot(vm, L);
     // The state must fit into the memory of a new instance.
     if (vm.heapEnd <= vm.initialBytes)
       this.#image.offer(vm.bytes, id, vm.heapEnd, this.#options.isGuest?.(script) ?? false);
@@ -184,6 +189,7 @@ export class LuaMachine<Typed> {
     return 0;
   }
 
+  /** Sets a global variable to an array of strings. `name` is the address of the variable's name. */
   #setStrings(L: State, name: number, strings: readonly Uint8Array[]): void {
     const { c, output } = this.#vm;
     c.lua_pushstring(L, name);

@@ -32,6 +32,7 @@ export class Memory {
 
   /** Returns the number of values on the stack, like `lua_gettop`. */
   stackSize(L: State): number {
+    // Each value takes 16 bytes.
     return (this.word(L + state.top) - this.word(L + state.base)) >> 4;
   }
 
@@ -71,6 +72,7 @@ export class Memory {
     return this.word(slot) + string.text;
   }
 
+  /** Returns the length in bytes of the string in a slot. */
   lengthAt(slot: number): number {
     return this.word(this.word(slot) + string.length);
   }
@@ -78,13 +80,14 @@ export class Memory {
   /** Whether a table may have entries in its hash part. False means that it uses only its array part. */
   mayHaveHashEntries(slot: number): boolean {
     const address = this.word(slot);
+    // The hash part has 2^logNodes nodes. A table without one points to a single node with a nil value.
     return this.bytes[address + table.logNodes] !== 0 || this.typeAt(this.word(address + table.nodes)) !== LuaType.nil;
   }
 
   /**
    * Pushes an element from the array part of the table at `index`. Returns false if `position` is outside that part.
    */
-  protected pushItem(L: State, index: number, position: number): boolean {
+  protected tryPushArrayItem(L: State, index: number, position: number): boolean {
     const address = this.word(this.slot(L, index));
     if (position > this.word(address + table.arraySize)) return false;
     const item = this.word(address + table.array) + value.bytes * (position - 1);
@@ -95,6 +98,7 @@ export class Memory {
     return true;
   }
 
+  /** Pushes a value of this type, and returns its slot for the caller to fill in. The stack must have room. */
   #push(L: State, type: number): number {
     const { words } = this;
     const slot = words[(L + state.top) >> 2]!;

@@ -39,6 +39,7 @@ export function formatNumber(memory: Memory, text: number, format: number, value
   // Two halves of seven digits, because 32-bit integers divide faster.
   const high = (Math.abs(number) / 1e7) | 0;
   let rest = (Math.abs(number) - high * 1e7) | 0;
+  // Count the digits, then write them backwards, switching to the upper half after seven.
   let count = high > 0 ? 8 : 1;
   for (let left = high || rest; left >= 10; left = (left / 10) | 0) count++;
   bytes[text + count] = 0;
@@ -49,7 +50,10 @@ export function formatNumber(memory: Memory, text: number, format: number, value
   return 1;
 }
 
-/** Whether `%g` with this precision gives the same text as `String`. */
+/**
+ * Whether `number` is an integer for which `%g` with precision `digits` is known to give the same text as `String`. The
+ * check is conservative: below 14 digits, it accepts only 0.
+ */
 export function isWrittenInFull(number: number, digits: number): boolean {
   let limit = 1;
   if (digits >= 17) limit = 2 ** 53;
@@ -64,6 +68,7 @@ export function formatInteger(memory: Memory, text: number, format: number): num
   const { bytes } = memory;
   const end = bytes.indexOf(0, format);
   if (bytes[end - 2] !== letterL) return 0;
+  // A bare `%ld` needs no padding or prefix.
   const isPlain = end - format === 3 && bytes[end - 1] === letterD && Number.isSafeInteger(number);
   const result = isPlain ? String(number) : integerText(memory.latin1(format, end - format), number);
   for (let i = 0; i < result.length; i++) bytes[text + i] = result.charCodeAt(i);
@@ -83,6 +88,7 @@ function toUnsignedLong(number: number): bigint {
 
 /** Formats `d`, `i`, `o`, `u`, `x` and `X` as in C11 §7.21.6.1. Lua has already validated the format. */
 function integerText(format: string, number: number): string {
+  // The format is `%[flags][width][.precision]l<letter>`.
   const [, flags = '', width, precision, letter = ''] = /^%([-+ #0]*)(\d*)(?:\.(\d*))?l(.)$/.exec(format)!;
   const isSigned = letter === 'd' || letter === 'i';
   const isHex = letter === 'x' || letter === 'X';

@@ -8,7 +8,8 @@ const maxLoopCopyBytes = 32;
 export interface OutputContext {
   readonly c: Pick<CApi, 'malloc' | 'free' | 'lua_pushlstring'>;
   readonly bytes: Uint8Array;
-  spendBytes(count: number): void;
+  /** Counts the work of copying this many bytes towards the script's time limit. */
+  spendFuelForBytes(count: number): void;
 }
 
 /**
@@ -16,6 +17,7 @@ export interface OutputContext {
  * It starts in a fixed area outside the heap, and moves to the heap when it outgrows that area.
  */
 export class Output {
+  /** The buffer's address, which changes when it grows. */
   start: number;
   length = 0;
   readonly #vm: OutputContext;
@@ -52,7 +54,7 @@ export class Output {
   }
 
   /** Makes room for `count` more bytes. Throws a `LuaError` if there is not enough memory. */
-  ensure(count: number): void {
+  ensureCapacity(count: number): void {
     const { length } = this;
     if (length + count <= this.#capacity) return;
     const capacity = 2 * (length + count);
@@ -67,7 +69,7 @@ export class Output {
 
   /** Appends `count` bytes for the caller to fill in, and returns their address. */
   reserve(count: number): number {
-    this.ensure(count);
+    this.ensureCapacity(count);
     this.length += count;
     return this.end - count;
   }
@@ -92,7 +94,7 @@ export class Output {
     if (count <= maxLoopCopyBytes) for (let i = 0; i < count; i++) bytes[at + i] = bytes[from + i]!;
     else {
       bytes.copyWithin(at, from, from + count);
-      this.#vm.spendBytes(count);
+      this.#vm.spendFuelForBytes(count);
     }
   }
 

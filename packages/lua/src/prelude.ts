@@ -10,6 +10,11 @@ export interface RedisVersion {
 /**
  * The Lua 5.1 code that sets up the script environment beyond the standard libraries. `machine.ts` provides its `host`
  * table. The prelude returns the error handler.
+ *
+ * - `ask(name, ...)` calls `LuaHost.callFunction`.
+ * - `single(field, convert)` creates a function that wraps a string in a one-field table, such as `{ ok = text }`.
+ * - Standard functions are copied to locals, because the globals are removed here or can be replaced by a script. The
+ *   inserted `structLibrary` and `functionPrelude` use these locals too.
  */
 export const prelude = ({ version, versionNumber }: RedisVersion): string => String.raw`
 local call, protectedCall, ask, getinfo = host.call, host.pcall, host.ask, debug.getinfo

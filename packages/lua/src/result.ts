@@ -20,6 +20,7 @@ const typedFields = [
 const maxDepth = 1_000;
 /** Maximum result size. A few tables that refer to each other could otherwise expand without bound. */
 const maxBytes = 33_554_432;
+/** What each value counts towards `maxBytes`, in addition to the bytes of a string. */
 const valueOverheadBytes = 9;
 /** The approximate memory used by each value in the reply, which is charged to the current request. */
 const replyBytesPerValue = 64;
@@ -29,7 +30,7 @@ export class ResultReader<Typed> {
   readonly #vm: Vm;
   readonly #converters: LuaConverters<Typed>;
   readonly #fieldNameAddresses: readonly number[];
-  #bytes = 0;
+  #resultBytes = 0;
 
   constructor(vm: Vm, converters: LuaConverters<Typed>) {
     this.#vm = vm;
@@ -39,8 +40,8 @@ export class ResultReader<Typed> {
 
   /** Converts the value on top of the stack, and removes it. */
   read(L: State): LuaResult<Typed> {
-    this.#bytes = 0;
-    return this.#readValue(L, 1);
+    this.#resultBytes = 0;
+    return this.#readValue(L, /* depth */ 1);
   }
 
   #readValue(L: State, depth: number): LuaResult<Typed> {
@@ -48,11 +49,11 @@ export class ResultReader<Typed> {
     const slot = vm.slot(L, -1);
     const type = vm.typeAt(slot);
     const bytes = type === LuaType.string ? vm.lengthAt(slot) : 0;
-    this.#bytes += valueOverheadBytes + bytes;
-    if (this.#bytes > maxBytes && this.#bytes > maxBytes + vm.extraAllowedBytes) throw outOfMemoryError();
+    this.#resultBytes += valueOverheadBytes + bytes;
+    if (this.#resultBytes > maxBytes && this.#resultBytes > maxBytes + vm.extraAllowedBytes) throw outOfMemoryError();
     spend(replyBytesPerValue);
     // Count the work towards the time limit: one unit per value, and one per 256 bytes.
-    vm.spend(1 + (bytes >> 8));
+    vm.spendFuel(1 + (bytes >> 8));
     let result: LuaResult<Typed>;
     if (type === LuaType.string) result = bytesAt(vm, slot);
     else if (type === LuaType.number) result = toInteger(vm.numberAt(slot));
@@ -79,9 +80,10 @@ export class ResultReader<Typed> {
       vm.pop(L, vm.stackSize(L) - table);
       if (result !== undefined) return result;
     }
+    // Any other table is an array, which ends at its first nil.
     const items: LuaResult<Typed>[] = [];
     for (;;) {
-      vm.getItem(L, table, items.length + 1);
+      vm.pushTableItem(L, table, items.length + 1);
       if (vm.typeAt(vm.slot(L, -1)) === LuaType.nil) break;
       items.push(this.#readValue(L, depth + 1));
     }
@@ -116,6 +118,7 @@ export class ResultReader<Typed> {
       case 'verbatim_string':
         if (this.#pushField(L, vm.stackSize(L), vm.intern('string')) !== LuaType.string) return undefined;
     }
+    // In all remaining cases, the text is now on top of the stack.
     return converters[field](textOf(this.#readValue(L, depth) as Uint8Array));
   }
 

@@ -40,15 +40,16 @@ export class Vm extends Memory {
   poll: () => void = () => {};
   /** See `LuaHost.dataBytes`. */
   dataBytes: () => number = () => 0;
-  /** Whether the memory has grown. WebAssembly memory cannot shrink, so only `renew` frees it. */
+  /** Whether the memory has grown. WebAssembly memory cannot shrink, so only `replaceInstance` frees it. */
   hasGrown = false;
   /** The memory size of a new instance. */
   readonly initialBytes: number;
-  /** The address of `string.format`. */
-  format = 0;
+  /** The address of `string.stringFormatAddress`. */
+  stringFormatAddress = 0;
   readonly #internedAddresses = new Map<string, number>();
   #internedStringsEnd = internedStringsStart;
   readonly #callbacks: Callback[] = [];
+  /** The index in the module's function table at which the callbacks start. */
   readonly #firstCallback: number;
   #wrappedCallbacks: readonly unknown[] = [];
 
@@ -57,7 +58,7 @@ export class Vm extends Memory {
     this.c = this.#instantiate();
     this.initialBytes = this.bytes.length;
     this.#firstCallback = this.c.__indirect_function_table.length;
-    this.begin();
+    this.resetForRun();
   }
 
   /** How far the running script may exceed the usual limits on its memory and result size. */
@@ -70,7 +71,7 @@ export class Vm extends Memory {
   }
 
   /** Creates a new instance to release grown memory. Callbacks and interned strings keep their addresses. */
-  renew(): void {
+  replaceInstance(): void {
     // A new instance has no fuel, so disable polling to keep its startup from being interrupted.
     this.poll = () => {};
     const texts = this.bytes.slice(internedStringsStart, this.#internedStringsEnd);
@@ -81,7 +82,7 @@ export class Vm extends Memory {
   }
 
   /** Resets the stack, output and fuel, which an interrupted run may have left in any state. */
-  begin(): void {
+  resetForRun(): void {
     this.c.stackRestore(stackTop);
     this.output.reset();
     this.refuel();
@@ -103,14 +104,14 @@ export class Vm extends Memory {
   /**
    * Spends fuel. Every JavaScript loop whose length a script controls must call this. A unit is about 16 simple steps.
    */
-  spend(units: number): void {
+  spendFuel(units: number): void {
     const remainingFuel = this.word(layout.fuel) - units;
     this.words[layout.fuel >> 2] = remainingFuel < 0 ? fullFuel : remainingFuel;
     if (remainingFuel < 0) this.poll();
   }
 
-  spendBytes(byteCount: number): void {
-    this.spend(byteCount >>> copyShift);
+  spendFuelForBytes(byteCount: number): void {
+    this.spendFuel(byteCount >>> copyShift);
   }
 
   /** Registers a callback and returns its C function pointer, which is valid after `link`. */
@@ -139,8 +140,8 @@ export class Vm extends Memory {
   }
 
   /** A faster `lua_rawgeti`. `position` must be at least 1. */
-  getItem(L: State, index: number, position: number): void {
-    if (!this.pushItem(L, index, position)) this.c.lua_rawgeti(L, index, position);
+  pushTableItem(L: State, index: number, position: number): void {
+    if (!this.tryPushArrayItem(L, index, position)) this.c.lua_rawgeti(L, index, position);
   }
 
   /** Pushes a Latin-1 string. Returns 1, the number of results. */
@@ -156,6 +157,7 @@ export class Vm extends Memory {
     return this.c.lua_error(L);
   }
 
+  /** Raises Lua's "bad argument" error for argument number `index`. */
   failArgument(L: State, index: number, text: string): never {
     this.pushText(L, text);
     return this.c.luaL_argerror(L, index, this.textAt(this.slot(L, -1)));
@@ -166,7 +168,7 @@ export class Vm extends Memory {
     if (isWrittenInFull(number, digits)) return String(number);
     const { c } = this;
     c.luaL_checkstack(L, 3, this.intern('too many arguments'));
-    c.lua_pushcclosure(L, this.format, 0);
+    c.lua_pushcclosure(L, this.stringFormatAddress, 0);
     c.lua_pushstring(L, this.intern(`%.${digits}g`));
     this.pushNumber(L, number);
     c.lua_call(L, 2, 1);
@@ -208,7 +210,7 @@ export class Vm extends Memory {
         }
       },
       emscripten_memcpy_js: (to, from, count) => {
-        this.spendBytes(count);
+        this.spendFuelForBytes(count);
         this.bytes.copyWithin(to, from, from + count);
       },
       emscripten_resize_heap: (bytes) => Number(this.#grow(bytes >>> 0)),

@@ -35,12 +35,14 @@ export const fastPaths: ReadonlyMap<number, number> = new Map([
   [functions.sprintf, hostImports.formatNumber],
 ]);
 
+/** Replaces an instruction within the function that has the index `function`. */
 export interface Edit {
   readonly function: number;
   readonly instruction: Code;
   /** The expected number of occurrences of the instruction in the function. */
   readonly count: number;
   readonly replacement: Code;
+  /** Whether to replace only the first occurrence. */
   readonly isFirstOnly?: boolean;
 }
 
@@ -51,6 +53,7 @@ const edit = (name: keyof typeof functions, instruction: Code, count: number, re
   replacement,
 });
 
+/** Tests whether the number in local 3 of `lua_tointeger` fits in a signed 64-bit integer. */
 const fitsInt64 = [...code.get(3), op.f64Abs, ...code.f64(2 ** 63), op.f64Lt];
 /**
  * Emulates `lua_tointeger` for a number beyond 32 bits, held in local 3. Redis converts it to 64 bits, which gives
@@ -72,6 +75,7 @@ const wideInteger = [
 function clampPositions(name: keyof typeof functions, callee: keyof typeof functions, count: number): Edit {
   const call = code.call(functions[callee]);
   const stored = code.loadI32(layout.position);
+  // In C: `position = 0; result = callee(...); position == 0 ? result : position`.
   return edit(name, call, count, [
     ...code.storeI32(layout.position, code.i32(0)),
     ...call,

@@ -49,6 +49,7 @@ export const code = {
   loadF64: (address: number): Code => [...i32Const(address), 0x2b, 3, 0],
   storeI32: (address: number, value: Code): Code => [...i32Const(address), ...value, 0x36, 2, 0],
   storeF64: (address: number, value: Code): Code => [...i32Const(address), ...value, 0x39, 3, 0],
+  /** An `if` block without a result. */
   when: (condition: Code, body: Code): Code => [...condition, 0x04, 0x40, ...body, 0x0b],
   /** An if/else expression with an i32 result. */
   choose: (condition: Code, whenTrue: Code, whenFalse: Code): Code => [
@@ -95,6 +96,7 @@ export class Reader {
     return this.take(this.number());
   }
 
+  /** Reads a count, and then calls `read` for that many items. */
   vector<Item>(read: (at: number) => Item): Item[] {
     return Array.from({ length: this.number() }, (_, at) => read(at));
   }
@@ -107,21 +109,21 @@ export class Reader {
     const first = this.byte();
     const within = (low: number, high: number): boolean => first >= low && first <= high;
     // br_table
-    if (first === 0x0e) this.#skip(this.number() + 1);
+    if (first === 0x0e) this.#skipNumbers(this.number() + 1);
     // f32.const and f64.const
     else if (within(0x43, 0x44)) this.take(first === 0x43 ? 4 : 8);
     // call_indirect, loads and stores
-    else if (first === 0x11 || within(0x28, 0x3e)) this.#skip(2);
+    else if (first === 0x11 || within(0x28, 0x3e)) this.#skipNumbers(2);
     // Blocks, branches, call, variables, memory.size and integer constants
     else if (within(0x02, 0x04) || within(0x0c, 0x0d) || within(0x20, 0x24) || [0x10, 0x3f, 0x41, 0x42].includes(first))
-      this.#skip(1);
+      this.#skipNumbers(1);
     // Control, drop, select and numeric instructions have no operands.
     else if (![0x00, 0x01, 0x05, 0x0b, 0x0f, 0x1a, 0x1b].includes(first) && !within(0x45, 0xc4))
       throw new Error(`unknown instruction 0x${first.toString(16)}`);
     return this.#bytes.subarray(start, this.#at);
   }
 
-  #skip(numbers: number): void {
+  #skipNumbers(numbers: number): void {
     for (let left = numbers; left > 0; left--) this.number();
   }
 }

@@ -56,8 +56,10 @@ export function patch(module: Uint8Array): Uint8Array {
     throw new Error('the WebAssembly module does not match wasmoon-lua5.1 1.18.10; run npm ci');
   const input = new Reader(module.subarray(header.length));
   let output = [...header];
+  // The parameter count of each function type, and the type of each function that the module defines.
   let parameterCounts: readonly number[] = [];
   let types: readonly number[] = [];
+  // Imports take the first function indexes, so the defined functions are numbered after them.
   let imported = 0;
   while (!input.isAtEnd) {
     const id = input.byte();
@@ -99,6 +101,7 @@ function patchImport(section: Reader, index: number): Code {
   ];
 }
 
+/** Returns the patched body of function `index`, which takes `parameters` arguments. */
 function patchBody(body: Uint8Array, index: number, parameters: number): Code {
   const input = new Reader(body);
   // Locals are declared in groups, each with a count and a type. The iteration counter is appended as the last local.

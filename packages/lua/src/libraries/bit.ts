@@ -20,7 +20,7 @@ export function bitLibrary(vm: Vm): Library {
     (L) => {
       const count = vm.stackSize(L);
       let bits = bitsOf(L, 1);
-      vm.spend(count >> 2);
+      vm.spendFuel(count >> 2);
       for (let index = 2; index <= count; index++) bits = combine(bits, bitsOf(L, index));
       return pushBits(L, bits);
     };

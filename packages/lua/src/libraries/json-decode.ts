@@ -2,7 +2,7 @@ import { Index, type State } from '../c-api.js';
 import { isDigit, maxExactDigits } from '../number-text.js';
 import type { Vm } from '../vm.js';
 import { Char, escapedCharacters, escapeLetters } from './json-characters.js';
-import { Setting, settingsOf } from './json-settings.js';
+import { Setting, settingsIndexOf } from './json-settings.js';
 
 const letterA = 0x61;
 const letterU = 0x75;
@@ -22,7 +22,9 @@ const endsNumber = (byte: number): boolean =>
 export class JsonDecoder {
   readonly #vm: Vm;
   readonly #nullName: number;
+  /** The position of the current `cjson` instance's settings in `vm.words`. */
   #settingsIndex = 0;
+  /** The addresses of the input's first byte and of its next unread byte. */
   #start = 0;
   #at = 0;
 
@@ -31,10 +33,11 @@ export class JsonDecoder {
     this.#nullName = vm.intern('null');
   }
 
+  /** Parses the first argument and pushes its value. Returns 1, the number of results. */
   decode(L: State): number {
-    this.#settingsIndex = settingsOf(this.#vm, L);
+    this.#settingsIndex = settingsIndexOf(this.#vm, L);
     this.#start = this.#at = this.#vm.c.luaL_checklstring(L, 1, 0);
-    this.#parseValue(L, 1);
+    this.#parseValue(L, /* depth */ 1);
     if (this.#skipSpaceAndPeek() !== 0) this.#failUnexpected(L, 'the end');
     return 1;
   }
@@ -46,13 +49,13 @@ export class JsonDecoder {
     if (byte > 0x20) return byte;
     const from = this.#at;
     while (byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09) byte = bytes[++this.#at]!;
-    this.#vm.spend((this.#at - from) >> 4);
+    this.#vm.spendFuel((this.#at - from) >> 4);
     return byte;
   }
 
   #parseValue(L: State, depth: number): void {
     const first = this.#skipSpaceAndPeek();
-    this.#vm.spend(2);
+    this.#vm.spendFuel(2);
     if (first === Char.quote) this.#parseString(L, 'value');
     else if (isDigit(first)) this.#parseNumber(L, 'value');
     else if (first === Char.objectBegin || first === Char.arrayBegin)
@@ -125,8 +128,9 @@ export class JsonDecoder {
       let byte = bytes[end];
       while (byte !== Char.quote && byte !== Char.backslash && byte !== 0) byte = bytes[++end];
       this.#at = end;
-      vm.spend(1 + ((end - runStart) >> 4));
+      vm.spendFuel(1 + ((end - runStart) >> 4));
       if (byte === 0) this.#fail(L, expected, 'unexpected end of string');
+      // A string without escapes is pushed directly from the input.
       if (byte === Char.quote && runStart === first) {
         vm.c.lua_pushlstring(L, runStart, end - runStart);
         break;
@@ -158,6 +162,7 @@ export class JsonDecoder {
     if (unit < 0 || (low >> 10 === 0xdc00 >> 10) !== isPair) this.#fail(L, expected, 'invalid unicode escape code');
     this.#at += isPair ? 12 : 6;
     const code = isPair ? 0x1_0000 + (((unit & 0x3ff) << 10) | (low & 0x3ff)) : unit;
+    // In UTF-8, the lead byte starts with a set bit for each byte of the sequence, and each further byte holds 6 bits.
     let continuationBytes = Number(code >= 0x80) + Number(code >= 0x800) + Number(code >= 0x1_0000);
     output.addByte(continuationBytes === 0 ? code : (0xff80 >> continuationBytes) | (code >> (6 * continuationBytes)));
     while (continuationBytes-- > 0) output.addByte(0x80 | ((code >> (6 * continuationBytes)) & 0x3f));
@@ -201,7 +206,7 @@ export class JsonDecoder {
       return 'T_NUMBER';
     }
     while (!endsNumber(bytes[end]!)) end++;
-    vm.spend(4 + ((end - start) >> 2));
+    vm.spendFuel(4 + ((end - start) >> 2));
     const [text] = numeral.exec(vm.latin1(start, end - start)) ?? this.#fail(L, expected, 'invalid number');
     this.#at += text.length;
     // Leave hexadecimal numbers, infinity and NaN to C.

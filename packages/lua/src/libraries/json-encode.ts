@@ -1,9 +1,10 @@
 import { LuaType, type State } from '../c-api.js';
 import type { Vm } from '../vm.js';
 import { Char, escapedCharacters, escapeLetters } from './json-characters.js';
-import { NonFinitePolicy, Setting, settingsOf } from './json-settings.js';
-import { positionOfKey } from './library.js';
+import { NonFinitePolicy, Setting, settingsIndexOf } from './json-settings.js';
+import { readKeyPosition } from './library.js';
 
+/** The names in error messages, indexed by Lua's type tag. */
 const typeNames = ['nil', 'boolean', 'userdata', 'number', 'string', 'table', 'function', 'userdata', 'thread'];
 
 /** The escape sequence for each byte, or an empty string if it needs none. */
@@ -20,17 +21,19 @@ const partBytes = 1_024;
 /** Implements `cjson.encode`. */
 export class JsonEncoder {
   readonly #vm: Vm;
+  /** The position of the current `cjson` instance's settings in `vm.words`. */
   #settingsIndex = 0;
 
   constructor(vm: Vm) {
     this.#vm = vm;
   }
 
+  /** Replaces the value on top of the stack with its JSON text. Returns 1, the number of results. */
   encode(L: State): number {
     const vm = this.#vm;
-    this.#settingsIndex = settingsOf(vm, L);
+    this.#settingsIndex = settingsIndexOf(vm, L);
     vm.output.clear();
-    this.#writeValue(L, 1);
+    this.#writeValue(L, /* depth */ 1);
     return vm.output.push(L);
   }
 
@@ -39,7 +42,7 @@ export class JsonEncoder {
     const vm = this.#vm;
     const slot = vm.slot(L, -1);
     const type = vm.typeAt(slot);
-    vm.spend(1);
+    vm.spendFuel(1);
     if (type === LuaType.string) this.#writeString(slot);
     else if (type === LuaType.number) this.#writeNumber(L, vm.numberAt(slot));
     else if (type === LuaType.boolean) vm.output.addText(vm.isTrueAt(slot) ? 'true' : 'false');
@@ -58,8 +61,8 @@ export class JsonEncoder {
     output.addByte(Char.quote);
     while (from < end) {
       const stop = Math.min(end, from + partBytes);
-      output.ensure(maxEscapeBytes * (stop - from));
-      vm.spend((stop - from) >> 4);
+      output.ensureCapacity(maxEscapeBytes * (stop - from));
+      vm.spendFuel((stop - from) >> 4);
       const { bytes } = vm;
       let to = output.end;
       for (; from < stop; from++) {
@@ -87,11 +90,11 @@ export class JsonEncoder {
     if (depth > this.#setting(Setting.maxDepth) || !c.lua_checkstack(L, 4))
       vm.fail(L, `Cannot serialise, excessive depth (${depth})`);
     const table = vm.stackSize(L);
-    const length = this.#arrayLength(L, table);
+    const length = this.#checkArrayLength(L, table);
     if (length === 0) return this.#writeObject(L, table, depth);
     for (let position = 1; position <= length; position++) {
       output.addByte(position === 1 ? Char.arrayBegin : Char.comma);
-      vm.getItem(L, table, position);
+      vm.pushTableItem(L, table, position);
       this.#writeValue(L, depth + 1);
     }
     output.addByte(Char.arrayEnd);
@@ -118,13 +121,16 @@ export class JsonEncoder {
     output.addByte(Char.objectEnd);
   }
 
-  /** Returns the table's length as a JSON array, or 0 if it must be encoded as an object. */
-  #arrayLength(L: State, table: number): number {
+  /**
+   * Returns the array length of the table at stack index `table`, or 0 if it must be encoded as an object. Raises an
+   * error for an excessively sparse array, unless `Setting.convertsSparse` is on.
+   */
+  #checkArrayLength(L: State, table: number): number {
     const vm = this.#vm;
     let highestKey = 0;
     let count = 0;
     for (vm.c.lua_pushnil(L); vm.c.lua_next(L, table); vm.pop(L, 1), count++) {
-      const position = positionOfKey(vm, L);
+      const position = readKeyPosition(vm, L);
       if (position === 0) {
         vm.pop(L, 2);
         return 0;

@@ -31,17 +31,18 @@ export const defaultSettings: readonly number[] = [1_000, 1_000, 14, 0, 2, 10, 0
 export const NonFinitePolicy = { refused: 0, written: 1, null: 2 } as const;
 
 /** Returns the index in `vm.words` at which the current `cjson` instance's settings begin. */
-export function settingsOf(vm: Vm, L: State): number {
+export function settingsIndexOf(vm: Vm, L: State): number {
   return vm.c.lua_touserdata(L, Index.firstUpvalue) >> 2;
 }
 
 /** Creates the setting accessors. Each sets the value if given an argument, and returns the current value. */
 export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> {
   const maxInteger = 2 ** 31 - 1;
+  // Accepts an integer as argument number `index`. A missing or nil argument leaves the setting unchanged.
   const integerAccessor =
     (setting: Setting, min: number, max: number, index = 1): LuaFunction =>
     (L) => {
-      const at = settingsOf(vm, L) + setting;
+      const at = settingsIndexOf(vm, L) + setting;
       if (vm.c.lua_type(L, index) > LuaType.nil) {
         const value = vm.c.luaL_checkinteger(L, index);
         if (value < min || value > max) vm.failArgument(L, 1, `expected integer between ${min} and ${max}`);
@@ -54,7 +55,7 @@ export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> 
   const choiceAccessor =
     (setting: Setting, names: readonly string[] = ['off', 'on']): LuaFunction =>
     (L) => {
-      const at = settingsOf(vm, L) + setting;
+      const at = settingsIndexOf(vm, L) + setting;
       const type = vm.c.lua_type(L, 1);
       if (type === LuaType.boolean) vm.words[at] = vm.c.lua_toboolean(L, 1);
       else if (type > LuaType.nil) {
@@ -80,6 +81,7 @@ export function settingFunctions(vm: Vm): Readonly<Record<string, LuaFunction>> 
     decode_invalid_numbers: choiceAccessor(Setting.decodesInvalid),
     encode_keep_buffer: choiceAccessor(Setting.keepsBuffer),
     encode_sparse_array: (L) => {
+      // Pad missing arguments with nil, so that one accessor's result is not read as the next accessor's argument.
       vm.c.lua_settop(L, sparseAccessors.length);
       for (const set of sparseAccessors) set(L);
       return sparseAccessors.length;

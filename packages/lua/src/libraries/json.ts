@@ -20,6 +20,7 @@ export function jsonLibrary(vm: Vm): Library {
     c.lua_createtable(L, 0, 0);
     const settings = c.lua_newuserdata(L, 4 * defaultSettings.length);
     vm.words.set(defaultSettings, settings >> 2);
+    // Each function gets the settings userdata as its upvalue, and is stored in the table below it on the stack.
     for (const [name, address] of functions) {
       c.lua_pushvalue(L, -1);
       c.lua_pushcclosure(L, address, 1);

@@ -25,9 +25,9 @@ export function defineLibrary(vm: Vm, name: string, functions: Readonly<Record<s
  * Returns the key that `lua_next` left on the stack if it is a positive integer, and otherwise 0. Also counts the
  * iteration towards the script's time limit.
  */
-export function positionOfKey(vm: Vm, L: State): number {
+export function readKeyPosition(vm: Vm, L: State): number {
   const slot = vm.slot(L, -2);
   const key = vm.typeAt(slot) === LuaType.number ? vm.numberAt(slot) : 0;
-  vm.spend(1);
+  vm.spendFuel(1);
   return key >= 1 && key === Math.floor(key) ? key : 0;
 }

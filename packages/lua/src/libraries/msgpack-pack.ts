@@ -1,6 +1,6 @@
 import { LuaType, type State } from '../c-api.js';
 import type { Vm } from '../vm.js';
-import { positionOfKey } from './library.js';
+import { readKeyPosition } from './library.js';
 
 /** Tables nested more deeply than this are encoded as nil, as in Redis. */
 const maxDepth = 16;
@@ -29,7 +29,7 @@ export class Packer {
     vm.output.clear();
     for (let index = 1; index <= count; index++) {
       vm.c.lua_pushvalue(L, index);
-      this.#writeValue(L, 0);
+      this.#writeValue(L, /* depth */ 0);
     }
     return vm.output.push(L);
   }
@@ -37,7 +37,7 @@ export class Packer {
   /** Writes the value on top of the stack, and removes it. */
   #writeValue(L: State, depth: number): void {
     const vm = this.#vm;
-    vm.spend(1);
+    vm.spendFuel(1);
     const slot = vm.slot(L, -1);
     const type = vm.typeAt(slot);
     if (type === LuaType.number) this.#writeNumber(vm.numberAt(slot));
@@ -77,19 +77,23 @@ export class Packer {
     let count = 0;
     let highestKey = 0;
     c.luaL_checkstack(L, 4, this.#tooDeepMessageAddress);
+    // A key that is not a positive integer counts as infinity, which forces a map.
     for (c.lua_pushnil(L); c.lua_next(L, table); vm.pop(L, 1), count++)
-      highestKey = Math.max(highestKey, positionOfKey(vm, L) || Number.POSITIVE_INFINITY);
+      highestKey = Math.max(highestKey, readKeyPosition(vm, L) || Number.POSITIVE_INFINITY);
     if (highestKey === count) {
       this.#writeContainerHeader(count, 0x90, 0xdc);
       for (let position = 1; position <= count; position++) {
-        vm.getItem(L, table, position);
+        vm.pushTableItem(L, table, position);
         this.#writeValue(L, depth + 1);
       }
       return;
     }
     this.#writeContainerHeader(count, 0x80, 0xde);
-    for (c.lua_pushnil(L); c.lua_next(L, table); this.#writeValue(L, depth + 1)) {
+    c.lua_pushnil(L);
+    while (c.lua_next(L, table)) {
+      // Write a copy of the key, because `lua_next` needs the original. Then write the value.
       c.lua_pushvalue(L, -2);
+      this.#writeValue(L, depth + 1);
       this.#writeValue(L, depth + 1);
     }
   }

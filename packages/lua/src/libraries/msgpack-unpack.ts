@@ -39,7 +39,7 @@ export class Unpacker {
     let count = 0;
     for (; this.#at < this.#end && (unpacksAll || count < limit); count++) {
       vm.c.luaL_checkstack(L, 4, this.#tooManyMessageAddress);
-      this.#readValue(L, 1);
+      this.#readValue(L, /* depth */ 1);
     }
     if (unpacksAll) return count;
     vm.pushNumber(L, this.#at === this.#end ? -1 : this.#at - text);
@@ -51,19 +51,23 @@ export class Unpacker {
   #readValue(L: State, depth: number): void {
     const vm = this.#vm;
     const tag = vm.bytes[this.#consume(L, 1)]!;
-    vm.spend(1);
+    vm.spendFuel(1);
+    // fixint, fixmap, fixarray and fixstr hold their value or length in the tag.
     if (tag < 0x80 || tag >= 0xe0) vm.pushNumber(L, (tag << 24) >> 24);
     else if (tag < 0xa0) this.#readTable(L, tag & 15, tag < 0x90, depth);
     else if (tag < 0xc0) this.#readString(L, tag & 31);
     else if (tag === 0xc0) vm.c.lua_pushnil(L);
     else if (tag === 0xc2 || tag === 0xc3) vm.pushBoolean(L, tag === 0xc3);
+    // bin 8, 16 and 32
     else if (tag >= 0xc4 && tag <= 0xc6) this.#readString(L, this.#readUnsigned(L, 1 << (tag - 0xc4)));
     else if (tag === 0xca) vm.pushNumber(L, vm.view.getFloat32(this.#consume(L, 4)));
     else if (tag === 0xcb) vm.pushNumber(L, vm.view.getFloat64(this.#consume(L, 8)));
     else if (tag >= 0xcc && tag <= 0xce) vm.pushNumber(L, this.#readUnsigned(L, 1 << (tag - 0xcc)));
     // Redis reads unsigned 64-bit integers as signed.
     else if (tag >= 0xcf && tag <= 0xd3) vm.pushNumber(L, this.#readSigned(L, 1 << (tag & 3)));
+    // str 8, 16 and 32
     else if (tag >= 0xd9 && tag <= 0xdb) this.#readString(L, this.#readUnsigned(L, 1 << (tag - 0xd9)));
+    // array 16 and 32, then map 16 and 32
     else if (tag >= 0xdc) this.#readTable(L, this.#readUnsigned(L, 2 << (tag & 1)), tag >= 0xde, depth);
     else vm.fail(L, 'Bad data format in input.');
   }

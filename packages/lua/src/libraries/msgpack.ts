@@ -14,8 +14,8 @@ export function msgpackLibrary(vm: Vm): Library {
     vm.c.lua_type(L, index) <= LuaType.nil ? 0 : longArgument(L, index);
   return defineLibrary(vm, 'cmsgpack', {
     pack: (L) => packer.pack(L),
-    unpack: (L) => unpacker.unpack(L, 0, 0),
-    unpack_one: (L) => unpacker.unpack(L, 1, offsetArgument(L, 2)),
+    unpack: (L) => unpacker.unpack(L, /* limit (none) */ 0, /* offset */ 0),
+    unpack_one: (L) => unpacker.unpack(L, /* limit */ 1, offsetArgument(L, 2)),
     unpack_limit: (L) => unpacker.unpack(L, longArgument(L, 2), offsetArgument(L, 3)),
   });
 }

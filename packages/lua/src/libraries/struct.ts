@@ -1,4 +1,16 @@
-/** Redis's `struct` library, implemented in Lua 5.1 as part of the prelude. */
+/**
+ * Redis's `struct` library, implemented in Lua 5.1. This text is inserted into `prelude.ts`, which defines the locals
+ * `byte`, `concat`, `find`, `floor` and `huge`.
+ *
+ * A format string (`form`) consists of these options:
+ * - `<` and `>` select little-endian or big-endian order, and `!n` sets the maximum alignment (`max` in `parse`).
+ * - `b`, `h`, `l` and `in` are signed integers of 1, 2, 8 and n bytes. Their uppercase forms and `T` are unsigned.
+ * - `f` and `d` are floats of 4 and 8 bytes, `x` is a padding byte, and `s` is a NUL-terminated string.
+ * - `cn` is a string of n bytes. `c0` packs a whole string, and unpacks as many bytes as the previous value says.
+ *
+ * In the float conversions, `max` is the all-ones exponent of infinity and NaN, `digits` is the mantissa, and `low` is
+ * the number of mantissa bits in the highest two bytes. The mantissa is rounded to nearest, with ties to even.
+ */
 export const structLibrary: string = String.raw`
 local char, sub, reverse, frexp, ldexp = string.char, string.sub, string.reverse, math.frexp, math.ldexp
 
