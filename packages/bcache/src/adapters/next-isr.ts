@@ -106,6 +106,7 @@ function asStale(stored: StoredEntry): NextIsrEntry {
   // A static page has no lifetime. A `lastModified` of -1 makes Next.js render it again before responding.
   if (typeof revalidate !== 'number' && !usesLifetimeOfEntry()) return { ...entry, lastModified: -1 };
   const seconds = revalidate || 1;
+  // Backdate the entry to one second past its lifetime, and extend `expire` equally so that it can still be served.
   const cacheControl = { revalidate: seconds, ...(expire === undefined ? {} : { expire: expire + seconds + 1 }) };
   return { ...entry, lastModified: toNextMs(Date.now()) - (seconds + 1) * 1000, cacheControl };
 }

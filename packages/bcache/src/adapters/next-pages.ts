@@ -55,8 +55,10 @@ export class NextPages {
   async set(setup: NextSetup, cacheKey: string, entry: StoredEntry): Promise<void> {
     const { tags } = this.#next;
     const key = this.#keyOf(cacheKey);
+    // Expire this page in other builds. Date the revalidation just before the new entry, so that the entry stays fresh.
     if (this.#build.isOnDemand(setup)) tags.revalidate([pageTag(cacheKey)], undefined, entry.lastModified - 1);
     this.#renderedPages.set(key, entry, { ttl: idleTtl(expiresAtMs(entry)) });
+    // If this entry replaces a prerendered page, make sure that no server uses that page's files again.
     if (!this.#prerenderedKeys.delete(key)) return;
     tags.mark(`replaced:${key}`, entry.lastModified);
     this.#copies.deleteMany([key, `fallback:${key}`]);

@@ -44,7 +44,9 @@ export class PubSub {
   constructor(applicationClient: RedisBusClient, onFailure: (error: Error) => void) {
     const client = applicationClient as unknown as Client;
     this.#isIoredis = 'publishBuffer' in client;
-    this.#onFailure = (error) => void (this.#isClosed || onFailure(error));
+    this.#onFailure = (error) => {
+      if (!this.#isClosed) onFailure(error);
+    };
     const options = this.#isIoredis
       ? {
           lazyConnect: true,
@@ -63,7 +65,7 @@ export class PubSub {
     for (const connection of [this.#publisher, this.#subscriber]) {
       connection.on('error', this.#onFailure);
       connection.on('end', () => this.#onFailure(new Error('the connection was closed')));
-      // node-redis cannot cancel a connection attempt.
+      // node-redis cannot cancel a connection attempt, so close again if one succeeds after `close`.
       connection.on('connect', () => this.#isClosed && this.close());
     }
   }
@@ -71,11 +73,16 @@ export class PubSub {
   /** Connects and subscribes. Returns false after a failure or after `close`. */
   async open(channels: readonly string[], onMessage: (message: Buffer) => void): Promise<boolean> {
     const subscriber = this.#subscriber;
-    const listener = (message: Buffer): void => void (this.#isClosed || onMessage(message));
+    const listener = (message: Buffer): void => {
+      if (!this.#isClosed) onMessage(message);
+    };
     try {
       await Promise.all([this.#publisher.connect(), subscriber.connect()]);
       if (this.#isIoredis) subscriber.on('messageBuffer', (_: Buffer, message: Buffer) => listener(message));
-      await (this.#isIoredis ? subscriber.subscribe(...channels) : subscriber.subscribe(channels, listener, true));
+      const bufferMode = true;
+      await (this.#isIoredis
+        ? subscriber.subscribe(...channels)
+        : subscriber.subscribe(channels, listener, bufferMode));
       return !this.#isClosed;
     } catch (error) {
       this.#onFailure(error as Error);

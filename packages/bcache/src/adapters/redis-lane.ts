@@ -23,7 +23,7 @@ export class Lane {
   readonly #maxBytes: number;
   readonly #publish: (frame: Frame) => void;
   readonly #queue: { readonly bytes: Uint8Array; readonly isExempt: boolean }[] = [];
-  #queuedBytes = 0;
+  #nonExemptBytes = 0;
   #exemptCount = 0;
   /** How many bytes of the first queued message have been sent. */
   #offset = 0;
@@ -46,8 +46,8 @@ export class Lane {
   send(bytes: Uint8Array): boolean {
     const isExempt = this.#kind === 'direct' && bytes.length > partBytes && this.#exemptCount < exemptMessages;
     if (isExempt) this.#exemptCount++;
-    else if (this.#queuedBytes > this.#maxBytes) return false;
-    else this.#queuedBytes += bytes.length + overheadBytes;
+    else if (this.#nonExemptBytes > this.#maxBytes) return false;
+    else this.#nonExemptBytes += bytes.length + overheadBytes;
     this.#queue.push({ bytes, isExempt });
     this.#drain();
     return true;
@@ -84,9 +84,10 @@ export class Lane {
       if (this.#offset === message.length) {
         completedCount++;
         this.#offset = 0;
+        // Count the overhead too, so that the window also limits the number of small messages.
         this.#sentPosition += overheadBytes;
         if (isExempt) this.#exemptCount--;
-        else this.#queuedBytes -= message.length + overheadBytes;
+        else this.#nonExemptBytes -= message.length + overheadBytes;
       }
       if (this.#sentPosition - this.#probedPosition >= windowBytes / 4) this.#probe();
     }

@@ -112,7 +112,8 @@ export class Session {
     if (member.id === localMember.id && isNewerThan(localMember, this.#setup.instance)) this.#onDuplicateId();
     if (member.id === localMember.id || this.#replacedTicks > 0) return;
     const existing = this.#byId.get(member.id);
-    if (existing === undefined ? this.#byId.size >= maxPeers : !isNewerThan(existing.member, existing.instance)) return;
+    if (existing === undefined && this.#byId.size >= maxPeers) return;
+    if (existing !== undefined && !isNewerThan(existing.member, existing.instance)) return;
     if (existing !== undefined) this.#remove(existing, 'member-failed');
     const lane = new Lane('direct', maxQueueBytes, (frame) => publish(instance, frame));
     const peer = { instance, member, lane, silentTicks: 0 };

@@ -45,6 +45,7 @@ export class TinyLfuPolicy implements Policy {
   #hits = 0;
   #misses = 0;
   #lastHitRatio = 0;
+  /** The next change to the window's size, in entries. It is negative while the window is shrinking. */
   #step: number;
   #warmCandidateCount = 0;
 
@@ -154,16 +155,16 @@ export class TinyLfuPolicy implements Policy {
   #climb(): void {
     const hitRatio = this.#hits / (this.#hits + this.#misses);
     const change = hitRatio - this.#lastHitRatio;
-    const direction = change >= 0 ? this.#step : -this.#step;
+    const adjustment = change >= 0 ? this.#step : -this.#step;
     this.#step =
       Math.abs(change) >= restartThreshold
-        ? this.#capacity * firstStepShare * Math.sign(direction)
-        : direction * stepDecay;
+        ? this.#capacity * firstStepShare * Math.sign(adjustment)
+        : adjustment * stepDecay;
     this.#lastHitRatio = hitRatio;
     this.#hits = 0;
     this.#misses = 0;
     const maxWindowSize = Math.max(1, Math.floor(this.#capacity * protectedShare));
-    const proposedWindowSize = Math.round(this.#windowTarget + direction);
+    const proposedWindowSize = Math.round(this.#windowTarget + adjustment);
     this.#windowTarget = Math.min(maxWindowSize, Math.max(1, proposedWindowSize));
     // Reverse direction at either end of the range.
     if (this.#windowTarget !== proposedWindowSize) this.#step = -this.#step;

@@ -30,8 +30,8 @@ export interface LocksOptions<C extends Claim> {
 /** The claims for one key, in arrival order. The first claim holds the lock. */
 interface Queue<C> {
   claims: QueueMap<string, C>;
-  /** Cancels the current holder's timers. */
-  cancel: () => void;
+  /** Cancels the current holder's timers, and calls `onEnd`. */
+  endHold: () => void;
 }
 
 /** A holder loses its lock after being unresponsive for this long, or for a quarter of its lease if that is shorter. */
@@ -64,25 +64,25 @@ export class Locks<C extends Claim> {
     const id = idOf(claim.peer, claim.id);
     const queue = this.#queues.get(qualifiedKey);
     if (queue === undefined) {
-      const newQueue: Queue<C> = { claims: new QueueMap([[id, claim]]), cancel: () => {} };
+      const newQueue: Queue<C> = { claims: new QueueMap([[id, claim]]), endHold: () => {} };
       this.#queues.set(qualifiedKey, newQueue);
       this.#grant(qualifiedKey, newQueue, claim);
     } else if (!queue.claims.has(id)) queue.claims.set(id, claim);
-    else if (holderOf(queue) === id) this.#options.grant(claim);
+    else if (holderIdOf(queue) === id) this.#options.grant(claim);
   }
 
   /** Replaces the holder's claim with a new claim from the same node. */
   renew(claim: C): void {
     const qualifiedKey = fullKey(claim.space, claim.key);
     const queue = this.#queues.get(qualifiedKey)!;
-    queue.cancel();
+    queue.endHold();
     queue.claims = new QueueMap([[idOf(claim.peer, claim.id), claim], ...[...queue.claims].slice(1)]);
     this.#grant(qualifiedKey, queue, claim);
   }
 
   holder(space: string, key: string): C | undefined {
     const queue = this.#queues.get(fullKey(space, key));
-    return queue?.claims.get(holderOf(queue)!);
+    return queue?.claims.get(holderIdOf(queue)!);
   }
 
   /** The claims waiting for the lock, in order. */
@@ -105,7 +105,7 @@ export class Locks<C extends Claim> {
     const qualifiedKey = fullKey(space, key);
     const queue = this.#queues.get(qualifiedKey);
     if (queue === undefined) return [];
-    queue.cancel();
+    queue.endHold();
     this.#queues.delete(qualifiedKey);
     return [...queue.claims.values()].slice(1);
   }
@@ -118,17 +118,17 @@ export class Locks<C extends Claim> {
   }
 
   close(): void {
-    for (const { cancel } of this.#queues.values()) cancel();
+    for (const { endHold } of this.#queues.values()) endHold();
     this.#queues.clear();
   }
 
   #remove(qualifiedKey: string, id: string): void {
     const queue = this.#queues.get(qualifiedKey);
     if (queue === undefined) return;
-    const wasHolder = holderOf(queue) === id;
+    const wasHolder = holderIdOf(queue) === id;
     queue.claims.delete(id);
     if (!wasHolder) return;
-    queue.cancel();
+    queue.endHold();
     const [next] = queue.claims.fromOldest();
     if (next === undefined) this.#queues.delete(qualifiedKey);
     else this.#grant(qualifiedKey, queue, next[1]);
@@ -138,23 +138,24 @@ export class Locks<C extends Claim> {
     const { node, clock, watch, grant, onExpired, onSlow, onEnd } = this.#options;
     const { peer, leaseMs } = claim;
     const remove = (): void => this.#remove(qualifiedKey, idOf(peer, claim.id));
-    const timers: (() => void)[] = [];
+    const timerCancellers: (() => void)[] = [];
     const startLeaseTimer = (onTimeout: () => void): unknown =>
-      timers.push(clock.after(Math.min(leaseMs, maxTimerMs), onTimeout));
+      timerCancellers.push(clock.after(Math.min(leaseMs, maxTimerMs), onTimeout));
     if (onExpired !== undefined) startLeaseTimer(() => onExpired(claim));
     // This node always releases its own locks.
     else if (peer !== node) startLeaseTimer(remove);
-    if (peer !== node) timers.push(watch.watch(peer, maxSilenceMs(leaseMs), remove));
-    if (onSlow !== undefined) timers.push(clock.after(Math.min(leaseMs * 0.75, maxTimerMs), () => onSlow(claim)));
-    queue.cancel = () => {
-      for (const cancel of timers) cancel();
+    if (peer !== node) timerCancellers.push(watch.watch(peer, maxSilenceMs(leaseMs), remove));
+    if (onSlow !== undefined)
+      timerCancellers.push(clock.after(Math.min(leaseMs * 0.75, maxTimerMs), () => onSlow(claim)));
+    queue.endHold = () => {
+      for (const cancel of timerCancellers) cancel();
       onEnd?.(claim);
     };
     grant(claim);
   }
 }
 
-function holderOf({ claims }: Queue<unknown>): string | undefined {
+function holderIdOf({ claims }: Queue<unknown>): string | undefined {
   return claims.oldestKey();
 }
 

@@ -54,6 +54,7 @@ export class DeadlockDetector {
     this.#requests.set(request.id, request);
     const probe = (): void => this.#probe(request);
     flight.blocked = { id: request.id, probe };
+    // A cycle is possible only if another flight is waiting for this one.
     if (flight.hasDependents) probe();
     return () => {
       this.#requests.delete(request.id);
@@ -108,6 +109,7 @@ export class DeadlockDetector {
     }
   }
 
+  /** Records that a probe is being forwarded for the request `id`. Returns false if it already was. */
   #markForwarded({ from, round }: Probe, id: number): boolean {
     const name = `${id} ${round} ${from.id} ${from.node}`;
     if (this.#forwardedProbes.has(name)) return false;

@@ -38,6 +38,9 @@ const firstReplyTimeoutMs = 2_100;
 /** How long `stop` waits for a search, which introduces restarted nodes to the remaining members. */
 const finalSearchTimeoutMs = 250;
 
+/** Interval at which `stop` checks whether the send queues are empty. */
+const drainPollMs = 5;
+
 /** A bus that discovers members through Serf gossip, and connects each pair with one TCP stream per direction. */
 export class GossipBus implements Bus {
   readonly #options: GossipBusOptions;
@@ -46,18 +49,21 @@ export class GossipBus implements Bus {
   #serf: Serf | undefined;
   #streamPort = 0;
   #handlers!: BusHandlers;
+  /** Outgoing streams by member name. `instance` changes when the member restarts or moves to another address. */
   readonly #links = new Map<string, { link: Link; instance: string; member: BusMember }>();
   #isStopped = false;
   #seeker: Seeker | undefined;
   readonly #formerMembers: FormerMembers;
+  /** Decides whether a discovered node belongs to this application. */
   readonly #pool: OwnPool;
-  readonly #ports: readonly number[];
+  readonly #gossipPorts: readonly number[];
   #hasHadPeers = false;
   /** Number of running searches. */
   #activeSearchCount = 0;
   #lastSearch: Promise<void> = Promise.resolve();
-  #overflows = 0;
-  #bytesSent = 0;
+  /** Totals of the links that have been closed. `stats` adds the open links. */
+  #closedLinkOverflows = 0;
+  #closedLinkBytesSent = 0;
   readonly #lastErrorBySubject = new Map<string, string>();
   /** Members whose version is too old. */
   readonly #rejectedMembers = new Set<string>();
@@ -66,8 +72,8 @@ export class GossipBus implements Bus {
     this.#options = options;
     this.#clock = options.clock;
     this.#formerMembers = new FormerMembers(options.clock);
-    this.#ports = parseListen(options.listen).ports;
-    this.#pool = new OwnPool(options.peers, this.#ports.length > 1, () => this.#serf);
+    this.#gossipPorts = parseListen(options.listen).ports;
+    this.#pool = new OwnPool(options.peers, this.#gossipPorts.length > 1, () => this.#serf);
     this.#listener = new Listener({
       identity: this.#identity,
       tls: options.tls,
@@ -91,9 +97,8 @@ export class GossipBus implements Bus {
     try {
       // A name such as localhost has several addresses. Gossip announces the first one.
       const [host] = await listenAddresses(parseListen(this.#options.listen).host);
-      const port = await this.#listener.listen(host!, this.#options.streamPort, this.#ports);
-      this.#streamPort = port;
-      this.#serf = await this.#startGossip(port);
+      this.#streamPort = await this.#listener.listen(host!, this.#options.streamPort, this.#gossipPorts);
+      this.#serf = await this.#startGossip();
     } catch (error) {
       await this.#listener.close().catch(() => {});
       throw toListenError(error as Error, this.#options);
@@ -109,15 +114,18 @@ export class GossipBus implements Bus {
   /** The given peers, and the other ports of the `listen` range. */
   get #configuredAddresses(): string[] {
     const { address } = this.#serf!;
-    const range = this.#ports.length > 1 ? this.#ports.map((port) => withPort(address, port)) : [];
+    const range = this.#gossipPorts.length > 1 ? this.#gossipPorts.map((port) => withPort(address, port)) : [];
     return [...this.#options.peers, ...range.filter((other) => other !== address)];
   }
 
-  #startGossip(port: number): Promise<Serf> {
-    return openFirstFreeAddress(this.#options.listen, (bind) => this.#startGossipOn(bind, port));
+  /**
+   * Starts gossip on the first free `listen` port. The stream listener must be open, because gossip announces its port.
+   */
+  #startGossip(): Promise<Serf> {
+    return openFirstFreeAddress(this.#options.listen, (bind) => this.#startGossipOn(bind));
   }
 
-  async #startGossipOn(bind: string, port: number): Promise<Serf> {
+  async #startGossipOn(bind: string): Promise<Serf> {
     const { node, advertise, incarnation, cluster, keyring, logger } = this.#options;
     const serf = new Serf({
       ...lan(),
@@ -128,7 +136,7 @@ export class GossipBus implements Bus {
       bind,
       ...(advertise && { advertise }),
       tags: {
-        [portTag]: String(port),
+        [portTag]: String(this.#streamPort),
         [incarnationTag]: incarnation,
         [protocolTag]: String(busProtocol),
         ...this.#pool.tags,
@@ -141,19 +149,19 @@ export class GossipBus implements Bus {
       ...(keyring && { keyring }),
       logger,
     });
-    this.#watch(serf, port);
+    this.#subscribeToGossip(serf);
     await serf.start();
     return serf;
   }
 
   /** Restarts gossip after an ID conflict, in case the other node has left. */
-  async #restartGossip(port: number): Promise<void> {
+  async #restartGossip(): Promise<void> {
     if (this.#isStopped) return;
     try {
-      this.#serf = await this.#startGossip(port);
+      this.#serf = await this.#startGossip();
     } catch (error) {
       this.#report('restart', error as Error);
-      this.#clock.after(restartDelayMs, () => void this.#restartGossip(port));
+      this.#clock.after(restartDelayMs, () => void this.#restartGossip());
       return;
     }
     // `stop` may have been called while the sockets were opening.
@@ -182,25 +190,37 @@ export class GossipBus implements Bus {
     this.#links.get(to)?.link.send(bytes);
   }
 
+  /** The cache calls this only when it closes (see `Bus.search`). */
   search(): void {
-    this.#pool.isClosing = true;
+    this.#searchForSuccessor();
+  }
+
+  /**
+   * Looks for restarted nodes that can take over this node's data, including empty nodes that it would otherwise
+   * ignore.
+   */
+  #searchForSuccessor(): void {
+    this.#pool.allowEmptySuccessor();
     if (this.#hasHadPeers) this.#searchAt(this.#formerMembers.addresses, this.#configuredAddresses);
   }
 
+  /**
+   * Tries each address once. Configured addresses are trusted. A former member's address may now belong to another
+   * application, so the node there is checked before it is joined.
+   */
   #searchAt(formerAddresses: readonly string[], configuredAddresses: readonly string[] = []): void {
     const isMissing = (address: string): boolean =>
       !this.#isStopped &&
       this.#formerMembers.addresses.includes(address) &&
       !this.members().some((member) => member.address === address);
-    const end = this.#beginSearch();
-    const search = (addresses: readonly string[], checksPool: boolean): Promise<void> =>
-      searchOnce(this.#serf!, this.#clock, addresses, { isMissing, checksPool });
+    const endSearch = this.#beginSearch();
     const unconfiguredAddresses = formerAddresses.filter((address) => !configuredAddresses.includes(address));
+    const searches = [
+      searchOnce(this.#serf!, this.#clock, configuredAddresses, { isMissing, checksPool: false }),
+      searchOnce(this.#serf!, this.#clock, unconfiguredAddresses, { isMissing, checksPool: true }),
+    ];
     // Ignore the rejection, which means that gossip has stopped.
-    this.#lastSearch = Promise.all([search(configuredAddresses, false), search(unconfiguredAddresses, true)]).then(
-      end,
-      end,
-    );
+    this.#lastSearch = Promise.all(searches).then(endSearch, endSearch);
   }
 
   /** Reports that a search has started. Call the returned function when it ends. */
@@ -225,7 +245,7 @@ export class GossipBus implements Bus {
     if (this.#hasHadPeers && this.#activeSearchCount > 0)
       await withTimeout(this.#clock, Math.min(finalSearchTimeoutMs, leftMs() / 2), this.#lastSearch);
     while (leftMs() > 0 && [...this.#links.values()].some(({ link }) => link.queuedBytes > 0))
-      await pause(this.#clock, Math.min(5, leftMs()));
+      await pause(this.#clock, Math.min(drainPollMs, leftMs()));
     this.#isStopped = true;
     const serf = this.#serf;
     if (serf !== undefined) {
@@ -237,8 +257,8 @@ export class GossipBus implements Bus {
   }
 
   stats(): BusStats {
-    let overflows = this.#overflows;
-    let bytesSent = this.#bytesSent;
+    let overflows = this.#closedLinkOverflows;
+    let bytesSent = this.#closedLinkBytesSent;
     for (const { link } of this.#links.values()) {
       overflows += link.overflows;
       bytesSent += link.bytesSent;
@@ -246,7 +266,7 @@ export class GossipBus implements Bus {
     return { overflows, bytesSent, refusals: this.#listener.refusals, bytesReceived: this.#listener.bytesReceived };
   }
 
-  #watch(serf: Serf, port: number): void {
+  #subscribeToGossip(serf: Serf): void {
     const onMember = (member: Member): void => this.#link(member);
     serf.on('member-join', onMember);
     serf.on('member-update', onMember);
@@ -265,7 +285,7 @@ export class GossipBus implements Bus {
       this.#seeker?.stop();
       for (const name of [...this.#links.keys()]) this.#unlink(name);
       if (!this.#isStopped) this.#handlers.alone();
-      this.#clock.after(restartDelayMs, () => void this.#restartGossip(port));
+      this.#clock.after(restartDelayMs, () => void this.#restartGossip());
     });
   }
 
@@ -336,8 +356,8 @@ export class GossipBus implements Bus {
     const existing = this.#links.get(name);
     if (existing === undefined) return;
     existing.link.close();
-    this.#overflows += existing.link.overflows;
-    this.#bytesSent += existing.link.bytesSent;
+    this.#closedLinkOverflows += existing.link.overflows;
+    this.#closedLinkBytesSent += existing.link.bytesSent;
     this.#links.delete(name);
     this.#listener.drop(name);
     if (this.#isStopped) return;
@@ -349,7 +369,7 @@ export class GossipBus implements Bus {
     const { peers, logger } = this.#options;
     const selfAddresses = new Set<string>();
     const faults = new Map<string, PeerFault>();
-    const end = this.#beginSearch();
+    const endSearch = this.#beginSearch();
     this.#seeker = serf.seek(this.#configuredAddresses, {
       repeatMs,
       slowMs: slowPeerTimeoutMs,
@@ -357,7 +377,7 @@ export class GossipBus implements Bus {
         this.#pool.onResolved(peers.flatMap((peer) => this.#seeker!.endpointsOf(peer)));
         if (this.#links.size === 0 && faults.size > 0)
           this.#report('join', new CacheError('join-failed', joinFailureMessage(faults)));
-        end();
+        endSearch();
       },
       onFound: (address, found) => {
         if (found === 'self' && !selfAddresses.has(address))

@@ -37,6 +37,8 @@ export interface Hello {
 const magic = 'bcache';
 const version = 1;
 const nonceBytes = 16;
+/** The first byte of the server's reply. */
+const ReplyStatus = { accepted: 0, rejected: 1 } as const;
 
 export function writeHello(identity: Identity, nonce: Uint8Array): { bytes: Uint8Array; key: Uint8Array | undefined } {
   const key = identity.keys()[0];
@@ -83,11 +85,17 @@ export function readHello(identity: Identity, bytes: Uint8Array): Hello {
 
 export function writeReply(identity: Identity, hello: Hello, nonce: Uint8Array): Uint8Array {
   const proof = hello.key === undefined ? noProof : prove(hello.key, 'server', hello.bytes, identity.node, nonce);
-  return new ByteWriter().u8(0).text(identity.node).text(identity.incarnation).bytes(nonce).bytes(proof).copy();
+  return new ByteWriter()
+    .u8(ReplyStatus.accepted)
+    .text(identity.node)
+    .text(identity.incarnation)
+    .bytes(nonce)
+    .bytes(proof)
+    .copy();
 }
 
 export function writeRejection(reason: string): Uint8Array {
-  return new ByteWriter().u8(1).text(reason).copy();
+  return new ByteWriter().u8(ReplyStatus.rejected).text(reason).copy();
 }
 
 /** Verifies the server's reply, and returns the client's proof and the stream key. Throws a `CacheError` on failure. */
@@ -98,7 +106,8 @@ export function readReply(
   expectedIncarnation?: string,
 ): { readonly proof: Uint8Array; readonly streamKey: Buffer | undefined } {
   const reader = new ByteReader(bytes);
-  if (reader.u8() !== 0) throw handshakeError(`the peer rejected this node, reporting: ${reader.text().slice(0, 200)}`);
+  if (reader.u8() !== ReplyStatus.accepted)
+    throw handshakeError(`the peer rejected this node, reporting: ${reader.text().slice(0, 200)}`);
   const node = reader.text();
   const incarnation = reader.text();
   const nonce = reader.bytes();

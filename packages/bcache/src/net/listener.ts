@@ -34,6 +34,7 @@ export class Listener {
   /** The stream of each peer. A new stream replaces the old one. */
   readonly #peers = new Map<string, Socket>();
   #pendingHandshakes = 0;
+  /** Number of connections that were rejected, or closed because of an invalid message. */
   refusals = 0;
   bytesReceived = 0;
 
@@ -164,6 +165,7 @@ class IncomingStream {
     this.#onMessage = onMessage;
   }
 
+  /** The ID that the peer claims, or an empty string before its hello. */
   get peer(): string {
     return this.#hello?.node ?? '';
   }

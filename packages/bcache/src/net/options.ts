@@ -84,7 +84,7 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
   const ports = listenAddress === undefined ? [] : parseListen(listenAddress).ports;
   const resolved = {
     listen: listenAddress,
-    advertise: advertise === undefined ? undefined : checkAddress('advertise', advertise, true),
+    advertise: advertise === undefined ? undefined : checkAddress('advertise', advertise, { isPortOptional: true }),
     streamPort: checkInteger('streamPort', streamPort, 0, 65_535),
     peers: Array.from(peers, (peer: unknown) => expandPeer(peer, ports)).flat(),
     cluster: checkCluster(cluster),
@@ -123,8 +123,9 @@ function checkListen(listen: unknown): string {
 
 /** Returns the addresses of one entry of `peers`. `ports` are the `listen` ports. */
 function expandPeer(peer: unknown, ports: readonly number[]): string[] {
+  const hasFixedListenPort = (ports[0] ?? 0) > 0;
   return expandRange('peers', peer).flatMap((rawAddress) => {
-    const address = checkAddress('peers', rawAddress, (ports[0] ?? 0) > 0);
+    const address = checkAddress('peers', rawAddress, { isPortOptional: hasFixedListenPort });
     const usesRange = ports.length > 1 && readHostPort(address)!.port === undefined;
     return usesRange ? ports.map((port) => `${address}:${port}`) : [address];
   });
@@ -139,7 +140,11 @@ function checkSharedOptions({ streamPort, advertise }: ResolvedNetwork): void {
 }
 
 /** Validates a node's address. If `isPortOptional` is set, the port defaults to the `listen` port. */
-function checkAddress(option: string, value: unknown, isPortOptional: boolean): string {
+function checkAddress(
+  option: string,
+  value: unknown,
+  { isPortOptional }: { readonly isPortOptional: boolean },
+): string {
   const parsed = typeof value === 'string' ? readHostPort(value) : undefined;
   const { host = '', port } = parsed ?? {};
   if (host === '' || port === 0 || (port === undefined && !isPortOptional))

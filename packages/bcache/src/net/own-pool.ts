@@ -10,6 +10,8 @@ const unresolved = '?';
 /** A seed is a node without `peers`. */
 const emptySeed = 'empty';
 const usedSeed = 'seed';
+/** Distinguishes a hash from the values above. */
+const hashPrefix = '#';
 
 const isSeed = (tag: string | undefined): boolean => tag === emptySeed || tag === usedSeed;
 
@@ -18,8 +20,7 @@ const isSeed = (tag: string | undefined): boolean => tag === emptySeed || tag ==
  * cluster name. See "Reused addresses" in docs/design/bcache.md. A pool is a set of nodes that gossip with each other.
  */
 export class OwnPool implements PoolRule {
-  /** Set when this node starts closing. */
-  isClosing = false;
+  #allowsEmptySuccessor = false;
   readonly #peers: readonly string[];
   readonly #serf: () => Serf | undefined;
   #tag: string;
@@ -50,6 +51,11 @@ export class OwnPool implements PoolRule {
     if (this.#tag === emptySeed && this.#serf() !== undefined) this.#announce(usedSeed);
   }
 
+  /** Lets the pool's last node hand its data to an empty seed. Call it when this node starts closing. */
+  allowEmptySuccessor(): void {
+    this.#allowsEmptySuccessor = true;
+  }
+
   /** Whether a member is a process that this node already knows, or has the same `peers` as a known member. */
   isOwnMember({ name, tags }: ListedMember): boolean {
     const serf = this.#serf();
@@ -58,7 +64,7 @@ export class OwnPool implements PoolRule {
     if (existingMember !== undefined && existingMember.tags.get(incarnationTag) === tags.get(incarnationTag))
       return true;
     const tag = tags.get(peersTag);
-    return tag?.startsWith('#') === true && serf.members().some((member) => member.tags.get(peersTag) === tag);
+    return tag?.startsWith(hashPrefix) === true && serf.members().some((member) => member.tags.get(peersTag) === tag);
   }
 
   /**
@@ -74,8 +80,9 @@ export class OwnPool implements PoolRule {
     const formerMembers = poolMembers.filter((member) => endpointOf(member.address, member.port) === address);
     if (isSeed(tag) && formerMembers.some(({ tags }) => isSeed(tags.get(peersTag)))) return true;
     // If this is the last node and it is closing, also accept an empty seed, because the data would otherwise be lost.
-    const isLast = this.isClosing && poolMembers.filter(({ status }) => status === 'alive').length === 1;
-    return isLast && formerMembers.length > 0 && (tag === undefined || tag === emptySeed);
+    const needsSuccessor =
+      this.#allowsEmptySuccessor && poolMembers.filter(({ status }) => status === 'alive').length === 1;
+    return needsSuccessor && formerMembers.length > 0 && (tag === undefined || tag === emptySeed);
   }
 
   #announce(tag: string): void {
@@ -94,5 +101,5 @@ function isEndpoint(address: string): boolean {
 
 function hashOf(endpoints: readonly string[]): string {
   const text = [...new Set(endpoints)].sort().join();
-  return `#${createHash('sha256').update(text).digest('base64url').slice(0, 12)}`;
+  return `${hashPrefix}${createHash('sha256').update(text).digest('base64url').slice(0, 12)}`;
 }

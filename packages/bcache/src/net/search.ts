@@ -52,7 +52,9 @@ export async function searchOnce(
       tryMs: rejoinTimeoutMs,
       slowMs: slowPeerTimeoutMs,
       checksPool,
-      onFound: (address, who) => void (who === 'other' && respondingAddresses.push(address)),
+      onFound: (address, who) => {
+        if (who === 'other') respondingAddresses.push(address);
+      },
       onAllTried: () => {
         seeker.stop();
         resolve();

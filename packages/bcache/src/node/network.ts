@@ -132,9 +132,7 @@ export class Network {
     this.#host.options.logger.warn({ peer, address }, message);
   }
 
-  /**
-   * Searches for nodes that do not know about this node. Returns false if the transport does not implement searching.
-   */
+  /** Starts a closing node's search for nodes that need its data. Returns false if the transport cannot search. */
   search(): boolean {
     this.#bus?.search?.();
     return this.#bus?.search !== undefined;

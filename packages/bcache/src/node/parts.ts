@@ -45,6 +45,7 @@ export class Parts {
     const { replicator, store } = this.replica;
     this.watch = new PeerWatch({
       clock,
+      // Reporting a connection makes the replicator send a request that the peer replies to immediately.
       ping: (peer) => host.run(() => replicator.connected(peer)),
       onSilent: (peer) => network.reportSilent(peer),
     });
@@ -84,6 +85,7 @@ export class Parts {
       host.run(() => this.#waits.step(message));
     } else if (type >= firstUpdateType) {
       const message = decodeUpdate(bytes);
+      // A closed coordinator must still reject requests, but `run` does nothing once the data has been freed.
       if (host.isClosed) this.coordinator.step(from, message);
       else host.run(() => this.coordinator.step(from, message));
     } else if (type >= firstLeaseType) {

@@ -35,7 +35,8 @@ export async function waitUntilReady(source: ReadySource, options: ReadyOptions)
   checkKnownOptions(options, optionNames, 'ready');
   const { members, timeout, signal } = options;
   const minMembers = members === undefined ? 1 : checkInteger('members', members, 1, maxMembers);
-  const timeoutMs = toTimerMs(timeout ?? (members === undefined ? Infinity : 30_000), 'timeout', 0, true);
+  const defaultTimeoutMs = members === undefined ? Infinity : 30_000;
+  const timeoutMs = toTimerMs(timeout ?? defaultTimeoutMs, 'timeout', { minMs: 0, mayBeInfinite: true });
   if (signal !== undefined) checkSignal(signal);
   if (minMembers > 1 && !source.network.isShared)
     throw new ArgumentError(

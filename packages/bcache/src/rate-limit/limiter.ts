@@ -45,7 +45,7 @@ export class RateLimiter {
   constructor(cache: Namespace<unknown>, options: RateLimiterOptions) {
     checkKnownOptions(options, names, 'RateLimiter');
     this.limit = checkInteger('limit', options.limit, 0, Number.MAX_SAFE_INTEGER);
-    this.windowMs = toTimerMs(options.window, 'window', 1, false);
+    this.windowMs = toTimerMs(options.window, 'window', { minMs: 1 });
     this.#counters = new RateCounters(cache, options.name);
   }
 

@@ -63,6 +63,7 @@ export class Marks {
   merge(text: string): number {
     const parts = text.split(',');
     const [first, ...changes] = parts.map(readRecord);
+    // The exact floor is stored with the old marks. Without them, use the first record's stamp (see `toText`).
     this.raiseFloor(this.#mergeOld(parts.at(-1)!) ?? first?.stamp ?? 0);
     for (const change of changes) if (change) this.add(change);
     return changes.reduce((latest, change) => Math.max(latest, change?.stamp ?? 0), first?.stamp ?? 0);
@@ -72,7 +73,7 @@ export class Marks {
   #mergeOld(part: string): number | undefined {
     if (!part.startsWith(oldMarksPrefix)) return undefined;
     try {
-      const reader = new ByteReader(Buffer.from(part.slice(1), 'base64'));
+      const reader = new ByteReader(Buffer.from(part.slice(oldMarksPrefix.length), 'base64'));
       const floor = reader.varint();
       this.old.merge(reader);
       return floor;

@@ -17,7 +17,9 @@ const stemOf = (name: string): string => /^[^\d:]*/.exec(name)![0];
 /** Hashes a deletion. The hash modulo `familyCount` is its family. */
 function idOf(kind: number, space: string, tag: string): number {
   const stem = keyHash(kind === Kind.clear ? stemOf(space) : space, kind === Kind.tag ? stemOf(tag) : '');
-  return (tagHash(space, tag) % 2 ** 36) * familyCount + kind * familiesPerKind + (stem % familiesPerKind);
+  const family = kind * familiesPerKind + (stem % familiesPerKind);
+  // Truncate the hash, so that the result is a safe integer.
+  return (tagHash(space, tag) % 2 ** 36) * familyCount + family;
 }
 
 function idOfMark({ kind, space, key }: Change): number {
@@ -26,6 +28,8 @@ function idOfMark({ kind, space, key }: Change): number {
 }
 
 /**
+ * A mark records the deletion of a tag, prefix or namespace, so that older values in the second tier are ignored.
+ *
  * Stores hashes of the marks that no longer fit in `Marks`. When there are too many hashes, the oldest are widened to
  * their whole family: the tags of a namespace with the same stem, the prefixes of a namespace, or the namespaces with
  * the same stem. That can hide a valid value, but never exposes a deleted one (docs/design/bcache.md#the-second-tier).

@@ -165,6 +165,7 @@ export class Coordinator {
     if (owner !== peerId && !this.#options.watch.isSilent(owner)) {
       const message = { type: UpdateType.count, id: this.#nextId++, space: name, key, ...change } as const;
       const reply = await this.#request(owner, message, UpdateType.counted, incrementTimeoutMs);
+      // A `leftMs` of 0 means that the value is not a number. See `#onCount`.
       if (reply?.type === UpdateType.counted) return reply.leftMs > 0 ? reply : undefined;
     }
     return this.#incrementLocally(name, key, change);
@@ -191,6 +192,7 @@ export class Coordinator {
         return;
       case UpdateType.count:
         this.#onCount(from, message).catch((error: unknown) => {
+          // If the cache has closed meanwhile, `step` now sends a rejection.
           if (this.#isClosed) this.step(from, message);
           else this.#host.reporter.report(error, { namespace: message.space, key: message.key });
         });
@@ -255,6 +257,7 @@ export class Coordinator {
     else this.#host.network.send(to, encodeUpdate(message));
   }
 
+  /** Tells a node that it has the lock, and sends the current value unless the node already holds it. */
   async #grant({ peer, id, space: name, key, known: knownStamp }: UpdateClaim): Promise<void> {
     const { store, replicator } = this.#host.replica;
     const space = store.space(name);
@@ -275,9 +278,11 @@ export class Coordinator {
     this.#send(peer, { type: UpdateType.locked, id, space: name, key, stamp: replicator.stamp(), floor, record });
   }
 
+  /** Applies the holder's write and releases its lock. A message without a record only releases the lock. */
   #onWrite(from: string, { id, space, key, record }: Extract<UpdateMessage, { type: typeof UpdateType.write }>): void {
     const name = idOf(from, id);
     if (record !== undefined && this.#locks.isHeldBy(space, key, from, id) && this.#isCoordinatorOf(record)) {
+      // Assure peers that the record is current, although it is stamped with the time at which the lock was granted.
       this.#activeUpdates.get(name)?.vouch();
       this.#host.replica.issue(record);
       // Send the record before granting the next lock, because the next holder needs it.

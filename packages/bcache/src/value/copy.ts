@@ -60,12 +60,13 @@ function plainCopier(mode: CopyMode): Omit<Copier, 'measure'> {
     decode,
     store: (value, bytes) => (mode === 'none' || !isObject(value) ? storePlain(value) : decode(bytes)),
     clone: (value) => cloneValue(value, mode === 'freeze', withReferences.has(value as object)),
-    draft: (value) => (mode === 'none' || !isObject(value) ? value : decodeValue(encodeValue(value), false).value),
+    draft: (value) => (mode === 'none' || !isObject(value) ? value : decodeValue(encodeValue(value)).value),
   };
 }
 
 function codecCopier(mode: CopyMode, codec: Codec): Omit<Copier, 'measure'> {
-  const encode = (value: unknown): Uint8Array => encodeValue(codec.encode(value), true);
+  const rejectsClasses = true;
+  const encode = (value: unknown): Uint8Array => encodeValue(codec.encode(value), rejectsClasses);
   const decode = (bytes: Uint8Array): Stored => {
     const { value: stored } = decodeValue(bytes);
     try {

@@ -29,9 +29,10 @@ export class Suspensions {
    */
   missedMs({ tags, dot }: Change, currentOffsetMs: number): number {
     if (this.#periods.length === 0) return 0;
+    // A TTL starts when its record is issued (`dot`). For a counter, use the start of its newest part, if it has one.
     const ttlStartStamp = isCounter(tags) ? latestPartStart(decodeCounterTags(tags)) || dot : dot;
-    const missedMs =
-      (this.#periods.find(({ stamp }) => ttlStartStamp <= stamp)?.offsetMs ?? currentOffsetMs) - currentOffsetMs;
+    const nextSuspension = this.#periods.find(({ stamp }) => ttlStartStamp <= stamp);
+    const missedMs = (nextSuspension?.offsetMs ?? currentOffsetMs) - currentOffsetMs;
     return missedMs > clockStepMs ? Math.round(missedMs) : 0;
   }
 }
@@ -63,7 +64,7 @@ export function withoutLag(record: Change, lagMs: number, nowMs: number): Change
   return Math.abs(shiftMs) > clockStepMs ? shiftExpiry({ ...record, tags }, shiftMs) : { ...record, tags };
 }
 
-/** Moves all expiry times of a record. */
+/** Moves all expiry times of a record. A shifted time is at least 1, because 0 means that it never expires. */
 export function shiftExpiry(record: Change, shiftMs: number): Change {
   const shift = <Timed extends { readonly expiresAtMs: number }>(timed: Timed): Timed =>
     timed.expiresAtMs === 0 ? timed : { ...timed, expiresAtMs: Math.max(1, timed.expiresAtMs + shiftMs) };

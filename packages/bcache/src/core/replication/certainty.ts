@@ -4,6 +4,8 @@
 // Example: a has filled k for ten seconds, and b has evicted a million keys meanwhile. Before the result, a sends its
 // positions. They show that a has seen all updates that b has seen, except for the last three. b finds these three in
 // its log, and none of them concerns k. So b knows of no version that a did not know, and keeps the result.
+//
+// A position counts the updates seen from one origin (one run of a node). A dot is an update's issue time.
 
 import { freedNamespaceHash, keyHash, tagHash } from '../deletions/hashed-tombstones.js';
 import { Prefixes } from '../memory/prefixes.js';
@@ -75,6 +77,7 @@ class UnseenUpdates {
     if (this.unknownUpTo === Infinity) return;
     // Add this node's pending updates to the log first.
     flush(context);
+    // The log has neither the updates of departed origins, nor the records that arrived outside their sequence.
     for (const [origin, { dot }] of context.positions.last())
       if (dot > (this.#readPositions.get(origin)?.dot ?? 0)) this.#markUnreadable(dot);
     for (const [origin, dot] of context.positions.ahead())
@@ -84,6 +87,7 @@ class UnseenUpdates {
       if (position.origin !== this.#excludedOrigin) this.#readUpdates(context.log, position);
   }
 
+  /** Collects the hashes and deleted prefixes of one origin's unread updates. */
   #readUpdates(log: UpdateLog, { origin, seen, latest, dot, early }: Position): void {
     const readPosition = this.#readPositions.get(origin) ?? { seen: 0, dot: 0 };
     if (early.size === 0 && dot <= readPosition.dot) return;
@@ -103,6 +107,8 @@ class UnseenUpdates {
         if (prefix !== undefined) this.#prefixes.add(prefix);
       }
     }
+    // Account for updates that are not in the log. Up to `seen`, the position's dot is an upper bound. After that, only
+    // the updates that arrived early matter, because this node has not seen the others.
     for (let sequence = readPosition.seen + 1; sequence <= latest; sequence++)
       if (!loggedSequences.has(sequence)) this.#markUnreadable(sequence <= seen ? dot : (early.get(sequence) ?? 0));
     if (dot > readPosition.dot) this.#readPositions.set(origin, { seen, dot });
@@ -133,6 +139,7 @@ export function computeSharedDot(context: ReplicatorContext, entries: readonly P
     if (localPosition.seen <= seen) continue;
     const [batch] = log.range(origin, seen + 1, seen + 1, Infinity);
     const firstMissedChange = batch && [...changesOf(batch)][seen + 1 - batch.first];
+    // If the first missed update has left the log, fall back to the last update that the peer has seen.
     sharedDot = Math.min(sharedDot, firstMissedChange === undefined ? dot : unwrapForwarded(firstMissedChange).dot - 1);
   }
   return sharedDot;

@@ -10,6 +10,9 @@ import { changesOf } from './log.js';
 import type { Position } from './positions.js';
 import { forward } from './send.js';
 
+/** The value of `Position.goneAtMs` for a live origin. */
+const notGone = -1;
+
 /**
  * Handles origins that are gone: their nodes have left, failed or restarted.
  *
@@ -22,7 +25,7 @@ import { forward } from './send.js';
 export function tickDeparted(context: ReplicatorContext): void {
   const { positions, monotonicMs: nowMs, deletionDelayMs } = context;
   for (const position of positions.all()) {
-    if (!isGone(context, position)) position.goneAtMs = -1;
+    if (!isGone(context, position)) position.goneAtMs = notGone;
     else if (position.goneAtMs < 0) position.goneAtMs = nowMs;
     else if (nowMs - position.goneAtMs > deletionDelayMs) {
       positions.retire(position);
@@ -44,13 +47,16 @@ function forwardOutOfSequence(context: ReplicatorContext, position: Position): v
   const { origin, seen, latest, dot, early, hasOutOfSequence } = position;
   if (early.size === 0 && !hasOutOfSequence) return;
   const changesByDot = new Map<number, Change>();
-  const add = (change: Change): void => void (change.dot > dot && changesByDot.set(change.dot, change));
+  const add = (change: Change): void => {
+    if (change.dot > dot) changesByDot.set(change.dot, change);
+  };
   // The log also contains records that were overwritten or have expired since then. Other nodes may still have older
   // values.
   for (const batch of context.log.range(origin, seen + 1, latest, Infinity))
     for (const change of changesOf(batch)) add(change);
   for (const change of recordsFromOrigin(context.store, origin)) add(change);
   for (const change of [...changesByDot.values()].sort((a, b) => a.dot - b.dot)) forward(context, change);
+  // Stop waiting for the lost updates.
   context.positions.dropEarly(position);
   position.latest = seen;
   position.hasOutOfSequence = false;

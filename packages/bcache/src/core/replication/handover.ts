@@ -4,6 +4,7 @@
 // which fetches the missing data as it would after a partition. b leaves once a's positions have caught up.
 
 import type { PeerReport, ReplicatorContext } from './context.js';
+import { StateReach } from './message.js';
 import { coversPositions } from './positions.js';
 import { requestAllPositions } from './send.js';
 
@@ -13,10 +14,10 @@ export function beginHandover(context: ReplicatorContext): void {
     origin,
     seen,
     dot,
-    reach: 0,
+    reach: StateReach.live,
   }));
   context.handover = livePositions;
-  // A peer may have crashed since its last report.
+  // Require new reports, because a peer may have crashed since its last one.
   for (const [peer, { status }] of context.peerReports)
     if (status?.isClosing !== true) context.peerReports.delete(peer);
   requestAllPositions(context);
@@ -29,11 +30,11 @@ export function beginHandover(context: ReplicatorContext): void {
 export function isHandedOver(context: ReplicatorContext): boolean {
   if (context.store.entries.size === 0) return true;
   // A stale node sends no updates until it has received a full state.
-  const hasData = (report: PeerReport | undefined): boolean =>
+  const hasCaughtUp = (report: PeerReport | undefined): boolean =>
     !context.isStale && report?.isSource === true && coversPositions(report.entries, context.handover ?? []);
   const remainingPeerReports = context.peers
     .map((peer) => context.peerReports.get(peer))
     .filter((report) => report?.status?.isClosing !== true);
-  if (remainingPeerReports.some((report) => hasData(report) && report?.status?.isPartial === false)) return true;
-  return !context.isSearching && remainingPeerReports.every(hasData);
+  if (remainingPeerReports.some((report) => hasCaughtUp(report) && report?.status?.isPartial === false)) return true;
+  return !context.isSearching && remainingPeerReports.every(hasCaughtUp);
 }

@@ -37,7 +37,7 @@ export class UpdateLog {
   }
 
   add(batch: Batch): void {
-    const log = this.#origins.get(batch.origin) ?? { batches: new BatchList(), runFrom: 0, runEnd: 0 };
+    const log = this.#origins.get(batch.origin) ?? { batches: new BatchList(), gaplessFrom: 0, gaplessEnd: 0 };
     this.#origins.set(batch.origin, log);
     const at = indexFrom(log.batches, batch.first);
     const next = log.batches.at(at);
@@ -57,19 +57,19 @@ export class UpdateLog {
     const log = this.#origins.get(origin);
     let reach = seen + 1;
     if (log === undefined) return reach;
-    const { batches, runFrom, runEnd } = log;
+    const { batches, gaplessFrom, gaplessEnd } = log;
     for (let i = indexFrom(batches, reach) - 1; i >= 0; i--) {
       const { first, count } = batches.at(i)!;
       if (first + count < reach) break;
       reach = Math.min(reach, first);
       // Skip the range that an earlier call found to have no gaps.
-      if (reach > runFrom && reach <= runEnd) {
-        reach = runFrom;
+      if (reach > gaplessFrom && reach <= gaplessEnd) {
+        reach = gaplessFrom;
         i = indexFrom(batches, reach);
       }
     }
-    log.runFrom = reach;
-    log.runEnd = seen + 1;
+    log.gaplessFrom = reach;
+    log.gaplessEnd = seen + 1;
     return reach;
   }
 
@@ -117,7 +117,7 @@ export class UpdateLog {
     let at = indexFrom(log.batches, batch.first);
     while (log.batches.at(at) !== batch) at++;
     log.batches.remove(at);
-    log.runFrom = Math.max(log.runFrom, batch.first + batch.count);
+    log.gaplessFrom = Math.max(log.gaplessFrom, batch.first + batch.count);
     if (log.batches.length === 0) this.#origins.delete(batch.origin);
     this.#bytes -= batch.bytes.length + overheadBytes;
   }
@@ -126,9 +126,9 @@ export class UpdateLog {
 interface OriginLog {
   /** Sorted by sequence number. */
   readonly batches: BatchList;
-  /** A range [runFrom, runEnd) of sequence numbers known to have no gaps. `reach` caches it to avoid rescanning. */
-  runFrom: number;
-  runEnd: number;
+  /** A half-open range of sequence numbers known to have no gaps. `reach` caches it to avoid rescanning. */
+  gaplessFrom: number;
+  gaplessEnd: number;
 }
 
 /** `BatchList` reclaims the space of removed items only once there are this many. */

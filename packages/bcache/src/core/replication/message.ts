@@ -37,12 +37,31 @@ export interface PositionEntry {
   readonly seen: number;
   /** The dot (issue time) of update `seen`. */
   readonly dot: number;
-  /** The sender's log contains every update from this sequence number through `seen`. */
+  /**
+   * For a live origin in a `positions` message, the sender's log contains every update from this sequence number
+   * through `seen`. The wire format reuses the field in other entries: see `StateReach` and `departedEntry`.
+   */
   readonly reach: number;
   /** In the sender's own entry: its `Readiness`. Default `ready`. */
   readonly readiness?: number;
   /** Set only in the entry that `statusEntry` creates. */
   readonly status?: Status;
+}
+
+/** A `stateBegin` message does not describe the log, so its entries use `reach` to say whether an origin has left. */
+export const StateReach = { live: 0, departed: 1 } as const;
+
+/**
+ * Encodes a departed origin for a `positions` message. Its updates are no longer in the log, so the entry offers none
+ * (`seen` is 0), and `reach` points just past the last update.
+ */
+export function departedEntry(origin: string, seen: number, dot: number): PositionEntry {
+  return { origin, seen: 0, dot, reach: seen + 1 };
+}
+
+/** Returns the `seen` that was passed to `departedEntry`. */
+export function departedUpdateCount({ reach }: PositionEntry): number {
+  return reach - 1;
 }
 
 /** The status that a node reports along with its positions. Version 0.7.0 sends none. */
@@ -58,9 +77,12 @@ export interface Status {
   readonly vouchesSince?: number;
 }
 
-/** Wraps a status as the position of a nameless departed origin with no updates, which version 0.7.0 ignores. */
+/**
+ * Wraps a status as the position of a nameless departed origin with no updates, which version 0.7.0 ignores. The
+ * entry's `dot` carries `vouchesSince`, or 0 if that is unset. It must be the last entry of its message.
+ */
 export function statusEntry(status: Status): PositionEntry {
-  return { origin: '', seen: 0, dot: status.vouchesSince ?? 0, reach: 1, status };
+  return { origin: '', seen: 0, dot: status.vouchesSince ?? 0, reach: StateReach.departed, status };
 }
 
 export function statusOf(entries: readonly PositionEntry[]): Status | undefined {
@@ -160,7 +182,8 @@ const formats: Formats<Message> = {
 };
 
 export function encodeMessage(message: Message): Uint8Array {
-  return encodeFields(formats, message, message.type === MessageType.stateChunk ? message.body.length + 16 : 64);
+  const initialCapacity = message.type === MessageType.stateChunk ? message.body.length + 16 : 64;
+  return encodeFields(formats, message, initialCapacity);
 }
 
 /** Decodes any message except updates, which `readBatch` reads. Throws a `BytesError` if it is invalid. */

@@ -5,7 +5,14 @@
 import { clockErrorMs } from '../record/cluster-time.js';
 import { createVoucher } from './certainty.js';
 import type { ReplicatorContext } from './context.js';
-import { type Message, type MessageType, type PositionEntry, Readiness, statusOf } from './message.js';
+import {
+  departedUpdateCount,
+  type Message,
+  type MessageType,
+  type PositionEntry,
+  Readiness,
+  statusOf,
+} from './message.js';
 import { nodeOf } from './positions.js';
 import { advanceReadiness } from './readiness.js';
 import { pull, requestState, sendPositions } from './send.js';
@@ -19,12 +26,15 @@ export type PositionsMessage = Extract<Message, { readonly type: typeof MessageT
  */
 export function receivePositions(context: ReplicatorContext, from: string, message: PositionsMessage): void {
   const { entries, nowMs, echoMs, wantsReply } = message;
+  const isReply = echoMs > 0;
+  // A dot is an update's issue time, so a peer without any has neither written nor received anything.
   const isNewPeer = entries.every(({ dot }) => dot === 0);
   adjustTime(context, message, isNewPeer);
-  if (echoMs > 0) context.emit({ type: 'answered', peer: from });
+  if (isReply) context.emit({ type: 'answered', peer: from });
   // The first entry describes the sender's own updates.
   const senderOrigin = entries[0]?.origin;
   if (senderOrigin !== undefined && nodeOf(senderOrigin) === from) context.peerOrigins.set(from, senderOrigin);
+  // The peer may guarantee that its next records are current. Keep that guarantee until they arrive (`certainty.ts`).
   const voucher = createVoucher(context, entries, senderOrigin);
   if (voucher !== undefined) context.vouchers.set(from, { origin: entries[0]!.origin, dot: entries[0]!.dot, voucher });
   let needsState = context.isStale;
@@ -38,10 +48,10 @@ export function receivePositions(context: ReplicatorContext, from: string, messa
     needsState = isSource && context.peers.includes(from);
   }
   if (needsState) requestState(context, from);
-  else if (mayTopUpFrom(context, from, entries)) requestState(context, from, true);
+  else if (mayTopUpFrom(context, from, entries)) requestState(context, from, { isTopUp: true });
   advanceReadiness(context);
-  if (wantsReply) sendPositions(context, from, false, nowMs);
-  else if (echoMs > 0 && isPeerBehind(context, entries)) sendPositions(context, from, false, 0);
+  if (wantsReply) sendPositions(context, from, { echoMs: nowMs });
+  else if (isReply && isPeerBehind(context, entries)) sendPositions(context, from);
 }
 
 /**
@@ -51,8 +61,11 @@ function pullMissing(context: ReplicatorContext, from: string, entry: PositionEn
   const { positions } = context;
   const { origin, seen, dot, reach } = entry;
   if (origin === context.own.origin) return false;
-  // A departed origin is encoded with `seen` set to 0 and `reach` set to its last sequence number plus one.
-  if (seen === 0) return reach > 1 && positions.hasMissed({ origin, seen: reach - 1, dot });
+  if (seen === 0) {
+    // The origin has either written nothing, or departed. A departed origin's updates are no longer in the log.
+    const updateCount = departedUpdateCount(entry);
+    return updateCount > 0 && positions.hasMissed({ origin, seen: updateCount, dot });
+  }
   if (seen <= positions.seen(origin)) return false;
   const position = positions.get(origin);
   position.latest = Math.max(position.latest, seen);
@@ -80,5 +93,6 @@ function adjustTime(context: ReplicatorContext, { nowMs, echoMs }: PositionsMess
   // `echoMs` is the time of this node's request. If it is in the future, this node has set its time back since, and
   // `aheadMs` is outdated.
   const isCurrent = echoMs > 0 && echoMs <= time.nowMs;
-  if (isCurrent && aheadMs > clockErrorMs && !(context.isReady && time.last > 0)) time.setBack(aheadMs);
+  const isTimeInUse = context.isReady && time.last > 0;
+  if (isCurrent && aheadMs > clockErrorMs && !isTimeInUse) time.setBack(aheadMs);
 }

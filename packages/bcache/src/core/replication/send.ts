@@ -3,7 +3,7 @@
 
 import { type Change, unwrapForwarded, wrapForwarded } from '../record/change.js';
 import type { ReplicatorContext } from './context.js';
-import { MessageType, type PositionEntry, Readiness, statusEntry } from './message.js';
+import { departedEntry, MessageType, type PositionEntry, Readiness, statusEntry } from './message.js';
 import type { Position } from './positions.js';
 import { StateReceiver } from './state-transfer.js';
 import { isClearlyMore, mayNeedKeysFrom } from './top-up.js';
@@ -34,7 +34,7 @@ export function flush(context: ReplicatorContext): void {
 
 /** Sends this node's positions to a peer, and requests the peer's positions. */
 export function requestPositions(context: ReplicatorContext, peer: string): void {
-  sendPositions(context, peer, true, 0);
+  sendPositions(context, peer, { wantsReply: true });
 }
 
 export function requestAllPositions(context: ReplicatorContext): void {
@@ -42,26 +42,33 @@ export function requestAllPositions(context: ReplicatorContext): void {
 }
 
 /**
- * Sends this node's positions if peers may need them to accept a filler's result (`certainty.ts`). Call it before
- * publishing the result, with the value of `context.updates` from when the filler started.
+ * Assures peers that a filler's result is current, by sending the positions that this node has checked it against
+ * (`certainty.ts`). Call it before publishing the result, with `context.updates` from when the filler started.
  *
- * Peers may have dropped tombstones if many updates happened during the fill. At the threshold of one update per 16
- * table rows, one row in 100 million has dropped a tombstone for one of these updates.
+ * Peers need this only if so many updates happened during the fill that their tombstone tables may have overflowed.
+ * Below one update per 16 table rows, at most one row in 100 million has overflowed, so nothing is sent.
  */
 export function vouch(context: ReplicatorContext, updatesBefore: number): void {
   const threshold = context.store.deletions.hashedTombstones.rows / 16;
   if (context.updates - Math.max(updatesBefore, context.vouchedAt) < threshold) return;
   context.vouchedAt = context.updates;
-  for (const peer of context.peers) sendPositions(context, peer, false, 0, true);
+  for (const peer of context.peers) sendPositions(context, peer, { includesVoucher: true });
 }
 
-/** Sends this node's positions. In a reply, `echoMs` is the request's `nowMs`. Otherwise it is 0. */
+interface PositionsOptions {
+  /** Whether the peer should reply with its own positions. */
+  readonly wantsReply?: boolean;
+  /** In a reply, the request's `nowMs`. */
+  readonly echoMs?: number;
+  /** Whether to guarantee that no update covered by these positions supersedes this node's next records. */
+  readonly includesVoucher?: boolean;
+}
+
+/** Sends this node's positions: how many updates it has seen from each origin (one run of a node). */
 export function sendPositions(
   context: ReplicatorContext,
   to: string,
-  wantsReply: boolean,
-  echoMs: number,
-  includesVoucher = false,
+  { wantsReply = false, echoMs = 0, includesVoucher = false }: PositionsOptions = {},
 ): void {
   // Adds the published updates to the log, because the positions already count them.
   flush(context);
@@ -76,7 +83,7 @@ export function sendPositions(
   const readiness = mayNeedKeysFrom(context, to) ? Readiness.waiting : context.readiness;
   entries[0] = { ...entries[0]!, dot, readiness };
   const status = includesVoucher ? { ...context.status, vouchesSince: context.receivedSince } : context.status;
-  entries.push(...sampleLastPositions(context), statusEntry(status));
+  entries.push(...sampleDepartedPositions(context), statusEntry(status));
   context.send(to, { type: MessageType.positions, wantsReply, nowMs: time.nowMs, echoMs, entries });
 }
 
@@ -87,15 +94,12 @@ const maxDepartedOrigins = 64;
  * Returns the positions of departed origins, or a random subset if there are too many. Their updates are no longer in
  * any log, so a node that missed some needs a full state.
  */
-function sampleLastPositions({ positions, random }: ReplicatorContext): PositionEntry[] {
+function sampleDepartedPositions({ positions, random }: ReplicatorContext): PositionEntry[] {
   const finalPositions = [...positions.last()].filter(([, { seen }]) => seen > 0);
   const start = finalPositions.length > maxDepartedOrigins ? random.below(finalPositions.length) : 0;
   return [...finalPositions.slice(start), ...finalPositions.slice(0, start)]
     .slice(0, maxDepartedOrigins)
-    .map(([origin, { seen, dot }]) =>
-      // A departed origin is encoded with `seen` set to 0 and `reach` set to its last sequence number plus one.
-      ({ origin, seen: 0, dot, reach: seen + 1 }),
-    );
+    .map(([origin, { seen, dot }]) => departedEntry(origin, seen, dot));
 }
 
 /** Timeout for a pull request. */
@@ -107,10 +111,9 @@ export function pull(context: ReplicatorContext, peer: string, position: Positio
   if (!context.isReady || context.monotonicMs < position.pullUntilMs) return;
   position.pullUntilMs = context.monotonicMs + pullTimeoutMs;
   const from = position.seen + 1;
-  position.pulledTo = Math.max(
-    from,
-    position.early.size > 0 ? approximateMinimum(position.early.keys()) - 1 : position.latest,
-  );
+  // The gap ends before the first update that arrived early.
+  const gapEnd = position.early.size > 0 ? approximateMinimum(position.early.keys()) - 1 : position.latest;
+  position.pulledTo = Math.max(from, gapEnd);
   position.pulledBytes = 0;
   context.stats.pulls++;
   context.send(peer, { type: MessageType.pull, origin: position.origin, from, to: position.pulledTo });
@@ -129,8 +132,15 @@ function approximateMinimum(numbers: Iterable<number>): number {
   return lowest;
 }
 
-/** Asks a peer for its full state, unless this node is already receiving one. */
-export function requestState(context: ReplicatorContext, peer: string, isTopUp = false): void {
+/**
+ * Asks a peer for its full state, unless this node is already receiving one or postpones the request. A top-up only
+ * adds the keys that an earlier state omitted (`top-up.ts`).
+ */
+export function requestState(
+  context: ReplicatorContext,
+  peer: string,
+  { isTopUp = false }: { readonly isTopUp?: boolean } = {},
+): void {
   if (context.receiver !== undefined || (!isTopUp && tryPostpone(context, peer))) return;
   const id = context.nextRequest++;
   context.receiver = new StateReceiver(id, peer, context.monotonicMs, isTopUp);

@@ -35,6 +35,7 @@ export class StateDonor {
   readonly #records: Iterator<Change>;
   readonly #hashedTombstones: Iterator<HashedTombstone>;
   readonly #origins = new Map<string, number>();
+  /** Number of chunks that may still be sent without another request. */
   #credit = windowChunks;
   /** Number of the next chunk. `stateBegin` has the number 0. */
   index = 1;
@@ -59,7 +60,7 @@ export class StateDonor {
     this.heardAtMs = nowMs;
   }
 
-  /** The next chunk, or undefined at the end. `convert` is applied to each record. */
+  /** Encodes the next chunk and uses up one credit. Returns undefined at the end. `convert` maps each record. */
   chunk(convert: (record: Change) => Change = (record) => record): Uint8Array | undefined {
     const writer = new ByteWriter(chunkBytes + 4096);
     // Send hashed tombstones first, so that the receiver rejects older records from other nodes during the transfer.
@@ -103,12 +104,14 @@ export class StateReceiver {
   /** The sender's positions when the transfer began. */
   positions: readonly PositionEntry[] = [];
   heardAtMs: number;
+  /** Number of records read so far. */
   records = 0;
   /** Number of merged chunks that have not yet been acknowledged with `stateMore`. */
   unconfirmed = 0;
   /** Whether this transfer only supplements an earlier, partial state (`top-up.ts`). */
   readonly isTopUp: boolean;
   hasHashedTombstones = false;
+  /** The sender's guarantee that its records are current, if it gave one (`certainty.ts`). */
   voucher: Voucher | undefined;
   /** How many more keys than this node the sender had when the transfer began. */
   surplus = 0;
@@ -206,7 +209,8 @@ export class StateReceiver {
       if (entries.slots.keyAt(slot) === undefined || counters.has(slot)) continue;
       const { stamp, origin, dot } = entries.versionAt(slot);
       const seenDot = senderDots.get(origin) ?? 0;
-      // A renewal has the dot of the renewing node, which the position of its origin may never reach.
+      // A renewal (a new TTL for the same write) gets its dot from the renewing node, so the origin's position may
+      // never reach that dot. It counts as seen if the sender has the original write and all updates up to the renewal.
       if (dot <= seenDot || (stamp <= seenDot && dot <= sharedUpTo)) entries.remove(slot, 'delete');
     }
   }

@@ -49,6 +49,9 @@ export type MergeResult =
   | 'late'
   | 'merged';
 
+/** The start stamp that indicates that this process has not contributed to a counter. */
+const noOwnPart = 0;
+
 interface CounterState {
   readonly counter: Counter;
   /** Stamp of the last change; 0 if there is none. */
@@ -113,13 +116,13 @@ export class Counters {
     const { entries, clusterOffset } = this.#options;
     const deadlineMs = exactOrBefore(firstMs - clusterOffset());
     if (slot < 0 || entries.deadlineAt(slot) >= deadlineMs - clockStepMs) return deadlineMs;
-    // The deadline would be extended. That is correct for a new window, but not for a window that started before a
-    // suspension.
+    // The deadline would be extended. That is correct if the next part to expire is new. An existing part may predate a
+    // suspension, and must keep its earlier offset.
     const previousCounter = toCounter(this.#entryAt(slot));
-    const isOld = [...counter.parts].some(
+    const isExistingPart = [...counter.parts].some(
       ([id, { expiresAtMs }]) => expiresAtMs === firstMs && previousCounter.parts.has(id),
     );
-    return isOld ? exactOrBefore(firstMs - this.#offsetAt(slot, previousCounter)) : deadlineMs;
+    return isExistingPart ? exactOrBefore(firstMs - this.#offsetAt(slot, previousCounter)) : deadlineMs;
   }
 
   /** Whether the slot holds a counter. False for slot -1. */
@@ -171,7 +174,7 @@ export class Counters {
         this.#addFloorTombstone(space, change.key, state.floor);
         return 'late';
       }
-      this.#write(space, change.key, incoming, liveCounter, 0, change);
+      this.#write(space, change.key, incoming, liveCounter, noOwnPart, change);
       return 'merged';
     }
     const current = this.#entryAt(slot);
@@ -193,7 +196,7 @@ export class Counters {
     return 'merged';
   }
 
-  /** The counter without the parts that have expired. */
+  /** Returns the counter without its expired parts, and leaves a tombstone if there were any. */
   #dropExpiredParts(space: Space, key: string, counter: Counter): Counter {
     const liveCounter = withoutExpiredParts(counter, this.#nowMs());
     if (liveCounter !== counter) this.#addCounterTombstone(space, key, counter);
@@ -249,15 +252,18 @@ export class Counters {
       this.#addFloorTombstone(space, entries.slots.keyAt(slot)!, this.floorAt(slot));
       // The version of the entry is not kept: writes between the deletion and the counter's last change can still
       // arrive.
-      entries.remove(slot, 'delete', false);
+      const keepsVersion = false;
+      entries.remove(slot, 'delete', keepsVersion);
     } else this.#write(space, entries.slots.keyAt(slot)!, current, counter, entries.begunAt(slot), undefined);
     return counter.parts.size > 0;
   }
 
+  /** Preserves a counter's floor, the version of its latest deletion or `set`, as a tombstone for its key. */
   #addFloorTombstone(space: Space, key: string, { stamp, rank }: Floor): void {
     this.#options.deletions.hashedTombstones.add(keyHash(space.name, key), stamp, rank);
   }
 
+  /** Stores a counter. `change` is the record that was merged into it, if any. */
   #write(
     space: Space,
     key: string,
