@@ -79,6 +79,7 @@ export class Admin implements AdminHandler {
 
   /** Waits for the new leader, which becomes known shortly after the transfer, and returns its name. */
   async #waitForLeaderName(log: ReplicatedLog, router: Router): Promise<string | undefined> {
+    // The ID 0 means that no leader is known.
     if (log.leader() === 0)
       await new LeaderWait(log, this.#context.clock).waitForChange(this.#context.clock.monotonicMs() + leaderWaitMs);
     return router.servers().find((server) => server.isLeader)?.id;

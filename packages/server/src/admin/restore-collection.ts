@@ -58,6 +58,7 @@ export async function restoreCollection(
     return type === ReplyType.preconditionFailed ? 'disturbed' : 'skipped';
   };
   let isFirst = true;
+  // What the temporary key must look like if nothing else has touched it since the previous batch.
   let condition: Condition = ifAbsent;
   for (const items of batchesOf(collection)) {
     if (items.some(({ member, value }) => Math.max(member.length, value.length) > maxItemBytes)) {

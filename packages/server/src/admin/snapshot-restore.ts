@@ -146,14 +146,15 @@ export class SnapshotRestore {
   /** Restores a collection with retries. Returns false if it is skipped because it exists or does not fit. */
   async #restoreCollection(source: SavedCollection): Promise<boolean> {
     const { maxValueBytes, waitForStore } = this.#target;
-    for (let attempt = 1, evictions = 0; attempt <= maxAttempts; attempt++) {
+    let evictionsBeforeAttempt = 0;
+    for (let attempt = 1; attempt <= maxAttempts; attempt++) {
       const outcome = await restoreCollection(source, maxValueBytes, (command) => this.#write(command));
       if (outcome !== 'disturbed') return outcome === 'restored';
       const store = await waitForStore();
       if (store.has(source.key)) return false;
       // If entries were evicted, the last attempt may have failed for lack of memory.
-      if (attempt === maxAttempts && store.stats().evictions > evictions) return false;
-      evictions = store.stats().evictions;
+      if (attempt === maxAttempts && store.stats().evictions > evictionsBeforeAttempt) return false;
+      evictionsBeforeAttempt = store.stats().evictions;
     }
     throw new DcacheError(
       'precondition-failed',
@@ -161,7 +162,10 @@ export class SnapshotRestore {
     );
   }
 
-  /** Restores the function libraries and removes their hidden key from `source`. Returns how many were skipped. */
+  /**
+   * Restores the function libraries and stored settings, and removes their hidden key from `source`. Returns how many
+   * libraries were skipped. With `replace`, this deletes all of the cluster's keys if it needs their space.
+   */
   async #restoreLibraries(source: Store, replace: boolean): Promise<number> {
     const value = source.get(librariesKey)?.value;
     source.delete(librariesKey);
@@ -223,6 +227,9 @@ export class SnapshotRestore {
     return collectionTypeOf(flags) !== undefined || valueBytes <= maxBytes;
   }
 
+  /**
+   * Sends a command in the restore's session. Rejects on any error reply except a failed condition or a missing key.
+   */
   async #write(command: StampedCommand): Promise<Reply> {
     const stamp = this.#writeSequence!.next()!;
     const reply = await this.#send(withSession(command, stamp));

@@ -51,7 +51,8 @@ export class RequestGate implements CommandHandler {
   readonly #defaultTtlMs: number;
   readonly #limits: Limits;
   readonly #observeRead: (isHit: boolean) => void;
-  #pendingReads = 0;
+  /** The number of running reads and `runCounted` calls. The target counts the submitted writes itself. */
+  #pendingRequests = 0;
   #closeReason: string | undefined;
   #suspendReason: string | undefined;
   /** Set while new requests are being held. */
@@ -117,7 +118,7 @@ export class RequestGate implements CommandHandler {
   /** Resolves when no requests are pending, or after a second. */
   async drain(clock: Clock): Promise<void> {
     const deadlineMs = clock.monotonicMs() + drainTimeoutMs;
-    const isBusy = (): boolean => this.#pendingReads > 0 || this.#target.isWriting;
+    const isBusy = (): boolean => this.#pendingRequests > 0 || this.#target.isWriting;
     while (isBusy() && clock.monotonicMs() < deadlineMs) await pause(clock, pollIntervalMs);
   }
 
@@ -160,8 +161,8 @@ export class RequestGate implements CommandHandler {
   }
 
   read(key: Uint8Array, options?: ReadOptions): Promise<Found | undefined> {
-    if (!this.tryAdmit()) return this.#admission().then(() => this.read(key, options));
-    this.#pendingReads++;
+    if (!this.tryAdmit()) return this.#waitForAdmission().then(() => this.read(key, options));
+    this.#pendingRequests++;
     return this.#target.read(key, options).then(this.#onReadDone, this.#onReadFailed);
   }
 
@@ -170,22 +171,22 @@ export class RequestGate implements CommandHandler {
    * rejects if the gate does not accept them.
    */
   admit(): Promise<void> | undefined {
-    return this.tryAdmit() ? undefined : this.#admission();
+    return this.tryAdmit() ? undefined : this.#waitForAdmission();
   }
 
-  async #admission(): Promise<void> {
+  async #waitForAdmission(): Promise<void> {
     while (this.#holdPromise) await this.#holdPromise;
     this.check();
   }
 
   readonly #onReadDone = (found: Found | undefined): Found | undefined => {
-    this.#pendingReads--;
+    this.#pendingRequests--;
     this.#observeRead(found !== undefined);
     return found;
   };
 
   readonly #onReadFailed = (error: unknown): never => {
-    this.#pendingReads--;
+    this.#pendingRequests--;
     throw error;
   };
 
@@ -201,12 +202,12 @@ export class RequestGate implements CommandHandler {
 
   /** Admits and runs a request, and counts it as pending. Use this for requests that the target does not count. */
   protected async runCounted<Result>(run: () => Promise<Result>): Promise<Result> {
-    if (!this.tryAdmit()) await this.#admission();
-    this.#pendingReads++;
+    if (!this.tryAdmit()) await this.#waitForAdmission();
+    this.#pendingRequests++;
     try {
       return await run();
     } finally {
-      this.#pendingReads--;
+      this.#pendingRequests--;
     }
   }
 }

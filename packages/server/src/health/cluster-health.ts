@@ -79,6 +79,7 @@ export class ClusterHealth {
     this.#stopTimer = undefined;
   }
 
+  /** The cluster's health. The leader computes it, and a follower takes it from the leader's last report. */
   get assessment(): Assessment {
     const { log } = this.#options;
     if (log.isLeader || this.#predatesReports(log.leader())) return this.#assess(log.status());
@@ -145,8 +146,10 @@ export class ClusterHealth {
     this.#send(() => true);
   }
 
+  /** Sends this node's report to the selected partners, unless they already got the same report in this interval. */
   #send(shouldSendTo: (id: number) => boolean): void {
-    if (!this.#stopTimer) return;
+    const isRunning = this.#stopTimer !== undefined;
+    if (!isRunning) return;
     const { log, links, backup } = this.#options;
     const status = log.status();
     const voters = votersOf(status);
@@ -189,23 +192,23 @@ export class ClusterHealth {
       const member = liveMembers.get(id);
       const report = this.#reportOf(id);
       const progress = status.progress.find((member) => member.id === id);
-      const isAssumed = !isSelf && !report && (this.#predatesReports(id) || !log.isLeader);
+      const isHealthAssumed = !isSelf && !report && (this.#predatesReports(id) || !log.isLeader);
       const hasConnection = (): boolean =>
         !log.isLeader || (member !== undefined && links.ensureConnected(id, member.name));
       const heard = isSelf ? [...this.#receivedReports.keys()] : report?.heard;
       const { disk, diskMib = Number.POSITIVE_INFINITY } = member ? announcementOf(member) : {};
-      const peerBackup = isAssumed ? { ...health, problem: undefined } : (report?.backup ?? noBackup);
+      const peerBackup = isHealthAssumed ? { ...health, problem: undefined } : (report?.backup ?? noBackup);
       const limitsVolume = isVolumeFull && (voters.length === 1 ? isSelf : diskMib * mib <= volume.maxBytes);
       return {
         id,
         name: nameOf(id) ?? String(id),
         isAlive: isSelf || member !== undefined,
-        isConnected: isSelf || (isAssumed ? hasConnection() : report !== undefined),
+        isConnected: isSelf || (isHealthAssumed ? hasConnection() : report !== undefined),
         hasRoom: !limitsVolume && (isSelf ? !status.isDiskFull : progress?.hasRoom !== false),
         isStuck: report?.isStuck ?? false,
         isLogStalled: this.#stalls.isStalled(id, progress?.matchIndex),
         hasReportFrom: (other) =>
-          !log.isLeader || this.#predatesReports(other) || (heard?.includes(other) ?? isAssumed),
+          !log.isLeader || this.#predatesReports(other) || (heard?.includes(other) ?? isHealthAssumed),
         isInMemory: member !== undefined && disk === undefined,
         backup: isSelf ? health : peerBackup,
       };
@@ -237,6 +240,7 @@ export class ClusterHealth {
     return this.#receivedReports.get(id)?.report;
   }
 
+  /** Whether a member is known to run a version that does not send health reports. */
   #predatesReports(id: number): boolean {
     return (this.#options.links.featureOf(id) ?? healthLevel) < healthLevel;
   }

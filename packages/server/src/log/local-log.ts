@@ -83,8 +83,9 @@ export class LocalLog implements RespDisk {
       if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
       throw fileError(`${settingName('data-dir')} ${dataDir} cannot be used`, error as Error);
     }
-    const readAvailable = options.fileSystem ? async () => undefined : createFreeSpaceReader(dataDir);
-    const segmentBytes = segmentBytesFor(await readAvailable());
+    // Free space can be measured only on the real file system.
+    const readFreeBytes = options.fileSystem ? async () => undefined : createFreeSpaceReader(dataDir);
+    const segmentBytes = segmentBytesFor(await readFreeBytes());
     const cacheBytes = hostLimits().tables.logCacheBytes;
     try {
       const files = fsync === 'no' ? { fileSystem: withoutSyncs(fileSystem) } : { fileSystem, fsync };
@@ -97,7 +98,7 @@ export class LocalLog implements RespDisk {
         logger,
       });
       const log = new LocalLog(disk, disk.nodeId, disk, dataDir, fsync !== 'no');
-      log.volume = new Volume(disk, segmentBytes, readAvailable);
+      log.volume = new Volume(disk, segmentBytes, readFreeBytes);
       await log.volume.measure();
       return log;
     } catch (error) {

@@ -115,6 +115,7 @@ export class LogTime {
   /** The last stamp plus the elapsed time, adjusted towards the wall clock. */
   #slewedMs(monotonicMs: number): number {
     const wallMs = this.#clock.wallMs();
+    // A new cluster starts at the wall time, but never at 0, which means "no timestamp yet".
     if (this.#lastMs === 0) return Math.max(1, wallMs);
     const elapsedMs = Math.max(0, monotonicMs - this.#atMonotonicMs);
     const expectedMs = this.#lastMs + elapsedMs;

@@ -61,6 +61,7 @@ export class ClusterWatch {
    * Set once a new node has seen several clusters. Holds the only remaining candidate, if any, and when that changed.
    */
   #choice: { readonly cluster: string | undefined; readonly sinceMs: number } | undefined;
+  /** When this node first saw another cluster without having seen any member of its own. */
   #aloneSinceMs: number | undefined;
   /** A rival cluster in the pool, and when it was first seen. Tracked only on a leader that has a backup. */
   #rival: { readonly cluster: string; readonly sinceMs: number } | undefined;
@@ -127,7 +128,7 @@ export class ClusterWatch {
     return decideAction({ cluster: log.cluster, others: this.#others(), isStandalone, yields, backup: backup?.() });
   }
 
-  /** Checks the pool now, and adopts its cluster if this node has none. */
+  /** Checks the pool now. Adopts its cluster if this node has none, and stops a superseded or misplaced node. */
   async poll(): Promise<void> {
     if (this.#isStopped) return;
     const { log, adopt, onFatal } = this.#options;
@@ -167,11 +168,11 @@ export class ClusterWatch {
     if (!this.#choice || this.#choice.cluster !== cluster) this.#choice = { cluster, sinceMs: clock.monotonicMs() };
     const remainingMs = this.#choice.sinceMs + refutationMs - clock.monotonicMs();
     if (cluster === undefined || remainingMs <= 0) return false;
-    this.#pollAfter(remainingMs);
+    this.#schedulePoll(remainingMs);
     return true;
   }
 
-  #pollAfter(ms: number): void {
+  #schedulePoll(ms: number): void {
     this.#cancelPoll?.();
     this.#cancelPoll = this.#options.clock.after(Math.ceil(ms), () => void this.poll());
   }
@@ -219,9 +220,10 @@ export class ClusterWatch {
     const [cluster, count] = largestForeign;
     const nodes = count === 1 ? 'one node' : `${count} nodes`;
     if (this.#hasBootstrapped) {
-      // If both clusters were just bootstrapped, only one node may stop. A node that joins with another cluster's data
-      // directory always stops.
-      if (staysInCluster || (count === 1 && (ownCluster < cluster || !this.#isNewlyBootstrapped(cluster)))) return;
+      // Of two single nodes, only one may stop. If both have just bootstrapped, the lower cluster ID stays. Otherwise,
+      // this node stays, because a node that joins with another cluster's data directory stops by itself.
+      const winsTie = count === 1 && (ownCluster < cluster || !this.#isNewlyBootstrapped(cluster));
+      if (staysInCluster || winsTie) return;
       this.#fail(
         new StartError(
           'foreign',
@@ -232,7 +234,7 @@ export class ClusterWatch {
       );
     } else if (log.isDurable && hasJoinAddresses) {
       this.#aloneSinceMs ??= clock.monotonicMs();
-      if (clock.monotonicMs() - this.#aloneSinceMs < foreignPoolTimeoutMs) this.#pollAfter(foreignPoolTimeoutMs);
+      if (clock.monotonicMs() - this.#aloneSinceMs < foreignPoolTimeoutMs) this.#schedulePoll(foreignPoolTimeoutMs);
       else
         this.#fail(
           new StartError(
@@ -253,7 +255,7 @@ export class ClusterWatch {
     if (!isLeader || this.action().kind === 'enter-standby') return;
     if (this.#rival?.cluster !== seen) this.#rival = { cluster: seen, sinceMs: clock.monotonicMs() };
     const remainingMs = this.#rival.sinceMs + rivalGraceMs - clock.monotonicMs();
-    if (remainingMs > 0) this.#pollAfter(remainingMs);
+    if (remainingMs > 0) this.#schedulePoll(remainingMs);
     else if (this.#markLogged(`rival ${seen}`))
       logger.error(
         { cluster: log.cluster, seen },

@@ -69,7 +69,7 @@ export class Departure {
     let deadlineMs = startMs + leaveTimeoutMs;
     let lastState = '';
     let wasMember = false;
-    let hasWaited = false;
+    let hasWaitedForRequests = false;
     let successorWaitedMs = 0;
     while (this.#clock.monotonicMs() < deadlineMs) {
       const { confState } = this.#log.status();
@@ -89,11 +89,11 @@ export class Departure {
         continue;
       }
       if (this.#log.leader() === this.#log.id) {
-        if (!hasWaited) await pause(this.#clock, leaveRequestWaitMs);
+        if (!hasWaitedForRequests) await pause(this.#clock, leaveRequestWaitMs);
         else if (this.#membership.hasLeavingVoters) await pause(this.#clock, pollIntervalMs);
         else if (successor !== undefined) await this.#promote(successor);
         else await this.#transfer(deadlineMs - this.#clock.monotonicMs());
-        hasWaited = true;
+        hasWaitedForRequests = true;
       } else if (await this.#requestRemoval()) return 'left';
     }
     return 'unheard';
@@ -148,6 +148,7 @@ export class Departure {
     await this.#log.changeMember({ type: 'promote', id }).catch(() => pause(this.#clock, retryMs));
   }
 
+  /** Asks the leader once to remove this node. Resolves to false unless it confirms within `retryMs`. */
   #requestRemoval(): Promise<boolean> {
     return new Promise((resolve) => {
       const settle = (isRemoved: boolean): void => {

@@ -34,7 +34,7 @@ const logAgainMs = 60_000;
 export async function runBootstrapElection(node: ExpectingNode): Promise<boolean> {
   const { serf, name, vote, clock, logger } = node;
   const stopController = new AbortController();
-  // Unknown until the addresses are resolved.
+  // The number of nodes at the `join` addresses, including this node. Unknown until the addresses are resolved.
   let listedCount: number | undefined;
   let endpoints: readonly string[] = [];
   /** The endpoints whose last join attempt succeeded or failed without timing out. */
@@ -60,11 +60,8 @@ export async function runBootstrapElection(node: ExpectingNode): Promise<boolean
         ? undiscoveredEndpoints(node, endpoints).filter((endpoint) => !responsive.has(endpoint))
         : [];
       electedAtMs = isElected ? (electedAtMs ?? clock.monotonicMs()) : undefined;
-      if (
-        electedAtMs !== undefined &&
-        (silentEndpoints.length === 0 || clock.monotonicMs() > electedAtMs + maxSilentMs)
-      )
-        return true;
+      if (isElected && silentEndpoints.length === 0) return true;
+      if (electedAtMs !== undefined && clock.monotonicMs() > electedAtMs + maxSilentMs) return true;
       if (JSON.stringify(vote.announcement) !== before) node.announce();
       if (clock.monotonicMs() < logAtMs) continue;
       logAtMs = clock.monotonicMs() + logAgainMs;

@@ -97,7 +97,7 @@ export class Joiner {
 
   #onFound(address: string, who: 'other' | 'self'): void {
     if (who === 'self') {
-      this.#onFailure(address, `${address}: this is this node's own address`, true);
+      this.#onFailure(address, `${address}: this is this node's own address`, { isSelf: true });
       return;
     }
     this.#faults.delete(address);
@@ -109,7 +109,7 @@ export class Joiner {
     for (const failedAddress of this.#faults.keys()) this.#logUnreachable(failedAddress);
   }
 
-  #onFailure(address: string, fault: string, isSelf = false): void {
+  #onFailure(address: string, fault: string, { isSelf = false } = {}): void {
     this.#logger.debug({ address, fault }, `cannot reach an address in ${settingName('join')}`);
     this.#faults.set(address, { fault, isSelf });
     if (this.#hasResponse) this.#logUnreachable(address);

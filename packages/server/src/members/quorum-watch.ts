@@ -102,8 +102,8 @@ export class QuorumWatch {
       this.#lostSinceMs = this.#lastLogAtMs = this.#fault = undefined;
       return;
     }
-    const obstacle = recover();
-    if (obstacle === undefined) return;
+    const recoveryObstacle = recover();
+    if (recoveryObstacle === undefined) return;
     const nowMs = clock.monotonicMs();
     this.#lostSinceMs ??= nowMs;
     if (nowMs - this.#lostSinceMs < settleMs) return;
@@ -114,7 +114,7 @@ export class QuorumWatch {
       `cluster ${cluster()} cannot elect a leader: ${lost.join(', ')}, ${lost.length} of its ${voters} voters, ` +
       `${verb} restarted without ${pronoun} data, or stopped permanently. If the data still exists, start them ` +
       `with their original ${settingName('data-dir')}. Otherwise, save this node's data before you stop it; ` +
-      `see "Lost quorum" in docs/operations.md. The cluster cannot recover automatically: ${obstacle}`;
+      `see "Lost quorum" in docs/operations.md. The cluster cannot recover automatically: ${recoveryObstacle}`;
     if (this.#lastLogAtMs !== undefined && nowMs - this.#lastLogAtMs < logAgainMs) return;
     this.#lastLogAtMs = nowMs;
     logger.error({ cluster: cluster(), lost }, this.#fault);

@@ -98,7 +98,8 @@ export function planRecovery(view: RecoveryView): RecoveryPlan {
   if (obstacle !== undefined) return { obstacle };
   if (view.isForced) return { lost, keepsData: true };
 
-  // A leave notice counts as a vote for any log that is at least as new, unless a lost member led without a majority.
+  // A member is covered if it is running, or if its leave notice shows that its log was no newer than this node's. Such
+  // a notice counts as a vote, unless a lost member may have led without a majority (`mayHaveLed`).
   const isCovered = (id: NodeId): boolean =>
     isRunning(id) || compareLogs(leaveNotices.get(id) ?? unknownLogEnd, view.own) <= 0;
   // A lost partner may have won the backup's vote and continued alone, which only the backup would show.

@@ -10,7 +10,7 @@ interface Progress {
   sent: Position;
   /** The number of the last batch that it has acknowledged in this term. */
   matchNumber: number;
-  /** The flow control token (see `Append`) of the last frame sent. */
+  /** The token of the last frame sent: a running total of the bytes sent, which the acknowledgment echoes. */
   sentToken: number;
   /** The token of the last acknowledged frame. */
   ackedToken: number;
@@ -115,10 +115,12 @@ export class FanOut {
       this.#send(id, progress, frameBytes);
   }
 
+  /** Sends one frame with about `maxBytes` of batches. With 0, the frame is an empty probe. */
   #send(id: number, progress: Progress, maxBytes: number): void {
     const { term, backlog, send } = this.#options;
     const { floor } = this;
     const slice = backlog.slice(progress.sent, maxBytes);
+    // Add 1, so that even an empty frame gets a new token.
     const token = slice.batches.reduce((sum, batch) => sum + sizeOf(batch), progress.sentToken + 1);
     const lastNumber = backlog.last.number;
     if (!send(id, { type: FrameType.append, term, token, lastNumber, floor, slice })) {

@@ -46,7 +46,8 @@ interface PendingRequest {
   /** Whether a leader may have received it. */
   wasSent: boolean;
   /**
-   * The stream position at which the request was sent. An open connection may be slow, but it never loses a request.
+   * The stream position at which the request was sent, or undefined if it must be sent again. It is not resent merely
+   * for being slow, because an open connection never loses a request.
    */
   sentAt: Position | undefined;
 }
@@ -138,6 +139,7 @@ export class MessageStream implements RespStream {
 
   /** On the leader, adds the messages of the log entry that was just applied. */
   sendCommitted(bodies: readonly Uint8Array[]): void {
+    // Only the last batch completes the entry's messages. The others pass 0, which leaves `coveredIndex` unchanged.
     for (const [at, body] of bodies.entries())
       this.#sequencer?.add(body, at === bodies.length - 1 ? this.#publishingIndex : 0);
     this.#scheduleTick();
@@ -347,7 +349,7 @@ export class MessageStream implements RespStream {
     pending.sentAt = position;
   }
 
-  /** Fails the pending request. If it was sent and is not empty, its outcome is unknown. */
+  /** Fails the pending request with `outcome`, or with `unknown` if a leader may have received its messages. */
   #failPending(outcome: 'retry' | 'unsent'): void {
     const pending = this.#pending;
     this.#pending = undefined;

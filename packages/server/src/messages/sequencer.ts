@@ -11,6 +11,10 @@ const maxCollectingTicks = 20;
 /** A sole voter waits less, because it has usually just given up on its partner. */
 const maxSoleVoterTicks = 5;
 const noBytes = new Uint8Array();
+/** The `coveredIndex` argument for a batch that completes no log entry's messages. */
+const noLogIndex = 0;
+/** The `origin` of a batch that no node has requested. */
+const leaderOrigin = 0;
 
 /** The other members, as far as the stream is concerned. */
 export interface StreamMembers {
@@ -99,11 +103,15 @@ export class Sequencer {
       return state.fanOut.probe();
     }
     state.ticks++;
+    // While collecting, this repeats the requests for missing reports, and opens the stream on timeout.
     this.membersChanged();
     return true;
   }
 
-  /** Updates the followers. `connectedId` is a node that has just connected. */
+  /**
+   * Updates the followers, or requests their backlogs while collecting. `connectedId` is a node that has just
+   * connected.
+   */
   membersChanged(connectedId?: number): void {
     const state = this.#state;
     const { members, send } = this.#host;
@@ -121,7 +129,7 @@ export class Sequencer {
     for (const id of state.lastRequests.keys()) if (!followers.includes(id)) state.lastRequests.delete(id);
     state.fanOut.setFollowers(followers);
     if (connectedId !== undefined) state.fanOut.onReconnect(connectedId);
-    this.add(noBytes, 0);
+    this.#addEmptyBatch();
     state.fanOut.probe();
   }
 
@@ -147,7 +155,7 @@ export class Sequencer {
         : backlog.canResumeFrom(position) && !backlog.slice(position).batches.some(coversRequest);
     if (!isNew) return;
     state.lastRequests.set(from, { origin, request });
-    this.#append(state, { position: this.#nextPosition(0), origin, request, counts: count(body), body });
+    this.#append(state, { position: this.#nextPosition(noLogIndex), origin, request, counts: count(body), body });
   }
 
   handleAck(from: number, ack: Ack): void {
@@ -160,7 +168,13 @@ export class Sequencer {
     const state = this.#state;
     if (state.kind === 'collecting') state.waiting.push({ body, coveredIndex });
     else
-      this.#append(state, { position: this.#nextPosition(coveredIndex), origin: 0, request: 0, counts: noBytes, body });
+      this.#append(state, {
+        position: this.#nextPosition(coveredIndex),
+        origin: leaderOrigin,
+        request: 0,
+        counts: noBytes,
+        body,
+      });
   }
 
   /**
@@ -170,7 +184,7 @@ export class Sequencer {
     const { backlog, publishingIndex, adopt } = this.#host;
     if (!this.hasOpened || this.#isRetired || backlog.last.coveredIndex >= publishingIndex()) return;
     adopt(this.#newStream(publishingIndex()));
-    this.add(noBytes, 0);
+    this.#addEmptyBatch();
   }
 
   /** Opens the stream once the reports prove that nothing was lost. If they cannot, starts a new stream instead. */
@@ -196,12 +210,17 @@ export class Sequencer {
     const fanOut = new FanOut({ term, backlog, windowBytes: backlogBytes, send });
     this.#state = { kind: 'open', fanOut, lastRequests: new Map() };
     fanOut.setFollowers(followers);
-    this.add(noBytes, 0);
+    this.#addEmptyBatch();
     for (const { body, coveredIndex } of waiting) this.add(body, coveredIndex);
     onOpen();
   }
 
-  /** Starts a new stream at a position that no node has, so that every node detects a gap. */
+  /** Adds a batch without messages, so that every follower is sent a frame and checks its position. */
+  #addEmptyBatch(): void {
+    this.add(noBytes, noLogIndex);
+  }
+
+  /** Returns a slice that starts a new stream at a position that no node has, so that every node detects a gap. */
   #newStream(coveredIndex: number): Slice {
     return { after: this.#host.backlog.delivered, start: this.#nextPosition(coveredIndex), batches: [] };
   }
@@ -214,7 +233,7 @@ export class Sequencer {
   #append(state: Open, batch: Batch): void {
     this.#host.backlog.append(batch);
     // A script's client does not wait for delivery, so the messages must be sent before that client's next write.
-    if (batch.origin === 0) return this.#flush(state);
+    if (batch.origin === leaderOrigin) return this.#flush(state);
     // Requests from the same event loop turn share one frame and one acknowledgment.
     if (!this.#isFlushDue) setImmediate(() => this.#flush(state));
     this.#isFlushDue = true;

@@ -135,7 +135,7 @@ export class ServerNode {
           context.backup?.onWritesLost?.();
         },
       },
-      isReady: () => this.#isReady(),
+      isReady: () => this.#pollReadiness(),
       onAvailability: (availability) => this.#onAvailability(availability),
       restart: owner.restart,
       onRestart: (restart) => {
@@ -152,7 +152,7 @@ export class ServerNode {
   #createDiagnostics(context: ServerContext): NodeDiagnostics {
     const { localNode, group, backup } = this.member;
     return new NodeDiagnostics(this.#nodeContext, context, {
-      isReady: () => this.#canServe() && this.#isReady(),
+      isReady: () => this.#canServe() && this.#pollReadiness(),
       servers: () => group.requests.servers(),
       cluster: () => localNode.log?.cluster,
       report: () => ({ ...reportOf(group, localNode), backup: backup?.stats() }),
@@ -272,8 +272,11 @@ export class ServerNode {
     return this.member.group.hasLeader && this.member.isAvailable && this.#stuckReason() === undefined;
   }
 
-  /** Clients held during a failover are released when this returns true, so it must check every readiness condition. */
-  #isReady(): boolean {
+  /**
+   * Returns whether the node has caught up and checked its options, and starts that check if necessary. Clients held
+   * during a failover are released when this returns true.
+   */
+  #pollReadiness(): boolean {
     const { capacity } = this.member;
     if (!capacity.hasCheckedOptions) capacity.poll();
     return this.#isCaughtUp() && (capacity.hasCheckedOptions || !this.#nodeContext.settings.followsOptions);

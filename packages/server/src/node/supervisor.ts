@@ -72,12 +72,13 @@ export class Supervisor {
     this.#cancelKillTimer?.();
     this.#cancelKillTimer = this.#nodeContext.clock.after(killWindowMs, () => {
       this.#cancelKillTimer = undefined;
-      this.#announceTermination();
+      this.#announceKillExpectation();
     });
-    this.#announceTermination();
+    this.#announceKillExpectation();
   }
 
-  #announceTermination(): void {
+  /** Tells the other nodes whether `expectKill` is currently in effect. */
+  #announceKillExpectation(): void {
     const isTerminating = this.#cancelKillTimer !== undefined;
     this.#node.member.localNode.announce({ declinesVote: isTerminating, isTerminating });
   }
@@ -117,7 +118,7 @@ export class Supervisor {
       const release = this.#platform.keepAlive();
       this.#trackStartup(this.#replaceNode(next))
         .finally(release)
-        .then(() => this.#reportResumed(this.#node, next))
+        .then(() => this.#finishReplacement(this.#node, next))
         .catch((error: Error) => this.#isStopping || onFatal(error));
     };
     return new ServerNode(nodeContext, this.#context, {
@@ -146,13 +147,13 @@ export class Supervisor {
     if (this.#isStopping) return;
     this.#node = this.#newNode({ ...this.#nodeContext, settings: nextSettings }, restart);
     this.#node.member.backup?.uploadUrgentlyUntil(this.#urgentUploadsUntilMs);
-    this.#announceTermination();
+    this.#announceKillExpectation();
     await this.#node.lifecycle.start();
     this.#reportingNode = this.#node;
   }
 
   /** Frees the old node's memory, and reports that service has resumed once the replacement is ready. */
-  async #reportResumed({ diagnostics, lifecycle, member }: ServerNode, restart: Restart): Promise<void> {
+  async #finishReplacement({ diagnostics, lifecycle, member }: ServerNode, restart: Restart): Promise<void> {
     const { clock, logger } = this.#nodeContext;
     // The old store is off-heap, so V8 would not collect it before the new store grows.
     this.#platform.freeUnused();

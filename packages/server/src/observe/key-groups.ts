@@ -52,32 +52,33 @@ export async function groupKeys(getStore: () => GroupedStore, maxKeys: number = 
   const { entries, liveBytes } = getStore().stats();
   const tallies = new Map<string, Tally>();
   // Extrapolating a single key above this size would account for more than 1% of the memory.
-  const largeBytes = (liveBytes * Math.min(1, maxKeys / entries)) / 100;
+  const maxTypicalKeyBytes = (liveBytes * Math.min(1, maxKeys / entries)) / 100;
   let sampledKeys = 0;
-  let foundBytes = 0;
+  let largeKeyBytes = 0;
   let typicalBytes = 0;
   let cursor = 0;
-  const readPage = async (isSampling: boolean): Promise<void> => {
+  const tallyNextPage = async (keysToCount: 'all' | 'large'): Promise<void> => {
+    const isSampling = keysToCount === 'all';
     const store = getStore();
     const page = store.scanFrom(cursor, pageKeys);
     for (const { key } of page.entries) {
       const bytes = store.sizeOf(key);
-      const isLarge = bytes > largeBytes;
+      const isLarge = bytes > maxTypicalKeyBytes;
       if (isLibrariesKey(key) || !(isSampling || isLarge)) continue;
       tallyKey(tallies, key, bytes, isLarge);
-      if (isLarge) foundBytes += bytes;
+      if (isLarge) largeKeyBytes += bytes;
       else typicalBytes += bytes;
       if (isSampling) sampledKeys++;
     }
     cursor = page.next;
     await turn();
   };
-  do await readPage(true);
+  do await tallyNextPage('all');
   while (cursor !== 0 && sampledKeys < maxKeys);
 
   const isSample = cursor !== 0;
   const keys = isSample ? entries : sampledKeys;
-  const missedBytes = (): number => Math.round(liveBytes - foundBytes - (typicalBytes * keys) / sampledKeys);
+  const missedBytes = (): number => Math.round(liveBytes - largeKeyBytes - (typicalBytes * keys) / sampledKeys);
   // Search for large keys if the sample fails to explain more than 5% of the memory.
   const isUnexplained = (): boolean => isSample && missedBytes() > liveBytes / 20;
   for (
@@ -85,7 +86,7 @@ export async function groupKeys(getStore: () => GroupedStore, maxKeys: number = 
     cursor !== 0 && searchedKeys < maxSearchedKeys && isUnexplained();
     searchedKeys += pageKeys
   )
-    await readPage(false);
+    await tallyNextPage('large');
   const groups = largestGroups([...tallies.values()], keys / sampledKeys, keys, liveBytes);
   const unexplainedBytes = isUnexplained() ? missedBytes() : 0;
   return { groups, isSample, sampledKeys, keys, bytes: liveBytes, unexplainedBytes };

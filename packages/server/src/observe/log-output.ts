@@ -82,6 +82,7 @@ export class LogOutput {
   flushSync(): void {
     const untilMs = this.#options.clock.monotonicMs() + (this.#hasGivenUp ? 0 : flushTimeoutMs);
     if (this.#bytesInThread > 0) {
+      // The other thread's callback cannot run before the exit, so wait briefly and assume that its write succeeded.
       this.#options.sleep(threadWriteMs);
       this.#consume(this.#bytesInThread);
       this.#bytesInThread = 0;
@@ -98,9 +99,9 @@ export class LogOutput {
     }
   }
 
+  /** Writes one chunk. The next follows in a later event loop turn, so that other tasks can run. */
   #writeNext(): void {
     this.#isBusy = false;
-    // Write only once per event loop turn, so that other tasks can run.
     if (this.#queuedLines.length === 0) return;
     this.#isBusy = true;
     const next = this.#nextChunk();

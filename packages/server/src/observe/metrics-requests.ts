@@ -72,7 +72,7 @@ export class RequestMetrics {
   readonly #debug: Logger | undefined;
   readonly #redisEffects = new Map<string, 'read' | 'write'>();
   /** Cleared after the first warning about a large value, so that it is logged only once. */
-  #logger: Logger | undefined;
+  #largeValueLogger: Logger | undefined;
   #lastId = 0;
   /** Key access counts. This class counts HTTP and gRPC keys; the Redis package counts the keys of its commands. */
   readonly frequencies: KeyFrequencies;
@@ -99,7 +99,7 @@ export class RequestMetrics {
     this.slow = slow;
     this.frequencies = parts.frequencies ?? new KeyFrequencies();
     this.#tracing = parts.tracing;
-    this.#logger = parts.logger;
+    this.#largeValueLogger = parts.logger;
     this.#debug = parts.debug;
   }
 
@@ -199,12 +199,12 @@ export class RequestMetrics {
 
   /** Logs the error once if it concerns the value size limit. */
   noteError(protocol: string, message: string): void {
-    if (this.#logger && isAboutValueLimit(message)) this.noteLargeValue(protocol, message);
+    if (this.#largeValueLogger && isAboutValueLimit(message)) this.noteLargeValue(protocol, message);
   }
 
   /** Logs the first rejection of an oversized value, because caching libraries often ignore write errors. */
   noteLargeValue(protocol: string, message: string): void {
-    this.#logger?.warn(
+    this.#largeValueLogger?.warn(
       { protocol, error: message.slice(0, 200) },
       `rejected a value above ${settingAdvice('max-value-bytes', (name) => name, 'the value size limit')} or the memory limit, ` +
         'and the client may not report the error; ' +
@@ -215,7 +215,7 @@ export class RequestMetrics {
         ) +
         '. Further occurrences are not logged',
     );
-    this.#logger = undefined;
+    this.#largeValueLogger = undefined;
   }
 
   /** Returns all counts and resets them. */

@@ -48,7 +48,7 @@ interface DialState {
   retryMs: number;
   notBeforeMs: number;
   /** When the direct address may be tried again. */
-  directAtMs: number;
+  directNotBeforeMs: number;
   lastFailure: string;
 }
 
@@ -73,27 +73,27 @@ export class Dials {
 
   /** Dials a peer at its direct address if it has one, and falls back to its RPC address. */
   dial(id: NodeId): void {
-    const dial = this.#stateIfDue(id);
+    const dial = this.#ensureStateIfDue(id);
     if (dial) this.#begin(id, dial, () => this.#connect(id, dial));
   }
 
   /** Dials the RPC address, to verify that the peer is reachable there. */
   dialRpc(id: NodeId): void {
-    const dial = this.#stateIfDue(id);
+    const dial = this.#ensureStateIfDue(id);
     if (dial) this.#begin(id, dial, () => this.#connectRpc(id));
   }
 
   /** Tries to open a direct connection to a peer that is currently connected only through I/O threads. */
   dialDirect(id: NodeId): void {
-    const dial = this.#stateIfDue(id);
+    const dial = this.#ensureStateIfDue(id);
     const nowMs = this.#options.clock.monotonicMs();
-    if (!dial || nowMs < dial.directAtMs) return;
-    dial.directAtMs = nowMs + directRetryMs;
+    if (!dial || nowMs < dial.directNotBeforeMs) return;
+    dial.directNotBeforeMs = nowMs + directRetryMs;
     const directAddress = this.#options.directAddressOf?.(id);
     this.#begin(id, dial, () => (directAddress ? this.#connectDirect(id, directAddress) : this.#connectRpc(id)));
   }
 
-  /** Opens a connection for `BusyLinks`. Undefined if that fails. */
+  /** Opens the extra connection on which a leader announces that it is busy (`BusyLinks`). Undefined on failure. */
   async dialBusyLink(id: NodeId, address: Address): Promise<DialResult | undefined> {
     const { identity, security, logger } = this.#options;
     const protocols = { min: busyProtocol, max: busyProtocol };
@@ -109,11 +109,17 @@ export class Dials {
     this.#stopping.abort();
   }
 
-  /** Returns a peer's dial state, or undefined if it must not be dialed now. */
-  #stateIfDue(id: NodeId): DialState | undefined {
+  /** Returns a peer's dial state, creating it if necessary. Returns undefined if the peer must not be dialed now. */
+  #ensureStateIfDue(id: NodeId): DialState | undefined {
     const { clock, addressOf } = this.#options;
     if (this.#dials.size > maxDials) this.#pruneDials();
-    const initialState = { isPending: false, retryMs: firstRetryMs, notBeforeMs: 0, directAtMs: 0, lastFailure: '' };
+    const initialState = {
+      isPending: false,
+      retryMs: firstRetryMs,
+      notBeforeMs: 0,
+      directNotBeforeMs: 0,
+      lastFailure: '',
+    };
     const dial = this.#dials.get(id) ?? initialState;
     this.#dials.set(id, dial);
     const mayDial = !this.#stopping.signal.aborted && !dial.isPending && clock.monotonicMs() >= dial.notBeforeMs;
@@ -149,14 +155,14 @@ export class Dials {
 
   async #connect(id: NodeId, dial: DialState): Promise<OpenDial> {
     const { clock, directAddressOf, logger } = this.#options;
-    const directAddress = clock.monotonicMs() < dial.directAtMs ? undefined : directAddressOf?.(id);
+    const directAddress = clock.monotonicMs() < dial.directNotBeforeMs ? undefined : directAddressOf?.(id);
     if (!directAddress) return this.#connectRpc(id);
     try {
       return await this.#connectDirect(id, directAddress);
     } catch (error) {
       if (error instanceof PeerRefusal || this.#stopping.signal.aborted) throw error;
       const connection = await this.#connectRpc(id);
-      dial.directAtMs = clock.monotonicMs() + directRetryMs;
+      dial.directNotBeforeMs = clock.monotonicMs() + directRetryMs;
       const address = formatAddress(directAddress.host, directAddress.port);
       logger.info(
         { peer: id, address, fault: (error as Error).message },

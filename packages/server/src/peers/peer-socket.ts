@@ -155,6 +155,7 @@ function withProbableCause(error: NodeJS.ErrnoException, isSecure: boolean): Err
   return error;
 }
 
+/** Runs the dialing side of the handshake. `to` is the Raft ID that the peer must have. */
 async function performHandshake(
   socket: Socket,
   to: number,
@@ -176,7 +177,7 @@ async function performHandshake(
     time: self.time,
   });
   socket.write(hello);
-  const body = await readHandshake(socket, 0);
+  const body = await readHandshake(socket);
   const { answer: response, fields, proof, gossip, time } = decodeHelloResponse(body);
   if (isTooOld(response.feature, self.level)) throw new Error(tooOldMessage('that node', response.feature));
   if (response.status !== HelloStatus.ok) throw new PeerRefusal(response, gossip);
@@ -189,7 +190,7 @@ async function performHandshake(
     const exchange = { dialNonce: nonce, answerNonce: response.nonce, transcript: concatBytes([helloBytes, body]) };
     const demandsToken = response.nonce.length > 0;
     const isProven =
-      demandsToken && (await proveToken(socket, tokenKeys ?? [], exchange, (from) => readHandshake(from, 0)));
+      demandsToken && (await proveToken(socket, tokenKeys ?? [], exchange, (from) => readHandshake(from)));
     const refusal = isProven || !tokenKeys ? undefined : security.refusalOf?.(security.nameOf?.(to));
     if (refusal !== undefined) throw new Error(`not accepted: ${refusal}`);
     return { socket, time, feature, isProven };
@@ -201,7 +202,10 @@ async function performHandshake(
   return { ...(await encrypt(socket, 'server', response.protocol, nonces, security)), time, feature, isProven: true };
 }
 
-/** Upgrades an authenticated connection to TLS, unless it is already encrypted or is a `BusyLinks` connection. */
+/**
+ * Upgrades an authenticated connection to TLS, unless it is already encrypted or is a `BusyLinks` connection. `role` is
+ * the TLS role: the node that dialed acts as the TLS server.
+ */
 async function encrypt(
   socket: Socket,
   role: 'client' | 'server',
@@ -214,7 +218,7 @@ async function encrypt(
   // All nodes have the same certificate. Without this check, a relay could join the TLS sessions of two handshakes.
   const binding = concatBytes([nonces.dialNonce, nonces.answerNonce]);
   tlsSocket.write(withLength(binding));
-  if (!equalBytes(await readHandshake(tlsSocket, 0), binding))
+  if (!equalBytes(await readHandshake(tlsSocket), binding))
     throw new Error(
       'the TLS session belongs to another handshake; something between the nodes is altering their traffic',
     );
@@ -291,7 +295,7 @@ async function respondWithoutKeys(
     socket,
     tokenKeys!,
     exchange,
-    (from) => readHandshake(from, 0),
+    (from) => readHandshake(from),
     () => security.refusalOf?.(security.nameOf?.(hello.from)),
   );
 }
@@ -309,16 +313,17 @@ async function verifyPeerKey(
   const ownProof = prove(keys[0]!, 'answer', hello.nonce, response.nonce, concatBytes([helloBytes, fields]));
   const responseBytes = encodeHelloResponse(fields, ownProof, undefined, time);
   socket.write(responseBytes);
-  const peerProof = await readHandshake(socket, 0);
+  const peerProof = await readHandshake(socket);
   const transcript = concatBytes([helloBytes, responseBytes.subarray(lengthPrefixBytes)]);
   if (!verifyProof(peerProof, keys, 'dial', hello.nonce, response.nonce, transcript))
     throw new Error(`${hello.name} does not have this node's Serf key`);
 }
 
 /**
- * Reads the other side's part of the handshake. The bytes after it are put back into the socket, which stays paused.
+ * Reads one handshake message, after skipping `prefaceBytes`. The bytes after it are put back into the socket, which
+ * stays paused.
  */
-function readHandshake(socket: Socket, prefaceBytes: number): Promise<Uint8Array> {
+function readHandshake(socket: Socket, prefaceBytes = 0): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     let buffered = Buffer.alloc(0);
     const done = (settle: () => void): void => {

@@ -94,6 +94,7 @@ export class Peers implements Transport, FrameSender {
   /** Each peer's information from its latest handshake, most recent last. */
   readonly #lastHandshakes = new Map<NodeId, PeerInfo>();
   readonly #dials: Dials;
+  /** Extra connections on which a leader announces that it is busy, so that its followers start no election. */
   readonly #busyLinks: BusyLinks;
   readonly #stopping = new AbortController();
   readonly #refusals: RepeatFilter;
@@ -290,6 +291,7 @@ export class Peers implements Transport, FrameSender {
       },
       { clock: this.#options.clock, maxOutboundBytes: 64 * 1_048_576, ...this.#options.connection },
     );
+    // Reinsert the entry, so that the map stays ordered by age.
     this.#lastHandshakes.delete(id);
     this.#lastHandshakes.set(id, peerInfo);
     if (this.#lastHandshakes.size > maxRememberedHandshakes)

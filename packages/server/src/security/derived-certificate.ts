@@ -61,6 +61,7 @@ export function deriveRoot(
   permittedNames?: readonly string[],
 ): string {
   const root = deriveIdentity(secret, `dcache ${purpose} root`);
+  // Key usage bit 5, followed by two unused bits (RFC 5280, 4.2.1.3).
   const keyCertSign = der.bitString(Buffer.of(0x04), 2);
   const extensions = [
     criticalExtension(oid.basicConstraints, der.sequence(der.booleanTrue, der.integer(0))),
@@ -82,7 +83,10 @@ function nameConstraints(names: readonly string[]): Buffer {
     .map((name) => `.${name}`)
     .filter((suffix) => !hosts.some((name) => name.endsWith(suffix)));
   const subtrees = (tag: number, list: readonly string[]): Buffer[] =>
-    list.length === 0 ? [] : [der.constructed(tag, ...list.map((name) => der.sequence(generalName(name, true))))];
+    list.length === 0
+      ? []
+      : [der.constructed(tag, ...list.map((name) => der.sequence(generalName(name, { isConstraint: true }))))];
+  // Tag 0 is `permittedSubtrees`, and tag 1 is `excludedSubtrees`.
   return der.sequence(...subtrees(0, names), ...subtrees(1, excluded));
 }
 
@@ -94,12 +98,13 @@ export function deriveCertificate(
 ): DerivedCertificate {
   const root = deriveIdentity(secret, `dcache ${purpose} root`);
   const leaf = deriveIdentity(secret, `dcache ${purpose} leaf`);
+  // Key usage bit 0, followed by seven unused bits.
   const digitalSignature = der.bitString(Buffer.of(0x80), 7);
   const cert = issue(leaf, root, [
     criticalExtension(oid.basicConstraints, der.sequence()),
     criticalExtension(oid.keyUsage, digitalSignature),
     extension(oid.extendedKeyUsage, der.sequence(der.objectId(oid.serverAuth), der.objectId(oid.clientAuth))),
-    extension(oid.subjectAltName, der.sequence(...names.map((name) => generalName(name, false)))),
+    extension(oid.subjectAltName, der.sequence(...names.map((name) => generalName(name, { isConstraint: false })))),
   ]);
   return { key: leaf.privateKeyPem, cert };
 }
@@ -164,7 +169,7 @@ function criticalExtension(id: string, value: Buffer): Buffer {
  * Encodes a host name or IP address. In a name constraint, an address has a network mask, and a host name includes its
  * subdomains.
  */
-function generalName(name: string, isConstraint: boolean): Buffer {
+function generalName(name: string, { isConstraint }: { isConstraint: boolean }): Buffer {
   if (isIP(name) === 0)
     return der.primitive(NameTag.dnsName, Buffer.from(isConstraint ? name.replace(/^\*\./, '') : name));
   const address = addressBytes(name);
@@ -176,7 +181,8 @@ function generalName(name: string, isConstraint: boolean): Buffer {
 
 function addressBytes(address: string): Buffer {
   if (isIP(address) === 4) return Buffer.from(address.split('.').map(Number));
-  // The URL parser turns an embedded IPv4 address into groups.
+  // Pad each group to four digits, and fill `::` with zeros. The URL parser first turns an embedded IPv4 address into
+  // groups.
   const [head = '', tail = ''] = new URL(`http://[${address}]`).hostname
     .slice(1, -1)
     .split('::')

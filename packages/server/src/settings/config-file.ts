@@ -248,6 +248,7 @@ function validateIni(text: string, parsed: Record<string, unknown>): Record<stri
     if (name !== undefined) isInDcacheSection = name === 'dcache';
     return isInDcacheSection && name === undefined ? line : '';
   });
+  // A valid line is empty, a comment, or `key=value`.
   checkLines(lines, /^\s*(?:[;#].*|([^\s=[\]][^=[\]]*)=.*)?$/, 'key=value or [dcache]');
   return parsed;
 }
@@ -262,6 +263,7 @@ function validateDotenv({ variables: parsed, lines }: Dotenv): Record<string, st
   const hasForeignVariables = isSharedDotenv(Object.keys(parsed)) && Object.keys(parsed).some(hasPrefix);
   checkLines(
     lines.map(({ text, hasPrefix }) => (hasForeignVariables && !hasPrefix ? '' : text)),
+    // A valid line is empty, a comment, or `key=value` or `key: value` with an optional `export`.
     /^\s*(?:#.*|(?:export\s+)?([\w.-]+)\s*[=:].*)?$/,
     'key=value',
   );

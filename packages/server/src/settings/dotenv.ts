@@ -113,14 +113,15 @@ function ignoredSettingWarnings(
   variables: Dotenv['variables'],
   isSetting: (name: string) => boolean,
 ): string[] {
-  const isRead = name !== undefined && Object.hasOwn(variables, name);
+  const isAssigned = name !== undefined && Object.hasOwn(variables, name);
   return texts.flatMap((text, at) => {
-    const code = (isRead && at === 0 ? text.replace(assignment, '') : text).replace(/(^|\s)#.*/, '');
-    const prefixedName = (isRead ? mentionInValue : mention).exec(code)?.[0];
-    const leadingName = (isRead && at === 0) || isHeading ? undefined : /^\s*([\w.-]+)\s*[=:]/.exec(code)?.[1];
+    // Search the line without the statement's own `NAME=` and without any comment.
+    const code = (isAssigned && at === 0 ? text.replace(assignment, '') : text).replace(/(^|\s)#.*/, '');
+    const prefixedName = (isAssigned ? mentionInValue : mention).exec(code)?.[0];
+    const leadingName = (isAssigned && at === 0) || isHeading ? undefined : /^\s*([\w.-]+)\s*[=:]/.exec(code)?.[1];
     const setting = prefixedName ?? (leadingName && isSetting(leadingName) ? leadingName : undefined);
     if (setting === undefined) return [];
-    const remedy = isRead
+    const remedy = isAssigned
       ? `because it is part of the value that begins on line ${line}; check the quotes, and put it on its own line`
       : `because the line is not an assignment; write ${setting}=value`;
     return `line ${line + at}: ${setting} may have no effect, ${remedy}`;

@@ -65,6 +65,7 @@ export function expandPlaceholders(
     const replace = (text: string): string => (setting.isSecret ? expandSecret : expandText)(text, expansion);
     return { ...value, written: typeof rawValue === 'string' ? replace(rawValue) : rawValue.map(replace) };
   };
+  // Detection needs some settings, so expand those provisionally and discard their warnings.
   const deployment = detectDeployment((name) => {
     const value = effective.findLast((value) => variableOf(value) === variableName(name));
     return String((value && expand(value, { age: 'unknown' }, []).written) ?? '');
@@ -99,13 +100,13 @@ function expandText(rawValue: string, expansion: Expansion): string {
   const isLocation = isPath || placeholder === 'url';
   const isQuoted = variables.quoted?.has(variable) === true;
   const withHome = (path: string): string => (isPath ? path.replace(/^~(?=$|[/\\])/, () => homedir()) : path);
-  const { text, former, missing } = expandBothWays(rawValue, expansion, isQuoted);
+  const { text, legacyText, missing } = expandBothWays(rawValue, expansion, { needsBraces: isQuoted });
   const result = withHome(text);
   const fault = missing[0]
     ? `the variable ${missing[0].name} is not set`
     : text.includes('${') && expansionAdvice(value);
 
-  const valueInUse = [rawValue, withHome(former)].find((candidate) =>
+  const valueInUse = [rawValue, withHome(legacyText)].find((candidate) =>
     isLocation ? exists(candidate) : variable === 'DCACHE_ID' && candidate === deployment.nodeName,
   );
   if (valueInUse !== undefined && (valueInUse !== result || fault)) {
@@ -131,18 +132,19 @@ function expandText(rawValue: string, expansion: Expansion): string {
  */
 function expandSecret(rawValue: string, expansion: Expansion): string {
   const { value, variable, variables, deployment, warn, createError } = expansion;
-  const { text, former, missing } = expandBothWays(rawValue, expansion, true);
+  const { text, legacyText, missing } = expandBothWays(rawValue, expansion, { needsBraces: true });
   const isFromFile = value.source === 'file';
   // Reject a secret that consists only of unexpanded placeholders.
   if (isFromFile && /^(\$\{\w+\})+$/.test(text)) throw createError(unsetVariableMessage);
+  // Whether version 0.7.0 could have used the text as a password: long enough, no spaces, and not a lone placeholder.
   const mayBeInUse =
-    passwords.includes(variable) && former.length >= minPasswordLength && !/\s|^\$\{\w+\}$/.test(former);
+    passwords.includes(variable) && legacyText.length >= minPasswordLength && !/\s|^\$\{\w+\}$/.test(legacyText);
   const isLegacyDeployment = mayBeInUse && deployment.age === 'earlier';
-  if (isLegacyDeployment && former !== text) {
+  if (isLegacyDeployment && legacyText !== text) {
     warn(
       `has a placeholder that is used literally, as in the version that created the data directory, so it may be easy to guess; rotate it to a plain \${NAME}`,
     );
-    return former;
+    return legacyText;
   }
   if (text.includes('${')) {
     const fault = missing.length > 0 ? 'a variable in it is not set' : expansionAdvice(value);
@@ -150,34 +152,38 @@ function expandSecret(rawValue: string, expansion: Expansion): string {
     if (isRequired || (deployment.age === 'new' && placeholderInSecret.test(text)))
       throw createError(`has a placeholder that cannot be expanded: ${fault}`);
     warn(`is used literally: ${fault}`);
-    return former;
+    return legacyText;
   }
-  if (mayBeInUse && former !== text && deployment.age === 'unknown') {
+  if (mayBeInUse && legacyText !== text && deployment.age === 'unknown') {
     const ambiguity = `has a placeholder that version 0.7.0 took literally; to join such instances, set ${variable} to that text in the environment. Otherwise write a plain \${NAME}`;
     if (deployment.dependsOnPeers && variable === 'DCACHE_SECRET') throw createError(ambiguity);
     warn(ambiguity);
   }
-  if (isFromFile && /\$[$a-z_]/i.test(rawValue) && text === former && !variables.quoted?.has(variable))
+  if (isFromFile && /\$[$a-z_]/i.test(rawValue) && text === legacyText && !variables.quoted?.has(variable))
     warn(`treats $ without braces literally, unlike in Compose; write a variable as \${NAME}`);
   return text;
 }
 
 const unsetVariableMessage = `refers to a variable without a value; set the variable, or write \${NAME:-} if the setting may be empty`;
 
-/** Expands a value twice: by the current rules (`text`), and by the rules of version 0.7.0 (`former`). */
+/**
+ * Expands a value twice: by the current rules (`text`), and by the rules of version 0.7.0 (`legacyText`). `missing`
+ * lists the unset variables. With `needsBraces`, a `$NAME` inside a longer value stays literal.
+ */
 function expandBothWays(
   rawValue: string,
   { value, variable, variables, createError }: Expansion,
-  needsBraces: boolean,
+  { needsBraces }: { needsBraces: boolean },
 ) {
-  if (value.source !== 'file') return { text: rawValue, former: rawValue, missing: [] };
+  if (value.source !== 'file') return { text: rawValue, legacyText: rawValue, missing: [] };
   // A value that consists only of `$NAME` is not a random secret, so treat it as a required variable.
   const template = variables.quoted?.has(variable) ? rawValue : rawValue.replace(/^\$([A-Z_][A-Z\d_]*)$/, '$${$1?}');
+  // Exclude the setting's own entry in the file, so that it cannot refer to itself.
   const { [variable]: _, ...file } = variables.file ?? {};
   const { text, missing } = interpolate(needsBraces ? template : rawValue, { ...variables, file }, needsBraces);
   // Reject a value that consists only of variables, all of which are empty.
   if (text.trim() === '' && /^(\$\{\w+\??\}|\$\w+)+$/.test(rawValue)) throw createError(unsetVariableMessage);
-  return { text, missing, former: interpolateLegacy(rawValue, variables, value.setting.isSecret === true) };
+  return { text, missing, legacyText: interpolateLegacy(rawValue, variables, value.setting.isSecret === true) };
 }
 
 function expansionAdvice({ source }: EffectiveSetting): string {

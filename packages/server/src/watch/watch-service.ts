@@ -136,7 +136,7 @@ export class OpenWatch {
   readonly #onClose: () => void;
   #error: DcacheError | undefined;
   #isClosed = false;
-  #isReady = true;
+  #isUpdateDue = true;
   #wake: (() => void) | undefined;
   #abortSend: (() => void) | undefined;
 
@@ -154,14 +154,14 @@ export class OpenWatch {
     let hasMore = false;
     while (!this.#isClosed) {
       if (this.#error) throw this.#error;
-      if (!hasMore && !this.#isReady) {
+      if (!hasMore && !this.#isUpdateDue) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
         continue;
       }
       const batch = this.#watch.take();
-      this.#isReady = false;
+      this.#isUpdateDue = false;
       hasMore = batch.hasMore;
       // While skipping changes to other keys, send nothing. Report the position once that is done.
       if (!hasMore || batch.changes.length > 0) await this.#awaitSent(send(this.#toUpdate(batch)));
@@ -172,7 +172,7 @@ export class OpenWatch {
 
   /** Wakes `run`, because there may be changes or it is time to report the position. */
   wake(): void {
-    this.#isReady = true;
+    this.#isUpdateDue = true;
     this.#wake?.();
     this.#wake = undefined;
   }

@@ -75,7 +75,7 @@ export class FailoverController {
     this.#probe = new LivenessProbe(context);
     this.#state = options.restart?.state ?? { name: 'reading' };
     this.#isNewProcess = options.restart?.isNewProcess ?? !context.hooks.hasServed;
-    context.changes.listen(() => this.#updateDiscovery());
+    context.changes.listen(() => this.#recordProgressAndDiscover());
   }
 
   get state(): FailoverState {
@@ -124,7 +124,7 @@ export class FailoverController {
     };
   }
 
-  /** Starts polling the chain. Call this after its first read. */
+  /** Starts polling the backup's chain of records. Call this after the chain has been read once. */
   open(): void {
     const { localNode, node, chain, hosts, tasks } = this.#context;
     if (chain.head && chain.head.cluster === node.cluster()) hosts.isNetworkProven ||= hasNetwork(chain.head);
@@ -142,7 +142,7 @@ export class FailoverController {
     const hasJoinedOrStopped = (): boolean => tasks.signal.aborted || node.cluster() !== undefined;
     const currentVerdict = (): Verdict | undefined =>
       this.#isStopping || localNode.isJoining ? undefined : this.#verdictOf(localNode.action());
-    this.#updateDiscovery();
+    this.#recordProgressAndDiscover();
     while (!hasJoinedOrStopped() && !currentVerdict())
       await changes.until(() => hasJoinedOrStopped() || currentVerdict() !== undefined);
     this.#enterState(hasJoinedOrStopped() ? joinWriter(this.#state) : beginClaim(this.#state, currentVerdict()));
@@ -167,7 +167,7 @@ export class FailoverController {
         tasks.recordResult('restore', error);
         await pause(clock, timing.takeoverMs, tasks.signal);
       }
-      this.#restart({ name: 'standby', verdict: undefined }, true);
+      this.#restart({ name: 'standby', verdict: undefined }, { isSaved: true });
       throw error;
     }
   }
@@ -230,7 +230,7 @@ export class FailoverController {
   }
 
   /** Records whether this process has served or joined a cluster, and updates the addresses that discovery contacts. */
-  #updateDiscovery(): void {
+  #recordProgressAndDiscover(): void {
     const { group, localNode, chain } = this.#context;
     const hasLeader = isMemberWithLeader(this.#state) && group.hasLeader;
     if (hasLeader && group.requests.state === 'open') this.#isNewProcess = false;
@@ -315,6 +315,7 @@ export class FailoverController {
     await this.#probe.end();
   }
 
+  /** Tests whether the writer is alive, by storing a probe in the object store and watching for its heartbeats. */
   async #probeWriter(): Promise<void> {
     const { chain, localNode, tasks } = this.#context;
     if (this.isStandby && !hasUnsavedTail(this.#state) && !chain.head)
@@ -336,11 +337,9 @@ export class FailoverController {
     const { chain, localNode, logger } = this.#context;
     const facts = this.facts();
     const obstacle = obstacleOf(facts);
-    if (
-      !obstacle ||
-      facts.nowMs - (this.#lastWarningAtMs.get(obstacle) ?? Number.NEGATIVE_INFINITY) < logRepeatIntervalMs
-    )
-      return;
+    if (!obstacle) return;
+    const lastWarningAtMs = this.#lastWarningAtMs.get(obstacle) ?? Number.NEGATIVE_INFINITY;
+    if (facts.nowMs - lastWarningAtMs < logRepeatIntervalMs) return;
     this.#lastWarningAtMs.set(obstacle, facts.nowMs);
     const fault = facts.seesWriter ? undefined : (localNode.discovery?.fault ?? { text: 'no response' });
     logger.warn(
@@ -392,7 +391,7 @@ export class FailoverController {
     await this.#probe.end();
     if (this.#isStopping) return;
     const startsEmpty = action.kind === 'probe' && !verdict;
-    this.#restart(startsEmpty ? { name: 'reading' } : { name: 'standby', verdict }, isSaved);
+    this.#restart(startsEmpty ? { name: 'reading' } : { name: 'standby', verdict }, { isSaved });
   }
 
   /**
@@ -405,7 +404,7 @@ export class FailoverController {
   }
 
   /** Replaces this node with an empty one. `isSaved` is true if the backup has all of its writes. */
-  #restart(state: Restart['state'], isSaved: boolean): void {
+  #restart(state: Restart['state'], { isSaved }: Pick<Restart, 'isSaved'>): void {
     expectState(this.#state, 'claiming', 'retired');
     assert(this.#context.group.requests.state !== 'open', 'a node must stop serving before it is replaced');
     this.#context.tasks.stop();

@@ -170,14 +170,15 @@ export class LocationCheck {
     for (const id of peers) this.#lastLookupAtMs.set(id, this.#lastCheckAtMs);
     return chain.archive.testWrite(async (name) => {
       if (tasks.signal.aborted) return;
+      // This read only tests this node's own access, so its result is unused.
       const ownRead = chain.archive.storage.get(name);
-      const ask = async (id: number): Promise<void> => {
+      const checkPeer = async (id: number): Promise<void> => {
         const result = await this.lookup.request(id, name);
-        if (result === 'found') this.#recordResult(id, true);
+        if (result === 'found') this.#recordResult(id, 'shared');
         // The location may have been emptied in the meantime.
-        else if (result === 'missing' && (await chain.archive.storage.get(name))) this.#recordResult(id, false);
+        else if (result === 'missing' && (await chain.archive.storage.get(name))) this.#recordResult(id, 'separate');
       };
-      const steps = [ownRead, ...peers.map(ask)];
+      const steps = [ownRead, ...peers.map(checkPeer)];
       // Wait for all reads before rethrowing an error, because the test object is deleted afterwards.
       await Promise.allSettled(steps);
       await Promise.all(steps);
@@ -186,14 +187,16 @@ export class LocationCheck {
 
   /** Handles the result of looking up the test object of the member `from`. */
   #onLookup(from: number, result: LookupResult): void {
-    if (result === 'found') this.#recordResult(from, true);
+    if (result === 'found') this.#recordResult(from, 'shared');
     else if (result === 'missing' && !this.#mismatched.has(from) && !this.#suspects.has(from)) {
       this.#suspects.add(from);
+      // Repeat this node's own test immediately, as for a new connection.
       this.onConnect(from);
     }
   }
 
-  #recordResult(id: number, isShared: boolean): void {
+  #recordResult(id: number, location: 'shared' | 'separate'): void {
+    const isShared = location === 'shared';
     this.#suspects.delete(id);
     (isShared ? this.#confirmed : this.#mismatched).add(id);
     (isShared ? this.#mismatched : this.#confirmed).delete(id);

@@ -31,6 +31,7 @@ export class StoreAccess {
   /** When this follower first saw the leader in the `confirming` state. */
   #confirmingSinceMs: number | undefined;
 
+  /** `isSealed` returns whether the cluster has stopped accepting writes in order to hand over its backup. */
   constructor(context: Context, silence: SilenceWatch, isSealed: () => boolean) {
     this.#context = context;
     this.#silence = silence;
@@ -108,14 +109,14 @@ export class StoreAccess {
   async #checkAsFollower(): Promise<void> {
     const { group, localNode, clock } = this.#context;
     const isNeeded = group.requests.state === 'open' && this.#hasLeaderLostAccess;
-    const canLead = isNeeded && (await this.#testAccess().catch(() => false));
+    const canLead = isNeeded && (await this.#uploadAndTestAccess().catch(() => false));
     localNode.announce({ storeAccess: canLead ? 'reachable' : undefined, isBackupFailing: false });
     this.#lastCheckAtMs = clock.monotonicMs();
     this.#failedForMs = 0;
   }
 
-  /** Tests this follower's access to the object store, and uploads the entries that the leader cannot. */
-  async #testAccess(): Promise<boolean> {
+  /** Uploads the entries that the leader cannot, and tests write access. Resolves to true, or rejects on failure. */
+  async #uploadAndTestAccess(): Promise<boolean> {
     const { chain, uploader, node } = this.#context;
     await chain.read();
     // Skip the upload if the cluster was replaced. Once this node leads, it will put the cluster into standby.

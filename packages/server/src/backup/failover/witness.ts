@@ -75,7 +75,7 @@ export class Witness {
 
   async #requestVoteIfNeeded(): Promise<void> {
     const { group, chain, uploader, lease, timing, clock, logger } = this.#context;
-    // This runs at startup, so that it does not delay a vote.
+    // The object store is tested on the first run, at startup, so that the test does not delay a vote.
     this.#isAtomic ??= await this.#testObjectStore();
     if (!this.#isAtomic || !this.#hasTwoVoters()) return;
     if (!this.#checkPartnerLost() || !this.#wouldWin()) return;
@@ -89,6 +89,7 @@ export class Witness {
     const { leaderTerm } = group.log;
     while (isReadFresh() && this.#wouldWin() && (!group.hasLeader || group.log.leaderTerm === leaderTerm)) {
       const wasLastLeader = this.#isLastLeader();
+      // Become a candidate. The result is the term to request the vote for, or undefined if Raft is not ready.
       const term = node.standBeforeWitness();
       if (wasLastLeader) this.#ownTerm = group.log.status().term;
       const { head } = chain;

@@ -22,6 +22,8 @@ export interface LeaseHolder {
 
 /** The number of probing nodes that are tracked. If there are more, only the object store can renew the lease. */
 const maxProbers = 16;
+/** Stands in for the address of a probing node that is unknown or not tracked. */
+const unknownProber = '';
 
 /**
  * Tracks how long a leader can be sure that it has not been replaced. A successor must first probe for the whole
@@ -42,10 +44,10 @@ export class WriterLease {
   readonly #timing: Timing;
   readonly #clock: Clock;
   readonly #holder: LeaseHolder;
-  /** The clock for all times below. */
+  /** The clock for all times below. Its steady time (`steadyMs`) falls behind while the process is paused. */
   readonly #time: LeaseClock;
   #term: number | undefined;
-  #provenMs = Number.NEGATIVE_INFINITY;
+  #provenAtMs = Number.NEGATIVE_INFINITY;
   #assumedAtMs = Number.NEGATIVE_INFINITY;
   /** Whether a pause has outlasted the lease, in which case any other process may have claimed the backup. */
   #wasPaused = false;
@@ -54,7 +56,7 @@ export class WriterLease {
   readonly #successors = new PossibleSuccessors();
   /** The content of the last probe, and when it counts as abandoned. */
   #probe: { readonly mark: string | undefined; readonly untilMs: number } | undefined;
-  /** The addresses of probing nodes that are not yet following this leader. An empty string is an unknown sender. */
+  /** The addresses of probing nodes that are not yet following this leader. */
   readonly #probers = new Set<string>();
   #lastHeartbeatAtMs = Number.NEGATIVE_INFINITY;
 
@@ -110,7 +112,8 @@ export class WriterLease {
 
   /** Updates and publishes the possible successors. Also call this before stopping, as members may have just left. */
   updateSuccessors(): void {
-    if (Number.isFinite(this.remainingMs())) this.#observeAsLeader();
+    const isLeader = Number.isFinite(this.remainingMs());
+    if (isLeader) this.#observeAsLeader();
     else this.#observeAsFollower();
     const placeholderIds = this.#mayHaveUnknownSuccessor ? [unknownSuccessor] : [];
     const toPublishedIds = (ids: number[]): number[] => [...new Set([...placeholderIds, ...ids])].sort((a, b) => a - b);
@@ -123,7 +126,7 @@ export class WriterLease {
   /** Acts as if a probe had arrived. Both sides of a handover know that the other side may replace them. */
   expectProbe(): void {
     this.#probe ??= { mark: undefined, untilMs: this.#time.nowMs() + 3 * this.#timing.pollMs };
-    this.#probers.add('');
+    this.#probers.add(unknownProber);
   }
 
   /** Checks the object store for a probe, and responds with a heartbeat. */
@@ -133,7 +136,7 @@ export class WriterLease {
     const mark = await this.#archive.readSignal('standby');
     if (mark !== undefined && mark !== this.#probe?.mark) {
       this.#probe = { mark, untilMs: this.#time.nowMs() + takeoverMs };
-      this.#probers.add((this.#probers.size < maxProbers && senderIn(mark)) || '');
+      this.#probers.add((this.#probers.size < maxProbers && senderIn(mark)) || unknownProber);
       this.#assumedAtMs = Number.NEGATIVE_INFINITY;
     }
     // A promoted standby also deletes its probe, so only `regain` can renew an expired lease.
@@ -178,7 +181,7 @@ export class WriterLease {
 
   /** The time that remains on the lease, assuming that this node is the leader. Never infinite. */
   get #remainingAsLeaderMs(): number {
-    return Math.max(0, Math.max(this.#provenMs, this.#assumedAtMs) + this.#timing.leaseMs - this.#time.nowMs());
+    return Math.max(0, Math.max(this.#provenAtMs, this.#assumedAtMs) + this.#timing.leaseMs - this.#time.nowMs());
   }
 
   get #mayHaveUnknownSuccessor(): boolean {
@@ -193,7 +196,7 @@ export class WriterLease {
   #observeAsLeader(): void {
     const followers = this.#holder.followers();
     for (const { address, isAccountedFor } of followers) if (isAccountedFor && address) this.#probers.delete(address);
-    this.#successors.updateAsLeader(followers, this.#time.nowMs(), this.#provenMs - this.#timing.probeDueMs);
+    this.#successors.updateAsLeader(followers, this.#time.nowMs(), this.#provenAtMs - this.#timing.probeDueMs);
     const assumedAtMs = Math.min(this.#time.steadyMs, this.#successors.oldestContactAtMs);
     this.#assumedAtMs = this.#mayHaveUnknownSuccessor ? Number.NEGATIVE_INFINITY : assumedAtMs;
   }
@@ -213,7 +216,7 @@ export class WriterLease {
   /** Renews the lease from `atMs`, a time at which there was provably no successor. */
   #renewFrom(atMs: number): void {
     assert(atMs <= this.#time.nowMs(), 'the writer lease cannot begin in the future');
-    this.#provenMs = Math.max(this.#provenMs, atMs);
+    this.#provenAtMs = Math.max(this.#provenAtMs, atMs);
     this.#time.steadyMs = Math.max(this.#time.steadyMs, atMs);
     this.#wasPaused = false;
   }

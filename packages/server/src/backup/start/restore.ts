@@ -35,7 +35,8 @@ const maxAheadMs = 60_000;
 /**
  * Restores the backup's latest state on the node that bootstraps `cluster`, and makes that cluster the writer. Returns
  * false if the backup was empty. Rejects if that cannot be determined, so that a cluster never starts empty by mistake.
- * A standby passes its verdict, and gets the error code `foreign` if another instance won.
+ * A standby passes its `verdict`, the reason why it may replace the previous writer. It gets the error code `foreign`
+ * if another instance claimed the backup first.
  */
 export async function startFromBackup(context: Context, cluster: string, verdict?: Verdict): Promise<boolean> {
   const { chain, machine, lease, hooks, timing, clock, logger } = context;
@@ -43,8 +44,8 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   const { url } = archive;
   let replay = createReplay(context);
   const overtakenError = (): Error => new BackupError('foreign', `another instance has written to the backup ${url}`);
-  let hasWaited = false;
-  let waitsForVolume = false;
+  let hasWaitedForWriter = false;
+  let hasWarnedAboutVolume = false;
   let setsTimeBack = false;
   const options: ClaimOptions = {
     cluster,
@@ -55,7 +56,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
       if (setsTimeBack) replay = createReplay(context);
       await replay.run();
       // Give up if joining may now work: the writer has changed, or another instance joined it during the download.
-      const isJoinable = !hasWaited && replay.head !== undefined && hasNetwork(replay.head);
+      const isJoinable = !hasWaitedForWriter && replay.head !== undefined && hasNetwork(replay.head);
       if (verdict?.kind === 'unreachable' && (replay.head?.cluster !== verdict.writer || isJoinable))
         throw overtakenError();
       if (replay.head || !context.settings.backupRequired) return replay.head;
@@ -65,13 +66,14 @@ export async function startFromBackup(context: Context, cluster: string, verdict
       );
     },
     onWait: (writer) => {
-      if (!hasWaited) logger.warn({ writer }, handoverWarning(url, replay.head!, hooks.usesDiscovery ?? false));
-      hasWaited = true;
+      if (!hasWaitedForWriter)
+        logger.warn({ writer }, handoverWarning(url, replay.head!, hooks.usesDiscovery ?? false));
+      hasWaitedForWriter = true;
     },
     mayReplace: (head) => {
       if (!context.hosts.lacksVolumeOf(head)) return true;
-      if (!waitsForVolume) logger.warn({}, missingVolumeWarning(url, head));
-      waitsForVolume = true;
+      if (!hasWarnedAboutVolume) logger.warn({}, missingVolumeWarning(url, head));
+      hasWarnedAboutVolume = true;
       return false;
     },
     begin: async (head) => {
@@ -101,8 +103,9 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   }
   machine.continueAfter(claimRecord.position.revision);
   machine.buffer.restart(claimRecord.position);
-  if (hasWaited && head.isReleased) lease.expectProbe();
-  if (hasWaited || !head.isReleased || head.cluster.startsWith(rewindPrefix)) context.keyChange.expectStandby();
+  if (hasWaitedForWriter && head.isReleased) lease.expectProbe();
+  if (hasWaitedForWriter || !head.isReleased || head.cluster.startsWith(rewindPrefix))
+    context.keyChange.expectStandby();
   reportRestore(context, head);
   return true;
 }

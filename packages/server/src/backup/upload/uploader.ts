@@ -129,6 +129,7 @@ export class Uploader {
     const term = node.leaderTerm();
     const role = this.#roleIn(term);
     const head = await this.#readHead(role, upload);
+    // Changing the encryption key requires a checkpoint, which is a record with a full snapshot.
     const mayRekey = head && role.kind === 'leader' && !upload.isReleased && !this.checkpoint;
     if (mayRekey && (await node.changesKey(head)))
       upload = { ...upload, isForced: true, isCheckpoint: true, changesKey: true };
@@ -194,6 +195,7 @@ export class Uploader {
     return hash === savedPosition.hash && revision === savedPosition.revision ? entries : undefined;
   }
 
+  /** Appends a record, and starts a background snapshot if one is due. Returns false if another node appended first. */
   async #appendEntries(
     entries: Uint8Array[],
     { isReleased = false, isCheckpoint: isRequested, changesKey = false }: UploadOptions,
@@ -238,6 +240,7 @@ export class Uploader {
     this.#node.onCheckpoint(failure);
   }
 
+  /** Uploads the whole state, and then appends a record that refers to it. Returns whether the record was added. */
   async #appendSnapshot({ isReleased = false, changesKey = false }: UploadOptions): Promise<boolean> {
     const { archive, missingObject } = this.#chain;
     const gapReason = this.head && `this node no longer has the entries that follow ${formatTime(this.head.timeMs)}`;
