@@ -36,6 +36,7 @@ function formatAwaitedKeys({ waiting }: RespClient): string {
   return keys.map((key) => percentEncode(keyWithoutDatabase(key).subarray(0, maxShownBytes))).join(',');
 }
 
+/** Returns Redis's letter for the client's state: monitor, blocked, in MULTI, subscribed, no-touch or normal. */
 function flagOf(client: RespClient): string {
   if (client.server.monitors.has(client)) return 'O';
   if (client.isBlocked) return 'b';
@@ -153,7 +154,8 @@ export function listClients(args: Arguments, server: RespServer): RespReply | Pr
   const node = server.status();
   const localClients = selectClients(args, server);
   const text = localClients.map((client) => `${describeClient(client, node)}\n`).join('');
-  return localClients.length === parseListedIds(args)?.size
+  const hasAllRequestedIds = localClients.length === parseListedIds(args)?.size;
+  return hasAllRequestedIds
     ? new RespVerbatim(text)
     : listRemoteClients(args, server).then((remoteText) => new RespVerbatim(text + remoteText));
 }
@@ -164,6 +166,7 @@ export function listClients(args: Arguments, server: RespServer): RespReply | Pr
  */
 async function listRemoteClients(args: Arguments, server: RespServer): Promise<string> {
   const pages: string[] = [];
+  // A position is the last client ID of a page. The empty position requests every node's first page.
   for (const positions = ['']; positions.length > 0; )
     for (const [page, last] of await queryPeers(args, server, positions.pop())) {
       if (page) pages.push(textOf(page));

@@ -87,7 +87,7 @@ function catchUp(server: RespServer): Promise<void> | undefined {
   return server.hasCache ? server.cache.readStore({ level: 'linearizable' }, () => {}) : undefined;
 }
 
-/** Logs a new memory limit or eviction policy, and resolves once this node has applied it. */
+/** Replicates a new memory limit or eviction policy, and resolves once this node has applied it. */
 async function writeCacheLimits(server: RespServer, change: Partial<Omit<ConfigureCommand, 'type'>>): Promise<void> {
   const { data } = server;
   const current = { maxBytes: data.usage.stats().maxBytes, eviction: data.eviction };
@@ -95,7 +95,10 @@ async function writeCacheLimits(server: RespServer, change: Partial<Omit<Configu
   await catchUp(server);
 }
 
-/** Returns a function that restores the current settings, except the cache limits, which are replicated state. */
+/**
+ * Returns a function that restores the current settings, and turns key frequency tracking off. It leaves the cache
+ * limits alone, because they are replicated state.
+ */
 export function captureSettings(server: RespServer): () => void {
   const { notifications, tracking, metrics, encodingLimits } = server;
   const flags = notifications.flags;

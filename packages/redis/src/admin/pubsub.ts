@@ -50,6 +50,7 @@ function* subscribe(
   const { masters, subscriptions } = client.server;
   const checkName = kind === 'pattern' ? checkPattern : checkChannel;
   for (const name of names) checkName(name);
+  // Sentinel clients subscribe in order to learn of a new master, so start watching for leader changes.
   if (client.role === 'sentinel' || (client.role === 'mixed' && names.some((name) => equalBytes(name, switchBytes))))
     masters.start();
   const replies: RespPush[] = [];
@@ -153,8 +154,10 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
     },
     // A script may be retried, so its messages are sent only after the final run.
     runInScript: (args, { server, defer }) => {
+      // The revision does not affect the count, so pass 0.
       const count = server.publisher.countReceivers(toMessage(args, 0));
-      defer(() => server.publisher.publishAsEffect(toMessage(args, server.cache.revision)), true);
+      const isMessage = true;
+      defer(() => server.publisher.publishAsEffect(toMessage(args, server.cache.revision)), isMessage);
       return count;
     },
   };
@@ -167,17 +170,21 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
 export function handlePubsubQuery(server: SubscriptionSource, parts: Arguments): Arguments {
   const isClusterWide = parts[0] !== undefined && equalBytes(parts[0], allNodes);
   return isClusterWide
-    ? [allNodes, ...subscriptionsOf(server, parts.slice(1), true)]
-    : subscriptionsOf(server, parts, false);
+    ? [allNodes, ...subscriptionsOf(server, parts.slice(1), 'cluster')]
+    : subscriptionsOf(server, parts, 'node');
 }
 
 /** Returns subscriber counts for the given names, or all subscribed names if none are given. */
-function subscriptionsOf(server: SubscriptionSource, [kind, ...names]: Arguments, isClusterWide: boolean): Arguments {
+function subscriptionsOf(
+  server: SubscriptionSource,
+  [kind, ...names]: Arguments,
+  scope: 'node' | 'cluster',
+): Arguments {
   const requestedKind = textOf(kind ?? new Uint8Array()) as SubscriptionKind;
   // An unknown kind comes from a newer version.
   if (!subscriptionKinds.includes(requestedKind)) return [];
   const local = server.subscriptions;
-  const remote = isClusterWide ? server.remoteSubscribers : undefined;
+  const remote = scope === 'cluster' ? server.remoteSubscribers : undefined;
   if (names.length === 0)
     return [...local.names(requestedKind), ...(remote?.names(requestedKind) ?? [])].map(latin1Bytes);
   return names
@@ -251,7 +258,7 @@ async function runPubsub(args: Arguments, client: RespClient): Promise<RespReply
   const clusterQuery = [allNodes, ...query];
   const leaderReply = leader === undefined ? undefined : await relay.links!.query(leader, clusterQuery);
   return runAcrossTurns(
-    toReply([leaderReply?.length ? leaderReply.slice(1) : subscriptionsOf(server, query, true)]),
+    toReply([leaderReply?.length ? leaderReply.slice(1) : subscriptionsOf(server, query, 'cluster')]),
     client,
   );
 }
@@ -279,7 +286,7 @@ export const pubsubCommands: readonly RespCommand[] = define('pubsub', [
     session: runPubsub,
     runInScript: (args, { server }) => {
       const { query, toReply } = parseQuery(args);
-      return finish(toReply([subscriptionsOf(server, query, true)]));
+      return finish(toReply([subscriptionsOf(server, query, 'cluster')]));
     },
   },
 ]);

@@ -187,6 +187,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
       if (!found) return undefined;
       if (subcommand === 'ENCODING') return encodingOf(found, server.encodingLimits);
       if (subcommand === 'FREQ') return frequencyOf(args, server);
+      // REFCOUNT is always 1, and IDLETIME is always 0.
       return subcommand === 'REFCOUNT' ? 1 : 0;
     },
   },

@@ -13,6 +13,7 @@ export function setTracking(args: Arguments, client: RespClient): RespReply {
   const { tracking, server } = client;
   const flags = new Set<string>();
   const prefixes: string[] = [];
+  // The ID of the client that receives the invalidations, or 0 for this client.
   let redirect = 0;
   for (let at = 3; at < args.length; at++) {
     const option = keywordOf(args[at]);

@@ -29,6 +29,7 @@ export interface StarterHost {
   readonly client: RespClient;
   readonly steps: StepQueue;
   readonly replies: ReplyQueue;
+  /** `isStranger` tells the reader that the client has not authenticated. */
   readonly reader: Pick<RespRequestReader, 'isStranger'>;
   readonly memory: ConnectionMemory;
   /** Returns true if the command must be skipped because its client has disconnected. May end the connection. */
@@ -45,7 +46,8 @@ export interface StarterHost {
 }
 
 /**
- * Starts one connection's parsed commands. Each gets a reply slot, and either runs immediately or becomes a step.
+ * Starts one connection's parsed commands. Each gets a reply slot, and either runs immediately or becomes a step:
+ * an entry in the connection's `StepQueue`, which runs consecutive data commands in groups.
  *
  * Running a command also involves the features below. A fast path must either implement each feature, or fall back to
  * this class while the feature is active.
@@ -146,7 +148,9 @@ export class CommandStarter {
     return true;
   }
 
-  /** Whether a large command's keys are ready to use. The first call starts adding database prefixes, if needed. */
+  /**
+   * Starts adding database prefixes to a large command's keys, if needed. Returns whether the keys are ready to use.
+   */
   #preparePrefixes(command: RespCommand, args: Arguments): boolean {
     const { transaction, server } = this.#host.client;
     const database = transaction?.database ?? this.#host.client.database;
@@ -219,10 +223,10 @@ export class CommandStarter {
     const isCounted = requested.kind !== 'read' || !this.#host.client.isNoTouch;
     const { accounting, scripts } = this.#host.client.server;
     // A command must not count as slow because of earlier pipelined commands or the initial interpreter load.
-    const turnMs = Math.max(this.#previousGroupEndedAtMs, requested.runsScript ? scripts.loadedAtMs : 0);
+    const runnableAtMs = Math.max(this.#previousGroupEndedAtMs, requested.runsScript ? scripts.loadedAtMs : 0);
     // Exclude blocking time, which does not reflect server latency.
     if (isCounted)
-      accounting.recordCommand(requested, args, requested.canBlock ? endMs : startMs, error, endMs, turnMs);
+      accounting.recordCommand(requested, args, requested.canBlock ? endMs : startMs, error, endMs, runnableAtMs);
     // If a blocking command ends without a reply, the commands after it must not run.
     if (reply === noReply) this.#host.client.end();
   }

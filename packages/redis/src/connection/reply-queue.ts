@@ -115,8 +115,8 @@ export class ReplyQueue {
       this.pushedBytes -= pushedBytes;
       replyMemory?.release();
       if (this.isAbandoned || (isSilent && !isMessage(reply)) || reply === noReply) continue;
-      if (opensTransaction ? this.withheldCount === 0 : this.withheldCount > 0 && reply === queued)
-        this.withheldCount++;
+      const shouldWithhold = opensTransaction ? this.withheldCount === 0 : this.withheldCount > 0 && reply === queued;
+      if (shouldWithhold) this.withheldCount++;
       else if (reply instanceof RespError && !this.#reportError(reply, count - 1)) this.isAbandoned = true;
       else {
         this.releaseWithheld();

@@ -78,10 +78,10 @@ export class BatchPlan {
         this.#isClosed = true;
       }
       if (members) {
-        for (const member of members) this.#accountForWrite(member, true);
+        for (const member of members) this.#accountForWrite(member, 'transaction');
         for (const member of members) this.#recordFilledKey(member);
       } else {
-        this.#accountForWrite(step, false);
+        this.#accountForWrite(step, 'pipeline');
         this.#recordFilledKey(step);
       }
       this.#needsOwnBatch ||= members ? !canAlwaysEvict(step) : mayNeedTask(step);
@@ -102,8 +102,8 @@ export class BatchPlan {
     return true;
   }
 
-  /** Updates the plan for one write. `isMember` is true if the step is part of a MULTI transaction. */
-  #accountForWrite(step: Step, isMember: boolean): void {
+  /** Updates the plan for one write. `origin` is `transaction` if the step was queued by MULTI. */
+  #accountForWrite(step: Step, origin: 'transaction' | 'pipeline'): void {
     const { write } = step;
     if (!write) return;
     this.#resultBytes += writeCount(write) * resultOverheadBytes + this.#valueBytes;
@@ -115,7 +115,7 @@ export class BatchPlan {
       const mayFail =
         isConditional || (write.type === CommandType.setMany && (!canAlwaysEvict(step) || step.bytes > maxGroupBytes));
       this.#needsOwnBatch ||= mayFail;
-      this.#isTask ||= mayFail && isMember;
+      this.#isTask ||= mayFail && origin === 'transaction';
     }
     // Blocked clients must get their items before this write, and only the leader knows those clients.
     this.#isTask ||= this.#filledKeys.length > 0 && this.#removesAddedItems(write, step);

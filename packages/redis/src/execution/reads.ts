@@ -123,6 +123,7 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
   const fail = (error: unknown): undefined => {
     for (const step of steps) step.fail(error);
   };
+  // Given no results, `end` runs the first read alone.
   if (first.args.length > maxInlineArguments || mustRunIncrementally(first)) return end([]);
   let find: Find | undefined;
   try {

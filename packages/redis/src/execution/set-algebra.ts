@@ -111,7 +111,10 @@ const subtract: Combine = function* ([first, ...others]) {
 
 const combiners = { union: unite, intersection: intersect, difference: subtract };
 
-/** Combines collections into at most `maxCount` members. Yields periodically so that other clients can be served. */
+/**
+ * Combines collections, yielding periodically so that other clients can be served. An intersection stops at `maxCount`
+ * members.
+ */
 export function combineCollections(
   collections: Combination['collections'],
   { how, weights, aggregate }: Combining,
@@ -143,7 +146,8 @@ export function defineCombination(
 ): Definition {
   const run: ReadCommand['run'] = (args, entries) => {
     const { collections, toSteps } = combine(args, entries);
-    return finish(toSteps(collections, 2));
+    const respVersion = 2;
+    return finish(toSteps(collections, respVersion));
   };
   return { ...spec, combine, read: run };
 }

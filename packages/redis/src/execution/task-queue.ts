@@ -104,7 +104,7 @@ export class TaskQueue {
     const server = this.#server();
     let batch: TaskBatch | undefined;
     const compute: Transact = (find, nowMs) => {
-      batch ??= this.#nextBatch();
+      batch ??= this.#takeNextBatch();
       const taken = batch.takenTasks;
       const write = batch.compute(find, nowMs);
       this.#requeueUnreached(batch, taken);
@@ -114,11 +114,11 @@ export class TaskQueue {
       .transact(compute, () => this.#tasks.length)
       .then(
         (reply) => this.#onApplied(batch!, reply),
-        (error: unknown) => this.#onFailed(batch ?? this.#nextBatch(), error, batch === undefined),
+        (error: unknown) => this.#onFailed(batch ?? this.#takeNextBatch(), error, { hasNotRun: batch === undefined }),
       );
   }
 
-  #nextBatch(): TaskBatch {
+  #takeNextBatch(): TaskBatch {
     this.#isBatchRequested = false;
     this.#dropOverdue();
     const isSingle = this.#individualRetries > 0;
@@ -188,18 +188,18 @@ export class TaskQueue {
 
   #onChecksFailed(batch: TaskBatch, reply: Reply): void {
     if (reply.type !== ReplyType.preconditionFailed)
-      return this.#onFailed(batch, new DcacheError('unknown-outcome', 'the response was lost'), false);
+      return this.#onFailed(batch, new DcacheError('unknown-outcome', 'the response was lost'));
     if (batch.takenTasks.every(({ queued: queuedTask }) => ++queuedTask.failures < maxFailures))
-      return this.#requeue(batch, 0);
+      return this.#requeue(batch);
     const message = `the command conflicted with other clients' writes ${maxFailures} times; nothing was done`;
-    this.#onFailed(batch, new DcacheError('busy', message), false);
+    this.#onFailed(batch, new DcacheError('busy', message));
   }
 
   /**
    * Handles a failed batch. `hasNotRun` means that the cache failed before requesting a batch, as on a follower. The
    * failure then applies to all queued and parked tasks too.
    */
-  #onFailed(batch: TaskBatch, error: unknown, hasNotRun: boolean): void {
+  #onFailed(batch: TaskBatch, error: unknown, { hasNotRun = false } = {}): void {
     // The cause may be one step or the total size, so retry each step alone to keep errors with the right client. A
     // nearly full disk rejects only the steps that add data.
     const mayConcernOneStep = isCausedByContent(error) || (error instanceof DcacheError && error.code === 'disk-full');
@@ -219,7 +219,7 @@ export class TaskQueue {
    * Requeues a batch that had no effect, at the front. The first `individualRetries` steps each get their own
    * transaction.
    */
-  #requeue(batch: TaskBatch, individualRetries: number): void {
+  #requeue(batch: TaskBatch, individualRetries = 0): void {
     batch.release();
     this.#individualRetries += individualRetries;
     this.#tasks = [...batch.tasks, ...this.#tasks];

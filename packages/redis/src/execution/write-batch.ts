@@ -58,7 +58,7 @@ export class WriteBatch implements WriteReceiver {
   readonly #onEnd: (reply: Reply | undefined, error?: unknown) => void;
   #endTracking: ((revisions: readonly number[]) => void) | undefined;
   #entries: ReadableEntries | undefined;
-  #readCount = 0;
+  #finishedReadCount = 0;
   #readBytes = 0;
 
   /** `onEnd` receives the log's reply or an error. By then, all steps have finished unless they must be retried. */
@@ -82,6 +82,9 @@ export class WriteBatch implements WriteReceiver {
     client.server.cache.submit(this.#command, this);
   }
 
+  /**
+   * Flattens the steps into one transaction. Also sets each step's `writeIndex`, and collects the reads in `#reads`.
+   */
   #buildTransaction(): Command {
     const writes: TransactionWrite[] = [];
     const add = (step: Step): void => {
@@ -108,9 +111,9 @@ export class WriteBatch implements WriteReceiver {
    */
   #runDueReads(...[appliedCount, find, stampMs]: Parameters<WriteObserver>): void {
     for (
-      let step = this.#reads[this.#readCount];
+      let step = this.#reads[this.#finishedReadCount];
       step && step.writeIndex <= appliedCount;
-      step = this.#reads[++this.#readCount]
+      step = this.#reads[++this.#finishedReadCount]
     ) {
       this.#entries ??= createEntries(step.owner.client.server, metered(find), stampMs);
       try {
@@ -148,7 +151,8 @@ export class WriteBatch implements WriteReceiver {
       } catch (error) {
         return this.reject(error);
       }
-      for (let at = this.#readCount; at < this.#reads.length; at++) this.#reads[at]!.error = missedReadError();
+      // Reads that did not run while the writes were being applied have missed their position.
+      for (let at = this.#finishedReadCount; at < this.#reads.length; at++) this.#reads[at]!.error = missedReadError();
       for (const step of this.#steps) endStep(step, results);
     }
     this.#endTracking?.(revisionsOf(this.#command, reply));

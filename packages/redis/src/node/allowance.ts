@@ -58,7 +58,7 @@ export class Allowance implements Meter {
   /** Counts a copy that the request may keep referring to, and reserves client memory for it. */
   spend(bytes: number): void {
     this.#heldBytes += bytes;
-    this.#check(this.#heldBytes);
+    this.#enforceLimit(this.#heldBytes);
     this.copy(bytes);
     // Include the reply overhead, so that a read does not have to wait a second time for those few bytes.
     this.#reserve?.(this.#heldBytes + 2 * replyOverheadBytes);
@@ -67,14 +67,14 @@ export class Allowance implements Meter {
   /** Counts a temporary copy. */
   copy(bytes: number): void {
     this.#totalBytes += bytes;
-    this.#check(this.#totalBytes / maxCopyFactor);
+    this.#enforceLimit(this.#totalBytes / maxCopyFactor);
     this.#checkHeap(bytes);
   }
 
   /** Counts memory that a transaction retains. A negative value releases it. */
   keep(bytes: number): void {
     this.keptBytes += bytes;
-    this.#check(this.keptBytes);
+    this.#enforceLimit(this.keptBytes);
     this.#checkHeap(objectBytes + Math.max(0, bytes));
   }
 
@@ -129,7 +129,7 @@ export class Allowance implements Meter {
     }
   }
 
-  #check(bytes: number): void {
+  #enforceLimit(bytes: number): void {
     if (bytes <= this.#maxBytes) return;
     this.#raiseLimit();
     if (bytes > this.#maxBytes)

@@ -34,7 +34,10 @@ function rawId(id: StreamId): Uint8Array {
   return bytes;
 }
 
-/** Encodes a stream, yielding so that other clients can be served. */
+/**
+ * Encodes a stream, yielding so that other clients can be served. `hasShortBacklen` selects a variant of the listpack
+ * format (see `encodeListpack`).
+ */
 export function* dumpStream(stream: Stream, hasShortBacklen: boolean): Generator<undefined, readonly Uint8Array[]> {
   const nodes: Uint8Array[] = [];
   const readPage = (from: StreamId): readonly StreamEntry[] =>
@@ -96,6 +99,7 @@ function encodeNode(entries: readonly StreamEntry[], hasShortBacklen: boolean): 
       hasSameFields ? BigInt(sameFields) : 0n,
       ...difference,
       ...entryElements,
+      // The count includes the flags and the two parts of the ID.
       BigInt(entryElements.length + 3),
     ])
       elements.push(element);

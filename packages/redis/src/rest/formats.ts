@@ -2,7 +2,10 @@ import { StringDecoder } from 'node:string_decoder';
 import type { RestBatch } from './batch.js';
 import type { ReplyVisitor } from './reply-scanner.js';
 
-/** Converts replies to an HTTP response body as they arrive. */
+/**
+ * Converts replies to an HTTP response body as they arrive. In `open`, `kind` is the RESP2 type character (`+` status,
+ * `-` error, `:` integer, `$` bulk string, `*` array), and `line` is the rest of that line. A length of -1 means null.
+ */
 export interface Format extends ReplyVisitor {
   readonly contentType: string;
   readonly encoding: 'utf8' | 'latin1';
@@ -38,6 +41,7 @@ export class JsonFormat implements Format {
   readonly #decoder: StringDecoder;
   /** The closing character for each open element, or an empty string if it needs none. */
   readonly #closers: string[] = [];
+  /** Whether the next element is the first in its array, and so needs no comma. */
   #isFirst = true;
   #resultCount = 0;
 
@@ -115,7 +119,8 @@ export class TransactionFormat extends JsonFormat {
   #cause: string | undefined;
 
   constructor(batch: Pick<RestBatch, 'count' | 'rejections'>, isBase64: boolean) {
-    super(batch, true, isBase64);
+    const isBatch = true;
+    super(batch, isBatch, isBase64);
     this.#repliesToSkip = batch.count;
   }
 
@@ -214,6 +219,7 @@ export class EventFormat implements Format {
     let end = 0;
     for (let at = 0; at < bytes.length; last = bytes[at++]!) {
       const byte = bytes[at]!;
+      // Double a line's leading space, which browsers strip. CR, LF and CRLF each start one continuation line.
       if (!isBreak(byte)) {
         if (byte === space && isBreak(last)) lines[end++] = byte;
         lines[end++] = byte;

@@ -55,6 +55,7 @@ function tooManyError(maxCount: number, what: string): DcacheError {
 const shortEscapes = new Uint8Array(256);
 for (const [at, letter] of [...'"\\/bfnrt'].entries())
   shortEscapes[letter.charCodeAt(0)] = '"\\/\b\f\n\r\t'.charCodeAt(at);
+/** The value of each hexadecimal digit, by character code. Other characters map to -1. */
 const hexDigits = Int8Array.from({ length: 256 }, (_, code) =>
   '0123456789abcdef'.indexOf(String.fromCharCode(code).toLowerCase()),
 );
@@ -70,6 +71,7 @@ function codeUnitAt(bytes: Uint8Array, at: number): number {
 function putCharacter(bytes: Uint8Array, at: number, code: number): number {
   if (code >= 0xd800 && code < 0xe000) code = 0xfffd;
   const continuationBytes = Number(code >= 0x80) + Number(code >= 0x800) + Number(code >= 0x1_0000);
+  // The low byte of the shifted mask is the lead byte's prefix: 0xc0, 0xe0 or 0xf0.
   bytes[at++] = continuationBytes === 0 ? code : (0xff80 >> continuationBytes) | (code >> (6 * continuationBytes));
   for (let shift = 6 * (continuationBytes - 1); shift >= 0; shift -= 6) bytes[at++] = 0x80 | ((code >> shift) & 0x3f);
   return at;

@@ -12,14 +12,19 @@ import { evaluate, type GetCommandTable, parseKeyCount, permissionsFromFlags, ty
 const sha1HexLength = 40;
 
 /** Defines EVAL or EVALSHA, which differ only in how they identify the script. */
-function defineEval(name: 'eval' | 'evalsha', isReadOnly: boolean, table: GetCommandTable): Definition {
+function defineEval(
+  name: 'eval' | 'evalsha',
+  table: GetCommandTable,
+  { isReadOnly }: { isReadOnly: boolean },
+): Definition {
   const resolveAndShare = (args: Arguments, { server }: ScriptEntries): Script => {
     const script = name === 'eval' ? server.scripts.findOrParse(args[1]!) : server.scripts.get(textOf(args[1]!));
     if (!script) throw new RespError('NOSCRIPT No matching script. Please use EVAL.');
     // Only clients with write access can send EVAL and EVALSHA.
     return isReadOnly ? script : shareScript(script, writersOwner, server);
   };
-  // Record the owner at admission. The client is unknown later, since the leader runs other nodes' transactions.
+  // Record the owner, whose memory budget the script counts against, at admission. The client is unknown later, since
+  // the leader runs other nodes' transactions.
   const onAdmit = ([, sourceOrDigest]: Arguments, client: RespClient): void => {
     const { server } = client;
     try {
@@ -101,6 +106,7 @@ function runScriptCommand(args: Arguments, client: RespClient, table: GetCommand
         throw new RespError('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
       scripts.cache.clear();
       server.relay.send({ topic: RelayTopic.forgetScripts, parts: [] });
+      // Messages arrive in order, so a node that responds to this empty query has flushed its scripts.
       return server.relay.queryAll([]).then(() => ok);
     default:
       // KILL. No other command can run while a script is running, so there is never anything to kill.
@@ -110,10 +116,10 @@ function runScriptCommand(args: Arguments, client: RespClient, table: GetCommand
 
 export function scriptCommands(table: GetCommandTable): readonly RespCommand[] {
   return define('scripting', [
-    defineEval('eval', false, table),
-    defineEval('evalsha', false, table),
-    defineEval('eval', true, table),
-    defineEval('evalsha', true, table),
+    defineEval('eval', table, { isReadOnly: false }),
+    defineEval('evalsha', table, { isReadOnly: false }),
+    defineEval('eval', table, { isReadOnly: true }),
+    defineEval('evalsha', table, { isReadOnly: true }),
     {
       syntax: 'script',
       subcommands: {

@@ -48,7 +48,7 @@ function sourceFor(library: FunctionLibrary): Omit<LuaSource, 'name'> {
   return source;
 }
 
-function defineFcall(isReadOnly: boolean, table: GetCommandTable): Definition {
+function defineFcall(table: GetCommandTable, { isReadOnly }: { isReadOnly: boolean }): Definition {
   const spec = {
     syntax: `fcall${isReadOnly ? '_ro' : ''} function numkeys [key ...] [arg ...]`,
     flags: `${isReadOnly ? 'readonly ' : ''}noscript stale skip_monitor no_mandatory_keys movablekeys`,
@@ -93,11 +93,12 @@ function discoverFunctions(
   let found: RespReply;
   try {
     const source = { ...sourceFor(library), name };
+    const database = 0;
     // An empty function name makes the library's dispatcher list its functions.
     found = evaluate(
       { source, keys: [], args: [new Uint8Array()], permissions: { isReadOnly: true, mayExceed: false } },
       entries,
-      0,
+      database,
       table,
     );
   } catch (error) {
@@ -149,12 +150,13 @@ function restore(args: Arguments, entries: Entries, table: GetCommandTable): Res
     throw new RespError('ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.');
   const reader = opened(args[2]!);
   if (!reader) throw new RespError('ERR DUMP payload version or checksum are wrong');
+  const mayRepeatLibrary = false;
   let restored = new FunctionLibraries([]);
   try {
     while (!reader.isAtEnd) {
       if (reader.u8() !== FileMark.library) throw new RespError('ERR given type is not a function');
       const code = new Uint8Array(reader.string());
-      restored = restored.with([discoverFunctions(code, parseLibraryName(code), entries, table)], false);
+      restored = restored.with([discoverFunctions(code, parseLibraryName(code), entries, table)], mayRepeatLibrary);
     }
   } catch (error) {
     if (!(error instanceof PayloadError)) throw error;
@@ -237,8 +239,8 @@ function read(args: Arguments, entries: LibrarySource): RespReply {
 
 export function functionCommands(table: GetCommandTable): readonly RespCommand[] {
   return define('scripting', [
-    defineFcall(false, table),
-    defineFcall(true, table),
+    defineFcall(table, { isReadOnly: false }),
+    defineFcall(table, { isReadOnly: true }),
     {
       syntax: 'function',
       subcommands: {

@@ -100,8 +100,8 @@ export class FunctionLibraries {
   }
 
   /**
-   * Returns a copy with libraries added. Throws a `RespError` on a name conflict, but `mayReplace` allows overwriting a
-   * library of the same name.
+   * Returns a copy with libraries added, and without `settings`. Throws a `RespError` on a name conflict, but
+   * `mayReplace` allows overwriting a library of the same name.
    */
   with(newLibraries: readonly FunctionLibrary[], mayReplace: boolean): FunctionLibraries {
     const names = new Set(newLibraries.map(({ name }) => name));
@@ -112,7 +112,7 @@ export class FunctionLibraries {
     return new FunctionLibraries(libraries);
   }
 
-  /** Returns a copy without the named library, or undefined if there is no such library. */
+  /** Returns a copy without the named library and without `settings`, or undefined if there is no such library. */
   without(name: string): FunctionLibraries | undefined {
     const libraries = this.all.filter((library) => library.name !== name);
     return libraries.length === this.all.length ? undefined : new FunctionLibraries(libraries);

@@ -4,6 +4,7 @@ import type { RespCache } from '../node/cache.js';
 
 /** Waiting messages are dropped if the writes that precede them are not applied within this time. */
 const maxWaitMs = 10_000;
+const pollIntervalMs = 1;
 /** The estimated memory overhead per waiting message. */
 const overheadBytes = 256;
 
@@ -82,7 +83,7 @@ export class MessageOrder {
     this.#queue.push({ revision, bytes, deadlineMs, deliver, isBarrier });
     if (this.#stopListening) return;
     this.#stopListening = this.listen(() => this.#deliverAfterWrite());
-    this.#clock.after(1, this.#poll);
+    this.#clock.after(pollIntervalMs, this.#poll);
   }
 
   /** Resolves once all currently waiting messages have been delivered or dropped. */
@@ -93,6 +94,7 @@ export class MessageOrder {
         this.#barrierCount--;
         resolve();
       };
+      // Queue a barrier, which waits for no revision and has no size.
       this.add(0, 0, pass, true);
     });
   }
@@ -114,6 +116,7 @@ export class MessageOrder {
       this.#isHeld = false;
       this.#deliverUpTo(this.#cache!.revision);
     };
+    // The second microtask runs after those that the listeners are about to queue.
     queueMicrotask(() => queueMicrotask(release));
   }
 
@@ -133,7 +136,7 @@ export class MessageOrder {
     if (this.#queue[0] && this.#queue[0].deadlineMs <= this.#clock.monotonicMs()) this.#drop();
     // A waiting SUBSCRIBE delays the PUBLISH commands of all clients, so it must not wait for a stuck node.
     if (this.#barrierCount > 0 && this.#limit.isStuck?.()) this.#drop();
-    if (this.#queue.length > 0) return void this.#clock.after(1, this.#poll);
+    if (this.#queue.length > 0) return void this.#clock.after(pollIntervalMs, this.#poll);
     this.#stopListening!();
     this.#stopListening = undefined;
   };

@@ -91,6 +91,7 @@ export class Publisher {
 
   /** Makes an empty round trip to the leader, ignoring holds. Rejects with a `DcacheError`. */
   roundTrip(): Promise<unknown> {
+    // Holds are numbered from 1, so a `lastHold` of 0 waits for none.
     return this.#enqueue([], 0);
   }
 
@@ -154,6 +155,7 @@ export class Publisher {
   publishAsEffect(message: Message): void {
     if (!this.usesStream) this.publishDirectly(message);
     else if (this.#committedMessages) this.#committedMessages.push(message);
+    // Encoding and decoding copies the message, because the caller does not keep its buffers unchanged.
     else this.publish(decodeBatch(encodeBatch([message]))).catch(this.#context.onGap);
   }
 
@@ -189,6 +191,7 @@ export class Publisher {
     setImmediate(() => this.#flush());
   }
 
+  /** Sends the queued publications that no hold delays, up to the size of one batch. */
   #flush(): void {
     this.#isScheduled = false;
     if (this.#batchDelay.expectsMore(this.#queue.length)) return this.#schedule();
@@ -224,6 +227,7 @@ export class Publisher {
     return counts.finish();
   }
 
+  /** Delivers a batch from the stream. `ownCounts` has its receiver counts if it is this node's in-flight request. */
   #onBatch(body: Uint8Array, ownCounts: Uint8Array | undefined): void {
     for (const message of decodeBatch(body)) this.deliver(message);
     if (!ownCounts) return;

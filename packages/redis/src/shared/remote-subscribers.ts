@@ -12,6 +12,9 @@ const retryMs = 250;
 /** The retry interval after a timeout. It is longer, because the request itself may be keeping that node busy. */
 const retryAfterTimeoutMs = 2_000;
 
+/** The `validUntilMs` of a peer that must be queried at the next opportunity. */
+const expired = 0;
+
 /** The cached subscriber counts of a peer. */
 interface Peer {
   readonly counts: Record<SubscriptionKind, TextMap<number>>;
@@ -24,7 +27,7 @@ interface Peer {
 
 /**
  * Caches other nodes' subscriber counts for PUBLISH replies, because a script cannot wait for a query
- * (docs/design/messages.md#subscriber-counts).
+ * (docs/design/messages.md#subscriber-counts). Each node pushes a feed: a full copy of its counts, then each change.
  */
 export class RemoteSubscribers {
   readonly feed: SubscriberFeed;
@@ -45,11 +48,11 @@ export class RemoteSubscribers {
       const peer = this.#ensurePeer(id);
       peer.isUnresponsive = !isUp;
       this.#isSettled = false;
-      if (!hasFeed(peer)) peer.validUntilMs = 0;
+      if (!hasFeed(peer)) peer.validUntilMs = expired;
       if (isUp) return this.feed.send();
       // Usually the peer has exited and its clients are gone. If not, both sides restart their feeds.
       this.feed.forget(id);
-      this.#replaceCounts(peer, [], 0);
+      this.#replaceCounts(peer, [], expired);
     };
   }
 
@@ -63,7 +66,7 @@ export class RemoteSubscribers {
           void this.#refresh(id, peer);
           continue;
         }
-        this.#replaceCounts(peer, [], 0);
+        this.#replaceCounts(peer, [], expired);
         // A connected node may be about to join.
         if (peer.isUnresponsive) this.#peers.delete(id);
       }
@@ -123,12 +126,17 @@ export class RemoteSubscribers {
 
   #refresh(id: number, peer: Peer): Promise<void> | undefined {
     if (peer.validUntilMs > this.#clock.monotonicMs()) return undefined;
-    const finishQuery = (isUnresponsive: boolean) => (): void => {
-      peer.isUnresponsive = isUnresponsive;
-      peer.pendingQuery = undefined;
-      if (isUnresponsive && !hasFeed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + retryAfterTimeoutMs;
-    };
-    peer.pendingQuery ??= this.#requestFeed(id, peer).then(finishQuery(false), finishQuery(true));
+    const finishQuery =
+      ({ isUnresponsive }: Pick<Peer, 'isUnresponsive'>) =>
+      (): void => {
+        peer.isUnresponsive = isUnresponsive;
+        peer.pendingQuery = undefined;
+        if (isUnresponsive && !hasFeed(peer)) peer.validUntilMs = this.#clock.monotonicMs() + retryAfterTimeoutMs;
+      };
+    peer.pendingQuery ??= this.#requestFeed(id, peer).then(
+      finishQuery({ isUnresponsive: false }),
+      finishQuery({ isUnresponsive: true }),
+    );
     return peer.pendingQuery;
   }
 
@@ -142,7 +150,7 @@ export class RemoteSubscribers {
   #ensurePeer(id: number): Peer {
     let peer = this.#peers.get(id);
     if (!peer) {
-      peer = { counts: noCounts(), validUntilMs: 0, isUnresponsive: false, pendingQuery: undefined };
+      peer = { counts: noCounts(), validUntilMs: expired, isUnresponsive: false, pendingQuery: undefined };
       this.#peers.set(id, peer);
     }
     return peer;

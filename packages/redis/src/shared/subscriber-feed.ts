@@ -75,17 +75,17 @@ export class SubscriberFeed {
   copyTo(id: number): void {
     const remainder = this.#subscriptions.all();
     this.#feeds.set(id, remainder);
-    this.#sendTo(id, this.#encode(remainder, true).bytes);
+    this.#sendTo(id, this.#encodeNext(remainder, { isFirst: true }).bytes);
   }
 
   /** Sends pending messages, continuing in later turns if needed. Failed peers are retried on the next call. */
   send(): void {
-    const changes = this.#encode(this.#unsentChanges.values(), false);
+    const changes = this.#encodeNext(this.#unsentChanges.values());
     this.#unsentChanges = this.#unsentChanges.slice(changes.count);
     this.#sentCount += changes.count;
     if (this.#unsentChanges.length > 0) this.#sendSoon();
     for (const [id, remainder] of this.#feeds)
-      for (const { bytes, count } of [changes, this.#encode(remainder, false)]) if (count > 0) this.#sendTo(id, bytes);
+      for (const { bytes, count } of [changes, this.#encodeNext(remainder)]) if (count > 0) this.#sendTo(id, bytes);
     if (!this.#hasHadSubscribers) return;
     // Probe with an empty message first, to avoid encoding a copy for a node that is down.
     for (const id of this.#links.others())
@@ -108,7 +108,11 @@ export class SubscriberFeed {
     });
   }
 
-  #encode(names: Iterator<Subscription>, isFirst: boolean): { readonly bytes: Uint8Array; readonly count: number } {
+  /** Consumes as many of `names` as fit in one message. Returns that message, and how many names it has. */
+  #encodeNext(
+    names: Iterator<Subscription>,
+    { isFirst = false } = {},
+  ): { readonly bytes: Uint8Array; readonly count: number } {
     const writer = new ByteWriter(64).u8(Number(isFirst));
     let count = 0;
     for (; writer.length < targetMessageBytes; count++) {

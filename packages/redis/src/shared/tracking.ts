@@ -234,6 +234,7 @@ export class Tracking {
 
   #notify(client: TrackedClient, change: Invalidation): void {
     const { tracking } = client;
+    // With NOLOOP, skip the client's own write, and forget its revision.
     if (!tracking || (change.revision > 0 && tracking.ownRevisions.delete(change.revision))) return;
     if (tracking.writesInFlight > 0) tracking.heldInvalidations.push(change);
     else if (change.name === undefined) this.#send(client, undefined);

@@ -26,6 +26,7 @@ function readSequence(words: string[]): readonly Argument[] {
     else if (word === '[') sequence.push(withFlag(toBlock(readSequence(words)), 'optional'));
     else if (word === '(') sequence.push(toBlock(readSequence(words)));
     else if (word !== word.toUpperCase()) sequence.push({ name: word, type: typeOf(word), flags: [] });
+    // An uppercase word is a keyword. It takes a value only if a lowercase name or a group follows.
     else if (!/^[a-z(]/.test(words[0] ?? ''))
       sequence.push({ name: word.toLowerCase(), type: 'pure-token', token: word, flags: [] });
     else {
@@ -126,6 +127,7 @@ export function keyRangeOf(parts: readonly Argument[]): KeyRange | undefined {
 
 /** Derives `CommandSpec.keysAt` for commands with `numkeys`. Returns undefined for other commands. */
 export function keysAtOf(parts: readonly Argument[]): CommandSpec['keysAt'] {
+  // The position of `numkeys` among the arguments, which start with the command name. In `parts`, it indexes the keys.
   const at = parts.findIndex(({ name }) => name === 'numkeys') + 1;
   if (at === 0) return undefined;
   const fixedKeyPositions = parts.slice(0, at - 1).flatMap((part, index) => (isKey(part) ? [index + 1] : []));

@@ -69,6 +69,7 @@ export function literalsOf(pattern: Uint8Array): readonly (readonly [from: numbe
       continue;
     }
     if (at > from) runs.push([from, at]);
+    // Only the element's end is needed, so the byte to match is arbitrary.
     const end = Math.abs(matchOne(pattern, at, 0));
     from = char === backslash ? end - 1 : end;
     at = end;
@@ -92,6 +93,7 @@ function matchesByBacktracking(pattern: Uint8Array, bytes: Uint8Array, budget: M
       steps++;
       continue;
     }
+    // As in `matchOne`, a negative position is a mismatch. The end of the pattern matches no byte.
     const next = at < pattern.length ? matchOne(pattern, at, bytes[position]!) : -at - 1;
     steps += Math.abs(next) - at + 1;
     if (next > 0) {
@@ -162,6 +164,7 @@ class Automaton {
     const lastBit = 1 << (this.#finalState & 31);
     // If the pattern ends with a star, the rest of the text does not matter.
     const finalBit = starStates[lastWord]! & lastBit;
+    // Each byte costs `words + 1` steps. Allow one byte too many, so that running out leaves the budget negative.
     const end = Math.min(bytes.length, Math.max(0, Math.floor(budget.left / (words + 1))) + 1);
     let position = 0;
     while (position < end && (states[lastWord]! & finalBit) === 0) {

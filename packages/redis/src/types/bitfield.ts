@@ -40,6 +40,7 @@ function parseType(argument: Uint8Array): Pick<Operation, 'isSigned' | 'bits'> {
 function parseOffset(argument: Uint8Array, bits: number, maxValueBytes: number): number {
   if (argument[0] !== 0x23) return parseBitOffset(argument, maxValueBytes);
   const offset = parseBitOffset(argument.subarray(1), maxValueBytes) * bits;
+  // Parse the product again, so that it gets the same range check and error.
   return parseBitOffset(Buffer.from(String(offset)), maxValueBytes);
 }
 

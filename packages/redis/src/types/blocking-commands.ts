@@ -121,7 +121,7 @@ function definePop(
   name: string,
   summary: string,
   type: typeof list | typeof sortedSet,
-  isReverse: boolean,
+  { isReverse }: { isReverse: boolean },
 ): Definition {
   const isList = type === list;
   const planner = planPop(type, { maxCount: 1, isReverse }, (key, [popped]) =>
@@ -148,8 +148,8 @@ function defineMultiPop(
   const isList = type === list;
   const group = isList ? 'list' : 'sorted-set';
   const syntax = `numkeys key ... (${Object.keys(sides).join(' | ')}) [COUNT count]`;
-  const parsePlan = (args: Arguments, at: number, timeoutMs: number): WaitPlan => {
-    const request = parsePopArguments(args, at, sides);
+  const parsePlan = (args: Arguments, numKeysAt: number, timeoutMs = 0): WaitPlan => {
+    const request = parsePopArguments(args, numKeysAt, sides);
     const planner = planPop(type, request, (key, items) => [
       key,
       items.map((popped) => (isList ? popped.value : [popped.member, new RespDouble(popped.score)])),
@@ -168,7 +168,7 @@ function defineMultiPop(
       flags: 'write movablekeys',
       summary,
       group,
-      change: (args, entries) => popWithoutBlocking(parsePlan(args, 1, 0), entries, nullArray),
+      change: (args, entries) => popWithoutBlocking(parsePlan(args, 1), entries, nullArray),
     },
     defineBlocking(spec, nullArray, (args) => parsePlan(args, 2, parseTimeout(args[1]))),
   ];
@@ -192,20 +192,14 @@ function planMove(
 }
 
 export const blockingCommands: readonly RespCommand[] = define('list', [
-  definePop('blpop', 'Removes the first element, or blocks until one is available.', list, false),
-  definePop('brpop', 'Removes the last element, or blocks until one is available.', list, true),
-  definePop(
-    'bzpopmin',
-    'Removes the member with the lowest score, or blocks until one is available.',
-    sortedSet,
-    false,
-  ),
-  definePop(
-    'bzpopmax',
-    'Removes the member with the highest score, or blocks until one is available.',
-    sortedSet,
-    true,
-  ),
+  definePop('blpop', 'Removes the first element, or blocks until one is available.', list, { isReverse: false }),
+  definePop('brpop', 'Removes the last element, or blocks until one is available.', list, { isReverse: true }),
+  definePop('bzpopmin', 'Removes the member with the lowest score, or blocks until one is available.', sortedSet, {
+    isReverse: false,
+  }),
+  definePop('bzpopmax', 'Removes the member with the highest score, or blocks until one is available.', sortedSet, {
+    isReverse: true,
+  }),
   ...defineMultiPop('lmpop', 'Removes elements from the first list that is not empty.', list, {
     LEFT: false,
     RIGHT: true,

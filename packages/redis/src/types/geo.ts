@@ -95,7 +95,7 @@ function parseRadiusSearch(
   args: Arguments,
   entries: Pick<Entries, 'find'>,
   at: number,
-  canStore: boolean,
+  rules: { readonly canStore: boolean },
 ): SearchRequest {
   const collection = findCollection(entries, args[1]!, sortedSet);
   const search = newSearch();
@@ -103,7 +103,7 @@ function parseRadiusSearch(
     at === radiusAfterCoordinates ? parseCoordinates(args[2]!, args[3]!) : coordinatesOfMember(collection, args[2]!);
   // As in Redis, GEORADIUSBYMEMBER does not validate the radius if the key is missing.
   if (collection || at === radiusAfterCoordinates) readRadius(search, args, at);
-  readOptions(search, args, at + 2, collection, { canStore });
+  readOptions(search, args, at + 2, collection, rules);
   return [collection, search];
 }
 
@@ -145,7 +145,7 @@ function defineSearch(name: string, syntax: string, summary: string, at: number)
       summary,
       keysAt: keyPositions,
       change: (args, entries) => {
-        const [collection, search] = parseRadiusSearch(args, entries, at, true);
+        const [collection, search] = parseRadiusSearch(args, entries, at, { canStore: true });
         const found = finish(findMatches(collection, search));
         return search.target
           ? storeMatches(entries, search.target, found, search, 'georadiusstore')
@@ -153,13 +153,13 @@ function defineSearch(name: string, syntax: string, summary: string, at: number)
       },
       asRead: (args) =>
         keyPositions(args).length === 1
-          ? readOnlySearch((...input) => parseRadiusSearch(...input, at, true))
+          ? readOnlySearch((...input) => parseRadiusSearch(...input, at, { canStore: true }))
           : undefined,
     },
     {
       syntax: `${name}_ro ${syntax} ${searchOptions}`,
       summary,
-      ...readOnlySearch((...input) => parseRadiusSearch(...input, at, false)),
+      ...readOnlySearch((...input) => parseRadiusSearch(...input, at, { canStore: false })),
     },
   ];
 }

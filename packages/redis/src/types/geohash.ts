@@ -75,6 +75,7 @@ export function formatGeohash({ longitude, latitude }: Coordinates): string {
   // 180 and -180 are the same meridian, and Redis writes it as -180.
   const hash = encodeGeohash({ longitude: longitude === 180 ? -180 : longitude, latitude }, 90);
   let text = '';
+  // Each character encodes five of the 52 bits, starting with the highest. The last two bits are dropped.
   for (let bits = 47; bits > 0; bits -= 5) text += alphabet[Math.floor(hash / 2 ** bits) % 32];
   return `${text}0`;
 }
@@ -105,6 +106,7 @@ export function rangesAround(
   meters: number,
 ): readonly (readonly [number, number])[] {
   const angle = Math.min(meters / earthRadiusMeters, Math.PI);
+  // `height` and `width` are how far the circle extends from its center, in degrees of latitude and longitude.
   const height = (angle * 180) / Math.PI;
   const isAtPole = Math.abs(latitude) + height >= 90;
   const width = isAtPole ? 180 : (Math.asin(Math.sin(angle) / Math.cos(radians(latitude))) * 180) / Math.PI;
@@ -120,6 +122,7 @@ export function rangesAround(
     const south = maxLatitude * (2 * y * size - 1);
     return west > right || west + 360 * size < left || south > top || south + 2 * maxLatitude * size < bottom;
   };
+  // Start with the whole map. Repeatedly split each square in four, and keep those that touch the bounding box.
   let squares: readonly Square[] = [{ x: 0, y: 0, depth: 0 }];
   while (squares[0] !== undefined && squares[0].depth < axisBits) {
     const next = squares.flatMap(({ x, y, depth }) =>

@@ -36,15 +36,23 @@ const timeOptions = 'EX seconds | PX milliseconds | EXAT unix-time-seconds | PXA
 /** Redis's reply codes for a missing field and for a field without a TTL. */
 const missingFieldCode = -2;
 const noExpiryCode = -1;
+/** Redis's reply code for a field whose NX, XX, GT or LT condition is not met. */
+const conditionFailedCode = 0;
 
 function expireCommand(
   key: Uint8Array,
   members: Arguments,
   expiry: Expiry,
   only: ExpireOnly,
-  isReturned = false,
+  { returnsValues = false } = {},
 ): Command {
-  return collectionUpdate(key, hash, 'hexpire', { type: ItemsOperationType.expire, members, expiry, only, isReturned });
+  return collectionUpdate(key, hash, 'hexpire', {
+    type: ItemsOperationType.expire,
+    members,
+    expiry,
+    only,
+    isReturned: returnsValues,
+  });
 }
 
 /** Converts per-field outcomes to Redis's codes. `unchangedCode` is the code for a field whose condition failed. */
@@ -65,12 +73,13 @@ function defineExpire(name: string, unit: string, time: string, summary: string)
       const { fields, only } = parseExpireOptions(args);
       return expireCommand(args[1]!, fields, expiry, only);
     },
-    toReply: (reply) => outcomesOf(reply, 0),
+    toReply: (reply) => outcomesOf(reply, conditionFailedCode),
   };
 }
 
 /** Defines a command that returns field TTLs or expiry times. As in Redis, seconds are rounded up. */
-function defineTtl(name: string, unitMs: number, isAbsolute: boolean, summary: string): Definition {
+function defineTtl(name: string, unitMs: number, form: 'relative' | 'absolute', summary: string): Definition {
+  const isAbsolute = form === 'absolute';
   return {
     syntax: `${name} key ${fieldListSyntax}`,
     flags: 'readonly fast',
@@ -98,7 +107,7 @@ function valuesOf(reply: Reply | undefined, fields: Arguments): RespReply {
 }
 
 /** Runs HGETEX as a read followed by a write, so that every copy of a value counts against the request's allowance. */
-function getEach(args: Arguments, entries: Entries): RespReply {
+function readThenExpire(args: Arguments, entries: Entries): RespReply {
   const key = args[1]!;
   const found = findHash(entries, key);
   const { fields, expiry } = parseFieldOptions('hgetex', args, entries.nowMs);
@@ -122,10 +131,10 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
   defineExpire('hpexpire', 'PX', 'milliseconds', 'Sets the TTL of fields in milliseconds.'),
   defineExpire('hexpireat', 'EXAT', 'unix-time-seconds', 'Sets the expiry time of fields in seconds.'),
   defineExpire('hpexpireat', 'PXAT', 'unix-time-milliseconds', 'Sets the expiry time of fields in milliseconds.'),
-  defineTtl('httl', 1_000, false, 'Returns the TTL of fields in seconds.'),
-  defineTtl('hpttl', 1, false, 'Returns the TTL of fields in milliseconds.'),
-  defineTtl('hexpiretime', 1_000, true, 'Returns the expiry time of fields in seconds.'),
-  defineTtl('hpexpiretime', 1, true, 'Returns the expiry time of fields in milliseconds.'),
+  defineTtl('httl', 1_000, 'relative', 'Returns the TTL of fields in seconds.'),
+  defineTtl('hpttl', 1, 'relative', 'Returns the TTL of fields in milliseconds.'),
+  defineTtl('hexpiretime', 1_000, 'absolute', 'Returns the expiry time of fields in seconds.'),
+  defineTtl('hpexpiretime', 1, 'absolute', 'Returns the expiry time of fields in milliseconds.'),
   {
     syntax: `hpersist key ${fieldListSyntax}`,
     flags: 'write fast',
@@ -138,7 +147,8 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
     flags: 'write fast',
     summary: 'Returns the values of fields and deletes them.',
     // An expiry time in the past deletes the fields.
-    toCommand: (args) => expireCommand(args[1]!, parseFields(args), atTime(1), ExpireOnly.always, true),
+    toCommand: (args) =>
+      expireCommand(args[1]!, parseFields(args), atTime(1), ExpireOnly.always, { returnsValues: true }),
     toReply: (reply, args) => valuesOf(reply, parseFields(args)),
   },
   {
@@ -147,7 +157,7 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
     summary: 'Returns the values of fields and changes their expiry.',
     toCommand: (args, { nowMs }) => {
       const { fields, expiry } = parseFieldOptions('hgetex', args, nowMs);
-      return expireCommand(args[1]!, fields, expiry!, conditionFor(expiry!), true);
+      return expireCommand(args[1]!, fields, expiry!, conditionFor(expiry!), { returnsValues: true });
     },
     toReply: (reply, args) => valuesOf(reply, tryParseOptions(args)!.fields),
     divide: (args) => {
@@ -155,13 +165,13 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
       const from = fields ? args.indexOf(fields[0]!, 3) : 0;
       return fields && { from, to: from + fields.length, isCounted: true };
     },
-    // Repeated fields need `getEach`: the log's reply has each value only once, so that it never exceeds the hash's
+    // Repeated fields need `readThenExpire`: the log's reply has each value only once, so that it never exceeds the hash's
     // size.
     fallbackFor: (args) => {
       const options = tryParseOptions(args);
       return options?.expiry && new TextSet(options.fields.map(nameOf)).size === options.fields.length
         ? undefined
-        : getEach;
+        : readThenExpire;
     },
   },
   {

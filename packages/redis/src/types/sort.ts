@@ -52,7 +52,7 @@ function keyPositions(args: Arguments): readonly number[] {
   return positions;
 }
 
-function parseOptions(args: Arguments, canStore: boolean): SortOptions {
+function parseOptions(args: Arguments, { canStore }: { canStore: boolean }): SortOptions {
   let by: SortPattern | undefined;
   let target: Uint8Array | undefined;
   let offset = 0;
@@ -154,7 +154,7 @@ function sortNow(
 }
 
 function sortAndStore(args: Arguments, entries: Entries, database: number): RespReply {
-  const options = parseOptions(args, true);
+  const options = parseOptions(args, { canStore: true });
   const { target, getPatterns } = options;
   // SORT can produce a huge write from only a few arguments (docs/design/commands.md#large-commands).
   if ((findSortable(entries, args[1]!)?.size ?? 0) * Math.max(1, getPatterns.length) >= manyItems)
@@ -174,7 +174,7 @@ function sortAndStore(args: Arguments, entries: Entries, database: number): Resp
  * not be logged.
  */
 function storeAsWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
-  const options = ifValid(() => parseOptions(args, true));
+  const options = ifValid(() => parseOptions(args, { canStore: true }));
   if (!options) return undefined;
   const { target, getPatterns, by, isDescending } = options;
   // A logged sort cannot reverse a list or set that it leaves unsorted. See `logSortRules`.
@@ -195,7 +195,7 @@ const spec = {
 
 /** Sorts a large collection in steps, using a snapshot of its elements but the current values of other keys. */
 function combine(args: Arguments, entries: EntryLookup): Combination {
-  const options = parseOptions(args, false);
+  const options = parseOptions(args, { canStore: false });
   const database = databaseOf(args[1]!);
   const sourceCollection = findSortable(entries, args[1]!);
   const { size = 0, bytes = 0 } = sourceCollection ?? {};
@@ -210,7 +210,7 @@ function combine(args: Arguments, entries: EntryLookup): Combination {
 
 const readHandlers: ReadHandlers = {
   combine,
-  read: (args, entries, database) => sortNow(args, entries, parseOptions(args, false), database),
+  read: (args, entries, database) => sortNow(args, entries, parseOptions(args, { canStore: false }), database),
 };
 
 export const sortCommands: readonly Definition[] = [

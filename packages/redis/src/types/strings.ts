@@ -93,6 +93,7 @@ function setAfterRead(args: Arguments, entries: Entries): RespReply {
 export function overwriteWithString(entries: Entries, key: Uint8Array, value: Uint8Array, expiry: Expiry): void {
   const found = entries.find(key);
   const time = expiry === keepExpiry && found ? atTime(found.expiresAtMs) : expiry;
+  // Only a plain `set` can replace a collection, and it cannot carry an absolute expiry time.
   const needsTwoWrites = found?.collection !== undefined && time.type === ExpiryType.at;
   throwIfRejected(entries.apply(setCommand(key, value, needsTwoWrites ? noExpiry : time)));
   if (needsTwoWrites)

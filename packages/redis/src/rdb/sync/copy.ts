@@ -30,6 +30,7 @@ export class SyncCopy {
   readonly #options: CopyOptions;
   readonly #output: CopyOutput;
   readonly #changedKeys = new ChangedKeys();
+  /** The database of the last SELECT sent to the replica. */
   #database: number | undefined;
   #isAcknowledged = false;
 
@@ -43,6 +44,7 @@ export class SyncCopy {
   async send(): Promise<void> {
     const { cache, scripts, encodingLimits } = this.#server;
     const { isFileOnly, omitsEntries, omitsFunctions } = this.#options;
+    // This empty read waits until the local store is as recent as a client's read requires.
     await cache.readStore({}, () => undefined);
     const libraries = scripts.libraries(omitsFunctions ? undefined : cache.store.get(librariesKey)?.value);
     const snapshot: FrozenEntries | undefined = omitsEntries ? undefined : cache.store.freeze();
@@ -75,6 +77,7 @@ export class SyncCopy {
   acknowledge(): void {
     if (this.#isAcknowledged) return;
     this.#isAcknowledged = true;
+    // Wake `#streamChanges`, which is waiting in `#waitForChange`.
     this.#changedKeys.onChange();
   }
 

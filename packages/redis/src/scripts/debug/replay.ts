@@ -54,9 +54,10 @@ export class Replay implements LuaHost, LuaDebugger {
   readonly #goal: Goal;
   readonly #entries: Entries;
   readonly #selection: { database: number };
+  /** Whether the run has reached the end of the recording, so that what it does from here on is new. */
   #isLive: boolean;
   #isResp3 = false;
-  #hasBreakpoint = false;
+  #hasCalledBreakpoint = false;
   /** The number of recorded calls replayed so far, and the number of requests replayed at this position. */
   #replayedCalls = 0;
   #replayedRequests = 0;
@@ -87,7 +88,7 @@ export class Replay implements LuaHost, LuaDebugger {
     this.line = line;
     this.position++;
     if (this.#isLive) {
-      if (this.#hasBreakpoint) this.reason = 'redis.breakpoint() called';
+      if (this.#hasCalledBreakpoint) this.reason = 'redis.breakpoint() called';
       else if (view.breakpoints.has(line)) this.reason = 'break point';
       else if (this.#goal === 'step') this.reason = 'step over';
       if (this.reason) throw stopSignal;
@@ -96,6 +97,7 @@ export class Replay implements LuaHost, LuaDebugger {
     this.#replayedRequests = 0;
     if (recording.requests.has(this.position)) return true;
     if (this.position < recording.position) return false;
+    // This is where the script last paused. `step` and `continue` resume it, whereas a request needs the inspector.
     this.#isLive = typeof this.#goal === 'string';
     return !this.#isLive;
   }
@@ -108,13 +110,13 @@ export class Replay implements LuaHost, LuaDebugger {
     const runsOnEveryReplay = table().lookup(args[0]!)?.kind === 'session';
     if (recorded) {
       this.#replayedCalls++;
-      if (runsOnEveryReplay) this.#run(args, this.messages, []);
+      if (runsOnEveryReplay) this.#runCommand(args, this.messages, []);
       applyWrites(recorded, this.#entries);
       result.encoded(recorded.reply);
       return recorded.isError;
     }
     const writes: Uint8Array[] = [];
-    const reply = this.#run(args, runsOnEveryReplay ? this.messages : this.reports, writes);
+    const reply = this.#runCommand(args, runsOnEveryReplay ? this.messages : this.reports, writes);
     if (this.#isResp3) writeTypedReply(result, reply);
     else writeReply(result, reply);
     this.bytes += writes.reduce((sum, write) => sum + write.length + overheadBytes, result.length + overheadBytes);
@@ -143,7 +145,7 @@ export class Replay implements LuaHost, LuaDebugger {
   #handleWithoutResult(name: string, text: string): boolean {
     const output = this.#isLive ? this.output : undefined;
     if (name === 'setresp') this.#isResp3 = text === '3';
-    else if (name === 'breakpoint') this.#hasBreakpoint = this.#isLive;
+    else if (name === 'breakpoint') this.#hasCalledBreakpoint = this.#isLive;
     else if (name === 'say') output?.add(text);
     else if (name === 'value') output?.addValue(text);
     else if (name === 'debug') output?.add(`<debug> line ${this.line}: ${text}`);
@@ -164,7 +166,7 @@ export class Replay implements LuaHost, LuaDebugger {
   }
 
   /** Runs a command, appending its side effects to `effects` and its encoded writes to `writes`. */
-  #run(args: Arguments, effects: (() => void)[], writes: Uint8Array[]): RespReply {
+  #runCommand(args: Arguments, effects: (() => void)[], writes: Uint8Array[]): RespReply {
     const { table, script } = this.#target;
     const entries: Entries = {
       ...this.#entries,

@@ -89,6 +89,7 @@ export class DebugSession {
   /** Runs a debugger action and accounts for its reply. An exception ends the session. */
   async #respond(run: () => Promise<RespReply>): Promise<RespReply> {
     const memory = this.#client.openReplyMemory();
+    // Tell the memory budget that this client is still making progress.
     this.#memory.moved();
     const reply = await memory
       .nextTurn()
@@ -105,6 +106,7 @@ export class DebugSession {
     return new RespReplies([output.toReply('<endsession>'), reply]);
   }
 
+  /** Resumes the script until its next stop. If it finishes or fails instead, this also ends the session. */
   async #advance(goal: Goal): Promise<RespReply> {
     const { replay, error } = await this.#run(goal);
     const { output, line, end } = replay;
@@ -155,6 +157,7 @@ export class DebugSession {
     if (typeof goal !== 'string' && ['eval', 'redis'].includes(nameOf(goal[0]!))) recording.addRequest(goal);
     recording.position = replay.position;
     recording.line = replay.line;
+    // The new bytes have already been added, so check the recording as it is.
     recording.checkCapacity(0);
     if (recording.bytes > this.#memory.bytes && !this.#memory.take(recording.bytes - this.#memory.bytes))
       throw new RespError(
