@@ -165,8 +165,8 @@ export const hashFieldCommands: readonly RespCommand[] = define('hash', [
       const from = fields ? args.indexOf(fields[0]!, 3) : 0;
       return fields && { from, to: from + fields.length, isCounted: true };
     },
-    // Repeated fields need `readThenExpire`: the log's reply has each value only once, so that it never exceeds the hash's
-    // size.
+    // Repeated fields need `readThenExpire`: the log's reply has each value only once, so that it never exceeds the
+    // hash's size.
     fallbackFor: (args) => {
       const options = tryParseOptions(args);
       return options?.expiry && new TextSet(options.fields.map(nameOf)).size === options.fields.length
