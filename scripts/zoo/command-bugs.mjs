@@ -56,6 +56,6 @@ export const commandBugs = [
     name: 'copies-without-limit',
     story: 'a command that names one large value thousands of times takes gigabytes',
     file: 'redis/dist/node/allowance.js',
-    edits: [['    #check(bytes) {', '    #check(bytes) { return;']],
+    edits: [['    #enforceLimit(bytes) {', '    #enforceLimit(bytes) { return;']],
   },
 ];

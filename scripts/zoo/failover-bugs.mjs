@@ -236,7 +236,7 @@ export const failoverBugs = [
     edits: [
       [
         'this.#term = term;',
-        'this.#term = term; this.#provenMs = this.#time.steadyMs; this.#successors = new PossibleSuccessors();',
+        'this.#term = term; this.#provenAtMs = this.#time.steadyMs; this.#successors = new PossibleSuccessors();',
       ],
     ],
   },
@@ -268,7 +268,7 @@ export const failoverBugs = [
     story: 'a script gets an error while the leader confirms its lease, although other commands wait',
     episode: 'lease that is confirmed',
     file: 'server/dist/group/request-gate.js',
-    edits: [['return this.tryAdmit() ? undefined : this.#admission();', 'this.check();']],
+    edits: [['return this.tryAdmit() ? undefined : this.#waitForAdmission();', 'this.check();']],
   },
   {
     name: 'invites-a-repetition',
