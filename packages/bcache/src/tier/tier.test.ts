@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { HandClock, passUntil, temporaryDirectory, until } from '@dcache/testing';
+import { HandClock, passUntil, temporaryDirectory, turn, until } from '@dcache/testing';
 import { MemoryHub } from '../bus/memory-bus.js';
 import { createCache } from '../cache.js';
 import type { KeyvStore } from './store.js';
@@ -253,4 +253,43 @@ test('TTLs in the store and in files are right after a suspension, also for a ne
       assert.deepEqual([await cache.async.get(key), cache.ttl(key)], [1, hourMs], key);
   }
   for (const cache of [writer, sleeper, loader, reader]) await cache.close();
+});
+
+for (const method of ['flush', 'close'] as const)
+  test(`${method}() waits for an invalidation that is already being written to the store`, async (context) => {
+    const store = new MapStore();
+    const cache = await createCache<string>({ store, clock: new HandClock() });
+    let finishWrite!: () => void;
+    const write = new Promise<void>((resolve) => {
+      finishWrite = resolve;
+    });
+    const set = context.mock.method(store, 'set', () => write);
+    cache.invalidateTags('t');
+    const firstFlush = cache.flush();
+    await until('the write has started', () => set.mock.callCount() === 1);
+
+    const onSettled = context.mock.fn();
+    const call = cache[method]().finally(onSettled);
+    for (let count = 0; count < 10; count++) await turn();
+    const settledEarly = onSettled.mock.callCount();
+    finishWrite();
+    await Promise.all([firstFlush, call, cache.close()]);
+    assert.equal(settledEarly, 0);
+    assert.equal(set.mock.callCount(), 1);
+  });
+
+test('a closed cache stops retrying an invalidation that the store rejected', async () => {
+  const store = new MapStore();
+  const clock = new HandClock();
+  const cache = await createCache<string>({ store, clock });
+  store.isDown = true;
+  cache.invalidateTags('t');
+  await cache.close();
+  for (let seconds = 0; seconds < 120; seconds++) {
+    // An attempt that was scheduled before closing may still run.
+    store.isDown = seconds < 5;
+    clock.pass(1_000);
+    await turn();
+  }
+  assert.deepEqual(store.asked, []);
 });
