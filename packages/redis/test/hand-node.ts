@@ -114,7 +114,14 @@ export class HandNode {
     const metrics = {
       frequencies: { isOn: false, stop: ignore },
       slow: { thresholdMs: 10 },
-      ...{ of: ignore, nextId: ignore, done: ignore, failed: ignore, noteError: ignore, observeRead: ignore },
+      ...{
+        seriesFor: ignore,
+        nextId: ignore,
+        recordRequest: ignore,
+        failed: ignore,
+        noteError: ignore,
+        observeRead: ignore,
+      },
     };
     const parts: Partial<Record<keyof RespApiOptions, unknown>> = {
       ...{ clock, resources, metrics, limits: defaultLimits, logger: silentLogger, notifyKeyspaceEvents: '' },
