@@ -35,6 +35,7 @@ const operations = [
   { name: 'HTTP POST', node: 'linearizable', of: (key) => http(`POST /${key}`, value) },
   { name: 'gRPC Get, linearizable', node: 'linearizable', call: (client, key) => client.get(key) },
   { name: 'gRPC Set', node: 'linearizable', call: (client, key) => client.set(key, value) },
+  { name: 'gRPC Set, one busy key', node: 'linearizable', call: (client) => client.set('busy', value) },
 ];
 
 const bench = new Bench();
@@ -73,9 +74,9 @@ async function measure({ rpc, child }, { of, call }) {
   const keys = Array.from({ length: connections }, (_, index) => `key${index}`);
   for (const key of keys) await answerOf(rpc, http(`POST /${key}`, value));
   const stops = call
-    ? keys
-        .filter((_, i) => i % callsOfConnection === 0)
-        .map((key) => callAgain(rpc, (client) => call(client, key), onDone))
+    ? Array.from({ length: connections / callsOfConnection }, () =>
+        callAgain(rpc, keys.splice(0, callsOfConnection), call, onDone),
+      )
     : await Promise.all(keys.map((key) => sendAgain(rpc, of(key), onDone)));
   await new Promise((resolve) => setTimeout(resolve, 500));
   const [before, cpu, startMs] = [done, cpuOf(child), performance.now()];
@@ -89,17 +90,17 @@ async function measure({ rpc, child }, { of, call }) {
   };
 }
 
-/** As `sendAgain`, for several concurrent gRPC calls on a connection of their own. */
-function callAgain(port, call, onDone) {
+/** As `sendAgain`, for one concurrent gRPC call per key, on a connection of their own. */
+function callAgain(port, keys, call, onDone) {
   const client = new Client({ address: `127.0.0.1:${port}` });
   let isStopped = false;
-  const run = async () => {
+  const run = async (key) => {
     while (!isStopped) {
-      await call(client);
+      await call(client, key);
       onDone();
     }
   };
-  const runs = Array.from({ length: callsOfConnection }, run);
+  const runs = keys.map(run);
   return async () => {
     isStopped = true;
     await Promise.all(runs);
