@@ -31,17 +31,19 @@ export interface Write<Name extends WriteMethod> {
   readonly method: Name;
   readonly toRequest: (stamp?: SessionStamp) => ReturnType<Methods[Name]['requestDeserialize']>;
   readonly keys: readonly Uint8Array[];
-  /** The `keyName` of each key. */
+  /** The `keyName` of each key: its bytes as a Latin-1 string, for use in maps. */
   readonly names: readonly string[];
   readonly valueBytes: number;
 }
 
 interface Get {
   readonly key: Uint8Array;
+  /** The `keyName` of `key`. */
   readonly name: string;
   readonly level: ReadLevel | undefined;
   /** Set if the result may fill the near cache. */
   readonly near: NearReads | undefined;
+  /** Whether the caller uses only the value, and not the entry's TTL or revision. */
   readonly isValueOnly: boolean;
 }
 
@@ -66,10 +68,10 @@ export class KeyCalls {
   }
 
   get({ key, name, level, near, isValueOnly }: Get, options: TracedOptions): Promise<EntryView | undefined> {
-    const limit = this.#caller.limit(options, level !== 'local');
+    const limit = this.#caller.limit(options, /* needsLeader */ level !== 'local');
     const toRequest = () => v1GetRequest(key, level);
     const read = () => this.#sendRead(cacheServiceV1.get, toRequest(), level, limit).then(fromV1GetResponse);
-    return this.#read({
+    return this.#scheduleRead({
       method: 'get',
       names: [name],
       isWrite: false,
@@ -88,20 +90,22 @@ export class KeyCalls {
     level: ReadLevel | undefined,
     options: TracedOptions,
   ): Promise<ResponseOf<'getMany'>> {
-    const limit = this.#caller.limit(options, level !== 'local');
+    const limit = this.#caller.limit(options, /* needsLeader */ level !== 'local');
     const toRequest = () => v1GetManyRequest(keys, level);
     const send = () => this.#sendRead(cacheServiceV1.getMany, toRequest(), level, limit);
-    return this.#read({ method: 'getMany', names, isWrite: false, valueBytes: 0, limit, toRequest, send });
+    return this.#scheduleRead({ method: 'getMany', names, isWrite: false, valueBytes: 0, limit, toRequest, send });
   }
 
   write<Name extends WriteMethod>(write: Write<Name>, options: TracedOptions): Promise<ResponseOf<Name>> {
+    // If a running `deletePrefix` covers these keys, queue their deletion first, so that it cannot undo this write.
     this.deletions.claim(write.names);
-    return this.#write(write, options, false);
+    return this.#scheduleWrite(write, options);
   }
 
+  /** Lists the keys with a prefix, taking this client's earlier writes and prefix deletions into account. */
   async *scan(prefix: Uint8Array, level: ReadLevel | undefined, options: TracedOptions): AsyncGenerator<ScannedKey> {
-    const isBeingDeleted = this.deletions.isRunning && this.deletions.pendingDeletionFilter();
-    await this.#scheduler.afterWrites(keyName(prefix), this.#caller.limit(options, false));
+    const isBeingDeleted = this.deletions.isRunning ? this.deletions.pendingDeletionFilter() : undefined;
+    await this.#scheduler.afterWrites(keyName(prefix), this.#caller.limit(options, /* needsLeader */ false));
     for await (const page of scanPages(this.#caller, prefix, level, options))
       yield* isBeingDeleted ? page.filter(({ key }) => !isBeingDeleted(keyName(key))) : page;
   }
@@ -110,8 +114,9 @@ export class KeyCalls {
     return this.deletions.run(keyName(prefix), options, this.#namesToDelete(prefix, options));
   }
 
+  /** Lists the keys with a prefix, once none of this client's earlier writes can still create such a key. */
   async *#namesToDelete(prefix: Uint8Array, options: TracedOptions): AsyncGenerator<string[]> {
-    const limit = this.#caller.limit(options, true);
+    const limit = this.#caller.limit(options, /* needsLeader */ true);
     await this.#scheduler.afterWrites(keyName(prefix), limit);
     await this.writer.fencePrefix(keyName(prefix), limit);
     for await (const page of scanPages(this.#caller, prefix, 'linearizable', options))
@@ -127,11 +132,16 @@ export class KeyCalls {
     const method = keys.length === 1 ? 'delete' : 'deleteMany';
     const toRequest = (stamp?: SessionStamp) =>
       method === 'delete' ? v1DeleteRequest(keys[0]!, undefined, stamp) : v1DeleteManyRequest(keys, stamp!);
-    const { deleted } = await this.#write({ method, toRequest, keys, names, valueBytes: 0 }, options, true);
+    const isFollowed = true;
+    const { deleted } = await this.#scheduleWrite(
+      { method, toRequest, keys, names, valueBytes: 0 },
+      options,
+      isFollowed,
+    );
     return Number(deleted);
   }
 
-  #read<Result>(call: Call<Result>): Promise<Result> {
+  #scheduleRead<Result>(call: Call<Result>): Promise<Result> {
     this.deletions.claim(call.names);
     return this.#scheduler.run(call);
   }
@@ -151,12 +161,12 @@ export class KeyCalls {
   }
 
   /** Schedules a write. `isFollowed` means that another call is about to follow, and may share its request. */
-  #write<Name extends WriteMethod>(
+  #scheduleWrite<Name extends WriteMethod>(
     { method, toRequest, keys, names, valueBytes }: Write<Name>,
     options: TracedOptions,
-    isFollowed: boolean,
+    isFollowed = false,
   ): Promise<ResponseOf<Name>> {
-    const limit = this.#caller.limit(options, true);
+    const limit = this.#caller.limit(options, /* needsLeader */ true);
     const definition = cacheServiceV1[method] as unknown as GrpcMethod<unknown, ResponseOf<Name>>;
     const send = () =>
       this.writer.write(names, limit, (stamp) =>

@@ -48,6 +48,7 @@ interface Endpoint {
   readonly database?: number | undefined;
 }
 
+/** An import or an export, in a form that is independent of the direction. */
 interface CopyPlan extends Omit<ImportAction, 'kind' | 'url' | 'urlTls'> {
   /** Undefined when importing from files. */
   readonly source: Endpoint | undefined;
@@ -71,14 +72,16 @@ export async function runCopy(action: ImportAction | ExportAction, settings: Cop
     using target = await openTarget(plan, report, display);
     await new Copy(plan, settings, report, display, target).run().catch(async (error: unknown) => {
       // Report only the first error. If the import's fence key is left behind, the next import removes it.
-      await target?.release(false).catch(() => {});
+      await target?.release(/* shouldRetry */ false).catch(() => {});
       throw error;
     });
-    await target?.release(true);
+    await target?.release(/* shouldRetry */ true);
   } catch (error) {
-    if (!signal.aborted || (error !== signal.reason && (error as Error).name !== 'AbortError')) throw error;
+    const isInterrupted = signal.aborted && (error === signal.reason || (error as Error).name === 'AbortError');
+    if (!isInterrupted) throw error;
     throw new ClientError('aborted', plan.isDryRun ? 'nothing was written' : `the ${action.kind} is incomplete`);
   }
+  // The report is written with a fresh signal, because an interrupt is the normal way to end --follow.
   if (isJson) printJson(report);
   else await write(process.stdout, Buffer.from(`${report.lines().join('\n')}\n`), new AbortController().signal);
   return report.isComplete ? ExitCode.ok : ExitCode.incomplete;
@@ -119,6 +122,7 @@ function endpointOf(
   };
 }
 
+/** Keeps SIGINT and SIGTERM from killing the process until `repeatedSignalMs` after `signal` aborts. */
 function ignoreRepeatedSignal(signal: AbortSignal): void {
   const ignore = (): void => {};
   for (const name of ['SIGINT', 'SIGTERM'] as const) {
@@ -165,34 +169,33 @@ class Copy {
   }
 
   async run(): Promise<void> {
-    const { source, files, isDryRun, existing } = this.#plan;
+    const { source, isDryRun, existing } = this.#plan;
     const initialInfo = await this.#target?.info();
-    const keys = (await this.#target?.size()) ?? 0;
-    if (keys > 0 && existing === 'refuse') {
-      const message = notEmptyText(this.#report.direction, keys);
+    const targetKeyCount = (await this.#target?.size()) ?? 0;
+    if (targetKeyCount > 0 && existing === 'refuse') {
+      const message = notEmptyText(this.#report.direction, targetKeyCount);
       if (!isDryRun) throw new ClientError('precondition-failed', message);
       this.#report.notes.add(message);
     }
     if (source) await this.#copyFromServer(source);
-    else {
-      const writer = this.#writer;
-      const report = this.#report;
-      const display = this.#display;
-      const { signal } = this.#settings;
-      await importFiles({
-        files,
-        writer,
-        report,
-        display,
-        target: isDryRun ? undefined : this.#target,
-        existing,
-        signal,
-      });
-    }
+    else await this.#copyFromFiles();
     if (initialInfo) await this.#checkMemory(initialInfo);
   }
 
-  async #copyFromServer({ addresses, access, database }: NonNullable<CopyPlan['source']>): Promise<void> {
+  async #copyFromFiles(): Promise<void> {
+    const { files, isDryRun, existing } = this.#plan;
+    await importFiles({
+      files,
+      writer: this.#writer,
+      report: this.#report,
+      display: this.#display,
+      target: isDryRun ? undefined : this.#target,
+      existing,
+      signal: this.#settings.signal,
+    });
+  }
+
+  async #copyFromServer({ addresses, access, database }: Endpoint): Promise<void> {
     const display = this.#display;
     const report = this.#report;
     const writer = this.#writer;
@@ -207,16 +210,7 @@ class Copy {
       await prepareExport({ source, target, existing, report, signal, database: this.#plan.target.database });
     else if (source.info.has('dcache_version') && existing === 'replace')
       throw new ClientError('bad-argument', `${addresses[0]} is a dcache node, so --replace might delete the source`);
-    // Check that the source is readable before deleting anything.
-    for (const primary of source.primaries) {
-      const info = await source.fetchInfo(primary, 'replication');
-      const fault = linkFault(primary, info);
-      if (fault && isDryRun) report.problems.add(fault);
-      else if (fault && (existing === 'replace' || hasNeverSynchronized(info)))
-        throw new ClientError('precondition-failed', fault);
-      await source.pages(primary, database ?? 0).next();
-      await source.read(primary, database ?? 0, [Buffer.from('dcache-import')]).next();
-    }
+    await this.#checkSource(source, database ?? 0);
     const mirror = new Mirror({ writer, report, target, database });
     if (isDryRun || !target) return await this.#dryRun(source, mirror);
     if (existing === 'replace' && target instanceof NodeTarget)
@@ -224,14 +218,33 @@ class Copy {
     if (existing === 'replace') await target.clear();
     const parts = { mirror, target, clocks, report, display, reconnect, signal };
     await new Follower({ ...parts, isFollowing, maySync, isMerging: existing === 'merge' }).run(source);
+    // A key may have been copied several times, so report the count from the final comparison.
     report.keys = report.compared!;
     report.expired = 0;
   }
 
+  /** Checks that the source is up to date and readable. Must run before anything is deleted from the target. */
+  async #checkSource(source: Source, database: number): Promise<void> {
+    const { isDryRun, existing } = this.#plan;
+    for (const primary of source.primaries) {
+      const info = await source.fetchInfo(primary, 'replication');
+      const fault = linkFault(primary, info);
+      if (fault && isDryRun) this.#report.problems.add(fault);
+      else if (fault && (existing === 'replace' || hasNeverSynchronized(info)))
+        throw new ClientError('precondition-failed', fault);
+      // These throw if the server rejects SCAN or DUMP. The key does not need to exist.
+      await source.pages(primary, database).next();
+      await source.read(primary, database, [Buffer.from('dcache-import')]).next();
+    }
+  }
+
+  /** Estimates the memory that the source's data needs, using a dry run with a separate report. */
   async #estimateNeededBytes(source: Source, database: number | undefined): Promise<number> {
-    const report = new Report(this.#report.direction, true);
+    const isDryRun = true;
+    const report = new Report(this.#report.direction, isDryRun);
     const target = this.#target;
-    await this.#readAll(source, new Mirror({ writer: new KeyWriter(report, target, false), report, target, database }));
+    const writer = new KeyWriter(report, target, !isDryRun);
+    await this.#readAll(source, new Mirror({ writer, report, target, database }));
     return report.neededBytes;
   }
 
@@ -246,10 +259,11 @@ class Copy {
   async #dryRun(source: Source, mirror: Mirror): Promise<void> {
     await this.#readAll(source, mirror);
     for (const text of await describeOmissions(source)) this.#report.problems.add(text);
-    const users = await describeRestrictedUsers(source);
-    if (users) this.#report.notes.add(users);
+    const usersNote = await describeRestrictedUsers(source);
+    if (usersNote) this.#report.notes.add(usersNote);
   }
 
+  /** Reports a problem if the target evicted keys during the copy or, in a dry run, if the data would not fit. */
   async #checkMemory(initialInfo: Info): Promise<void> {
     const { problems, neededBytes, isDryRun } = this.#report;
     const maxBytes = Number(initialInfo.get('maxmemory'));

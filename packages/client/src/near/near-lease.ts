@@ -27,19 +27,19 @@ const idleTimeoutMs = 10_000;
  * it, so the cache never serves a value older than an acknowledged write.
  */
 export class NearLease {
-  readonly #caller: Servers;
+  readonly #servers: Servers;
   readonly #clock: Clock;
   /** The id that the leader assigned to this cache, or 0 while disconnected. */
   #cacheId = 0;
 
-  constructor(caller: Servers, clock: Clock = systemClock) {
-    this.#caller = caller;
+  constructor(servers: Servers, clock: Clock = systemClock) {
+    this.#servers = servers;
     this.#clock = clock;
   }
 
   /** Receives leases and invalidations from the leader. Rejects if the leader is lost or does not support leases. */
   async follow(near: NearCache, signal: AbortSignal): Promise<void> {
-    const leader = await this.#caller.reachLeader({ signal });
+    const leader = await this.#servers.reachLeader({ signal });
     const silence = new AbortController();
     const combinedSignal = AbortSignal.any([signal, silence.signal]);
     let stopTimer = (): void => {};
@@ -70,9 +70,10 @@ export class NearLease {
     if (cache === 0) return undefined;
     try {
       const request = v1GetNearRequest(key, cache);
-      const response = await this.#caller.call(cacheServiceV1.getNear, request, 'leader', 'read', limit);
+      const response = await this.#servers.call(cacheServiceV1.getNear, request, 'leader', 'read', limit);
       if (response === sessionExpired) return undefined;
       const { entry, keep } = fromV1GetNearResponse(response);
+      // After a reconnect, the cache has a new ID, under which the leader does not know that it holds this key.
       return { entry: entry as EntryView | undefined, keep: keep && cache === this.#cacheId };
     } catch (error) {
       // The new leader runs an earlier version.
@@ -108,14 +109,25 @@ export class LeaseRequests {
     return true;
   }
 
-  onMessage({ cache, ask: requestId, leaseMs, number: invalidationId, keys, isAll }: Required<NearNews>): void {
+  /**
+   * Handles a message from the leader, which may invalidate keys, grant a requested lease, or assign the cache its ID.
+   * IDs that do not apply are 0.
+   */
+  onMessage({
+    cache: cacheId,
+    ask: requestId,
+    leaseMs,
+    number: invalidationId,
+    keys,
+    isAll,
+  }: Required<NearNews>): void {
     if (isAll) this.#near.forgetAll();
     for (const key of keys) this.#near.forget(nameOf(key));
     if (invalidationId !== 0) this.#send(0, invalidationId);
     const sentAt = this.#pending.get(requestId);
     this.#pending.delete(requestId);
     if (sentAt) this.#near.extend(sentAt, leaseMs);
-    // From now on, the leader informs this cache about changes.
-    else if (cache !== 0) this.#near.extend(this.#near.now(), 0);
+    // The cache is now registered. A lease of 0 ms lets it store values, but not serve them yet.
+    else if (cacheId !== 0) this.#near.extend(this.#near.now(), 0);
   }
 }

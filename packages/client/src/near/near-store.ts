@@ -53,7 +53,9 @@ export class NearStore {
   /** Returns a resolved promise for the cached value, or undefined on a miss. */
   getValue(name: string): Promise<Uint8Array> | undefined {
     const promise = this.#promises.get(name);
-    if (promise !== undefined && (++this.#hits & 3) === 0) this.#entries.get(name)!.isUsed = true;
+    if (promise === undefined) return undefined;
+    // Mark only every fourth hit, because marking costs a second lookup.
+    if ((++this.#hits & 3) === 0) this.#entries.get(name)!.isUsed = true;
     return promise;
   }
 
@@ -89,7 +91,10 @@ export class NearStore {
     const lastSpan = Math.floor(untilMs / spanMs);
     if (lastSpan < this.#earliestSpan) return;
     this.#earliestSpan = lastSpan + 1;
-    for (const [span, names] of this.#namesBySpan) if (span <= lastSpan) for (const name of [...names]) this.drop(name);
+    for (const [span, names] of this.#namesBySpan) {
+      if (span > lastSpan) continue;
+      for (const name of [...names]) this.drop(name);
+    }
   }
 
   clear(): void {
@@ -105,7 +110,7 @@ export class NearStore {
       const entry = this.#entries.get(name)!;
       if (!entry.isUsed) return this.drop(name);
       entry.isUsed = false;
-      // Moves the entry to the end.
+      // Give the entry a second chance by moving it to the end of the queue.
       this.#entries.delete(name);
       this.#entries.set(name, entry);
     }
@@ -123,6 +128,7 @@ export function nameOf(key: Uint8Array | string): string {
 }
 
 function bytesOf(name: string, { value }: NearEntry): number {
+  // A string takes up to two bytes per character.
   return 2 * name.length + value.length + overheadBytes;
 }
 

@@ -57,8 +57,8 @@ export class NearCache {
   #hasStarted = false;
   readonly #isLocal: boolean;
   /** Number of hits that may follow without reading the clock. */
-  #uncheckedHits = 0;
-  #isSkippingClock = false;
+  #uncheckedHitsLeft = 0;
+  #isHitResetScheduled = false;
   /** Approximate time of the last read, on the monotonic clock. */
   #lastReadAtMs = Number.NEGATIVE_INFINITY;
 
@@ -77,14 +77,14 @@ export class NearCache {
 
   /** Returns the cached value if the cache is up to date. The buffer is shared, so copy it before modifying it. */
   getValue(key: Bytes): Promise<Buffer> | undefined {
-    if (!this.#mayServeHit()) return undefined;
+    if (!this.#admitHit()) return undefined;
     // The cast is safe, because `toNearEntry` stores every value as a `Buffer`.
     return this.#store.getValue(typeof key === 'string' ? key : nameOf(key)) as Promise<Buffer> | undefined;
   }
 
   /** Like `getValue`, but returns the whole entry. */
   find(key: Bytes): NearEntry | undefined {
-    const entry = this.#mayServeHit() ? this.#store.find(nameOf(key)) : undefined;
+    const entry = this.#admitHit() ? this.#store.find(nameOf(key)) : undefined;
     if (entry) entry.isUsed = true;
     return entry;
   }
@@ -191,29 +191,31 @@ export class NearCache {
   }
 
   /**
-   * Whether cached values may be used now. The process can be paused at any point, so this reads the clock on every
-   * call, which doubles the cost of a hit. If the level is `local`, it reads the clock only once per 64 hits within an
-   * event loop turn.
+   * Records a read, and returns whether it may use cached values. The process can be paused at any point, so this reads
+   * the clock on every call, which doubles the cost of a hit. If the level is `local`, it reads the clock only once per
+   * `hitsPerClockCheck` hits within an event loop turn.
    */
-  #mayServeHit(): boolean {
-    if (this.#uncheckedHits > 0) {
-      this.#uncheckedHits--;
+  #admitHit(): boolean {
+    if (this.#uncheckedHitsLeft > 0) {
+      this.#uncheckedHitsLeft--;
       return true;
     }
     // Use the wall clock, because the monotonic clock may have stopped while the machine was suspended.
     const wallMs = this.#clock.wallMs();
-    if (wallMs !== this.#checkedAtWallMs || Date.now !== systemNow) return this.#checkFreshness(wallMs);
+    const hasFakeTimers = Date.now !== systemNow;
+    if (wallMs !== this.#checkedAtWallMs || hasFakeTimers) return this.#checkFreshness(wallMs);
     if (this.#isLocal) this.#skipClockChecks();
     return true;
   }
 
+  /** Lets the next hits skip the clock check, but only until the end of this event loop turn. */
   #skipClockChecks(): void {
-    this.#uncheckedHits = hitsPerClockCheck - 1;
-    if (this.#isSkippingClock) return;
-    this.#isSkippingClock = true;
+    this.#uncheckedHitsLeft = hitsPerClockCheck - 1;
+    if (this.#isHitResetScheduled) return;
+    this.#isHitResetScheduled = true;
     setImmediate(() => {
-      this.#isSkippingClock = false;
-      this.#uncheckedHits = 0;
+      this.#isHitResetScheduled = false;
+      this.#uncheckedHitsLeft = 0;
     });
   }
 
@@ -230,9 +232,10 @@ export class NearCache {
     return true;
   }
 
+  /** Registers a read in progress, so that invalidations reach it. The first read also starts `follow`. */
   #beginFill(key: Bytes): Fill {
     this.#lastReadAtMs = this.#clock.monotonicMs();
-    if (!this.#hasStarted) void this.#run();
+    if (!this.#hasStarted) void this.#followUntilStopped();
     const name = nameOf(key);
     // Do not cache the result if changes are not being reported yet, or if this client is writing the key.
     const isUncacheable = !this.#isFollowing || this.#pendingWriteCounts.has(name);
@@ -242,7 +245,7 @@ export class NearCache {
     return fill;
   }
 
-  async #run(): Promise<void> {
+  async #followUntilStopped(): Promise<void> {
     this.#hasStarted = true;
     const { signal } = this.#stopping;
     while (!signal.aborted) {
@@ -257,11 +260,12 @@ export class NearCache {
     }
   }
 
+  /** Empties the cache, and disables it until the next `extend`. */
   #invalidate(): void {
     this.#isFollowing = false;
     this.#freshUntilMs = Number.NEGATIVE_INFINITY;
     this.#checkedAtWallMs = Number.NaN;
-    this.#uncheckedHits = 0;
+    this.#uncheckedHitsLeft = 0;
     this.forgetAll();
   }
 }

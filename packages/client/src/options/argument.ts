@@ -43,8 +43,9 @@ export function checkCall(
   checkLevel(level);
   checkBoolean('waitForReady', options.waitForReady);
   // Does not use `instanceof`, because other realms and libraries have their own classes.
-  const methods = signal as Partial<AbortSignal> | null;
-  if (signal !== undefined && (typeof methods?.aborted !== 'boolean' || typeof methods.addEventListener !== 'function'))
+  const candidate = signal as Partial<AbortSignal> | null | undefined;
+  const isAbortSignal = typeof candidate?.aborted === 'boolean' && typeof candidate.addEventListener === 'function';
+  if (signal !== undefined && !isAbortSignal)
     throw new ArgumentError(`signal is ${show(signal)}; it must be an AbortSignal`);
 }
 
@@ -75,8 +76,9 @@ export function checkText(name: string, value: unknown, expected: string): void 
   if (typeof value !== 'string') throw new ArgumentError(`${name} is ${show(value)}; it must be ${expected}`);
 }
 
-export function checkArray(name: string, value: unknown, subject: string): void {
-  if (!Array.isArray(value)) throw new ArgumentError(`${name} is ${show(value)}; it must be an array of ${subject}`);
+export function checkArray(name: string, value: unknown, elementKind: string): void {
+  if (!Array.isArray(value))
+    throw new ArgumentError(`${name} is ${show(value)}; it must be an array of ${elementKind}`);
   if (value.length > maxManyKeys)
     throw new ArgumentError(`${name} has ${value.length} elements; the limit is ${maxManyKeys}, so use several calls`);
 }

@@ -115,7 +115,7 @@ export function resolveOptions(options: ClientOptions): ResolvedOptions {
     discover,
     refreshMs: checkedDuration('refreshMs', options.refreshMs ?? 15_000),
     maxPendingWrites: checkedInteger('maxPendingWrites', options.maxPendingWrites ?? 250, 1, 4_000),
-    sessionTtlMs: checkedInteger('sessionTtlMs', options.sessionTtlMs ?? 300_000, 1_000, 86_400_000),
+    sessionTtlMs: checkedInteger('sessionTtlMs', options.sessionTtlMs ?? 300_000, 1_000, maxTimeoutMs),
     near: resolveNear(options.near),
   };
 }

@@ -12,6 +12,7 @@ export interface TlsOptions {
   readonly serverName?: string | undefined;
 }
 
+const certificateHeader = /-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/;
 const optionNames: Known<TlsOptions> = { ca: true, cert: true, key: true, serverName: true };
 
 /** Creates the TLS context. Throws OpenSSL's error for an invalid certificate or key. */
@@ -28,16 +29,17 @@ export function secureContext({ ca, cert, key }: TlsOptions): SecureContext {
 export function checkTls(tls: TlsOptions): void {
   checkKnown('tls', tls, optionNames);
   const { ca, cert, key, serverName } = tls;
+  // `toBytes` is called only for its type check.
   for (const [name, pem] of Object.entries({ ca, cert, key })) if (pem !== undefined) toBytes(`tls.${name}`, pem);
   if (serverName !== undefined) checkText('tls.serverName', serverName, "a name in the server's certificate");
   if ((cert === undefined) !== (key === undefined))
     throw new ArgumentError('tls has only one of cert and key; set both or neither');
   // Check for a certificate explicitly, because OpenSSL silently ignores unrecognized content in a CA list.
-  if (ca !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(pemText(ca)))
+  if (ca !== undefined && !certificateHeader.test(pemText(ca)))
     throw new ArgumentError(
       'tls.ca contains no certificate; it must be PEM text with a -----BEGIN CERTIFICATE----- line',
     );
-  if (cert !== undefined && !/-----BEGIN (TRUSTED |X509 )?CERTIFICATE-----/.test(pemText(cert)))
+  if (cert !== undefined && !certificateHeader.test(pemText(cert)))
     throw new ArgumentError(
       'tls.cert contains no certificate; it must be PEM text with a -----BEGIN CERTIFICATE----- line',
     );
@@ -45,6 +47,7 @@ export function checkTls(tls: TlsOptions): void {
     throw new ArgumentError(
       'tls.key contains no private key; it must be PEM text with a -----BEGIN PRIVATE KEY----- line',
     );
+  // Load each option separately, so that the error can name the invalid one.
   checkUsable('tls.ca', 'certificates in PEM format', { ca });
   checkUsable('tls.cert', 'a certificate in PEM format', { cert });
   checkUsable('tls.key', 'a private key in PEM format without a passphrase', { key });

@@ -48,6 +48,7 @@ export type SetManyEntry = EntryOptions & {
   readonly value: Bytes;
 };
 
+/** The condition options that writes and deletes have in common. */
 export const conditionOptions = { ifPresent: true, ifRevision: true } as const;
 export const ttlOptions = { ttl: true, ttlMs: true } as const;
 export const entryOptionNames: Known<SetManyEntry> = {
@@ -72,7 +73,8 @@ export function toCondition({ ifAbsent, ifPresent, ifRevision }: ConditionOption
   checkBoolean(`${prefix}ifAbsent`, ifAbsent);
   checkBoolean(`${prefix}ifPresent`, ifPresent);
   checkInteger(`${prefix}ifRevision`, ifRevision, 0, Number.MAX_SAFE_INTEGER);
-  if (Number(ifAbsent ?? false) + Number(ifPresent ?? false) + Number(ifRevision !== undefined) > 1)
+  const conditionCount = Number(ifAbsent ?? false) + Number(ifPresent ?? false) + Number(ifRevision !== undefined);
+  if (conditionCount > 1)
     throw new ArgumentError('a write has several conditions; use only one of ifAbsent, ifPresent and ifRevision');
   if (ifAbsent) return { type: ConditionType.absent, revision: 0 };
   if (ifPresent) return { type: ConditionType.present, revision: 0 };

@@ -14,7 +14,7 @@ const maxBatchBytes = 4_000_000;
 const reducedSizePeriodMs = 60_000;
 const reducedBatchBytes = 1_000_000;
 
-/** Sends a batch under one session stamp, and gives each call its own result. */
+/** Sends a batch as one request, which the cluster applies at most once, and gives each call its own result. */
 export class BatchSender {
   readonly #caller: Caller;
   readonly #writer: Writer;
@@ -37,8 +37,11 @@ export class BatchSender {
   /** Returns the calls that had no effect and must be queued again, and settles all others. Never rejects. */
   async send(members: readonly QueuedCall[]): Promise<Set<QueuedCall>> {
     const unsettled = new Set(members);
-    const fail = (member: QueuedCall, error: unknown): void => void (unsettled.delete(member) && member.reject(error));
+    const fail = (member: QueuedCall, error: unknown): void => {
+      if (unsettled.delete(member)) member.reject(error);
+    };
     const limits = members.map(({ call }) => call.limit);
+    // Each call keeps its own timeout and signal. The callback fails a call that stops while the request is running.
     const sharedLimit = new SharedLimit(limits, this.#writer.isUnavailable, (at, error) =>
       fail(members[at]!, members[at]!.call.isWrite ? unknownOutcome(error, 'stamped') : error),
     );
@@ -48,16 +51,19 @@ export class BatchSender {
     } catch (thrown) {
       const error = thrown as ClientError;
       if (isTransportLimit(error)) this.#reducedUntilMs = performance.now() + reducedSizePeriodMs;
+      if (error.code === 'unsupported' && unsettled.size > 0)
+        this.#unsupportedUntilMs = performance.now() + unsupportedBackoffMs;
       if (error.code !== 'unknown-outcome') {
         for (const member of unsettled)
           if (!this.#prepareRequeue(member, members.length, error, sharedLimit)) fail(member, error);
         return unsettled;
       }
+      // The writes may have been applied, so they cannot be requeued. The reads are handled below.
       for (const member of unsettled) if (member.call.isWrite) fail(member, error);
     } finally {
       sharedLimit.end();
     }
-    // An outcome without a `case` is a read that the server skipped.
+    // An outcome without a `case` is a read that the server skipped. If it can be retried, it is sent alone.
     const hasAllResults = outcomes.length > 0 && outcomes.every((outcome) => outcome.case);
     const overtaken = hasAllResults ? [] : overtakenReads(members, outcomes);
     for (const read of overtaken) fail(read, stopReason(read.call.limit, this.#caller.closing) ?? lostReadError());
@@ -71,6 +77,7 @@ export class BatchSender {
     return unsettled;
   }
 
+  /** Sends the request, and returns one outcome per call. */
   async #request(members: readonly QueuedCall[], sharedLimit: SharedLimit): Promise<BatchOutcome[]> {
     const calls = members.map(({ call }) => call);
     const parts = calls.map((call) =>
@@ -79,6 +86,7 @@ export class BatchSender {
     const writtenKeys = calls.flatMap(({ isWrite, names }) => (isWrite ? names : []));
     const { results } = await this.#writer.write(writtenKeys, sharedLimit.initial, (stamp) => {
       const request = v1BatchRequest(parts, stamp);
+      // Called when an attempt may have been applied, but its response did not arrive.
       const onDoubt = () => {
         request.retry = true;
         return sharedLimit.extend();
@@ -97,7 +105,6 @@ export class BatchSender {
    * the call's batch size limit is usually reduced as well.
    */
   #prepareRequeue(member: QueuedCall, batchSize: number, { code }: ClientError, sharedLimit: SharedLimit): boolean {
-    if (code === 'unsupported') this.#unsupportedUntilMs = performance.now() + unsupportedBackoffMs;
     if (code === 'unavailable' && sharedLimit.isOver) return sharedLimit.canResend(member.call.limit);
     member.maxCalls = code === 'too-large' ? Math.ceil(batchSize / 2) : 1;
     return !member.call.isWrite || ['too-large', 'unsupported', 'disk-full', 'bad-argument'].includes(code);
@@ -106,23 +113,30 @@ export class BatchSender {
 
 /**
  * Finds reads that got no result but cannot be retried, because they could observe a later write from the same batch.
+ * `outcomes` is empty if the response was lost.
  */
 function overtakenReads(members: readonly QueuedCall[], outcomes: readonly BatchOutcome[]): QueuedCall[] {
   const changedKeys = new Set<string>();
   const touchedKeys = new Set<string>();
-  return members.toReversed().filter(({ call }, fromEnd) => {
-    const outcome = outcomes.at(-1 - fromEnd);
+  const overtaken: QueuedCall[] = [];
+  // Walk backward, so that the two sets hold the keys of the writes that follow the current call.
+  for (let at = members.length - 1; at >= 0; at--) {
+    const { call } = members[at]!;
+    const outcome = outcomes[at];
     const isOvertaken = (name: string) => changedKeys.has(name) || (touchedKeys.has(name) && !call.isValueOnly);
-    if (!call.isWrite) return !outcome?.case && call.names.some(isOvertaken);
+    if (!call.isWrite) {
+      if (!outcome?.case && call.names.some(isOvertaken)) overtaken.push(members[at]!);
+      continue;
+    }
     // Skip writes that changed nothing. Revision 0 means that the key did not exist.
-    if (outcome?.case === 'error' || (outcome?.value as { revision?: bigint })?.revision === 0n) return false;
+    if (outcome?.case === 'error' || (outcome?.value as { revision?: bigint })?.revision === 0n) continue;
     // A touch does not change the value, unless the key can expire before a repeated read has finished.
     const { ttlMs, noTtl } = call.toRequest() as { ttlMs: bigint; noTtl: boolean };
     const keepsValue =
       call.method === 'touch' && (noTtl || members.every((member) => ttlMs > member.call.limit.timeoutMs));
     for (const name of call.names) (keepsValue ? touchedKeys : changedKeys).add(name);
-    return false;
-  });
+  }
+  return overtaken;
 }
 
 function lostReadError(): ClientError {

@@ -5,14 +5,17 @@ import type { Entry, Position } from './key-order.js';
 /** Above this size, a batch accepts no calls on unrelated keys, because it would delay them. */
 const maxSharedBytes = 65_536;
 
-/** Selects the calls for one request. A call may join if all the calls that block it have joined. */
+/**
+ * Selects the calls for one request. Calls wait in one queue per key: an `Entry` is a call's place in one queue, and
+ * its `Position` holds all of its entries. A call may join the batch if all the calls that block it have joined.
+ */
 export class Batch {
   /** The selected calls, in the order in which they must run. */
   readonly calls: Map<Position, QueuedCall> = new Map();
   /** The entries in this batch whose predecessors on the same key are all in the batch too. */
   readonly #coveredEntries = new Set<Entry>();
   #maxCalls = maxBatchCalls;
-  #keyCount = 0;
+  #fieldCount = 0;
   #bytes = 0;
   readonly #maxBytes: number;
 
@@ -20,41 +23,58 @@ export class Batch {
     this.#maxBytes = maxBytes;
   }
 
+  /** Whether a call on unrelated keys may join the batch. */
   mayShareWith(queued: QueuedCall): boolean {
     return this.#bytes + queued.bytes <= maxSharedBytes && this.#fits(queued);
   }
 
   /** Moves an unblocked call from `queue` to this batch, followed by as many of the calls behind it as possible. */
   take(first: Position, queue: Map<Position, QueuedCall>): void {
+    // A work list: the loop also visits the candidates that are added while it runs.
     const candidates = new Set([first]);
     for (const position of candidates) {
       // A call with several keys becomes a candidate again when another of its predecessors joins.
       candidates.delete(position);
       const queued = queue.get(position);
       if (!queued || (position !== first && !this.#fits(queued))) continue;
-      if (!position.entries.every(({ isUnblocked, previous }) => isUnblocked || this.#coveredEntries.has(previous!)))
-        continue;
+      const mayJoin = position.entries.every(
+        ({ isUnblocked, previous }) => isUnblocked || this.#coveredEntries.has(previous!),
+      );
+      if (!mayJoin) continue;
       queue.delete(position);
       this.calls.set(position, queued);
       this.#maxCalls = Math.min(this.#maxCalls, queued.maxCalls);
-      this.#keyCount += keyCount(queued);
+      this.#fieldCount += fieldCount(queued);
       this.#bytes += queued.bytes;
-      for (const callEntry of position.entries) {
-        if (callEntry.previous && !this.#coveredEntries.has(callEntry.previous)) continue;
-        let entry: Entry | undefined = callEntry;
-        for (; entry && this.calls.has(entry.position); entry = entry.next) this.#coveredEntries.add(entry);
-        if (entry) candidates.add(entry.position);
+      for (const entry of position.entries) {
+        const nextEntry = this.#coverFrom(entry);
+        if (nextEntry) candidates.add(nextEntry.position);
       }
     }
   }
 
+  /**
+   * Marks `first` and its successors in this batch as covered, and returns the entry behind them, if any. Does nothing
+   * if the predecessor of `first` is not covered.
+   */
+  #coverFrom(first: Entry): Entry | undefined {
+    if (first.previous && !this.#coveredEntries.has(first.previous)) return undefined;
+    let entry: Entry | undefined = first;
+    while (entry && this.calls.has(entry.position)) {
+      this.#coveredEntries.add(entry);
+      entry = entry.next;
+    }
+    return entry;
+  }
+
   #fits(queued: QueuedCall): boolean {
     if (this.calls.size >= Math.min(this.#maxCalls, queued.maxCalls)) return false;
-    return this.#keyCount + keyCount(queued) <= maxBatchKeys && this.#bytes + queued.bytes <= this.#maxBytes;
+    return this.#fieldCount + fieldCount(queued) <= maxBatchKeys && this.#bytes + queued.bytes <= this.#maxBytes;
   }
 }
 
 /** Counts a call's keys and trace headers, because servers limit the number of fields in a request. */
-function keyCount({ call }: QueuedCall): number {
+function fieldCount({ call }: QueuedCall): number {
+  // `metadata` alternates between names and values.
   return call.names.length + (call.limit.span?.metadata.length ?? 0) / 2;
 }

@@ -14,6 +14,7 @@ export interface Position {
   entries: Entry[];
   /** The number of blocked entries. The call can run once this reaches 0. */
   blockedCount: number;
+  /** Listeners to run when the call leaves its queues. */
   onLeave: (() => void)[] | undefined;
 }
 
@@ -35,9 +36,10 @@ export class KeyOrder {
     const position: Position = { isWrite, entries: [], blockedCount: 0, onLeave: undefined };
     for (const name of names) {
       const previous = this.#tailByKey.get(name);
+      // The call lists this key twice, and must not wait for itself.
       if (previous?.position === position) continue;
       const entry: Entry = { name, position, previous, next: undefined, isUnblocked: false };
-      entry.isUnblocked = isUnblocked(entry);
+      entry.isUnblocked = canProceed(entry);
       if (!entry.isUnblocked) position.blockedCount++;
       if (previous) previous.next = entry;
       // The first `push` would reserve room for 17 entries, and most calls have one key.
@@ -58,13 +60,11 @@ export class KeyOrder {
       if (next) next.previous = previous;
       else if (previous) this.#tailByKey.set(name, previous);
       else this.#tailByKey.delete(name);
-      for (
-        let successor = next;
-        successor && !successor.isUnblocked && isUnblocked(successor);
-        successor = successor.next
-      ) {
+      let successor = next;
+      while (successor && !successor.isUnblocked && canProceed(successor)) {
         successor.isUnblocked = true;
         if (--successor.position.blockedCount === 0) this.#wake(successor.position);
+        successor = successor.next;
       }
     }
     if (position.onLeave) for (const listener of position.onLeave) listener();
@@ -73,13 +73,16 @@ export class KeyOrder {
   /** Returns the unfinished writes of keys with this prefix. */
   writesWith(prefix: string): Set<Position> {
     const writes = new Set<Position>();
-    for (const [name, tail] of this.#tailByKey)
-      for (let entry = name.startsWith(prefix) ? tail : undefined; entry; entry = entry.previous)
+    for (const [name, tail] of this.#tailByKey) {
+      if (!name.startsWith(prefix)) continue;
+      for (let entry: Entry | undefined = tail; entry; entry = entry.previous)
         if (entry.position.isWrite) writes.add(entry.position);
+    }
     return writes;
   }
 }
 
-function isUnblocked({ position, previous }: Entry): boolean {
+/** Computes the current value for `Entry.isUnblocked` from the entry's predecessor. */
+function canProceed({ position, previous }: Entry): boolean {
   return !previous || (previous.isUnblocked && !position.isWrite && !previous.position.isWrite);
 }

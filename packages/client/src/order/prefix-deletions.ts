@@ -39,11 +39,12 @@ export class PrefixDeletions {
         if (deletion.error) break;
         let names = page.filter((name) => covers(deletion, name));
         // If prefixes overlap, credit each key to the oldest deletion, regardless of which scan finds it first.
-        const requests = [...this.#activeDeletions].map((owner) => {
-          const ownedKeys = names.filter((name) => covers(owner, name));
+        const requests: Promise<unknown>[] = [];
+        for (const owner of [...this.#activeDeletions]) {
+          const ownedNames = names.filter((name) => covers(owner, name));
           names = names.filter((name) => !covers(owner, name));
-          return ownedKeys.length > 0 && trackRemoval(owner, this.#remove(ownedKeys, options));
-        });
+          if (ownedNames.length > 0) requests.push(trackRemoval(owner, this.#remove(ownedNames, options)));
+        }
         await Promise.all(requests);
       }
     } catch (error) {
@@ -63,7 +64,6 @@ export class PrefixDeletions {
       for (const name of names) {
         if (!covers(deletion, name)) continue;
         deletion.claimed.add(name);
-        /** Makes `owner` wait for a request, and adds the request's deleted keys to its count. */
         trackRemoval(deletion, this.#remove([name], deletion.options)).catch((error: ClientError) => {
           // An invalid key cannot exist.
           if (error.code !== 'too-large' && error.code !== 'bad-argument') deletion.error ??= error;
@@ -78,10 +78,12 @@ export class PrefixDeletions {
   }
 }
 
+/** Whether `deletion` is still responsible for deleting this key. */
 function covers(deletion: Deletion, name: string, claimed = deletion.claimed): boolean {
   return !deletion.error && name.startsWith(deletion.prefix) && !claimed.has(name);
 }
 
+/** Makes `owner` wait for a request, and adds the request's deleted keys to its count. */
 function trackRemoval(owner: Deletion, removal: Promise<number>): Promise<unknown> {
   const request = removal.then((deleted) => (owner.count += deleted)).finally(() => owner.requests.delete(request));
   owner.requests.add(request);

@@ -15,7 +15,7 @@ const framingBytes = 48;
  * Calls made in the meantime are queued and sent as one batch, so each waits about one round trip at any call rate.
  */
 export class Scheduler {
-  readonly #order = new KeyOrder((position) => this.#wake(position));
+  readonly #order = new KeyOrder((position) => this.#markReady(position));
   readonly #sender: BatchSender;
   readonly #writer: Writer;
   readonly #waitingCalls: WaitingCalls;
@@ -42,8 +42,9 @@ export class Scheduler {
   run<Result>(call: Call<Result>, isFollowed = false): Promise<Result> {
     const position = this.#order.enter(call.names, call.isWrite);
     if (position.blockedCount === 0 && !isFollowed) return this.#sendAlone(position, call);
-    const texts = call.names.concat(call.limit.span?.metadata ?? []);
-    const bytes = texts.reduce((sum, text) => sum + text.length + framingBytes, call.valueBytes);
+    const keysAndHeaders = call.names.concat(call.limit.span?.metadata ?? []);
+    const bytes = keysAndHeaders.reduce((sum, text) => sum + text.length + framingBytes, call.valueBytes);
+    // The protocol does not allow `deleteMany` in a batch.
     const maxCalls = call.method === 'deleteMany' ? 1 : maxBatchCalls;
     return new Promise((resolve, reject) => this.#enqueue(position, { call, bytes, maxCalls, resolve, reject }));
   }
@@ -53,26 +54,31 @@ export class Scheduler {
     const writes = this.#order.writesWith(prefix);
     for (const position of writes) {
       position.onLeave ??= [];
-      position.onLeave.push(() => writes.delete(position) && writes.size === 0 && this.#waitingCalls.wake(writes));
+      position.onLeave.push(() => {
+        writes.delete(position);
+        if (writes.size === 0) this.#waitingCalls.wake(writes);
+      });
     }
     if (writes.size > 0) await this.#waitingCalls.wait(writes, limit);
   }
 
   #enqueue(position: Position, queued: QueuedCall): void {
     this.#queue.set(position, queued);
+    // The wait only enforces the call's limits while it is queued. `#send` ends it.
     this.#waitingCalls.wait(position, queued.call.limit, queued.bytes).catch((error) => {
       this.#queue.delete(position);
       this.#order.leave(position);
       queued.reject(error);
     });
-    if (position.blockedCount === 0) this.#wake(position);
+    if (position.blockedCount === 0) this.#markReady(position);
   }
 
-  #wake(position: Position): void {
+  #markReady(position: Position): void {
     this.#readyPositions.push(position);
     this.#scheduledFlush ??= setImmediate(this.#flush);
   }
 
+  /** Groups the ready calls into batches, and sends them. */
   readonly #flush = (): void => {
     for (const position of this.#finishedPositions.splice(0)) this.#order.leave(position);
     this.#scheduledFlush = undefined;
@@ -97,17 +103,20 @@ export class Scheduler {
    * it are sent on their own.
    */
   #deferUntilFenced(position: Position, queued: QueuedCall): boolean {
-    const fences = !queued.hasAwaitedFences && this.#writer.startFences(queued.call.names);
+    if (queued.hasAwaitedFences) return false;
+    const fences = this.#writer.startFences(queued.call.names);
     if (!fences) return false;
     if (!queued.call.isWrite) {
+      // A read needs no fence. Send it alone, so that it does not share a batch with a write that does.
       queued.maxCalls = 1;
       return false;
     }
     queued.hasAwaitedFences = true;
-    void fences.then(() => this.#wake(position));
+    void fences.then(() => this.#markReady(position));
     return true;
   }
 
+  /** Sends a batch, which may be empty. A single call, or a batch of only reads, is sent as ordinary requests. */
   async #send({ calls }: Batch): Promise<void> {
     for (const position of calls.keys()) this.#waitingCalls.wake(position);
     const members = [...calls.values()];

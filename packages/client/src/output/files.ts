@@ -78,7 +78,7 @@ export async function writeThrough(file: string, fill: Fill, signal: AbortSignal
  * symbolic links.
  */
 export async function replaceFile(file: string, fill: Fill): Promise<void> {
-  const { target, mode } = await targetOf(file);
+  const { target, mode } = await resolveTarget(file);
   await removeAbandoned(target);
   const partialPath = `${target}${partialMark}${hostname()}-${process.pid}`;
   const handle = await openFor('written', file, 'wx', { path: partialPath, mode: privateMode });
@@ -114,14 +114,16 @@ async function removeAbandoned(target: string): Promise<void> {
     // Ignore other files with this prefix, such as the output of `split`.
     if (pid === undefined) continue;
     const isFromThisHost = host === hostname();
-    if (isFromThisHost ? !isRunning(Number(pid)) : await isOld(path)) await rm(path, { force: true });
+    const isAbandoned = isFromThisHost ? !isOtherProcessRunning(Number(pid)) : await isOld(path);
+    if (isAbandoned) await rm(path, { force: true });
   }
 }
 
-function isRunning(pid: number): boolean {
+function isOtherProcessRunning(pid: number): boolean {
   // This process has not created its file yet, so an earlier process with the same ID left this one.
   if (pid === process.pid) return false;
   try {
+    // Signal 0 only tests whether the process exists.
     return process.kill(pid, 0);
   } catch (error) {
     return (error as NodeJS.ErrnoException).code !== 'ESRCH';
@@ -165,7 +167,7 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal): Prom
 }
 
 /** Resolves symbolic links, and returns the file's mode, or the default mode if it does not exist yet. */
-async function targetOf(file: string): Promise<{ readonly target: string; readonly mode: number }> {
+async function resolveTarget(file: string): Promise<{ readonly target: string; readonly mode: number }> {
   try {
     const target = await realpath(file);
     return { target, mode: (await stat(target)).mode & 0o777 };

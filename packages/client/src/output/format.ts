@@ -17,7 +17,7 @@ export function formatServer(server: ServerInfo): string {
   return fields.join('  ');
 }
 
-/** Formats the status of the servers as a table, with an additional line for each full disk. */
+/** Formats the status of the servers as a table, followed by warnings about unencrypted peers and full disks. */
 export function formatStatus(
   views: readonly (NodeStatus | { readonly id: string; readonly rpcAddr: string; readonly error: string })[],
 ): string[] {
@@ -30,30 +30,34 @@ export function formatStatus(
       rows.push([id, rpcAddr, role, isReady ? 'yes' : 'no', ...numbers, formatBytes(liveBytes), stateHash]);
     }
   }
-  const completeRows = rows.filter((row) => row.length === rows[0]!.length);
-  // An error row affects only the widths of the ID and address, because its message spans the other columns.
-  const widths = rows[0]!.map((_, at) =>
-    Math.max(...(at < 2 ? rows : completeRows).map((row) => (row[at] ?? '').length)),
-  );
-  const table = rows.map((row) =>
+  const statuses = views.filter((view): view is NodeStatus => !('error' in view));
+  const lines = alignColumns(rows);
+  for (const { id, unencryptedPeers } of statuses)
+    if (unencryptedPeers)
+      lines.push(`connections from ${id} to ${unencryptedPeers.join(', ')} are not encrypted; upgrade these nodes`);
+  for (const { id, isDiskFull } of statuses)
+    if (isDiskFull)
+      lines.push(
+        `the disk of ${id} is full: it accepts no more log entries, and becomes leader only if no other node can`,
+      );
+  return lines.map(escapeLine);
+}
+
+/** Pads the cells of the status table. The first row is the header, and shorter rows are errors. */
+function alignColumns(rows: readonly string[][]): string[] {
+  const header = rows[0]!;
+  const completeRows = rows.filter((row) => row.length === header.length);
+  const widths = header.map((_, column) => {
+    // An error row affects only the widths of the ID and address, because its message spans the other columns.
+    const measuredRows = column < 2 ? rows : completeRows;
+    return Math.max(...measuredRows.map((row) => (row[column] ?? '').length));
+  });
+  return rows.map((row) =>
     row
-      .map((text, at) => text.padEnd(widths[at]!))
+      .map((text, column) => text.padEnd(widths[column]!))
       .join('  ')
       .trimEnd(),
   );
-  const withFullDisk = views.filter((view) => !('error' in view) && view.isDiskFull);
-  return [
-    ...table,
-    ...views.flatMap((view) =>
-      'error' in view || !view.unencryptedPeers
-        ? []
-        : `connections from ${view.id} to ${view.unencryptedPeers.join(', ')} are not encrypted; upgrade these nodes`,
-    ),
-    ...withFullDisk.map(
-      ({ id }) =>
-        `the disk of ${id} is full: it accepts no more log entries, and becomes leader only if no other node can`,
-    ),
-  ].map(escapeLine);
 }
 
 /** Summarizes fault tolerance, memory and backup state as reported by the leader, or else by the first node. */
@@ -71,10 +75,10 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
       `${name} failed and was removed; restart it with an empty data directory, add another node, or forget it with: dcache-client leave ${name}`,
   );
   // Skip warnings that are printed elsewhere: the backup error, and any full disk that a node reports itself.
-  const isShown = (text: string): boolean =>
+  const isShownElsewhere = (text: string): boolean =>
     Boolean(backup?.error && text.endsWith(backup.error)) ||
     views.some(({ id, isDiskFull }) => isDiskFull && text.startsWith(`the disk of ${id} is full`));
-  lines.push(...(faultTolerance?.warnings ?? []).filter((text) => !isShown(text)));
+  lines.push(...(faultTolerance?.warnings ?? []).filter((text) => !isShownElsewhere(text)));
   const acceptsWrites = views.some(({ leader }) => leader !== undefined) && !faultTolerance?.outage;
   const toleratedFailures = acceptsWrites ? faultTolerance?.toleratedFailures : undefined;
   if (toleratedFailures === 0) lines.push('fault tolerance: none; one more voter failure will stop the cluster');
@@ -94,11 +98,12 @@ export function formatSummary(views: readonly NodeStatus[]): string[] {
 
 /** Escapes control characters, so that names and errors from other nodes cannot control the terminal. */
 export function escapeLine(line: string): string {
+  // Remove the newline that `formatValue` appends.
   return formatValue(Buffer.from(line)).text.slice(0, -1);
 }
 
 /**
- * Formats a value for a terminal, ending with a newline. Control characters and non-text bytes are shown as `\\xNN`,
+ * Formats a value for a terminal, ending with a newline. Control characters and non-text bytes are shown as `\xNN`,
  * and `escaped` counts the bytes shown that way.
  */
 export function formatValue(value: Uint8Array): { readonly text: string; readonly escaped: number } {
@@ -115,6 +120,7 @@ export function formatValue(value: Uint8Array): { readonly text: string; readonl
       .decode(value)
       .replaceAll(/[^\P{Cc}\t\n]|[\u202a-\u202e\u2066-\u2069]/gu, (control) => toHex(Buffer.from(control)));
   } catch {
+    // The value is not valid UTF-8, so escape all non-ASCII bytes too.
     text = '';
     for (let at = 0; at < value.length; at++) {
       const byte = value[at]!;
@@ -136,18 +142,20 @@ export function formatKey(key: Uint8Array, isForDisplay: boolean): string | Uint
   const controlPattern = isForDisplay ? /[\p{Cc}\p{Bidi_Control}]/u : /\p{Cc}/u;
   const hasControl =
     text === undefined ? key.some((byte) => byte < Ascii.space || byte === Ascii.delete) : controlPattern.test(text);
-  if (!hasControl && key[0] !== Ascii.quote && (text !== undefined || !isForDisplay)) return text ?? key;
+  const needsQuotes = hasControl || key[0] === Ascii.quote || (isForDisplay && text === undefined);
+  if (!needsQuotes) return text ?? key;
   const toEscapes = (bytes: Uint8Array): string =>
     Array.from(bytes, (byte) => escapes[byte] ?? `\\x${byte.toString(16).padStart(2, '0')}`).join('');
-  const quoted =
+  const escapedKey =
     text === undefined
       ? Array.from(key, (byte) =>
           isPrintableAscii(byte) && !escapes[byte] ? String.fromCharCode(byte) : toEscapes(Uint8Array.of(byte)),
         ).join('')
       : text.replaceAll(/[\p{Cc}\p{Bidi_Control}"\\]/gu, (character) => toEscapes(Buffer.from(character)));
-  return `"${quoted}"`;
+  return `"${escapedKey}"`;
 }
 
+/** The short escape sequences, keyed by byte value. */
 const escapes: Readonly<Record<number, string>> = { 9: '\\t', 10: '\\n', 13: '\\r', 34: '\\"', 92: '\\\\' };
 
 /** Formats a size, such as `512 B`, `1.5 KiB` and `20.0 MiB`. */

@@ -50,12 +50,13 @@ export function parsePrimaries(slots: ServerReply, nodes: ServerReply, reporterA
   const owners = listOf(slots).map((range) => listOf(listOf(range)[2]));
   if (owners.length === 0) throw new ConnectionLostError(`${reporterAddress} reports no slots for its cluster`);
   const usesHostnames = isIP(textOf(owners[0]![0])) === 0;
-  const withoutSlots = parseClusterNodes(nodes).filter(
-    (member) => isPrimary(member) && member.slots.every((slot) => slot[0] === '['),
+  // `CLUSTER SLOTS` omits primaries that own no slots. An entry in brackets is a migration, not an owned slot.
+  const primariesWithoutSlots = parseClusterNodes(nodes).filter(
+    (member) => isReachablePrimary(member) && member.slots.every((slot) => slot[0] === '['),
   );
   const addresses = [
     ...owners.map((server) => addressInSlots(server, reporterAddress)),
-    ...withoutSlots.map(({ host, port, hostname }) =>
+    ...primariesWithoutSlots.map(({ host, port, hostname }) =>
       addressOf((usesHostnames && hostname) || host, port, reporterAddress),
     ),
   ];
@@ -70,6 +71,7 @@ export function describeUnreadKeys(
   info: ServerReply,
 ): string | undefined {
   if (nodes instanceof ServerError) {
+    // If `CLUSTER SLOTS` lists every known node, identified by host and port, then no node can have been missed.
     const listedServers = new Set(
       listOf(slots).flatMap((range) =>
         listOf(range)
@@ -77,19 +79,22 @@ export function describeUnreadKeys(
           .map((server) => listOf(server).slice(0, 2).map(textOf).join()),
       ),
     );
-    if (Number(/cluster_known_nodes:(\d+)/.exec(textOf(info))?.[1]) <= listedServers.size) return undefined;
+    const knownNodeCount = Number(/cluster_known_nodes:(\d+)/.exec(textOf(info))?.[1]);
+    if (knownNodeCount <= listedServers.size) return undefined;
     return 'the source rejected CLUSTER NODES, so nodes without slots were not read; such nodes can hold keys during a slot migration';
   }
   const members = parseClusterNodes(nodes);
-  for (const text of members.find(({ flags }) => flags.includes('myself'))?.slots ?? []) {
+  const ownSlots = members.find(({ flags }) => flags.includes('myself'))?.slots ?? [];
+  for (const text of ownSlots) {
+    // Matches `[slot->-id]` for an outgoing migration, and `[slot-<-id]` for an incoming one.
     const [, slot, id] = /^\[(\d+)-[<>]-(\w+)\]$/.exec(text) ?? [];
-    if (id && !members.some((member) => member.id === id && isPrimary(member)))
+    if (id && !members.some((member) => member.id === id && isReachablePrimary(member)))
       return `slot ${slot} is migrating between ${address} and node ${id}, which cannot be read; repair it with redis-cli --cluster fix`;
   }
   return undefined;
 }
 
-function isPrimary({ flags }: Member): boolean {
+function isReachablePrimary({ flags }: Member): boolean {
   return flags.includes('master') && !flags.some((flag) => ['fail', 'noaddr', 'handshake'].includes(flag));
 }
 

@@ -27,6 +27,9 @@ export class ConnectionLostError extends ClientError {
 
 /** Errors after which an idempotent command may be retried. */
 const transientErrorPattern = /^(UNKNOWN|CLUSTERDOWN|LOADING|BUSY|TRYAGAIN|MASTERDOWN) /;
+/** Errors that leave a new connection usable: the user may not run `PING`, or the server needs no password. */
+const harmlessLoginErrorPattern = /^NOPERM|without any password|no password is set/;
+const keepAliveDelayMs = 10_000;
 /** The minimum reply timeout. It is generous because a large value can block the server. */
 const minReplyTimeoutMs = 30_000;
 
@@ -55,7 +58,7 @@ export class Wire {
     try {
       const { credentials, passwordAdvice, timeoutMs } = access;
       const [reply] = await wire.send([credentials.length > 0 ? ['AUTH', ...credentials] : ['PING']]);
-      if (reply instanceof ServerError && !/^NOPERM|without any password|no password is set/.test(reply.message)) {
+      if (reply instanceof ServerError && !harmlessLoginErrorPattern.test(reply.message)) {
         // Strip the arguments that an unknown-command error echoes, because they include the password.
         const text = reply.message.replace(/, with args.*/s, '');
         throw new ClientError('unauthenticated', `${address} replied "${text}"; ${passwordAdvice}`);
@@ -80,18 +83,21 @@ export class Wire {
           host,
           port,
           secureContext: secureContext(tls),
+          // SNI does not allow IP addresses.
           ...(isIP(name) === 0 ? { servername: name } : {}),
           checkServerIdentity: (_, certificate) => checkServerIdentity(name, certificate),
         })
       : connect(port, host);
-    this.#socket.setNoDelay().setKeepAlive(true, 10_000).setTimeout(timeoutMs);
+    this.#socket.setNoDelay().setKeepAlive(true, keepAliveDelayMs).setTimeout(timeoutMs);
     this.#socket.on('connect', () => {
       this.#stage = tls ? 'handshake' : 'plain';
     });
     this.#socket.on('secureConnect', () => {
       this.#stage = 'secured';
     });
-    this.#socket.on('timeout', () => this.#pendingPipelines.length > 0 && this.close('the server is not responding'));
+    this.#socket.on('timeout', () => {
+      if (this.#pendingPipelines.length > 0) this.close('the server is not responding');
+    });
     this.#socket.on('error', (error: NodeJS.ErrnoException & { reason?: string }) =>
       this.close(error.reason ?? (error.message || error.code), error.code),
     );
@@ -140,6 +146,7 @@ export class Wire {
     this.#socket.write(requestBytes(args));
   }
 
+  /** Closes the connection, and rejects pending pipelines. `code` is the socket error's code, used for TLS advice. */
   close(reason = 'the connection was closed', code = ''): void {
     const advice = this.#stage && tlsAdvice(this.#stage, code, this.#tlsFlags);
     this.failure ??= new ConnectionLostError(`${this.address}: ${reason}${advice ? `; ${advice}` : ''}`);
@@ -156,11 +163,13 @@ export class Wire {
       const pipeline = this.#pendingPipelines[0];
       if (!pipeline)
         throw new Error(reply instanceof ServerError ? reply.message : 'the server sent an unsolicited reply');
-      if (pipeline.replies.push(reply) === pipeline.count) this.#pendingPipelines.shift()!.settle();
+      pipeline.replies.push(reply);
+      if (pipeline.replies.length === pipeline.count) this.#pendingPipelines.shift()!.settle();
     }
   }
 }
 
+/** Converts a server's error reply to a `ClientError`. */
 export function rejectionError(address: string, command: string, { message }: ServerError): ClientError {
   const codes: Record<string, ClientError['code']> = { NOPERM: 'forbidden', OOM: 'full', MISCONF: 'disk-full' };
   return new ClientError(codes[message.split(' ')[0]!] ?? 'unsupported', `${address} rejected ${command}: ${message}`);
@@ -171,6 +180,7 @@ export function textOf(reply: ServerReply | undefined): string {
   return reply instanceof Uint8Array ? fromLatin1(reply) : String(reply);
 }
 
+/** Returns the items of an array reply, or an empty list for any other reply, including an error. */
 export function listOf(reply: ServerReply | undefined): readonly ServerReply[] {
   return Array.isArray(reply) ? reply : [];
 }
@@ -199,6 +209,7 @@ export function parseInfo(reply: ServerReply | undefined): Info {
 
 /** Returns the key count of each non-empty database. If `kind` is `expires`, counts only keys with a TTL. */
 export function keyCounts(info: Info, kind: 'keys' | 'expires' = 'keys'): Map<number, number> {
+  // A row looks like `db0:keys=5,expires=2,avg_ttl=0`.
   const rows = [...info].filter(([name]) => /^db\d+$/.test(name));
   return new Map(
     rows.map(([name, value]) => [Number(name.slice(2)), Number(new RegExp(`${kind}=(\\d+)`).exec(value)?.[1])]),

@@ -34,11 +34,12 @@ export class ReplicationFeed implements Feed {
   readonly #changes: Changes;
   readonly #keyPositions: ReadonlyMap<string, KeyPositions>;
   readonly #reader = new ReplyReader();
-  readonly #timer = setInterval(() => this.#acknowledge(), ackIntervalMs);
+  readonly #heartbeatTimer = setInterval(() => this.#heartbeat(), ackIntervalMs);
   /** Advances with each command. */
   readonly position: Position;
   /** What the server sends next: the `PSYNC` reply, the RDB file's size, the file, or replicated commands. */
   #state: 'reply' | 'size' | 'file' | 'commands' = 'reply';
+  /** An incomplete line, or in the `file` state the last bytes received, which may be the end marker. */
   #buffered: Buffer = Buffer.alloc(0);
   /** How to detect the end of the RDB file: either the number of bytes remaining, or the end marker. */
   #fileEnd: number | Buffer = 0;
@@ -98,8 +99,10 @@ export class ReplicationFeed implements Feed {
     wire.onBytes = (chunk) => this.#onData(chunk);
   }
 
+  /** Waits until all commands that the server has replicated so far have been reported. */
   async catchUp(): Promise<void> {
     const info = await this.#source.fetchInfo(this.#wire.address, 'replication');
+    // The server would count this connection as a replica, although it stores nothing.
     if (needsGoodReplicas(info)) this.#wire.close('min-replicas-to-write is now enabled');
     const offset = Number(info.get('master_repl_offset'));
     // The negated comparison also ends the wait if the server reports no offset (NaN).
@@ -107,18 +110,20 @@ export class ReplicationFeed implements Feed {
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    clearInterval(this.#heartbeatTimer);
     this.#wire.close();
   }
 
+  /** Polls `isDone`. Throws if the connection fails, unless the server has sent an error reply first. */
   async #waitUntil(isDone: () => boolean): Promise<void> {
     while (!this.#wire.failure && !isDone()) await delay(pollMs);
     if (this.#wire.failure && !this.#rejection) throw this.#wire.failure;
   }
 
-  #acknowledge(): void {
+  /** Acknowledges the stream, and disconnects if the server is silent or shutting down. */
+  #heartbeat(): void {
     // If the server is unreachable, the next request reports that.
-    if (this.#isAckRequested) this.#leaveAtShutdown().catch(() => {});
+    if (this.#isAckRequested) this.#disconnectIfShuttingDown().catch(() => {});
     this.#isAckRequested = false;
     if (performance.now() - this.#lastDataAtMs > maxSilenceMs) this.#wire.close('its replication stream timed out');
     // Always acknowledge offset 0, so that WAIT never counts this connection as holding a copy of a write.
@@ -126,7 +131,7 @@ export class ReplicationFeed implements Feed {
   }
 
   /** A server that is shutting down waits for lagging replicas. The import always appears to lag, so it disconnects. */
-  async #leaveAtShutdown(): Promise<void> {
+  async #disconnectIfShuttingDown(): Promise<void> {
     const wire = await this.#source.connect(this.#wire.address);
     const info = parseInfo(await wire.call('INFO', 'server').finally(() => wire.close()));
     if (isShuttingDown(info)) this.#wire.close('it is shutting down');
@@ -171,16 +176,23 @@ export class ReplicationFeed implements Feed {
   }
 
   /**
-   * Discards the RDB file, and returns the remaining bytes. After an end mark, the server waits for an acknowledgement.
+   * Discards the RDB file, and returns the remaining bytes. An end marker is always at the end of a chunk, because the
+   * server then waits for an acknowledgement.
    */
   #dropFile(chunk: Buffer): Buffer {
-    const end = this.#fileEnd;
-    const consumedBytes = typeof end === 'number' ? Math.min(end, chunk.length) : chunk.length;
-    if (typeof end === 'number') this.#fileEnd = end - consumedBytes;
-    else this.#buffered = Buffer.concat([this.#buffered, chunk.subarray(-eofMarkerBytes)]).subarray(-eofMarkerBytes);
-    if (typeof end === 'number' ? end === consumedBytes : this.#buffered.equals(end)) {
+    let consumedBytes = chunk.length;
+    let isComplete: boolean;
+    if (typeof this.#fileEnd === 'number') {
+      consumedBytes = Math.min(this.#fileEnd, chunk.length);
+      isComplete = consumedBytes === this.#fileEnd;
+      this.#fileEnd -= consumedBytes;
+    } else {
+      this.#buffered = Buffer.concat([this.#buffered, chunk.subarray(-eofMarkerBytes)]).subarray(-eofMarkerBytes);
+      isComplete = this.#buffered.equals(this.#fileEnd);
+    }
+    if (isComplete) {
       this.#state = 'commands';
-      this.#acknowledge();
+      this.#heartbeat();
     }
     return chunk.subarray(consumedBytes);
   }
@@ -199,7 +211,8 @@ export class ReplicationFeed implements Feed {
     else if (!keylessCommands.has(name)) {
       // If the key positions are unknown, every argument may be a key.
       const [first, last, step] = this.#keyPositions.get(name) ?? [1, -1, 1];
-      for (let at = first; at < args.length && at <= (last < 0 ? args.length + last : last); at += step)
+      const lastKeyAt = last < 0 ? args.length + last : last;
+      for (let at = first; at < args.length && at <= lastKeyAt; at += step)
         if (args[at]!.length <= maxLimits.maxKeyBytes) this.#changes.add(this.#wire.address, args[at]!);
     }
   }
@@ -211,6 +224,7 @@ function isShuttingDown(info: Info): boolean {
 
 /** Returns the key positions of each command that has its keys at fixed positions. */
 async function fetchKeyPositions(source: Source, address: string): Promise<ReadonlyMap<string, KeyPositions>> {
+  // The key of XGROUP follows its subcommand, and the loop below does not read the entries of subcommands.
   const keyPositions = new Map<string, KeyPositions>([['xgroup', [2, 2, 1]]]);
   for (const row of listOf((await source.send(address, 0, [['COMMAND']]))[0])) {
     const [name, , flags, first, last, step] = listOf(row);

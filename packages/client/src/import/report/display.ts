@@ -4,6 +4,7 @@ import { formatCount } from './report.js';
 export interface Lag {
   /** All changes older than this have been copied to the target. */
   readonly lagMs: number;
+  /** The number of keys being mirrored. */
   readonly keys: number;
   /** The time since the last change that was copied. */
   readonly quietMs: number;

@@ -10,6 +10,7 @@ export interface KeyName {
 
 /** The maximum number of keys in a list, to bound memory use. Additional keys are counted but not listed. */
 const maxListed = 200_000;
+/** Longer keys are truncated in the report. */
 const maxNameBytes = 1_024;
 
 const idOf = ({ database, key }: KeyName): string => `${database} ${fromLatin1(key)}`;
@@ -17,16 +18,16 @@ const idOf = ({ database, key }: KeyName): string => `${database} ${fromLatin1(k
 /** A list of keys, each with a description of its problem. */
 export class KeyList {
   readonly #rows = new Map<string, { readonly database: number; readonly key: string; readonly reason: string }>();
-  #unlisted = 0;
+  #unlistedCount = 0;
 
   get size(): number {
-    return this.#rows.size + this.#unlisted;
+    return this.#rows.size + this.#unlistedCount;
   }
 
   add(name: KeyName, reason: string): void {
-    const key = String(formatKey(name.key.subarray(0, maxNameBytes), true));
+    const key = String(formatKey(name.key.subarray(0, maxNameBytes), /* isForDisplay */ true));
     if (this.#rows.size < maxListed) this.#rows.set(idOf(name), { database: name.database, key, reason });
-    else this.#unlisted++;
+    else this.#unlistedCount++;
   }
 
   has(name: KeyName): boolean {
@@ -35,7 +36,7 @@ export class KeyList {
 
   clear(): void {
     this.#rows.clear();
-    this.#unlisted = 0;
+    this.#unlistedCount = 0;
   }
 
   delete(name: KeyName): void {
@@ -52,7 +53,7 @@ export class KeyList {
     return [
       `${title}: ${formatCount(this.size, 'key')}`,
       ...rows,
-      ...(this.#unlisted ? [`  and ${this.#unlisted} more`] : []),
+      ...(this.#unlistedCount ? [`  and ${this.#unlistedCount} more`] : []),
     ];
   }
 }
@@ -71,8 +72,11 @@ export const notEmptyText = ({ target }: Direction, keys: number): string =>
 export class Report {
   readonly direction: Direction;
   readonly isDryRun: boolean;
+  /** The number of keys copied. */
   keys = 0;
+  /** The number of keys that had already expired. */
   expired = 0;
+  /** The number of function libraries copied. */
   libraries = 0;
   /** The estimated memory that the data needs, as counted by `--max-bytes`. */
   neededBytes = 0;
@@ -98,7 +102,7 @@ export class Report {
     return this.skipped.size + this.partial.size + this.different.size + this.problems.size === 0;
   }
 
-  /** Whether a key is listed neither as skipped nor as partly imported. */
+  /** Whether a key is in a database that dcache supports, and is listed neither as skipped nor as partly imported. */
   isFullyCopied(name: KeyName): boolean {
     return name.database < databaseCount && !this.skipped.has(name) && !this.partial.has(name);
   }

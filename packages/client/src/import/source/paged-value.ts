@@ -22,6 +22,7 @@ const collections = new Map<string, readonly [CollectionType, string]>([
  */
 export class PagedValue {
   readonly #value: LargeValue;
+  /** The offset that converts a time on the source's clock to the target's clock. */
   readonly #shiftMs: number;
   /** The digest and checksum from the last complete read. */
   digest: Digest | undefined;
@@ -45,7 +46,10 @@ export class PagedValue {
     this.#shiftMs = shiftMs;
   }
 
-  /** Reads the value from the source, with expiry times converted to the target's clock. */
+  /**
+   * Reads the value from the source, with expiry times converted to the target's clock. Sets `digest` and
+   * `checksum` after the last part.
+   */
   async *parts(): AsyncGenerator<ValuePart> {
     const digest = newDigest({ nowMs: this.#value.nowMs() });
     // Also covers what the comparison omits: consumers, and fields that expire soon.
@@ -54,8 +58,11 @@ export class PagedValue {
       const part = shiftPart(sourcePart, this.#shiftMs);
       digest.add(part);
       fullDigest.add(part);
-      for (const group of 'end' in part ? part.end.groups : [])
-        for (const { name } of group.consumers) fullDigest.addPending(group.name, '', name, 0);
+      if ('end' in part) {
+        // Include each consumer of a stream by hashing it as a placeholder pending entry.
+        for (const group of part.end.groups)
+          for (const { name } of group.consumers) fullDigest.addPending(group.name, '', name, 0);
+      }
       yield part;
     }
     this.digest = digest;

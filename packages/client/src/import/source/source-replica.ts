@@ -9,7 +9,10 @@ import type { Source } from './source.js';
 
 /** A link that is silent for this long counts as broken. By default, a primary pings its replicas every ten seconds. */
 const maxSilenceMs = 15_000;
+/** How long a replica may take to catch up. Exceeds the ping interval, so that even an idle link delivers data. */
+const catchUpTimeoutMs = 15_000;
 const pollMs = 50;
+/** How many replication links to follow in search of the root primary. */
 const maxChainLength = 5;
 
 function isReplica(info: Info): boolean {
@@ -33,27 +36,36 @@ export function hasNeverSynchronized(info: Info): boolean {
 }
 
 /**
- * Waits until a replica has caught up with its primary. Reports a problem if it does not, or if that cannot be
- * verified.
+ * Waits until a replica has caught up with its primary. Adds a problem to the report if its link is broken or it
+ * does not catch up in time, and a note if the primary cannot be queried. Does nothing if the server is not a replica.
  */
 export async function awaitPrimary(source: Source, address: string, report: Report): Promise<void> {
   let info = await source.fetchInfo(address, 'replication');
-  const isDcache = source.info.has('dcache_version');
-  const primaryOffset =
-    isReplica(info) && !isDcache && !linkFault(address, info) ? await rootPrimaryOffset(source, info) : undefined;
+  if (!isReplica(info)) return;
+  const initialFault = linkFault(address, info);
+  if (initialFault) {
+    report.problems.add(initialFault);
+    return;
+  }
+  // A dcache node does not use Redis replication, so only its link is checked.
+  if (source.info.has('dcache_version')) return;
+
+  const primaryOffset = await fetchRootPrimaryOffset(source, info);
   // If the primary's offset is unknown, wait for any new data, which at least proves that the link is working.
   const targetOffset = primaryOffset ?? offsetOf(info) + 1;
-  for (const startMs = performance.now(); isReplica(info); await delay(pollMs)) {
-    const isLate = performance.now() - startMs > maxSilenceMs;
-    const fault =
-      linkFault(address, info) ??
-      (isLate
-        ? `${address} is a replica that has not caught up with its primary ${primaryOf(info)}; import from the primary`
-        : undefined);
-    if (fault) report.problems.add(fault);
-    if (fault || isDcache) return;
+  const deadlineMs = performance.now() + catchUpTimeoutMs;
+  // The wait also ends if the replica is promoted.
+  while (isReplica(info)) {
+    let fault = linkFault(address, info);
+    if (!fault && performance.now() > deadlineMs)
+      fault = `${address} is a replica that has not caught up with its primary ${primaryOf(info)}; import from the primary`;
+    if (fault) {
+      report.problems.add(fault);
+      return;
+    }
     if (offsetOf(info) >= targetOffset) break;
     info = await source.fetchInfo(address, 'replication');
+    await delay(pollMs);
   }
   if (isReplica(info) && primaryOffset === undefined)
     report.notes.add(
@@ -62,7 +74,7 @@ export async function awaitPrimary(source: Source, address: string, report: Repo
 }
 
 /** The offset of the primary at the top of a chain of replicas. Undefined if it cannot be queried. */
-async function rootPrimaryOffset(source: Source, replica: Info): Promise<number | undefined> {
+async function fetchRootPrimaryOffset(source: Source, replica: Info): Promise<number | undefined> {
   let info = replica;
   try {
     for (let left = maxChainLength; left > 0 && isReplica(info); left--) {
@@ -72,7 +84,7 @@ async function rootPrimaryOffset(source: Source, replica: Info): Promise<number 
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
   }
-  // From this machine, the address may point to a different server.
+  // Compare replication IDs, because from this machine the primary's address may point to a different server.
   return !isReplica(info) && info.get('master_replid') === replica.get('master_replid') ? offsetOf(info) : undefined;
 }
 

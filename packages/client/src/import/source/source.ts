@@ -37,6 +37,8 @@ const targetReplyBytes = 4 * 1_048_576;
 const maxRequestKeys = 1_000;
 /** When the source is a dcache node, collections above this size are read in pages. */
 const pagingThresholdBytes = 2 * 1_048_576;
+/** When the source is a dcache node, a batch of smaller values ends once it reaches this size. */
+const sizedBatchBytes = 2 * 1_048_576;
 const maxRedirections = 5;
 /** How many times to retry, and how long to wait in between, when two nodes disagree about the primaries. */
 const agreementAttempts = 60;
@@ -53,6 +55,7 @@ export class Source {
   readonly #wires = new Map<string, Wire>();
   readonly #selectedDatabases = new WeakMap<Wire, number>();
   #isClosed = false;
+  /** Adapts to the size of recent values. It at most doubles per request, in case the next values are larger. */
   #keysPerRequest = 8;
   #isCluster = false;
   /** The addresses of the servers that have the keys. */
@@ -60,7 +63,7 @@ export class Source {
   /** The `INFO` of the first server. */
   info: Info = new Map();
   /** Whether the source supports `PEXPIRETIME`. Before Redis 7.0, only the remaining TTL is available. */
-  #hasExactTimes = false;
+  #supportsExpireTime = false;
 
   /** Uses the first of `seeds` that responds. */
   static async open(seeds: readonly string[], options: SourceOptions): Promise<Source> {
@@ -112,14 +115,14 @@ export class Source {
 
   /** Whether the server reports absolute expiry times. Otherwise they are computed from the remaining TTL. */
   hasExactTimes(address: string): boolean {
-    return this.#hasExactTimes && this.#options.clocks.shiftOf(address) !== undefined;
+    return this.#supportsExpireTime && this.#options.clocks.shiftOf(address) !== undefined;
   }
 
   /** Measures the clock offsets again. Rejects with a `ConnectionLostError` if the source's primaries have changed. */
   async check(): Promise<void> {
     const current = await this.#fetchPrimaries(this.primaries[0]!);
     if (current.join() !== this.primaries.join()) throw new ConnectionLostError("the source's primaries have changed");
-    await this.#readClocks();
+    await this.#measureClocks();
   }
 
   /** Reads the write counters of all primaries. Returns undefined if a server does not count its writes. */
@@ -143,8 +146,9 @@ export class Source {
 
   /** Returns warnings about keys that may be on cluster nodes that the import does not read. */
   async unreadKeyWarnings(): Promise<string[]> {
+    if (!this.#isCluster) return [];
     const texts: (string | undefined)[] = [];
-    for (const address of this.#isCluster ? this.primaries : []) {
+    for (const address of this.primaries) {
       const [nodes, slots, info] = await this.send(
         address,
         0,
@@ -155,6 +159,7 @@ export class Source {
     return texts.filter((text) => text !== undefined);
   }
 
+  /** Lists the keys of a database, one `SCAN` reply at a time. */
   pages(address: string, database: number): AsyncGenerator<readonly Uint8Array[]> {
     return scanKeyPages(async (args) => {
       const [reply] = await this.send(address, database, [args]);
@@ -169,7 +174,8 @@ export class Source {
     for (let at = 0; at < keys.length; ) {
       const chunk = keys.slice(at, at + this.#keysPerRequest);
       at += chunk.length;
-      const results = await this.#read(address, database, chunk, false, 0);
+      const results = await this.#readBatch(address, database, chunk);
+      // The sum starts at 1 to avoid a division by zero.
       const bytes = results.reduce((sum, { payload }) => sum + (payload instanceof Uint8Array ? payload.length : 0), 1);
       const keysThatFit = Math.ceil((targetReplyBytes * chunk.length) / bytes);
       this.#keysPerRequest = Math.min(keysThatFit, 2 * this.#keysPerRequest, maxRequestKeys);
@@ -208,24 +214,26 @@ export class Source {
     return use(wire);
   }
 
+  /** Finds the source's primaries, capabilities and clock offsets, starting from one server. */
   async #discover(seed: string): Promise<void> {
     this.info = await this.fetchInfo(seed);
     if ((this.info.get('redis_mode') ?? this.info.get('server_mode')) === 'sentinel')
       throw new ClientError('bad-argument', `${seed} is a Sentinel; specify the address of its primary`);
     this.#isCluster = this.info.get('cluster_enabled') === '1' && !this.info.has('dcache_version');
-    this.primaries = await this.#agreedPrimaries(seed);
+    this.primaries = await this.#fetchAgreedPrimaries(seed);
+    // Probe with an arbitrary key. A redirect also proves that the server knows the command.
     const [time] = await this.send(seed, 0, [['PEXPIRETIME', 'dcache-import']]);
-    this.#hasExactTimes = !(time instanceof ServerError) || /^(MOVED|ASK) /.test(time.message);
-    await this.#readClocks();
+    this.#supportsExpireTime = !(time instanceof ServerError) || /^(MOVED|ASK) /.test(time.message);
+    await this.#measureClocks();
   }
 
-  async #readClocks(): Promise<void> {
+  async #measureClocks(): Promise<void> {
     for (const address of this.primaries)
       await this.#withConnection(address, (wire) => this.#options.clocks.measure(wire));
   }
 
   /** Returns the primaries once two nodes agree on them. Gossip takes a while to spread a failover or a new replica. */
-  async #agreedPrimaries(seed: string): Promise<string[]> {
+  async #fetchAgreedPrimaries(seed: string): Promise<string[]> {
     for (let attempt = 1; ; attempt++) {
       const primaries = await this.#fetchPrimaries(seed);
       if ((await this.#fetchPrimaries(primaries[0]!)).join() === primaries.join()) return primaries;
@@ -268,11 +276,11 @@ export class Source {
         }
         batch.push(key);
         batchBytes += bytes;
-        if (batchBytes < pagingThresholdBytes) continue;
+        if (batchBytes < sizedBatchBytes) continue;
         batchBytes = 0;
-        yield await this.#read(address, database, batch.splice(0), false, 0);
+        yield await this.#readBatch(address, database, batch.splice(0));
       }
-      if (batch.length > 0) yield await this.#read(address, database, batch, false, 0);
+      if (batch.length > 0) yield await this.#readBatch(address, database, batch);
     }
   }
 
@@ -290,12 +298,11 @@ export class Source {
    * Reads each key's payload and expiry time, and follows cluster redirects. `needsAsking` sends ASKING before each
    * command, and `redirections` counts the redirects so far.
    */
-  async #read(
+  async #readBatch(
     address: string,
     database: number,
     keys: readonly Uint8Array[],
-    needsAsking: boolean,
-    redirections: number,
+    { needsAsking = false, redirections = 0 } = {},
   ): Promise<SourceKey[]> {
     if (redirections > maxRedirections)
       throw new ConnectionLostError(`${address} and its cluster disagree about slot ownership`);
@@ -316,14 +323,19 @@ export class Source {
       const time = replies[2 * at + 1];
       const timeError = time instanceof ServerError ? time : undefined;
       const error = payload instanceof ServerError ? payload : timeError;
+      // The command is disabled, or an ACL forbids it ("no permissions to run the ..."), so no key can be read.
       if (error && /unknown command|to run the/.test(error.message))
         throw rejectionError(address, names.join(' or '), error);
+      // Reduce "MOVED slot host:port" to "MOVED host port", which groups the keys by server instead of by slot.
       const redirection = error && /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(error.message)?.slice(1).join(' ');
       // A redirect despite ASKING means that this server is not importing the slot, so the key really is missing.
       if (redirection && needsAsking && redirections === 0)
         results.push({ database, key, shiftMs, expiresAtMs: 0, payload: null });
-      else if (redirection) keysByRedirect.get(redirection)?.push(key) ?? keysByRedirect.set(redirection, [key]);
-      else
+      else if (redirection) {
+        const redirectedKeys = keysByRedirect.get(redirection) ?? [];
+        redirectedKeys.push(key);
+        keysByRedirect.set(redirection, redirectedKeys);
+      } else
         results.push({
           database,
           key,
@@ -335,26 +347,28 @@ export class Source {
     }
     for (const [redirection, movedKeys] of keysByRedirect) {
       const [kind, host, port] = redirection.split(' ');
-      const ownerResults = await this.#read(
-        addressOf(host!, port!, address),
-        database,
-        movedKeys,
-        kind === 'ASK',
-        redirections + 1,
-      );
+      const ownerResults = await this.#readBatch(addressOf(host!, port!, address), database, movedKeys, {
+        needsAsking: kind === 'ASK',
+        redirections: redirections + 1,
+      });
       // A migration may have moved keys here without the slot's owner knowing, so look for missing keys here too.
       const shouldRetryHere = kind === 'MOVED' && redirections === 0 && !needsAsking;
-      const missing = shouldRetryHere
-        ? ownerResults.filter(({ payload }) => payload === null).map(({ key }) => key)
-        : [];
-      results.push(...ownerResults.filter(({ payload }) => payload !== null || !shouldRetryHere));
-      if (missing.length > 0) results.push(...(await this.#read(address, database, missing, true, 0)));
+      const missing: Uint8Array[] = [];
+      for (const result of ownerResults) {
+        if (shouldRetryHere && result.payload === null) missing.push(result.key);
+        else results.push(result);
+      }
+      if (missing.length > 0)
+        results.push(...(await this.#readBatch(address, database, missing, { needsAsking: true })));
     }
     return results;
   }
 
-  /** Converts a `PEXPIRETIME` or `PTTL` reply to target time by adding `shiftMs`. Returns 0 if there is no expiry. */
-  #expiryOf(time: ServerReply | undefined, shiftMs: number): number {
-    return Number(time) >= 0 ? shiftTime(Number(time), shiftMs) : 0;
+  /**
+   * Converts a reply to an expiry time on the target's clock, or to 0 if there is no expiry. `baseMs` is the clock
+   * offset for a `PEXPIRETIME` reply, and the target's current time for a `PTTL` reply.
+   */
+  #expiryOf(time: ServerReply | undefined, baseMs: number): number {
+    return Number(time) >= 0 ? shiftTime(Number(time), baseMs) : 0;
   }
 }

@@ -13,7 +13,7 @@ export interface OutgoingKey extends KeyHead {
 
 export interface Write {
   readonly args: RequestArguments;
-  /** The expected reply. */
+  /** The item count that the command must return. Any other reply fails the key. */
   readonly expectedReply?: number;
   /** Matches the error that the write returns if an earlier attempt was applied. */
   readonly alreadyAppliedPattern?: RegExp;
@@ -50,7 +50,7 @@ export class Batches {
     if (this.#current.length >= maxBatchCommands || this.#currentBytes >= maxBatchBytes) this.#sealBatch();
   }
 
-  /** Waits until the last full batch has been sent. */
+  /** Sends the full batches in order. Resolves once the last one is in flight, without waiting for its replies. */
   async advance(): Promise<void> {
     for (const batch of this.#fullBatches.splice(0)) {
       await this.#sending;
@@ -73,6 +73,7 @@ export class Batches {
     this.#currentBytes = 0;
   }
 
+  /** Sends a batch. A key with a failed write is reported as skipped and deleted from the target. */
   async #send(queuedWrites: Batch): Promise<void> {
     const batch = queuedWrites.filter(({ owner }) => !owner.hasFailed);
     const replies = await this.#run(batch);
@@ -99,7 +100,9 @@ export class Batches {
       owner.expiresAtMs === 0 && owner.isCounted && !owner.hasFailed;
     const sample = batch.findLast(isPermanent);
     // Test one key first. A `PTTL` of -1 means that it has no TTL, so there is no default.
-    if (!sample || (await this.#run(commandForEach([sample.owner], 'PTTL')))[0] === -1) return;
+    if (!sample) return;
+    const [sampleTtlMs] = await this.#run(commandForEach([sample.owner], 'PTTL'));
+    if (sampleTtlMs === -1) return;
     await this.#run(commandForEach([...new Set(batch.filter(isPermanent).map(({ owner }) => owner))], 'PERSIST'));
   }
 
@@ -108,7 +111,7 @@ export class Batches {
     const replies = await this.#target.write(
       batch.map(({ owner, write }) => ({ database: owner.database, args: write.args })),
     );
-    for (const reply of replies) if (reply instanceof ServerError) checkFatal(reply, this.#report.direction);
+    for (const reply of replies) if (reply instanceof ServerError) throwIfFatal(reply, this.#report.direction);
     return replies;
   }
 }
@@ -117,6 +120,7 @@ function commandForEach(owners: readonly OutgoingKey[], command: string): Batch 
   return owners.map((owner) => ({ owner, write: { args: [command, owner.key] } }));
 }
 
+/** Describes why a write failed, or returns undefined if it succeeded. */
 function faultOf({ expectedReply, alreadyAppliedPattern }: Write, reply: ServerReply): string | undefined {
   if (reply instanceof ServerError) return alreadyAppliedPattern?.test(reply.message) ? undefined : reply.message;
   return expectedReply === undefined || reply === expectedReply
@@ -125,7 +129,7 @@ function faultOf({ expectedReply, alreadyAppliedPattern }: Write, reply: ServerR
 }
 
 /** Throws if the error would also affect all remaining keys. */
-function checkFatal({ message }: ServerError, direction: Direction): void {
+function throwIfFatal({ message }: ServerError, direction: Direction): void {
   const stop = (code: ClientError['code'], advice: string): never => {
     throw new ClientError(code, `the ${direction.verb} is incomplete: ${message}; ${advice}`);
   };

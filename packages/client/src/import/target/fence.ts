@@ -14,8 +14,10 @@ export class Fence {
   readonly #id = randomUUID();
   /** The connection that is currently watching the fence key. */
   #watcher: Wire | undefined;
+  /** How many commands `nextMarkCommand` has issued. Gives each of them a new value to write. */
   #markCount = 0;
-  #wasWritten = false;
+  /** Whether this import has written the fence key since it last found the key missing. */
+  #shouldKeyExist = false;
   /**
    * The database that holds the fence key. The last one is used, to keep the key out of the application's `DBSIZE`. On
    * a Redis Cluster port, only database 0 is available.
@@ -24,6 +26,7 @@ export class Fence {
   /** How many times the fence key has disappeared, which indicates that the cluster lost other keys too. */
   losses = 0;
 
+  /** Creates a fence in the highest database that the server lets `wire` select. */
   static async open(wire: Wire): Promise<Fence> {
     const replies = await wire.send(
       Array.from({ length: databaseCount }, (_, database) => ['SELECT', String(database)]),
@@ -35,11 +38,12 @@ export class Fence {
     this.database = database;
   }
 
-  /** The command that creates or changes the key. */
+  /** Returns a command that writes a new value to this import's field, creating the fence key if necessary. */
   nextMarkCommand(): RequestArguments {
     return ['HSET', fenceKey, this.#id, String(++this.#markCount)];
   }
 
+  /** Returns the command that removes this import's field. */
   unmarkCommand(): RequestArguments {
     return ['HDEL', fenceKey, this.#id];
   }
@@ -54,7 +58,8 @@ export class Fence {
   async #sendAndWatch(wire: Wire, commands: readonly RequestArguments[]): Promise<ServerReply[]> {
     this.#watcher = undefined;
     const replies = await wire.send([...commands, ...this.#watchCommands(), ['HEXISTS', fenceKey, this.#id]]);
-    if (replies.at(-1) === 1 && replies.at(-2) === 'OK') this.#watcher = wire;
+    const [watchReply, fieldExists] = replies.slice(-2);
+    if (watchReply === 'OK' && fieldExists === 1) this.#watcher = wire;
     return replies.slice(0, commands.length);
   }
 
@@ -65,15 +70,19 @@ export class Fence {
   /** Writes this import's field, which aborts abandoned batches, and tries to make `wire` the watcher. */
   async #acquire(wire: Wire): Promise<void> {
     const exists = (await wire.send([...this.#watchCommands(), ['EXISTS', fenceKey]])).at(-1);
-    if (exists === 0 && this.#wasWritten) this.losses++;
+    if (exists === 0 && this.#shouldKeyExist) {
+      this.losses++;
+      this.#shouldKeyExist = false;
+    }
     // Delete the key on first use, to clean up after killed imports. Any import still running restores its own field.
     const cleanup = this.#markCount === 0 ? [['DEL', fenceKey]] : [];
-    if (exists === 0) this.#wasWritten = false;
+    // PERSIST removes the cluster's default TTL, if it has one.
     const writes = [...cleanup, this.nextMarkCommand(), ['PERSIST', fenceKey]];
     const replies = await this.#sendAndWatch(wire, [['MULTI'], ...writes, ['EXEC']]);
     const error = replies.flat().find((reply) => reply instanceof ServerError);
     if (error) throw rejectionError(wire.address, 'writes', error);
+    // A null reply means that a concurrent change to the key aborted the transaction, so `send` tries again.
     if (replies.at(-1) === nullArray) this.#watcher = undefined;
-    else this.#wasWritten = true;
+    else this.#shouldKeyExist = true;
   }
 }

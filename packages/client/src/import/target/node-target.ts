@@ -18,7 +18,10 @@ import type { KeyName } from '../report/report.js';
 import { Fence, fenceKey } from './fence.js';
 import { Target, type TargetPage, type TargetWrite } from './target.js';
 
-/** The cluster that receives an import. Every node accepts all keys. */
+/**
+ * The cluster that receives an import. Every node accepts all keys. Writes run in transactions that watch a temporary
+ * key, the fence, so that a batch sent on a lost connection cannot take effect after its retry.
+ */
 export class NodeTarget extends Target {
   readonly #addresses: readonly string[];
   readonly #access: Access;
@@ -70,7 +73,9 @@ export class NodeTarget extends Target {
   async write(writes: readonly TargetWrite[]): Promise<ServerReply[]> {
     if (writes.length === 0) return [];
     const commands: RequestArguments[] = [['MULTI']];
-    const replyIndexes = writes.map(({ database, args }, at) => {
+    const replyIndexes: number[] = [];
+    for (const [at, { database, args }] of writes.entries()) {
+      // The fence is in the highest database that this port supports.
       if (database > this.#fence.database)
         throw new ClientError(
           'unsupported',
@@ -78,10 +83,12 @@ export class NodeTarget extends Target {
         );
       if (at > 0 && database !== writes[at - 1]!.database) commands.push(['SELECT', String(database)]);
       // The command's index in the reply to EXEC, which has no entry for MULTI.
-      return commands.push(args) - 2;
-    });
+      replyIndexes.push(commands.length - 1);
+      commands.push(args);
+    }
     this.#isFenced = true;
     let replies: ServerReply[];
+    // EXEC returns null if the fence key has changed. Nothing was applied then, so send the transaction again.
     do replies = await this.sendPipeline(writes[0]!.database, [...commands, ['EXEC']]);
     while (replies.at(-1) === nullArray);
     const result = replies.at(-1);
@@ -96,6 +103,7 @@ export class NodeTarget extends Target {
   /** Deletes all keys and functions. */
   async clear(): Promise<void> {
     const { database } = this.#fence;
+    // FLUSHALL also deletes the fence key. Restore it in the same transaction, or that would count as data loss.
     const commands = [['FLUSHALL'], ['FUNCTION', 'FLUSH'], this.#fence.nextMarkCommand(), ['PERSIST', fenceKey]];
     for (const reply of await this.write(commands.map((args) => ({ database, args }))))
       if (reply instanceof ServerError) throw rejectionError(this.#wire.address, 'FLUSHALL', reply);
@@ -128,16 +136,18 @@ export class NodeTarget extends Target {
   }
 
   async size(kind: 'all' | 'permanent' = 'all'): Promise<number> {
-    const fences = Number(await this.#call(['EXISTS', fenceKey], this.#fence.database));
+    const fenceKeyCount = Number(await this.#call(['EXISTS', fenceKey], this.#fence.database));
     const info = await this.info();
-    return sumOf(keyCounts(info).values()) - fences - (kind === 'all' ? 0 : sumOf(keyCounts(info, 'expires').values()));
+    const keyCount = sumOf(keyCounts(info).values()) - fenceKeyCount;
+    return kind === 'all' ? keyCount : keyCount - sumOf(keyCounts(info, 'expires').values());
   }
 
   /** Updates `losses` and the clock. Do not call it in a dry run, because it creates the fence. */
   async refresh(): Promise<void> {
     this.#isFenced = true;
-    // The first call detects that the key has changed, and the second call finds out why.
-    for (let left = 2; left > 0; left--) await this.sendPipeline(0, []);
+    // Even an empty pipeline checks the fence. If the first finds the key missing, the second counts the loss.
+    await this.sendPipeline(0, []);
+    await this.sendPipeline(0, []);
     await this.#withRetries((wire) => this.updateClock(wire));
   }
 
@@ -149,7 +159,9 @@ export class NodeTarget extends Target {
     this.#isReleased = true;
     if (!this.#isFenced) return;
     const commands = [['SELECT', String(this.#fence.database)], this.#fence.unmarkCommand()];
-    await this.#withRetries((wire) => wire.send(commands), shouldRetry ? undefined : this.#addresses.length + 1);
+    // The extra attempt is for the current connection, which may already be broken.
+    const maxAttempts = shouldRetry ? undefined : this.#addresses.length + 1;
+    await this.#withRetries((wire) => wire.send(commands), maxAttempts);
   }
 
   [Symbol.dispose](): void {
@@ -163,6 +175,7 @@ export class NodeTarget extends Target {
     return reply!;
   }
 
+  /** Runs `attempt` on the current connection, and moves on to the next node whenever the connection fails. */
   #withRetries<Result>(attempt: (wire: Wire) => Promise<Result>, maxAttempts?: number): Promise<Result> {
     return this.runWithRetries(async () => {
       if (this.#wire.failure)
@@ -171,6 +184,7 @@ export class NodeTarget extends Target {
     }, maxAttempts);
   }
 
+  /** Verifies that the server is a dcache node, and reads its clock, databases and value size limit. */
   async #initialize(): Promise<void> {
     const wire = this.#wire;
     if (!parseInfo(await wire.call('INFO', 'server')).has('dcache_version'))

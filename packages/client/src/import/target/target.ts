@@ -68,7 +68,7 @@ export abstract class Target {
   abstract size(kind?: 'all' | 'permanent'): Promise<number>;
   /** Brings `losses` and the clock up to date. */
   abstract refresh(): Promise<void>;
-  /** Ends the copy. Later commands are rejected. */
+  /** Ends the copy. Later commands are rejected. If `shouldRetry` is set, cleanup waits for an unavailable target. */
   abstract release(shouldRetry: boolean): Promise<void>;
   /** Closes the connections. The next attempt of `runWithRetries` opens new ones. */
   abstract [Symbol.dispose](): void;
@@ -83,26 +83,30 @@ export abstract class Target {
   }
 
   /**
-   * Runs `attempt`, and retries after a `ConnectionLostError` until `maxAttempts` or the reconnect timeout is reached.
+   * Runs `attempt` after all earlier requests, and retries after a `ConnectionLostError`. Gives up after `maxAttempts`
+   * if that is set, and otherwise when `signal` aborts or the reconnect timeout expires.
    */
   protected runWithRetries<Result>(attempt: () => Promise<Result>, maxAttempts?: number): Promise<Result> {
     const result = this.#queue.then(async () => {
-      for (let attemptCount = 1, failedAtMs: number | undefined; ; attemptCount++, await delay(retryDelayMs))
+      let firstFailedAtMs: number | undefined;
+      for (let attemptCount = 1; ; attemptCount++) {
         try {
           return await attempt();
         } catch (error) {
           if (!(error instanceof ConnectionLostError)) throw error;
           this[Symbol.dispose]();
-          if (failedAtMs === undefined) this.#notify(`${error.message}; reconnecting to ${this.direction.target}`);
-          failedAtMs ??= performance.now();
+          if (firstFailedAtMs === undefined) this.#notify(`${error.message}; reconnecting to ${this.direction.target}`);
+          firstFailedAtMs ??= performance.now();
           const shouldGiveUp = maxAttempts
             ? attemptCount >= maxAttempts
-            : this.signal?.aborted || performance.now() - failedAtMs > reconnectTimeoutMs;
+            : this.signal?.aborted || performance.now() - firstFailedAtMs > reconnectTimeoutMs;
           if (shouldGiveUp)
             throw new ClientError('unknown-outcome', `${error.message}; the ${this.direction.verb} is incomplete`, {
               cause: error,
             });
         }
+        await delay(retryDelayMs);
+      }
     });
     this.#queue = result.catch(() => {});
     return result;

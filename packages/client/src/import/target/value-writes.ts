@@ -13,17 +13,21 @@ import type { Write } from './batches.js';
 /** Returns the commands for one piece of a collection. `offset` is the number of items in earlier pieces. */
 export function itemWrites(key: Uint8Array, type: CollectionType, items: readonly Item[], offset: number): Write[] {
   const args: (string | Uint8Array)[] = [commandOf(type), key];
-  const writes: Write[] = [type === CollectionType.list ? { args, expectedReply: offset + items.length } : { args }];
-  // Remove any items that an earlier attempt has appended.
-  if (type === CollectionType.list && offset > 0) writes.unshift({ args: ['LTRIM', key, '0', String(offset - 1)] });
-  for (const { member, value, score } of items) {
-    if (type === CollectionType.sortedSet) args.push(String(score).replace('Infinity', 'inf'));
-    if (type !== CollectionType.list) args.push(member);
-    if (type === CollectionType.list || type === CollectionType.hash) args.push(value);
-    if (type === CollectionType.hash && score !== 0)
-      writes.push({ args: ['HPEXPIREAT', key, String(score), 'FIELDS', '1', member] });
+  if (type === CollectionType.list) {
+    for (const { value } of items) args.push(value);
+    const append = { args, expectedReply: offset + items.length };
+    // First remove any items that an earlier attempt at this piece has appended.
+    return offset > 0 ? [{ args: ['LTRIM', key, '0', String(offset - 1)] }, append] : [append];
   }
-  return writes;
+  const expiryWrites: Write[] = [];
+  for (const { member, value, score } of items) {
+    if (type === CollectionType.sortedSet) args.push(String(score).replace('Infinity', 'inf'), member);
+    else if (type === CollectionType.hash) {
+      args.push(member, value);
+      if (score !== 0) expiryWrites.push({ args: ['HPEXPIREAT', key, String(score), 'FIELDS', '1', member] });
+    } else args.push(member);
+  }
+  return [{ args }, ...expiryWrites];
 }
 
 function commandOf(type: CollectionType): string {
@@ -32,6 +36,7 @@ function commandOf(type: CollectionType): string {
   return type === CollectionType.set ? 'SADD' : 'ZADD';
 }
 
+/** Returns the command that appends one entry to a stream. */
 export function entryWrite(key: Uint8Array, { id, fields }: DumpedEntry): Write {
   return { args: ['XADD', key, idText(id), ...fields], alreadyAppliedPattern: /equal or smaller/ };
 }
@@ -50,7 +55,7 @@ export function* streamEndWrites(
   canSetCounters: boolean,
 ): Generator<Write> {
   if (canSetCounters) {
-    // Creates a stream without entries.
+    // XSETID needs an existing stream. Create an empty one by adding an entry that MAXLEN 0 immediately removes.
     if (entryCount === 0)
       yield { args: ['XADD', key, 'MAXLEN', '0', '0-1', '', ''], alreadyAppliedPattern: /equal or smaller/ };
     const counterArgs = ['ENTRIESADDED', String(metadata.added), 'MAXDELETEDID', idText(metadata.highestDeletedId)];

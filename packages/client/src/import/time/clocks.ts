@@ -9,25 +9,33 @@ export interface ClockReading {
 
 /** Clock differences below this value are ignored. */
 const toleranceMs = 1_000;
-/** A measurement is repeated if its error exceeds this value. */
+/** A measurement is repeated until its error is below this value, up to `maxMeasurements` times in total. */
 const maxErrorMs = 100;
+const maxMeasurements = 3;
 
 /** Measures a server's clock offset. Returns undefined if the server does not report its time. */
 export async function readClock(wire: Wire): Promise<ClockReading | undefined> {
   let best: ClockReading | undefined;
-  for (let attemptsLeft = 3; attemptsLeft > 0 && !(best && best.errorMs < maxErrorMs); attemptsLeft--) {
+  for (let attempt = 0; attempt < maxMeasurements; attempt++) {
     const startMs = performance.now();
-    const [time] = await wire.send([['TIME']]);
-    const [seconds, microseconds] = listOf(time).map((part) => Number(textOf(part)));
-    const timeMs =
-      time instanceof ServerError
-        ? Number(parseInfo(await wire.call('INFO', 'server')).get('server_time_usec')) / 1_000
-        : 1_000 * seconds! + microseconds! / 1_000;
+    const timeMs = await fetchTimeMs(wire);
     if (Number.isNaN(timeMs)) return undefined;
     const endMs = performance.now();
-    if (!best || endMs - startMs < best.errorMs) best = { offsetMs: timeMs - endMs, errorMs: endMs - startMs };
+    // The server read its clock at an unknown moment during the round trip.
+    const errorMs = endMs - startMs;
+    if (!best || errorMs < best.errorMs) best = { offsetMs: timeMs - endMs, errorMs };
+    if (best.errorMs < maxErrorMs) break;
   }
   return best;
+}
+
+/** Returns the server's time from `TIME`, or from `INFO` if `TIME` is rejected. NaN if neither reports it. */
+async function fetchTimeMs(wire: Wire): Promise<number> {
+  const [time] = await wire.send([['TIME']]);
+  if (time instanceof ServerError)
+    return Number(parseInfo(await wire.call('INFO', 'server')).get('server_time_usec')) / 1_000;
+  const [seconds, microseconds] = listOf(time).map((part) => Number(textOf(part)));
+  return 1_000 * seconds! + microseconds! / 1_000;
 }
 
 /**
