@@ -27,7 +27,8 @@ export function callSiteOf(callee: (...args: never[]) => unknown): CallSite | un
     file: pathOf(name),
     version: `${name} ${first.getScriptHash?.()}`,
     position: framesInFile.map((frame) => `${frame.getLineNumber()}:${frame.getColumnNumber()}`).join(),
-    // Vite and webpack evaluate the text of modules, and Turbopack writes files. Test runners set NODE_ENV to `test`.
+    // Vite and webpack load modules with `eval`, and Turbopack writes them to `.next`. Checking NODE_ENV excludes test
+    // runners, which set it to `test`.
     isHot: process.env['NODE_ENV'] === 'development' && (first.isEval() || /[\\/]\.next[\\/]/.test(name)),
   };
 }
@@ -45,6 +46,7 @@ function pathOf(name: string): string {
   }
 }
 
+/** Returns the stack frames of `callee`'s callers, innermost first, regardless of the application's stack settings. */
 function framesAbove(callee: (...args: never[]) => unknown): readonly Frame[] {
   const { prepareStackTrace, stackTraceLimit } = Error;
   // Use `Reflect.set`, which does not throw if the application has frozen `Error`.

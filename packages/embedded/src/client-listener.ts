@@ -6,7 +6,7 @@ import { ClientTls, isFromThisMachine } from 'dcache/embedding/worker';
 import type { TlsOptions } from './tls-options.js';
 
 /** The maximum number of connections that can be waiting for a node to become available. */
-const maxWaiting = 1_024;
+const maxQueuedSockets = 1_024;
 /**
  * At this limit, remote connections are rejected, so that a leaking worker cannot exhaust this process's descriptors.
  */
@@ -34,6 +34,7 @@ export class ClientListener {
   #serve: ((socket: Socket) => void) | undefined;
   /** The port to try first when port 0 is requested. If it is unavailable, the system assigns one. */
   preferredPort = 0;
+  /** The port that this process's own clients use. */
   #ownPort: number | undefined;
   /** Aborted by `close`, so that a port that is still being opened does not stay open. */
   #closing = new AbortController();
@@ -53,7 +54,7 @@ export class ClientListener {
   /** Enables TLS on all ports. The options of all processes that share a data directory are merged. */
   acceptTls({ tlsNames, tlsOnly }: TlsOptions): void {
     if (tlsNames.length === 0 || this.#secret === undefined) return;
-    this.#tls ??= new ClientTls(this.#secret, this.#logger, (socket) => this.#admit(socket));
+    this.#tls ??= new ClientTls(this.#secret, this.#logger, (socket) => this.#serveOrQueue(socket));
     this.#tls.addNames(tlsNames);
     this.#tls.isRequired ||= tlsOnly;
   }
@@ -70,10 +71,13 @@ export class ClientListener {
         `cannot use ${settingName('host')} ${host}: ${error.message}; specify an address of this machine`,
       );
     });
+    // A loopback listener on the same port would conflict with the wildcard address.
     if (wildcards.includes(address)) this.#closePort(formatAddress(loopback, port));
     // Listen on loopback even after a failure, because other processes' clients may use the address that was just
     // closed.
-    const boundPort = await this.#listen(address, port, signal).finally(() => this.#listen(loopback, port, signal, 0));
+    const boundPort = await this.#listen(address, port, signal).finally(() =>
+      this.#listen(loopback, port, signal, /* waitMs */ 0),
+    );
     this.#ownPort ??= boundPort;
     return boundPort;
   }
@@ -100,6 +104,7 @@ export class ClientListener {
         this.#servers.set(address, server);
       } catch (error) {
         if (port === 0 && this.preferredPort !== 0) {
+          // The preferred port is unavailable, so let the system choose.
           this.preferredPort = 0;
           continue;
         }
@@ -130,12 +135,12 @@ export class ClientListener {
     this.#sockets.add(socket.setKeepAlive(true, keepAliveMs));
     socket.once('close', () => this.#sockets.delete(socket));
     if (this.#tls) this.#tls.accept(socket);
-    else this.#admit(socket);
+    else this.#serveOrQueue(socket);
   }
 
-  #admit(socket: Socket): void {
+  #serveOrQueue(socket: Socket): void {
     if (this.#serve) this.#serve(socket);
-    else if (this.#queuedSockets.size < maxWaiting)
+    else if (this.#queuedSockets.size < maxQueuedSockets)
       this.#queuedSockets.add(socket.once('close', () => this.#queuedSockets.delete(socket)));
     else socket.destroy();
   }
@@ -165,6 +170,7 @@ export class ClientListener {
       await pause(systemClock, drainPollMs);
   }
 
+  /** Closes all ports and connections. The listener can be opened again afterward. */
   close(): void {
     this.#closing.abort();
     this.#closing = new AbortController();

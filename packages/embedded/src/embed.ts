@@ -55,7 +55,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   readonly #toNode: MessagePort;
   readonly #acceleratorClass: typeof Accelerator | undefined;
   #accelerator: Accelerator | undefined;
-  #lastId = 0;
+  #lastRequestId = 0;
   #logger: Logger = silentLogger;
   #credentials: EmbeddedOptions['backupCredentials'];
   #failure: Error | undefined;
@@ -69,8 +69,8 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     // Use an enumerable getter, so that clients can copy the password but `console.log` does not print it.
     const { secret } = config;
     Object.defineProperty(this, 'password', { get: () => secret, enumerable: true });
-    const { port1, port2: application } = new MessageChannel();
-    this.#toNode = port1;
+    const { port1: toNode, port2: application } = new MessageChannel();
+    this.#toNode = toNode;
     // Unlike the worker's own port, this channel can be read while the event loop is blocked.
     const { port1: fromNode, port2: reports } = new MessageChannel();
     const nextReport = (): FromWorker | undefined => receiveMessageOnPort(fromNode)?.message;
@@ -114,25 +114,42 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
         const error = withStartCode(this.#failure ?? new Error('the embedded Redis thread exited'));
         const isExpected = this.#isStopping;
         this.#isStopping = true;
-        if (this.port === 0) reject(error);
+        const wasReady = this.port !== 0;
+        if (!wasReady) reject(error);
         else if (!isExpected) this.emit('error', error);
       });
     });
   }
 
   #onReport(report: FromWorker, onReady: () => void): void {
-    if (report.kind === 'log') this.#logger[report.level](withError(report.fields, report.error), report.message);
-    else if (report.kind === 'data-lost' || report.kind === 'handed-over' || report.kind === 'resumed')
-      this.emit(report.kind);
-    else if (report.kind === 'writes-lost') this.#hasLostWrites = true;
-    else if (report.kind === 'backup') this.emit('backup', report.status);
-    else if (report.kind === 'needs-credentials')
-      void provideCredentials(this.#credentials).then((reply) => this.#thread.postMessage(reply));
-    else if (report.kind === 'response') this.#pendingRequests.get(report.id)?.(report.text);
-    else if (report.kind === 'ended') this.#failure ??= unpackError(report.error);
-    else if (report.kind === 'ready') {
-      this.port = report.port;
-      onReady();
+    switch (report.kind) {
+      case 'log':
+        this.#logger[report.level](withError(report.fields, report.error), report.message);
+        break;
+      case 'data-lost':
+      case 'handed-over':
+      case 'resumed':
+        this.emit(report.kind);
+        break;
+      case 'writes-lost':
+        this.#hasLostWrites = true;
+        break;
+      case 'backup':
+        this.emit('backup', report.status);
+        break;
+      case 'needs-credentials':
+        void provideCredentials(this.#credentials).then((reply) => this.#thread.postMessage(reply));
+        break;
+      case 'response':
+        this.#pendingRequests.get(report.id)?.(report.text);
+        break;
+      case 'ended':
+        this.#failure ??= unpackError(report.error);
+        break;
+      case 'ready':
+        this.port = report.port;
+        onReady();
+        break;
     }
   }
 
@@ -149,6 +166,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     return this.#hasLostWrites;
   }
 
+  /** Resolves when the worker thread has exited. Never rejects. */
   get ended(): Promise<unknown> {
     return this.#ended;
   }
@@ -209,7 +227,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   /** Sends a request to the worker thread. Resolves to undefined if no node responds in time. */
   async #sendQuery(query: NodeQuery): Promise<string | undefined> {
     if (this.#hasThreadExited) return undefined;
-    const id = ++this.#lastId;
+    const id = ++this.#lastRequestId;
     let timer: NodeJS.Timeout | undefined;
     const text = await new Promise<string | undefined>((resolve) => {
       this.#pendingRequests.set(id, resolve);
@@ -227,7 +245,7 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
     this.#thread.postMessage({ kind: 'crashed' } satisfies ToWorker);
   }
 
-  /** Stops the node without waiting for clients to disconnect. */
+  /** Stops the node without waiting for clients to disconnect. A nonzero exit code is reported as a crash. */
   abandon(): void {
     if (process.exitCode) this.noteCrash();
     this.#isStopping = true;
@@ -246,6 +264,14 @@ class Embedded extends EventEmitter implements EmbeddedRedis, Reloadable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.stop();
   }
+}
+
+/** Warns about a secret or backup key that was passed but is empty, usually because its variable is not set. */
+function warnAboutEmptySecrets(options: EmbeddedOptions, config: ResolvedOptions, logger: Logger): void {
+  if ('secret' in options && config.secret === undefined) logger.warn({}, emptySecretWarning);
+  // `backupKey` can be a list, so it is empty if it has only commas and whitespace.
+  const hasEmptyKey = 'backupKey' in options && !/[^\s,]/.test(String(options.backupKey ?? ''));
+  if (config.backup && hasEmptyKey) logger.warn({}, emptyKeyWarning);
 }
 
 /** Whether this is a `node:cluster` or PM2 worker. PM2 sets `pm_id` in both fork mode and cluster mode. */
@@ -270,18 +296,16 @@ export async function embedWith(
   );
   const redis = await reuseOrStart(site, config, () => new Embedded(config, acceleratorClass));
   const consoleLogger = new ConsoleLogger();
-  if (entryPoint === 'embedRedis' && 'secret' in options && config.secret === undefined)
-    (options.logger ?? consoleLogger).warn({}, emptySecretWarning);
-  const hasEmptyKey = 'backupKey' in options && !/[^\s,]/.test(String(options.backupKey ?? ''));
-  if (entryPoint === 'embedRedis' && config.backup && hasEmptyKey)
-    (options.logger ?? consoleLogger).warn({}, emptyKeyWarning);
+  const logger = options.logger ?? consoleLogger;
+  if (entryPoint === 'embedRedis') warnAboutEmptySecrets(options, config, logger);
   const stop = (): Promise<void> => redis.stop().catch(() => {});
   signal?.addEventListener('abort', stop);
   try {
-    const started = redis.adopt(options.logger ?? consoleLogger, options.backupCredentials);
+    const started = redis.adopt(logger, options.backupCredentials);
     if (signal?.aborted) void stop();
     await started;
     signal?.throwIfAborted();
+    // Drop the console logger's pending warnings about waiting for peers, which no longer apply.
     consoleLogger.discardDeferred();
     return redis;
   } catch (error) {

@@ -43,8 +43,9 @@ Object.assign(onSignal, { [listenerMarker]: true });
 
 /** Runs `hook` on `process.exit`, an uncaught exception or a fatal signal. Returns a function that removes the hook. */
 export function addExitHook(hook: ExitHook): () => void {
+  hooks.add(hook);
   // Prepend the removal listener, or Node.js's own would restore the default signal action before ours is re-added.
-  if (hooks.add(hook).size === 1)
+  if (hooks.size === 1)
     emitter
       .on('exit', runHooks)
       .on('newListener', onListenerAdded)
@@ -65,10 +66,12 @@ function onListenerAdded(event: string | symbol, listener: object): void {
   if (!(listenerMarker in listener)) queueMicrotask(() => listenFirst(event));
 }
 
+/** Restores our listener as soon as the last other one is removed, so that a re-raised signal still runs the hooks. */
 function onListenerRemoved(event: string | symbol): void {
   if (emitter.listenerCount(event) === 0) listenFirst(event);
 }
 
+/** Makes `onSignal` the first listener, if `event` is one of our signals. */
 function listenFirst(event: string | symbol): void {
   if (hooks.size === 0 || !isMainThread || !signals.includes(event as NodeJS.Signals)) return;
   if (emitter.listeners(event)[0] !== onSignal) emitter.off(event, onSignal).prependListener(event, onSignal);
@@ -84,8 +87,11 @@ function runHooks(): void {
   for (const hook of pendingHooks) hook.begin();
   let waitedMs = 0;
   for (const hook of pendingHooks) {
-    for (; waitedMs < hookTimeoutMs && !hook.wait(pollMs); waitedMs += pollMs)
+    while (waitedMs < hookTimeoutMs && !hook.wait(pollMs)) {
+      // By now, a SIGINT is a new Ctrl-C rather than a duplicate of the first, so let it kill the process.
       if (waitedMs >= repeatedSignalMs) emitter.off('SIGINT', onSignal);
+      waitedMs += pollMs;
+    }
     if (!hook.wait(0)) hook.giveUp(hookTimeoutMs);
   }
   stopListening();
@@ -93,6 +99,7 @@ function runHooks(): void {
 
 function onSignal(signal: NodeJS.Signals): void {
   if (emitter.listenerCount(signal) > 1) {
+    // The application has its own listener, which decides whether the process exits.
     emitter.off(signal, onSignal);
     queueMicrotask(() => listenFirst(signal));
     if (signal === 'SIGTERM' || signal === 'SIGINT') for (const hook of hooks) hook.prepare();
@@ -101,6 +108,7 @@ function onSignal(signal: NodeJS.Signals): void {
   resetTerminal();
   runHooks();
   // PID 1 ignores signals for which it has no handler, so it would keep running without its node.
+  // Exit with the code that a shell reports for this signal.
   if (process.pid === 1) process.exit(128 + constants.signals[signal]);
   process.kill(process.pid, signal);
 }

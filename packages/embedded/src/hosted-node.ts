@@ -47,6 +47,7 @@ export class HostedNode {
     this.#events = events;
   }
 
+  /** Passes a client connection to the node. */
   readonly accept = (socket: Socket): void => this.#server.acceptRedisClient(socket, this.#servesHttp);
 
   /** Opens the client port and the query port, and registers the node so that `dcache-client` can find it. */
@@ -54,6 +55,7 @@ export class HostedNode {
     const { address } = await this.#openPort(this.accept);
     const { port } = await this.#openPort((socket) => this.#readQuery(socket));
     const ports = { address, questions: { port, key: this.#queryKey } };
+    const acceptedSecrets = secret === undefined ? [] : [secret, ...otherSecrets];
     this.#registryPath = await registerNode({
       ...ports,
       pid: process.pid,
@@ -61,9 +63,8 @@ export class HostedNode {
       cwd: await realpath('.').catch(() => ''),
       dataDir: dataDir && resolve(dataDir),
       backup,
-      proofs: (secret === undefined ? [] : [secret, ...otherSecrets]).map((acceptedSecret) =>
-        proofOf(acceptedSecret, ports),
-      ),
+      // These let a client verify that the node knows its secret, without revealing the secret.
+      proofs: acceptedSecrets.map((acceptedSecret) => proofOf(acceptedSecret, ports)),
     });
     return ports;
   }
@@ -120,7 +121,7 @@ export class HostedNode {
         this.#servesHttp = true;
         return '';
       case 'ui':
-        this.#uiPort ??= this.#openPort((socket) => this.#server.acceptRedisClient(socket, true));
+        this.#uiPort ??= this.#openPort((socket) => this.#server.acceptRedisClient(socket, /* servesHttp */ true));
         return (await this.#uiPort).address;
       default:
         throw new Error('unknown request, probably from a newer version');

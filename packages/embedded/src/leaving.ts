@@ -36,6 +36,7 @@ export function createLeaveHook(
     prepare: expectKill,
     begin: abandon,
     wait(ms) {
+      // The worker thread changes this shared flag from 0 when it has finished.
       const hasEnded = Atomics.wait(config.hasEnded, 0, 0, ms) !== 'timed-out';
       for (let report = nextReport(); report; report = nextReport()) {
         if (report.kind === 'log') log(report.level, withError(report.fields, report.error), report.message);

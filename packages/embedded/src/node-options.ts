@@ -28,6 +28,7 @@ export function nodeOptionsOf(config: ResolvedOptions): Record<string, string> {
         setting && typeof rawValue === 'string' && rawValue !== '' ? parseSetting(setting, rawValue) : rawValue;
       // Hash secrets, because the result is written to the data directory.
       if (setting?.isSecret) return [id, hashSecrets(String(value))];
+      // Sort lists, because their order does not matter.
       return [id, [value].flat().sort().join()];
     }),
   );
@@ -50,6 +51,7 @@ function hashOf(text: string): string {
 
 /** Returns the names of the options that differ between this process and the one hosting the node. */
 export function differingOptions({ backupId, options = {} }: Owner, config: ResolvedOptions): string[] {
+  // An owner that runs another version may not know an option. That does not count as a difference.
   const ids = Object.entries(nodeOptionsOf(config))
     .filter(([id, localValue]) => (options[id] ?? localValue) !== localValue)
     .map(([id]) => id);

@@ -19,9 +19,10 @@ const responseTimeoutMs = 5_000;
 
 /** Connects to the owner's node. Resolves to undefined if it does not respond, and rejects if its secret differs. */
 export async function connectToOwner(owner: Owner, secret: string | undefined): Promise<OwnerLink | undefined> {
-  const dial = (allowHalfOpen: boolean): Socket => connect({ ...localAddressOf(owner), noDelay: true, allowHalfOpen });
+  const dial = ({ allowHalfOpen }: { allowHalfOpen: boolean }): Socket =>
+    connect({ ...localAddressOf(owner), noDelay: true, allowHalfOpen });
   // This connection checks the secret with a Redis command, and then stays open to detect when the node stops.
-  const monitor = dial(false).on('error', () => {});
+  const monitor = dial({ allowHalfOpen: false }).on('error', () => {});
   const closed = new Promise<void>((resolve) => monitor.once('close', () => resolve()));
   const words = secret === undefined ? ['PING'] : ['AUTH', secret];
   monitor.write(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`);
@@ -30,7 +31,11 @@ export async function connectToOwner(owner: Owner, secret: string | undefined): 
   monitor.setTimeout(0);
   // Accept CLUSTERDOWN too: the node has no leader, but it is running and this process must still use it.
   if (/^(\+|-CLUSTERDOWN)/.test(String(reply)))
-    return { closed, relay: (client) => relay(client, dial(true)), close: () => void monitor.destroy() };
+    return {
+      closed,
+      relay: (client) => relay(client, dial({ allowHalfOpen: true })),
+      close: () => void monitor.destroy(),
+    };
   monitor.destroy();
   if (/^-(NOAUTH|WRONGPASS|ERR AUTH)/.test(String(reply)))
     throw new StartError(
@@ -46,40 +51,42 @@ export async function connectToOwner(owner: Owner, secret: string | undefined): 
  */
 function localAddressOf({ address, listen = '', options }: Owner): Address {
   const { port } = parseAddress(address)!;
-  const bindHost = options ? undefined : parseAddress(listen)?.host;
+  const isLegacyOwner = !options;
+  const bindHost = isLegacyOwner ? parseAddress(listen)?.host : undefined;
   return { host: bindHost === undefined || isUnspecified(bindHost) ? '127.0.0.1' : bindHost, port };
 }
 
 /**
- * Checks that the owner's node can serve this process, and asks it to open this process's fixed port. Returns false if
- * the owner has exited in the meantime. Throws if their options conflict.
+ * Checks that the owner's node can serve this process, and asks it to enable this process's HTTP, TLS and fixed port.
+ * Returns false if the owner has exited in the meantime. Throws if their options conflict.
  */
 export async function negotiateWith(
   owner: Owner,
   config: ResolvedOptions,
-  path: string,
+  dataDir: string,
   logger: Logger,
 ): Promise<boolean> {
   const { listen, port, host } = config;
-  const prefix = `process ${owner.pid} uses ${settingName('data-dir')} ${path}`;
+  const messagePrefix = `process ${owner.pid} uses ${settingName('data-dir')} ${dataDir}`;
   if (!owner.options || !owner.questions)
     throw new StartError(
       'unsupported',
-      `${prefix} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version can read its data`,
+      `${messagePrefix} with a version before 0.6.0; stop it first, or upgrade it to 0.6.0. This version can read its data`,
     );
+  // `questions` is the owner file's name for the query port.
   const queryOwner = ownerQueryHandler(owner.questions);
   const tryQuery = (query: Parameters<typeof queryOwner>[0]) => queryOwner(query).catch(() => undefined);
   if (owner.listen !== listen)
     throw new StartError(
       'conflict',
-      `${prefix} with ${settingName('listen')} ${owner.listen ?? 'unset'}; stop it first, or give each instance ` +
+      `${messagePrefix} with ${settingName('listen')} ${owner.listen ?? 'unset'}; stop it first, or give each instance ` +
         `its own ${settingName('data-dir')}`,
     );
   const differingNames = differingOptions(owner, config);
   if (differingNames.length > 0)
     logger.warn(
       {},
-      `${prefix} with a different value for ${differingNames.join(', ')}. Only the options of the process that hosts the node apply, and any ` +
+      `${messagePrefix} with a different value for ${differingNames.join(', ')}. Only the options of the process that hosts the node apply, and any ` +
         'process can become the host, so use the same options in all of them',
     );
   if (config.http && (await tryQuery('http')) === undefined) return false;

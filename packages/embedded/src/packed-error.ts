@@ -24,6 +24,7 @@ const sharedClasses: readonly (new (message: string, options?: ErrorOptions) => 
 /** Limits the depth, because a chain of causes can be cyclic. */
 const maxCauses = 8;
 
+/** Serializes an error with its causes. Only properties with primitive values are kept, as others may not clone. */
 export function packError(thrown: unknown, depth = 0): PackedError {
   const error = thrown instanceof Error ? thrown : new Error(String(thrown));
   const properties = Object.entries(error).filter(([, value]) =>

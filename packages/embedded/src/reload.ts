@@ -37,8 +37,10 @@ export async function reuseOrStart<Node extends Reloadable>(
   const holder = globalThis as { [registryKey]?: Set<RegistryEntry<Node>> };
   holder[registryKey] ??= new Set();
   const runningNodes = holder[registryKey];
+  // Omit `hasEnded`, which is runtime state rather than an option.
   const options = JSON.stringify({ ...config, hasEnded: undefined });
   const resources = exclusiveResourcesOf(config);
+  // Search again after each wait, because another call may have changed the registry in the meantime.
   for (;;) {
     const earlierNodes = [...runningNodes].filter((entry) => isEarlierRun(entry.site, site));
     const reusable = earlierNodes.find((entry) => entry.options === options && !entry.node.isStopping);
@@ -60,12 +62,14 @@ export async function reuseOrStart<Node extends Reloadable>(
 /** Whether `previousSite` belongs to a previous run of the same module, rather than to another call in this run. */
 function isEarlierRun(previousSite: CallSite, currentSite: CallSite): boolean {
   if (previousSite.file !== currentSite.file) return false;
+  // A development server also reruns an unchanged file, which shows as a second call from the same position.
   return (
     previousSite.version !== currentSite.version ||
     (currentSite.isHot && previousSite.position === currentSite.position)
   );
 }
 
+/** Lists what two nodes cannot share. Port 0 selects a free port, so it never conflicts. */
 function exclusiveResourcesOf({ dataDir, listen, port, streamPort, backup }: ResolvedOptions): string[] {
   const resources = [
     dataDir && resolve(dataDir),

@@ -25,10 +25,11 @@ interface ProxyResponse {
 }
 
 const forwardedHeaders = ['authorization', 'accept', 'content-type', 'last-event-id', 'upstash-encoding'];
-const connectionHeaders = new Set(['connection', 'keep-alive', 'transfer-encoding']);
+const hopByHopHeaders = new Set(['connection', 'keep-alive', 'transfer-encoding']);
 
+/** The request handlers for one route, in the styles of `node:http` and the Fetch API. */
 export class Routes {
-  readonly #base: string;
+  readonly #basePath: string;
   readonly #port: number;
 
   /** Creates the handlers for a route. Throws an `ArgumentError` if the node cannot serve under `path`. */
@@ -40,7 +41,7 @@ export class Routes {
       throw new ArgumentError(
         'the web UI requires the secret option; without it, any visitor could read and change the data',
       );
-    this.#base = parseRequestUrl(path)!.pathname.replace(/\/+$/, '');
+    this.#basePath = parseRequestUrl(path)!.pathname.replace(/\/+$/, '');
     this.#port = port;
   }
 
@@ -53,11 +54,12 @@ export class Routes {
   readonly forFetch: FetchHandler = async (request) => {
     const { method, url } = request;
     const body = (): Readable => Readable.from(request.body ?? []);
-    const reply = await (this.#handle({ method, url, header: (name) => request.headers.get(name), body }) ??
-      notFound());
+    const pendingResponse = this.#handle({ method, url, header: (name) => request.headers.get(name), body });
+    const reply = await (pendingResponse ?? notFound());
     const { status, headers } = reply;
     if (status !== 204 && status !== 304)
       return new Response(Readable.toWeb(reply.body) as ReadableStream, { status, headers });
+    // `Response` does not allow a body with these statuses. Drain the stream, so that its connection closes.
     reply.body.resume();
     return new Response(null, { status, headers });
   };
@@ -65,11 +67,11 @@ export class Routes {
   /** Handles a request, or returns undefined if its path is outside this route. Never rejects. */
   #handle(incoming: IncomingRequest): Promise<ProxyResponse> | undefined {
     const url = parseRequestUrl(incoming.url);
-    if (!url || !`${url.pathname}/`.startsWith(`${this.#base}/`)) return undefined;
-    const path = url.pathname.slice(this.#base.length);
+    if (!url || !`${url.pathname}/`.startsWith(`${this.#basePath}/`)) return undefined;
+    const path = url.pathname.slice(this.#basePath.length);
     // Redirect to `ui`, because the web UI uses relative links and some frameworks strip a trailing slash.
     if (path === '' || path === '/') {
-      const location = path === '' ? `./${this.#base.split('/').at(-1)}/ui` : 'ui';
+      const location = path === '' ? `./${this.#basePath.split('/').at(-1)}/ui` : 'ui';
       return Promise.resolve({ status: 302, headers: { location }, body: Readable.from([]) });
     }
     return this.#forward(incoming, `/-${path === '/ui' ? '/' : path}${url.search}`).catch((error: Error) =>
@@ -95,9 +97,10 @@ export class Routes {
       // Importing `node:http` would also load Node.js's WebSocket client, which costs every application 15 MB.
       const http = process.getBuiltinModule('node:http');
       const request = http
-        .request(target, (body) => {
-          const headers = Object.entries(body.headers).filter(([name]) => !connectionHeaders.has(name));
-          resolve({ status: body.statusCode!, headers: Object.fromEntries(headers) as ProxyResponse['headers'], body });
+        .request(target, (response) => {
+          const entries = Object.entries(response.headers).filter(([name]) => !hopByHopHeaders.has(name));
+          const headers = Object.fromEntries(entries) as ProxyResponse['headers'];
+          resolve({ status: response.statusCode!, headers, body: response });
         })
         .on('error', reject);
       if (method !== 'POST' && method !== 'PUT') return void request.end();

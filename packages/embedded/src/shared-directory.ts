@@ -39,6 +39,7 @@ export class SharedDirectory {
   readonly isTemporary: boolean;
   /** Whether the data is discarded after a reboot. Valid only after `lock` succeeds. */
   isForOneBoot = false;
+  /** Stops making the node reachable from other containers. Set while this process has an owner file. */
   #stopSharing: (() => void) | undefined;
 
   private constructor(path: string, isTemporary: boolean) {
@@ -59,7 +60,10 @@ export class SharedDirectory {
     return new SharedDirectory(path, dataDir === undefined);
   }
 
-  /** Acquires the directory's lock. Returns a release function, or undefined if another process holds the lock. */
+  /**
+   * Acquires the directory's lock, removes the previous owner's files, and sets `isForOneBoot`. Returns a release
+   * function, or undefined if another process holds the lock.
+   */
   async lock(): Promise<(() => Promise<void>) | undefined> {
     const owner = await this.readOwner();
     // The lock of version 0.3.0 does not work across containers, so check whether such an owner is still listening.
@@ -85,10 +89,14 @@ export class SharedDirectory {
     return readStoredName(this.path) ?? `${prefix}-${randomBytes(4).toString('hex')}`;
   }
 
-  /** Writes the owner file. The caller must hold the lock; acquiring it has removed the files of previous owners. */
+  /**
+   * Makes the node reachable from other containers, and writes the owner file. The caller must hold the lock; acquiring
+   * it has removed the files of previous owners.
+   */
   async writeOwnerFile(owner: Owner): Promise<void> {
     this.#stopSharing = await shareWithContainers(this.path, owner);
-    // Skip the name that only version 0.3.0 writes, and use the first name that no user file has.
+    // The owner file has several possible names. Skip the first, which only version 0.3.0 writes, and prefer one that
+    // no user file has.
     const files = ownerFiles.slice(1).map((name) => join(this.path, name));
     const temporaryName = 'dcache.owner.part';
     await rm(join(this.path, temporaryName), { force: true });
@@ -99,7 +107,7 @@ export class SharedDirectory {
     );
   }
 
-  /** Removes the owner files, but not user files that happen to have the same names. */
+  /** Stops sharing the node and removes the owner files, but not user files that happen to have the same names. */
   async removeOwnerFiles(): Promise<void> {
     this.#stopSharing?.();
     this.#stopSharing = undefined;
@@ -128,8 +136,8 @@ export class SharedDirectory {
       .catch(() => {});
   }
 
-  async #createFile(name: string, text: string): Promise<void> {
-    await writeFile(join(this.path, name), text, { flag: 'wx', mode: name === '.gitignore' ? 0o644 : 0o600 });
+  async #createFile(name: string, text: string, mode = 0o600): Promise<void> {
+    await writeFile(join(this.path, name), text, { flag: 'wx', mode });
     await inheritOwnership(join(this.path, name));
   }
 
@@ -152,7 +160,8 @@ export class SharedDirectory {
    */
   async #hideFromGit(): Promise<void> {
     const names = await readdir(this.path).catch(() => undefined);
-    if (names?.every((name) => nodeFilePattern.test(name))) await this.#createFile('.gitignore', '*\n').catch(() => {});
+    if (names?.every((name) => nodeFilePattern.test(name)))
+      await this.#createFile('.gitignore', '*\n', 0o644).catch(() => {});
   }
 }
 

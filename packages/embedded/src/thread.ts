@@ -8,6 +8,7 @@ import { Instance } from './instance.js';
 import { packError } from './packed-error.js';
 import type { FromWorker, LogLevel, ResolvedOptions, ToWorker } from './resolved-options.js';
 
+// This thread runs only the node, so all of its heap usage can be attributed to the node.
 claimHeap();
 
 interface ThreadData {
@@ -21,6 +22,7 @@ interface ThreadData {
 const { config, application, reports } = workerData as ThreadData;
 const report = (message: FromWorker): void => reports.postMessage(message);
 
+/** Creates a logger method that forwards its lines to the application's thread. */
 const log = (level: LogLevel) => (rawFields: { readonly err?: unknown }, message: string) => {
   const error = rawFields.err instanceof Error ? packError(rawFields.err) : undefined;
   const fields = error ? { ...rawFields, err: undefined } : rawFields;
@@ -28,10 +30,10 @@ const log = (level: LogLevel) => (rawFields: { readonly err?: unknown }, message
     report({ kind: 'log', level, fields, message, error });
   } catch {
     // Some field could not be cloned, so send objects as text.
-    const texts = Object.entries(fields).map(([name, value]) => [
-      name,
-      Object(value) === value ? inspect(value) : value,
-    ]);
+    const texts = Object.entries(fields).map(([name, value]) => {
+      const isPrimitive = Object(value) !== value;
+      return [name, isPrimitive ? value : inspect(value)];
+    });
     report({ kind: 'log', level, fields: Object.fromEntries(texts), message, error });
   }
 };
@@ -53,13 +55,14 @@ const instance = new Instance(
 );
 parentPort!.on('message', (command: ToWorker | null) => {
   if (command?.kind === 'stop') instance.stop(config.drainMs);
-  else if (command?.kind === 'leave-now') instance.stop(0);
+  else if (command?.kind === 'leave-now') instance.stop(/* drainMs */ 0);
   else if (command?.kind === 'expect-kill') instance.expectKill();
   else if (command?.kind === 'crashed') instance.noteCrash();
   else if (command?.kind === 'credentials') credentials.receive(command);
   else if (command?.kind === 'query')
     void instance.handleQuery(command.query).then((text) => report({ kind: 'response', id: command.id, text }));
 });
+// Wake the application's exit hook, which blocks on this flag.
 process.on('exit', () => {
   Atomics.store(config.hasEnded, 0, 1);
   Atomics.notify(config.hasEnded, 0);

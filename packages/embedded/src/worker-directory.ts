@@ -33,9 +33,12 @@ export async function prepareWorkerDirectory(listen: string | undefined): Promis
         `${settingName('data-dir')}`,
     );
   const namespace = await readlink('/proc/self/ns/pid').catch(() => '');
-  for (const name of await readdir(parent))
-    if (!isProcessRunning(Number.parseInt(name, 10))) await removeUnused(join(parent, name), namespace).catch(() => {});
-  // One PM2 daemon runs several applications.
+  for (const name of await readdir(parent)) {
+    // Each directory is named `PID-HASH`, after its primary process and its application.
+    const primaryPid = Number.parseInt(name, 10);
+    if (!isProcessRunning(primaryPid)) await removeIfAbandoned(join(parent, name), namespace).catch(() => {});
+  }
+  // One PM2 daemon runs several applications, so include the application's PM2 name.
   const application = JSON.stringify([process.cwd(), process.env['pm_id'] && process.env['name'], listen]);
   const path = join(parent, `${process.ppid}-${createHash('sha256').update(application).digest('hex').slice(0, 16)}`);
   // Ignore errors here, because the caller reports an unwritable directory.
@@ -48,9 +51,10 @@ export async function prepareWorkerDirectory(listen: string | undefined): Promis
 /**
  * Removes an abandoned directory. Rejects if a node holds its lock, or if another worker is removing it concurrently.
  */
-async function removeUnused(path: string, ownNamespace: string): Promise<void> {
+async function removeIfAbandoned(path: string, ownNamespace: string): Promise<void> {
   const namespace = await readFile(join(path, namespaceFile), 'utf8').catch(() => undefined);
   if (namespace !== ownNamespace && Date.now() - (await lstat(path)).mtimeMs < abandonedAfterMs) return;
+  // Take the lock only to verify that no node holds it.
   const release = await nodeFileSystem.lock(path);
   await release();
   await rm(path, { recursive: true, force: true });

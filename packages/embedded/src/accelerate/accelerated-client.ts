@@ -8,6 +8,7 @@ import { type ReplyShape, toClientReply } from './reply-shape.js';
 export interface Acceleration {
   /** Undefined unless this process is hosting the node. */
   readonly cache: ApplicationCache | undefined;
+  /** The commands that can run in the application's thread, keyed by name. */
   readonly reads: ReadonlyMap<string, ApplicationRead>;
   /** The host and port of `EmbeddedRedis.url`. */
   readonly address: string;
@@ -58,7 +59,7 @@ export class AcceleratedClient {
    * `failed` that the query failed.
    */
   #state: Connection | Promise<unknown> | 'unknown' | 'ineligible' | 'failed' = 'unknown';
-  #readsSinceQuery = 0;
+  #readsSinceFailure = 0;
   #isInTransaction = false;
 
   constructor(acceleration: Acceleration, library: Library) {
@@ -81,9 +82,12 @@ export class AcceleratedClient {
     const read = reads.get(name);
     if (!read || !cache || this.#isInTransaction) return needsNode;
     const state = this.#state;
-    if (state === 'unknown' || (state === 'failed' && ++this.#readsSinceQuery > readsUntilRetry)) this.#queryState();
+    if (state === 'failed') this.#readsSinceFailure++;
+    const isRetryDue = state === 'failed' && this.#readsSinceFailure > readsUntilRetry;
+    if (state === 'unknown' || isRetryDue) this.#queryState();
+    const isEligible = typeof state !== 'string' && !(state instanceof Promise);
     // Serve locally only while the client is idle, so that a read cannot overtake its earlier reads or writes.
-    if (typeof state !== 'string' && !(state instanceof Promise) && this.#library.isIdle())
+    if (isEligible && this.#library.isIdle())
       try {
         const reply = cache.read(read, rawArgs, from, state.database);
         if (reply !== needsNode) {
@@ -98,12 +102,12 @@ export class AcceleratedClient {
     return needsNode;
   }
 
-  /** Tracks a command's effect on the connection. Call this before the command is sent to the node. */
+  /** Delivers pending local replies, and tracks a command's effect on the connection. Call this before sending it. */
   beforeSend(name: string): void {
     this.replies.flush();
     if (stateCommands.test(name)) this.forgetState();
     if (this.#isInTransaction) this.#isInTransaction = !transactionEndCommands.test(name);
-    else this.#isInTransaction = name.length === 5 && name.toLowerCase() === 'multi';
+    else this.#isInTransaction = name.length === 'multi'.length && name.toLowerCase() === 'multi';
   }
 
   /** Sends reads to the node until the next state query completes, by which time all earlier commands have run. */
@@ -117,6 +121,7 @@ export class AcceleratedClient {
     this.#isInTransaction = false;
   }
 
+  /** Queries the connection's state in the background. The result is discarded if `forgetState` is called first. */
   #queryState(): void {
     const library = this.#library;
     // Send the query after the caller's commands, so that it does not displace them from a bounded queue.
@@ -131,13 +136,13 @@ export class AcceleratedClient {
         if (this.#state === query) this.#state = state;
       });
     this.#state = query;
-    this.#readsSinceQuery = 0;
+    this.#readsSinceFailure = 0;
   }
 
   /**
    * Derives the connection's state from the replies to `HELLO` and `CLIENT INFO`, and warns if the client is
    * unsupported. In `CLIENT INFO`, `redir=-1` means that tracking is off, and `flags=N` that the connection is in no
-   * special mode.
+   * special mode. Only dcache reports the `node` field.
    */
   #checkEligibility(hello: unknown, info: string): Connection | 'ineligible' {
     const { name, newestMajor } = this.#library;

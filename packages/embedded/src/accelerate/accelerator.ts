@@ -39,6 +39,7 @@ export class Accelerator implements Acceleration {
   }
 
   accelerate(client: object): void {
+    // A node-redis client and the variants derived from it all inherit from `_self`, so patch that object once.
     const base = isNodeRedis(client) ? client._self : client;
     if (this.#clients.has(base)) return;
     this.#clients.add(base);

@@ -17,18 +17,27 @@ import {
 } from 'dcache/embedding/application';
 
 /** Maximum value bytes that a command may read in this thread. Larger replies use the node's memory limits. */
-const maxBytes = 1_048_576;
+const maxBytesPerCommand = 1_048_576;
 /** Multiplier for the usual garbage collection threshold, because a collection here pauses the application. */
 const gcThresholdFactor = 4;
 
 /** Returned when a command must be sent to the node. */
 export const needsNode: unique symbol = Symbol('this read must be served by the node');
 
+interface ReadCounts {
+  /** The number of reads served in this thread, by command name. */
+  calls: Map<string, number>;
+  /** The number of reads sent to the node instead. */
+  sent: number;
+  hits: number;
+  misses: number;
+}
+
 /** The application thread's view of the cache. It reads the shared store under the node's lease. */
 export class ApplicationCache {
   readonly #reader: SharedReader;
   readonly #storePort: MessagePort;
-  readonly #onMessage: (message: SharingMessage) => void;
+  readonly #onStoreUpdate: (message: SharingMessage) => void;
   readonly #findLeased: SharedReader['entry'];
   readonly #numbers: SharedNumbers;
   readonly #frequencies: KeyFrequencies;
@@ -39,7 +48,7 @@ export class ApplicationCache {
   /** The keys that the current command has read. `isComplete` is false if the node must read any of them. */
   #access = { keys: [] as Uint8Array[], hits: 0, bytes: 0, isComplete: true };
   /** The read statistics since the last report, or undefined if there were no reads. */
-  #counts: { calls: Map<string, number>; sent: number; hits: number; misses: number } | undefined;
+  #counts: ReadCounts | undefined;
 
   constructor(
     start: ApplicationStart,
@@ -49,6 +58,7 @@ export class ApplicationCache {
     const { storePort } = start;
     const numbers = new SharedNumbers(start.numbers);
     this.#numbers = numbers;
+    // Convert this thread's monotonic clock to the node's, on which the lease is measured.
     this.#clock = {
       monotonicMs: () => clock.monotonicMs() + numbers.load(SharedIndex.clockAhead),
       wallMs: clock.wallMs,
@@ -64,12 +74,12 @@ export class ApplicationCache {
     });
     const memory = new MemoryReturn();
     // Process updates even when idle, because shared memory is freed only once this thread has released it too.
-    this.#onMessage = (message) => {
+    this.#onStoreUpdate = (message) => {
       this.#pendingUpdate = message;
       this.#reader.update();
       memory.pollDroppedBytes(this.#reader.droppedBytes / gcThresholdFactor);
     };
-    this.#storePort = storePort.on('message', this.#onMessage);
+    this.#storePort = storePort.on('message', this.#onStoreUpdate);
     storePort.unref();
   }
 
@@ -78,7 +88,7 @@ export class ApplicationCache {
    * store alive.
    */
   close(): void {
-    this.#storePort.off('message', this.#onMessage);
+    this.#storePort.off('message', this.#onStoreUpdate);
     this.#storePort.once('close', freeUnused).close();
   }
 
@@ -97,6 +107,7 @@ export class ApplicationCache {
       const args = read.argumentsOf(rawArgs, from, database);
       if (!args) return needsNode;
       const run = (): RespReply => read.run(args, database, this.#find, this.#reader);
+      // `together` gives several keys a consistent view, and returns undefined if concurrent writes prevent that.
       const outcome = read.hasOneKey ? ({ result: run() } as const) : this.#reader.together<RespReply>(run);
       return outcome && access.isComplete ? outcome.result : needsNode;
     } catch {
@@ -126,17 +137,19 @@ export class ApplicationCache {
     return { ...counts, reads: this.#reader.takeReads(), missedKeys: this.#reader.takeMisses() };
   }
 
-  #beginCounts(): ReturnType<typeof emptyCounts> {
+  /** Starts a reporting period, and tells the node that there are statistics to collect. */
+  #beginCounts(): ReadCounts {
     this.#counts = emptyCounts();
     this.#notify('active');
     return this.#counts;
   }
 
+  /** Looks up a key for the current command, and records the lookup in `#access`. */
   readonly #find: Find = (key) => {
     const access = this.#access;
     const entry = access.isComplete ? this.#findLeased(key) : 'ask';
     // `ask` means that only the node can read this key now.
-    if (entry === 'ask' || (entry && access.bytes + entry.valueBytes > maxBytes)) {
+    if (entry === 'ask' || (entry && access.bytes + entry.valueBytes > maxBytesPerCommand)) {
       access.isComplete = false;
       return undefined;
     }
@@ -148,7 +161,8 @@ export class ApplicationCache {
   };
 
   /**
-   * Returns an upper bound on log time. It uses both clocks, because the monotonic clock may stop during a suspension.
+   * Returns an upper bound on log time, the cluster's clock by which keys expire. It uses both local clocks, because
+   * the monotonic clock may stop during a suspension.
    */
   readonly #maxLogTimeMs = (): number => {
     const numbers = this.#numbers;
@@ -158,6 +172,6 @@ export class ApplicationCache {
   };
 }
 
-function emptyCounts() {
+function emptyCounts(): ReadCounts {
   return { calls: new Map<string, number>(), sent: 0, hits: 0, misses: 0 };
 }

@@ -18,6 +18,7 @@ interface Command {
 interface Ioredis extends EventEmitter {
   readonly status: string;
   readonly stream?: { readonly writable: boolean };
+  /** The connection's mode, which `setReplyContext` expects. */
   readonly condition: unknown;
   /** The commands awaiting replies, including those that have timed out. */
   readonly commandQueue: { readonly length: number };
@@ -75,7 +76,8 @@ export function accelerateIoredis(client: Ioredis, acceleration: Acceleration): 
       socket = client.stream;
       accelerated.reset();
     }
-    const reply = !stream && isReady() ? accelerated.tryRead(command.name, command.args, 0, shapeOf) : needsNode;
+    const mayReadLocally = !stream && isReady();
+    const reply = mayReadLocally ? accelerated.tryRead(command.name, command.args, /* from */ 0, shapeOf) : needsNode;
     if (reply === needsNode) {
       accelerated.beforeSend(command.name);
       return sendCommand.call(client, command, stream, ...rest);

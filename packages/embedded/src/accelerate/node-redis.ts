@@ -66,7 +66,9 @@ export function isNodeRedis(client: object): client is NodeRedis {
 /** Patches a node-redis client to serve reads locally. `base` is the client's `_self`. */
 export function accelerateNodeRedis(base: NodeRedis, acceleration: Acceleration): void {
   const { sendCommand, duplicate } = base;
+  // The empty mapping overrides the client's own, so that the reply is decoded in the default way.
   const query = (args: readonly string[]): Promise<unknown> => sendCommand.call(base, args, { typeMapping: {} });
+  // The number of commands and batches that are awaiting a reply from the node.
   let pendingCount = 0;
   const accelerated = new AcceleratedClient(acceleration, {
     name: 'node-redis',
@@ -91,16 +93,16 @@ export function accelerateNodeRedis(base: NodeRedis, acceleration: Acceleration)
 
   base.sendCommand = function (args, options) {
     const name = String(args[0]);
-    const hasBuffers = returnsBuffers(options, [this._commandOptions, base._commandOptions]);
+    const format = bulkStringFormat(options, [this._commandOptions, base._commandOptions]);
     const shapeOf = ({ nestsPairs, mapPrototype }: Connection): ReplyShape => ({
-      hasBuffers: hasBuffers === true,
+      hasBuffers: format === 'buffer',
       hasSimpleBuffers: false,
       hasStringNumbers: false,
       nestsPairs,
       mapPrototype,
     });
-    const mayRead = hasBuffers !== undefined && base.isOpen && base.isReady;
-    const reply = mayRead ? accelerated.tryRead(name, args, 1, shapeOf) : needsNode;
+    const mayRead = format !== undefined && base.isOpen && base.isReady;
+    const reply = mayRead ? accelerated.tryRead(name, args, /* from */ 1, shapeOf) : needsNode;
     if (reply !== needsNode) return new Promise((resolve) => accelerated.replies.add(() => resolve(reply)));
     accelerated.beforeSend(name);
     return track(sendCommand.call(this, args, options));
@@ -130,18 +132,18 @@ export function accelerateNodeRedis(base: NodeRedis, acceleration: Acceleration)
   };
 }
 
-/** Whether a command with these options returns bulk strings as buffers. Undefined if they rule out acceleration. */
-function returnsBuffers(
+/** How a command with these options decodes bulk strings. Undefined if they rule out acceleration. */
+function bulkStringFormat(
   commandOptions: CommandOptions | undefined,
   defaults: readonly (CommandOptions | undefined)[],
-): boolean | undefined {
+): 'buffer' | 'string' | undefined {
   if (preventsAcceleration(commandOptions) || defaults.some(preventsAcceleration)) return undefined;
   const mapping = commandOptions?.typeMapping;
   // Do not accelerate if there is a default mapping, because node-redis versions differ in which defaults they apply.
-  if (!mapping) return defaults.some((options) => options?.typeMapping) ? undefined : false;
+  if (!mapping) return defaults.some((options) => options?.typeMapping) ? undefined : 'string';
   const types = Object.keys(mapping);
-  if (types.length === 0) return false;
-  return types.length === 1 && mapping[bulkStringType] === Buffer ? true : undefined;
+  if (types.length === 0) return 'string';
+  return types.length === 1 && mapping[bulkStringType] === Buffer ? 'buffer' : undefined;
 }
 
 function preventsAcceleration(options: CommandOptions | undefined): boolean {

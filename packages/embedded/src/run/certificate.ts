@@ -25,6 +25,8 @@ const flags: readonly Setting[] = [
   },
 ];
 
+const usageErrorCode = 2;
+
 const epilogue = `
 Set DCACHE_SECRET to the node's secret. During a secret rotation, specify both
 secrets, separated by a space.
@@ -44,7 +46,7 @@ export async function certificate(args: readonly string[]): Promise<number> {
     const { exitCode, message } = error as Error & { readonly exitCode?: number };
     // Commander has already printed its own errors. It also throws after `--help`, with exit code 0.
     if (exitCode === undefined) process.stderr.write(`dcache certificate: ${message}\n`);
-    return exitCode === 0 ? 0 : 2;
+    return exitCode === 0 ? 0 : usageErrorCode;
   }
 }
 
@@ -56,7 +58,8 @@ function deriveCertificates(args: readonly string[]): string {
   addFlags(program, flags, () => 'Options:');
   parseArguments(program, args);
   const flagArguments = flagValues(program, flags);
-  // The node may run elsewhere, so use a secret from the environment without checking it for placeholders.
+  // Call `expandSettings` only to load files. It also checks the environment's secret for placeholders, which is not
+  // wanted here, because the node may run elsewhere.
   const hasFiles = ['dotenv', 'env-file'].some((flag) => flagArguments.has(flag) || process.env[variableName(flag)]);
   const environment = {
     ...process.env,
@@ -67,7 +70,7 @@ function deriveCertificates(args: readonly string[]): string {
   if (secrets.length === 0)
     throw new TypeError("the secret is missing; provide the node's secret in DCACHE_SECRET or --secret-file");
   const rawNames = flagArguments.get('tls-names') ?? environment['DCACHE_TLS_NAMES'];
-  const { tlsNames } = parseTlsOptions({ tlsNames: rawNames }, secrets.length > 0);
+  const { tlsNames } = parseTlsOptions({ tlsNames: rawNames }, /* hasSecret */ true);
   const permittedNames = tlsNames.length > 0 ? [...loopbackNames, ...tlsNames] : undefined;
   return secrets.map((secret) => deriveRoot(secret, 'client', permittedNames)).join('');
 }

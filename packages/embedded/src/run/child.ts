@@ -34,11 +34,13 @@ export class CommandError extends Error {
  * Throws a `CommandError` if the command cannot be run. Call this before starting the node, so that a mistyped command
  * does not take the data away from a running instance.
  */
-export function checkCommand(file: string, path: string | undefined): void {
+export function checkCommand(file: string, searchPath: string | undefined): void {
   // In these cases, the system has additional lookup rules, so only spawning the command can tell.
-  if (process.platform === 'win32' || path === undefined) return;
-  const candidates = file.includes('/') ? [file] : path.split(delimiter).map((directory) => join(directory, file));
-  if (!candidates.some(isExecutable)) throw new CommandError(file, !candidates.some(existsSync));
+  if (process.platform === 'win32' || searchPath === undefined) return;
+  const candidates = file.includes('/')
+    ? [file]
+    : searchPath.split(delimiter).map((directory) => join(directory, file));
+  if (!candidates.some(isExecutable)) throw new CommandError(file, /* isMissing */ !candidates.some(existsSync));
 }
 
 function isExecutable(path: string): boolean {
@@ -60,6 +62,8 @@ export async function runChild(
   stop: AbortSignal,
 ): Promise<ExitStatus> {
   const tree = new ProcessTree();
+  // Detects signals that the command has already received. Undefined while there is nothing to forward signals to.
+  let watcher: GroupWatcher | undefined;
   const pendingSignals = new Set<NodeJS.Signals>();
   const forwardSignal = async (signal: NodeJS.Signals): Promise<void> => {
     if (!watcher || pendingSignals.has(signal)) return;
@@ -73,10 +77,10 @@ export async function runChild(
   const DCACHE_RUN_ID = [env['DCACHE_RUN_ID'] ?? [], tree.mark].flat().join();
   const child = spawn(file, args, { stdio: 'inherit', env: { ...env, DCACHE_RUN_ID } });
   tree.root = child.pid;
-  let watcher = child.pid === undefined ? undefined : new GroupWatcher(child.pid, tree.mark, forwardedSignals);
+  if (child.pid !== undefined) watcher = new GroupWatcher(child.pid, tree.mark, forwardedSignals);
   stop.addEventListener('abort', () => {
     // Windows has no signals, and ending `cmd.exe` would leave the application running.
-    if (process.platform !== 'win32') tree.deliver('SIGTERM', false);
+    if (process.platform !== 'win32') tree.deliver('SIGTERM', /* wasSentToGroup */ false);
     else if (tree.root !== undefined) spawn.sync('taskkill', ['/f', '/t', '/pid', String(tree.root)]);
     setTimeout(() => tree.kill(), graceMs).unref();
   });

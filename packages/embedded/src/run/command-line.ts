@@ -1,6 +1,7 @@
 import { readSecretFile } from '@dcache/base/text-file';
 import {
   addFlags,
+  type EffectiveSetting,
   flagValues,
   newProgram,
   normalizeArguments,
@@ -56,32 +57,23 @@ export function parseRunCommandLine(args: readonly string[], inheritedEnv: NodeJ
   const { DCACHE_SECRET: secret, ...otherVariables } = Object.fromEntries(
     Object.entries(environment).filter(([, text]) => text),
   );
-  const variables = readEnvironment(otherVariables, 'the environment', { name: 'dcache run', settings: flags });
-  const values = new Map([...variables.values, ...flagArguments]);
+  const fromEnvironment = readEnvironment(otherVariables, 'the environment', { name: 'dcache run', settings: flags });
+  const values = new Map([...fromEnvironment.values, ...flagArguments]);
+  // Prefer the expanded values, in which a leading `~/` has been resolved.
   for (const [name, value] of direct) if (values.has(name)) values.set(name, value);
   const rawSettings = flags
     .filter(({ name }) => values.has(name) && name !== 'env')
-    .map((setting) => {
+    .map((setting): EffectiveSetting => {
       const { name } = setting;
-      const source = flagArguments.has(name) ? 'flag' : 'environment';
-      return {
-        setting,
-        written: values.get(name),
-        source,
-        place: flagArguments.has(name) ? `--${name}` : variables.placeOf(name),
-      } as const;
+      const written = values.get(name);
+      if (flagArguments.has(name)) return { setting, written, source: 'flag', place: `--${name}` };
+      return { setting, written, source: 'environment', place: fromEnvironment.placeOf(name) };
     });
   warnings.push(...unitWarnings(rawSettings));
-  const options: Record<string, unknown> = { secret: readSecrets(secret, values.get('secret-file')?.toString(), warn) };
-  for (const flag of nodeFlags) {
-    try {
-      if (values.has(flag.name)) options[optionName(flag)] = parseSetting(flag, values.get(flag.name)!);
-    } catch (error) {
-      throw flagArguments.has(flag.name)
-        ? error
-        : new TypeError(`${(error as Error).message} (${variables.placeOf(flag.name)})`);
-    }
-  }
+  const options = {
+    secret: readSecrets(secret, values.get('secret-file')?.toString(), warn),
+    ...parseNodeOptions(rawSettings),
+  };
   const customVariables = [values.get('env') ?? []].flat().flatMap(parseVariables);
   const quietFlag = flags.find(({ name }) => name === 'quiet')!;
   return {
@@ -90,8 +82,22 @@ export function parseRunCommandLine(args: readonly string[], inheritedEnv: NodeJ
     variables: { ...defaultVariables, ...Object.fromEntries(customVariables) },
     loaded,
     isQuiet: parseSetting(quietFlag, values.get('quiet') ?? 'false') === true,
-    warnings: [...warnings, ...variables.warnings, ...environmentWarnings(environment, flagArguments)],
+    warnings: [...warnings, ...fromEnvironment.warnings, ...environmentWarnings(environment, flagArguments)],
   };
+}
+
+/** Converts the node's settings to `embedRedis` options. An error in an environment variable names that variable. */
+function parseNodeOptions(rawSettings: readonly EffectiveSetting[]): Record<string, unknown> {
+  const options: Record<string, unknown> = {};
+  for (const { setting, written, source, place } of rawSettings) {
+    if (!nodeFlags.includes(setting)) continue;
+    try {
+      options[optionName(setting)] = parseSetting(setting, written!);
+    } catch (error) {
+      throw source === 'flag' ? error : new TypeError(`${(error as Error).message} (${place})`);
+    }
+  }
+  return options;
 }
 
 /** Returns the given flags and the command that follows them. */
@@ -129,13 +135,16 @@ function splitArguments(args: readonly string[]): { wrapperArgs: string[]; comma
     const [flag = ''] = normalizeArguments(command.splice(0, 1), flags);
     if (flag === '--') break;
     const takesValue = flags.some(({ name, kind }) => flag === `--${name}` && kind !== 'boolean');
-    wrapperArgs.push(flag, ...command.splice(0, takesValue && command[0] !== '--' ? 1 : 0));
+    wrapperArgs.push(flag);
+    if (takesValue && command.length > 0 && command[0] !== '--') wrapperArgs.push(command.shift()!);
+    // In `--http true -- app`, the word `true` would otherwise be taken for the command.
     if (/^(true|false)$/.test(command[0] ?? '') && command.includes('--'))
       throw new TypeError(`unexpected argument ${command[0]}; use = to set a boolean flag, as in --http=${command[0]}`);
   }
   return { wrapperArgs, command };
 }
 
+/** Returns warnings about variables that are ignored, overridden or suspiciously empty. */
 function environmentWarnings(environment: NodeJS.ProcessEnv, flagArguments: ReadonlyMap<string, unknown>): string[] {
   const hasFlag = (variable: string): boolean => {
     const name = variable.slice('DCACHE_'.length).toLowerCase().replaceAll('_', '-');

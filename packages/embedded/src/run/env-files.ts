@@ -50,35 +50,46 @@ export function expandSettings(
   environment: NodeJS.ProcessEnv,
   warn: Warn,
 ): ExpandedSettings {
-  const allAssignments = (['env-file', 'dotenv'] as const)
-    .flatMap((flag) =>
-      [flagArguments.get(flag) ?? (environment[variableName(flag)] || [])]
-        .flat()
-        .flatMap((file) => readAssignments(file, flag, warn)),
-    )
-    .filter(([name]) => !environment[name]);
+  const allAssignments = readFiles(flagArguments, environment, warn).filter(([name]) => !environment[name]);
+  // Placeholders can refer to any variable in the files, but `--dotenv` loads only the `DCACHE_` variables.
   const assignments = new Map(
     allAssignments.filter(([name, { flag }]) => flag === 'env-file' || isDcacheVariable(name)),
   );
-  const file = Object.fromEntries(allAssignments.map(([name, { text }]) => [name, text]));
+  const fileVariables = Object.fromEntries(allAssignments.map(([name, { text }]) => [name, text]));
   const overriddenNames = new Set([...flagArguments.keys()].map(variableName));
   const nodeAssignments = [...assignments].filter(([name]) => isDcacheVariable(name) && !overriddenNames.has(name));
   const fileSettings = nodeAssignments.flatMap(([name, assignment]) => valuesOf(name, assignment));
   const { effective, warnings } = expandPlaceholders([...fileSettings, ...directValues(flagArguments, environment)], {
-    environment: Object.fromEntries(Object.entries(environment).filter(([name]) => !Object.hasOwn(file, name))),
-    file,
+    environment: Object.fromEntries(
+      Object.entries(environment).filter(([name]) => !Object.hasOwn(fileVariables, name)),
+    ),
+    file: fileVariables,
     quoted: new Set(allAssignments.flatMap(([name, { isQuoted }]) => (isQuoted ? name : []))),
   });
   for (const warning of warnings) warn(warning);
   const loaded = Object.fromEntries(Array.from(assignments, ([name, { text }]) => [name, text]));
   for (const [name, assignment] of nodeAssignments) {
+    // Rejoin the secrets that `valuesOf` has split. `written` is now the expanded text.
     loaded[name] = effective.flatMap(({ setting, written }) => (setting.name === name ? written : [])).join(' ');
     warnAboutLoadedValue(name, assignment, loaded[name], warn);
   }
   return {
     loaded,
+    // `effective` keeps the input order, so the direct settings follow those from files.
     direct: new Map(effective.slice(fileSettings.length).map(({ setting, written }) => [setting.name, written!])),
   };
+}
+
+/** Reads all `--env-file` files, and then all `--dotenv` files. */
+function readFiles(
+  flagArguments: ReadonlyMap<string, string | readonly string[]>,
+  environment: NodeJS.ProcessEnv,
+  warn: Warn,
+): [name: string, assignment: Assignment][] {
+  return (['env-file', 'dotenv'] as const).flatMap((flag) => {
+    const files = flagArguments.get(flag) ?? (environment[variableName(flag)] || []);
+    return [files].flat().flatMap((file) => readAssignments(file, flag, warn));
+  });
 }
 
 /** The `DCACHE_` variables that `./.env` sets. */
@@ -104,9 +115,10 @@ function readAssignments(file: string, flag: FileFlag, warn: Warn): [name: strin
     if (flag === 'dotenv') throw new TypeError(message);
     warn(message);
   };
-  for (const [index, { text, name, hasPrefix }] of lines.entries()) {
-    if (!hasPrefix) continue;
+  for (const [index, { text, name, hasPrefix: isDcacheLine }] of lines.entries()) {
+    if (!isDcacheLine) continue;
     const place = `${file} line ${index + 1}`;
+    // This check sees a single line, so its message says "line 1" instead of the real location.
     const invisibleCharacterError = invisibleCharacterIn(text);
     if (invisibleCharacterError) reject(invisibleCharacterError.replace('line 1', () => place));
     else if (name === undefined) reject(`${place} is not NAME=value; correct it, or comment it out with #`);
@@ -115,6 +127,7 @@ function readAssignments(file: string, flag: FileFlag, warn: Warn): [name: strin
     locations.set(name, place);
     if (name === undefined) rejectedLines.push(`${place}:`);
   }
+  // Skip the parser's warnings about lines that were already reported above.
   for (const warning of warnings) if (!rejectedLines.some((place) => warning.startsWith(place))) warn(warning);
   return Object.entries(variables).map(([name, text]) => [
     name,
@@ -135,6 +148,7 @@ function valuesOf(name: string, { text, place, flag }: Assignment): EffectiveSet
   return (text.match(secretPattern) ?? []).map((written) => {
     // For compatibility, `--env-file` does not expand a placeholder that is only part of a secret.
     const isLiteral = flag === 'env-file' && written.includes('${') && !onlyPlaceholders.test(written);
+    // Only values from files are expanded, so present a literal secret as coming from the environment.
     return isLiteral
       ? {
           setting,
@@ -169,11 +183,15 @@ function directValues(flagArguments: ExpandedSettings['direct'], environment: No
   return values;
 }
 
+/** Warns about a secret that looks like a mistake, and about a value that earlier versions read differently. */
 function warnAboutLoadedValue(name: string, { text, place, flag }: Assignment, value: string, warn: Warn): void {
-  for (const secret of name === 'DCACHE_SECRET' ? (value.match(/\S+/g) ?? []) : []) {
-    const mistake = !secret.includes('${') && tokenMistake(secret);
-    if (mistake) warn(`${name} (${place}) is used literally, but ${mistake}`);
+  if (name === 'DCACHE_SECRET') {
+    for (const secret of value.match(/\S+/g) ?? []) {
+      const mistake = !secret.includes('${') && tokenMistake(secret);
+      if (mistake) warn(`${name} (${place}) is used literally, but ${mistake}`);
+    }
   }
+  // Splitting and rejoining secrets normalizes their whitespace, which does not count as an expansion.
   const wasExpanded = value !== text.trim().replace(/\s+/g, ' ') && value !== text;
   if (wasExpanded && flag === 'env-file' && formerlyLiteralVariables.includes(name))
     warn(

@@ -21,6 +21,7 @@ const placeholders = /\{(url|host|port|password)\}/g;
  */
 export function parseVariables(list: string): [name: string, text: string][] {
   const variables: [name: string, text: string][] = [];
+  // Split only at commas that are followed by `name=`.
   for (const part of list.split(/,(?=[\w.:-]+=)/)) {
     const [, name, text = ''] = /^([\w.:-]+)=(.*)$/s.exec(part) ?? [];
     const hasUnknownPlaceholder = /\{\w+\}/.test(text.replace(placeholders, ''));
@@ -28,9 +29,10 @@ export function parseVariables(list: string): [name: string, text: string][] {
       throw new TypeError(
         "--env must be NAME=text, where text may contain {url}, {host}, {port} or {password}, such as 'REDIS={url}'",
       );
-    const last = variables.at(-1);
+    const previous = variables.at(-1);
     const isPlainWord = /^[A-Z]?[a-z][A-Za-z]*$/.test(name);
-    if (last && /[A-Z]/.test(last[0]) && isPlainWord) last[1] += `,${part}`;
+    const continuesPrevious = previous !== undefined && /[A-Z]/.test(previous[0]) && isPlainWord;
+    if (continuesPrevious) previous[1] += `,${part}`;
     else variables.push([name, text]);
   }
   return variables;
@@ -53,6 +55,7 @@ export function commandEnvironment(
     ...Object.entries(variables).map(([name, text]) => [name, text.replace(placeholders, expand)]),
     // Lets a `dcache-client` started by the command find this node.
     ['DCACHE_RUN_NODE', redis.url],
+    // Read by `checkNotNested` in a nested `dcache run`.
     ...(options.backup ? [['DCACHE_RUN_BACKUP', backupFingerprints(options).join(' ')]] : []),
   ]);
 }
@@ -63,7 +66,8 @@ export function checkNotNested(options: EmbeddedOptions, environment: NodeJS.Pro
   const [backup, directory] = backupFingerprints(options);
   // If both nodes use discovery, this node joins the outer node instead of taking over.
   if (options.discovery && outerDiscovery) return;
-  if (backup !== outerBackup || (options.dataDir && directory === outerDirectory)) return;
+  const sharesOuterNode = options.dataDir && directory === outerDirectory;
+  if (backup !== outerBackup || sharesOuterNode) return;
   throw new TypeError(
     'this command is already running under dcache run with the same backup, and would take over that backup; ' +
       'remove the inner dcache run, or give both the same --data-dir',

@@ -5,15 +5,16 @@ import { knownOptions } from '../resolved-options.js';
 import { settingIdOf } from '../setting-names.js';
 
 /** Options without a flag. Most take functions or objects, and the secret must never appear in an argument list. */
-const withoutFlag = ['logger', 'signal', 'backupCredentials', 'secret'] as const;
-type Name = Exclude<keyof EmbeddedOptions, (typeof withoutFlag)[number]>;
+const optionsWithoutFlag = ['logger', 'signal', 'backupCredentials', 'secret'] as const;
+type OptionWithFlag = Exclude<keyof EmbeddedOptions, (typeof optionsWithoutFlag)[number]>;
 
 /**
  * Overrides for the server's flag definitions. The type requires a row for every option that the server does not have,
- * so that `dcache run` always covers all `embedRedis` options.
+ * so that `dcache run` always covers all `embedRedis` options. `byDefault` is a default value, whereas `otherwise` only
+ * describes the default in the help text.
  */
-const overrides: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind' | 'description'>> &
-  Partial<Record<Name, Partial<Setting>>> = {
+const overrides: Record<Exclude<OptionWithFlag, keyof ServerOptions>, Pick<Setting, 'kind' | 'description'>> &
+  Partial<Record<OptionWithFlag, Partial<Setting>>> = {
   dataDir: {
     description: 'data directory; commands that use the same directory share one node',
     byDefault: undefined,
@@ -66,13 +67,13 @@ const overrides: Record<Exclude<Name, keyof ServerOptions>, Pick<Setting, 'kind'
 
 /** One flag for each option of `embedRedis`. `optionName` maps a flag back to its option. */
 export const nodeFlags: readonly Setting[] = Object.keys(knownOptions)
-  .filter((option) => !withoutFlag.some((excluded) => excluded === option))
+  .filter((option) => !optionsWithoutFlag.some((excluded) => excluded === option))
   .map((option) => {
     const name = settingIdOf(option);
     return {
       name,
       ...settings.find((setting) => optionName(setting) === option),
-      ...overrides[option as Name],
+      ...overrides[option as OptionWithFlag],
     } as Setting;
   });
 

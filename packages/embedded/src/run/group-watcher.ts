@@ -18,6 +18,7 @@ const responseTimeoutMs = 1_000;
  *
  * End of input means that the wrapper was killed; `got` distinguishes this from a `read` interrupted by a signal. The
  * script then kills the command and the marked processes in its group, such as an application started through npm.
+ * A process is marked if its environment contains `mark`. The `group` function prints a process's group ID.
  */
 const script = `pid=$1 mark=$2; shift 2
 for name; do trap "got=1; echo SIG$name" $name; done
@@ -41,6 +42,7 @@ done`;
 export class GroupWatcher {
   /** When the shell last reported each signal. */
   readonly #signalSeenAtMs = new Map<string, number>();
+  /** One callback for each empty line that the shell has yet to echo. */
   readonly #pendingPings: (() => void)[] = [];
   /** Undefined if the system has no shell, or if the shell has exited. */
   #shell: ChildProcessByStdio<Writable, Readable, null> | undefined;
@@ -50,8 +52,9 @@ export class GroupWatcher {
     const args = [
       '-c',
       script,
-      'dcache-signals',
+      'dcache-signals', // The script's `$0`.
       String(pid),
+      // An empty mark disables the script's search of `/proc`.
       hasOwnProc() ? mark : '',
       ...signals.map((name) => name.slice('SIG'.length)),
     ];

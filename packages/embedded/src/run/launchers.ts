@@ -6,6 +6,7 @@ import { hasSignal, type ProcessInfo, processWithId } from './process-table.js';
 
 /** Whether a process is a package manager, as in `npm start`, `node /opt/yarn-4.1.0.cjs` or `node --run start`. */
 export function isPackageManager({ command }: ProcessInfo): boolean {
+  // Matches an optional `node`, an optional directory, and the name with an optional suffix and file extension.
   const program = /^(\S*node )?(\S*\/)?(npm|npx|pnpm|pnpx|yarn|yarnpkg|corepack)(-cli|-[\d.]+)?(\.[cm]?js)?( |$)/;
   return program.test(command) || /^\S*node --run\b/.test(command);
 }
@@ -15,11 +16,13 @@ export function isPlainShell({ command, caught: caughtSignals }: ProcessInfo, si
   if (!/^(\S*\/)?(ba|da|a|k|z)?sh( |$)/.test(command)) return false;
   if (caughtSignals === undefined) return / -c (?!.*\btrap )/.test(command);
   if (signal !== 'SIGINT') return !hasSignal(caughtSignals, signal);
-  // Shells catch SIGINT even without a trap. For a trap on EXIT, bash catches every fatal signal, but forwards none.
-  return !hasSignal(caughtSignals, 'SIGTERM') || hasSignal(caughtSignals, 'SIGXCPU');
+  // Shells catch SIGINT even without a trap, so judge by SIGTERM instead. For a trap on EXIT, bash catches every fatal
+  // signal but forwards none. SIGXCPU reveals this case, because scripts rarely trap it themselves.
+  const hasExitTrap = hasSignal(caughtSignals, 'SIGXCPU');
+  return !hasSignal(caughtSignals, 'SIGTERM') || hasExitTrap;
 }
 
-/** Returns the ancestor shells, outermost first, that would run their next command if a signal ended this process. */
+/** Returns the ancestor shells, outermost first, that would run their next command if a signal ended the process. */
 export function scriptsAbove({ parent }: ProcessInfo, processes: readonly ProcessInfo[]): ProcessInfo[] {
   const parentProcess = processes.find(({ pid }) => pid === parent);
   if (!parentProcess) return [];
@@ -44,6 +47,7 @@ export function applicationsBelow(
   return isLauncher ? children.flatMap((child) => applicationsBelow(child, processes, signal)) : [root];
 }
 
+/** The launcher that started `dcache run` itself. */
 export interface OuterLauncher {
   readonly name: string;
   /** Whether the parent normally waits for this process, so that an early exit means it was killed by a signal. */
@@ -61,5 +65,6 @@ export function outerLauncher(): OuterLauncher | undefined {
     return { name: 'npm, npx, pnpm or yarn', waitsForUs: / -c /.test(shell.command) && !hasBackgroundJob };
   // The entry point of a container, or the main process of a service.
   const isMain = shell.pid === 1 || shell.parent === 1;
+  // Package managers set this variable for their scripts.
   return isMain || process.env['npm_lifecycle_event'] ? { name: 'a shell', waitsForUs: false } : undefined;
 }

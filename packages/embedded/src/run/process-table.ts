@@ -7,7 +7,9 @@ import { constants } from 'node:os';
 
 export interface ProcessInfo {
   readonly pid: number;
+  /** The parent's process ID. */
   readonly parent: number;
+  /** The process group ID. */
   readonly group: number;
   /** The program and its arguments, or the title that the process has given itself. */
   readonly command: string;
@@ -18,11 +20,17 @@ export interface ProcessInfo {
   readonly ignored?: number;
 }
 
+/** The indexes of `sigignore` and `sigcatch` in `/proc/PID/stat`, counted from the state field. */
+const ignoredSignalsField = 30;
+const caughtSignalsField = 31;
+
 /** Lists the running processes. Empty on Windows, and where they cannot be listed. */
 export function listProcesses(mark: string): ProcessInfo[] {
   if (process.platform !== 'linux') return listWithPs(mark);
   if (!hasOwnProc()) return [];
-  return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? (readProcess(Number(name), mark) ?? []) : []));
+  return readdirSync('/proc')
+    .filter((name) => /^\d+$/.test(name))
+    .flatMap((pid) => readProcess(Number(pid), mark) ?? []);
 }
 
 /** Looks up a process. Returns undefined if it has exited, and on systems other than Linux. */
@@ -30,6 +38,7 @@ export function processWithId(pid: number): ProcessInfo | undefined {
   return hasOwnProc() ? readProcess(pid) : undefined;
 }
 
+/** Whether a mask such as `ProcessInfo.caught` includes a signal. */
 export function hasSignal(mask: number, signal: NodeJS.Signals): boolean {
   return (mask & (1 << (constants.signals[signal] - 1))) !== 0;
 }
@@ -43,6 +52,7 @@ export function hasOwnProc(): boolean {
   }
 }
 
+/** Reads a process from `/proc`. A file counts as empty if the process has exited or belongs to another user. */
 function readProcess(pid: number, mark?: string): ProcessInfo | undefined {
   const read = (file: string): string => {
     try {
@@ -62,19 +72,19 @@ function readProcess(pid: number, mark?: string): ProcessInfo | undefined {
     group: Number(group),
     command: read('cmdline').replaceAll('\0', ' ').trim(),
     isMarked: mark !== undefined && read('environ').includes(mark),
-    ignored: Number(fields[30]),
-    caught: Number(fields[31]),
+    ignored: Number(fields[ignoredSignalsField]),
+    caught: Number(fields[caughtSignalsField]),
   };
 }
 
 /** Lists processes with `ps`, for systems without `/proc`. Returns an empty list if that fails. */
 export function listWithPs(mark: string): ProcessInfo[] {
   if (process.platform === 'win32') return [];
-  // This appends the environment to the command.
-  const withEnvironment = process.platform === 'darwin' ? 'axwwE' : 'axwwe';
+  // List all processes (`ax`) without truncation (`ww`), and append the environment to the command (`e` or `E`).
+  const psFlags = process.platform === 'darwin' ? 'axwwE' : 'axwwe';
   const columns = ['pid', 'ppid', 'pgid', 'state', 'command'].flatMap((name) => ['-o', `${name}=`]);
   try {
-    const text = execFileSync('/bin/ps', [withEnvironment, ...columns], {
+    const text = execFileSync('/bin/ps', [psFlags, ...columns], {
       stdio: 'pipe',
       maxBuffer: 2 ** 26,
       timeout: 5_000,

@@ -8,14 +8,18 @@ import { hasSignal, listProcesses, type ProcessInfo } from './process-table.js';
 const pollMs = 100;
 /** How long launchers and helper processes are given to exit on their own after their application exits. */
 const settleMs = 1_000;
+/** How long PIDs from the last poll are trusted. Must exceed the longest polling interval, which is `settleMs`. */
+const seenPidTtlMs = 2 * settleMs;
 /** How long to wait for remaining processes before printing a notice. */
 const reportAfterMs = 5_000;
 
+const maxListedProcesses = 5;
 const shutdownSignals: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGQUIT'];
 
 /**
  * The command and all processes that it has started. An orphan is recognized by a mark in its environment, or because
- * it was seen before its parent ended. (docs/design/embedded.md#the-wrapper)
+ * it was seen before its parent ended. Launchers (package managers and shells) do not reliably forward signals, so
+ * signals go directly to the applications below them. (docs/design/embedded.md#the-wrapper)
  */
 export class ProcessTree {
   readonly mark: string = randomUUID();
@@ -28,19 +32,22 @@ export class ProcessTree {
   readonly #signalledPids = new Set<number>();
   /** The process groups of the wrapper and the command. Processes in other groups have detached themselves. */
   readonly #groups = new Set<number>();
+  /** The latest shutdown signal, and whether the wrapper had to forward it. */
   #shutdown: { readonly signal: NodeJS.Signals; readonly isForwarded: boolean } | undefined;
 
   /** Forwards a signal that `dcache run` received, unless the command already got it through the process group. */
   deliver(signal: NodeJS.Signals, wasSentToGroup: boolean): void {
-    const processes = this.#scan();
+    const processes = this.#refresh();
     const root = processes.find(({ pid }) => pid === this.root);
     // Programs such as `timeout` leave the group.
-    const isForwarded = !wasSentToGroup || (root !== undefined && root.group === root.pid);
+    const hasOwnGroup = root !== undefined && root.group === root.pid;
+    const isForwarded = !wasSentToGroup || hasOwnGroup;
     // SIGHUP can also mean "reload", so treat it as a shutdown only if the command has exited.
     const isShutdown = shutdownSignals.includes(signal) || (signal === 'SIGHUP' && this.root === undefined);
     if (isShutdown) this.#shutdown = { signal, isForwarded };
     if (!isForwarded) return;
     if (this.root !== undefined && !root) {
+      // The command is missing from the process list, as it always is on Windows, so signal it directly.
       sendSignal(this.root, signal);
       return;
     }
@@ -55,11 +62,12 @@ export class ProcessTree {
       sendSignal(pid, signal);
       if (isShutdown) this.#signalledPids.add(pid);
     }
-    if (isShutdown && root) void this.#stopScripts(targets, signal);
+    if (isShutdown && root) void this.#stopLaterSteps(targets, signal);
   }
 
+  /** Kills the command and all of its processes that have not detached. */
   kill(): void {
-    for (const { pid, group } of this.#scan()) if (this.#groups.has(group)) sendSignal(pid, 'SIGKILL');
+    for (const { pid, group } of this.#refresh()) if (this.#groups.has(group)) sendSignal(pid, 'SIGKILL');
     if (this.root !== undefined) sendSignal(this.root, 'SIGKILL');
   }
 
@@ -69,7 +77,7 @@ export class ProcessTree {
    */
   async waitForRemaining(): Promise<ProcessInfo[]> {
     for (let waitedMs = 0; ; waitedMs += pollMs) {
-      const processes = this.#scan();
+      const processes = this.#refresh();
       const stoppingOrphans = this.#stopOrphans(processes);
       if (processes.length === 0 || (stoppingOrphans.length === 0 && waitedMs >= settleMs)) return processes;
       if (waitedMs === reportAfterMs)
@@ -97,12 +105,12 @@ export class ProcessTree {
   }
 
   /** Stops what a launcher starts after the signal, such as `start` after `prestart`, or the next step after `&&`. */
-  async #stopScripts(targets: readonly ProcessInfo[], signal: NodeJS.Signals): Promise<void> {
+  async #stopLaterSteps(targets: readonly ProcessInfo[], signal: NodeJS.Signals): Promise<void> {
     const isTarget = ({ pid }: ProcessInfo): boolean => targets.some((target) => target.pid === pid);
-    while (this.#scan().some(isTarget)) await pause(systemClock, pollMs);
+    while (this.#refresh().some(isTarget)) await pause(systemClock, pollMs);
     while (this.root !== undefined) {
       await pause(systemClock, settleMs);
-      const processes = this.#scan();
+      const processes = this.#refresh();
       const root = processes.find(({ pid }) => pid === this.root);
       const next = root ? applicationsBelow(root, processes, signal).filter((entry) => !isPackageManager(entry)) : [];
       // A shell survives SIGINT if its child handles it.
@@ -126,8 +134,8 @@ export class ProcessTree {
   }
 
   /** Returns the tree's current processes, and remembers their PIDs and the command's group for later calls. */
-  #scan(): ProcessInfo[] {
-    if (systemClock.monotonicMs() - this.#seenAtMs > 2 * settleMs) this.#seenPids.clear();
+  #refresh(): ProcessInfo[] {
+    if (systemClock.monotonicMs() - this.#seenAtMs > seenPidTtlMs) this.#seenPids.clear();
     const table = listProcesses(this.mark);
     for (const { pid, group } of table) if (pid === process.pid || pid === this.root) this.#groups.add(group);
     const members = new Set(
@@ -144,7 +152,7 @@ export class ProcessTree {
 /** Formats processes for a message. Arguments are omitted, because they can contain secrets. */
 export function formatProcesses(processes: readonly ProcessInfo[]): string {
   return processes
-    .slice(0, 5)
+    .slice(0, maxListedProcesses)
     .map(({ pid, command }) => `${basename(command.split(' ')[0]!)} (pid ${pid})`)
     .join(', ');
 }

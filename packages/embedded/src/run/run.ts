@@ -37,8 +37,8 @@ export async function run(args: readonly string[]): Promise<number> {
     adaptToLauncher(commandLine);
     const exitStatus = await runWithNode(commandLine);
     if (typeof exitStatus === 'number') return exitStatus;
-    // Re-raise the signal, because only that makes a calling shell abort its script. PID 1 survives and uses the exit
-    // code.
+    // Re-raise the signal, because only that makes a calling shell abort its script. PID 1 survives the signal, and
+    // falls back on the shell convention of exiting with 128 plus the signal number.
     if (reraisedSignals.has(exitStatus) && process.platform !== 'win32')
       process.removeAllListeners(exitStatus).kill(process.pid, exitStatus);
     return 128 + constants.signals[exitStatus];
@@ -51,11 +51,12 @@ export async function run(args: readonly string[]): Promise<number> {
   }
 }
 
+/** Starts the node, runs the command, and stops the node. Returns the status with which the wrapper should exit. */
 async function runWithNode(commandLine: RunCommandLine): Promise<ExitStatus> {
   const { options, command } = commandLine;
   const startupController = new AbortController();
-  const interrupt = (signal: NodeJS.Signals): void => startupController.abort(signal);
-  for (const signal of terminationSignals) process.on(signal, interrupt);
+  const interrupt = (name: NodeJS.Signals): void => startupController.abort(name);
+  for (const name of terminationSignals) process.on(name, interrupt);
   const { signal } = startupController;
   const redis = await embedWith({ ...options, signal }, 'dcache run').catch((error) => {
     if (!signal.aborted) throw error;
@@ -75,11 +76,11 @@ async function runWithNode(commandLine: RunCommandLine): Promise<ExitStatus> {
   const childExit = runChild(command, commandEnvironment(commandLine.variables, options, redis), failure.signal);
   // Remove these only after `runChild` has added its own, so that the process always has a listener.
   for (const name of terminationSignals) process.off(name, interrupt);
-  const noteCrash = (exitStatus: ExitStatus): ExitStatus => {
+  const noteIfCrashed = (exitStatus: ExitStatus): ExitStatus => {
     if (exitStatus !== 0 && !terminationSignals.some((name) => name === exitStatus)) redis.noteCrash();
     return exitStatus;
   };
-  const exitStatus = await childExit.then(noteCrash).finally(() => redis.stop());
+  const exitStatus = await childExit.then(noteIfCrashed).finally(() => redis.stop());
   if (redis.hasLostWrites) printNotice(`acknowledged writes from ${command[0]} may be lost; see the messages above`);
   return failure.signal.aborted || redis.hasLostWrites ? wrapperFailureCode : exitStatus;
 }
@@ -103,10 +104,12 @@ function adaptToLauncher({ options }: RunCommandLine): void {
 /** Shuts down when the parent exits. npm's shell dies from a SIGTERM meant for this process without forwarding it. */
 function stopWithParent(): void {
   const parent = process.ppid;
-  let missedChecks = 0;
+  let orphanedChecks = 0;
   const timer = setInterval(() => {
+    if (process.ppid === parent) return;
+    orphanedChecks++;
     // Wait for a second check, in case this process is about to receive the signal too.
-    if (process.ppid !== parent && ++missedChecks === 2) process.kill(process.pid, 'SIGTERM');
+    if (orphanedChecks === 2) process.kill(process.pid, 'SIGTERM');
   }, parentCheckMs).unref();
   for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => clearInterval(timer));
 }
