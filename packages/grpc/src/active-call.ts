@@ -30,8 +30,13 @@ import type { StatusError } from './status.js';
  */
 export const initialWindow = 65_535;
 
-/** Extra flow control window for client-streaming calls, in bytes. */
-const streamWindow = 983_040;
+/** Extra flow control window for client-streaming calls, in bytes. Brings the total to about 1 MiB. */
+const extraStreamWindow = 983_040;
+
+/** Checks a message prefix, which is a compression flag followed by a 32-bit length, against the bytes available. */
+function isOneUncompressedMessage(chunk: Buffer, start: number, length: number): boolean {
+  return length >= prefixBytes && chunk[start] === 0 && u32(chunk, start + 1) === length - prefixBytes;
+}
 
 /** One call, from its headers to its status. It decodes the messages, calls the handler and sends the response. */
 export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, RequestStreamHost {
@@ -47,20 +52,20 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
   #request: Message | undefined;
   /** Memory reserved for the decompressed request, whose size flow control does not limit. */
   #decompressedShare: Share | undefined;
-  /** The number of bytes that this request has charged to its client's request budget. */
-  #requestBytes = 0;
+  /** The number of bytes that this request has charged to its client's request budget. 0 until it is admitted. */
+  #chargedRequestBytes = 0;
   /** Whether a large request is waiting for its client's request budget. Its window does not grow during that time. */
   #isWaitingForBudget = false;
   #unaryCall: UnaryCall | undefined;
   /** Called when the handler has responded or failed. */
   #onSettled: (() => void) | undefined;
   /** Memory reserved for the response while the handler is producing it. */
-  #reservedBytes = 0;
+  #reservedResponseBytes = 0;
   #streamCall: StreamCall | undefined;
   /** Set if the method has a stream of requests. */
   #requestStream: RequestStream | undefined;
   /** Whether the response has already been postponed for lack of memory. If so, the next attempt is always sent. */
-  #isPostponed = false;
+  #wasPostponed = false;
   #hasResponded = false;
   #isOver = false;
 
@@ -78,7 +83,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     this.#route = route;
     this.#metadata = metadata;
     this.encoding = encoding;
-    if (route.method.requestStream) this.#startStreaming(undefined);
+    if (route.method.requestStream) this.#startStreaming();
   }
 
   get peer(): string {
@@ -106,13 +111,10 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     if (this.#isOver) return;
     const length = end - start;
     // Fast path: one complete, uncompressed message that ends the body. Nearly every call is like this.
+    const isWholeBody = isEnd && !this.#reader && !this.#requestStream;
     if (
-      isEnd &&
-      !this.#reader &&
-      !this.#requestStream &&
-      length >= prefixBytes &&
-      chunk[start] === 0 &&
-      u32(chunk, start + 1) === length - prefixBytes &&
+      isWholeBody &&
+      isOneUncompressedMessage(chunk, start, length) &&
       length - prefixBytes <= this.#host.maxMessageBytes
     )
       return this.#dispatch(chunk.subarray(start + prefixBytes, end));
@@ -139,7 +141,9 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     const { budget, maxMessageBytes } = this.#host;
     this.#decompressedShare = budget.open(() => this.fail(faultStatus('no-room', maxMessageBytes)));
     decompress(request, this.encoding, maxMessageBytes, this.#decompressedShare).then(
-      (decompressed) => decompressed && this.#dispatch(decompressed),
+      (decompressed) => {
+        if (decompressed) this.#dispatch(decompressed);
+      },
       (error: StatusError) => this.end(error),
     );
   }
@@ -154,15 +158,15 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     const messageBytes = reader.neededBytes ?? 0;
     if (messageBytes <= initialWindow) return connection.consume(this.#stream, bytes);
     // Once admitted, the request gets enough window for the whole message.
-    if (this.#requestBytes > 0 || this.#isWaitingForBudget) return;
+    if (this.#chargedRequestBytes > 0 || this.#isWaitingForBudget) return;
     const start = (): void => {
-      this.#requestBytes = messageBytes;
+      this.#chargedRequestBytes = messageBytes;
       reader.reserve(() => connection.consume(this.#stream, messageBytes));
     };
     if (requests.tryAcquire(messageBytes)) return start();
     this.#isWaitingForBudget = true;
     reader.isPaused = true;
-    requests.wait(messageBytes, 0, () => {
+    requests.wait(messageBytes, /* heldBytes */ 0, () => {
       this.#isWaitingForBudget = false;
       if (this.#isOver) return false;
       reader.isPaused = false;
@@ -198,7 +202,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
       if (this.#isOver || unary.cancelled) return;
       // As for a cancelled call, the handler counts towards the limit until it responds. Its response is ignored.
       unary.cancelled = true;
-      sendStatus(this.#host, this.#stream, this.#failureHeaders(deadlineWhileRunning), false);
+      sendStatus(this.#host, this.#stream, this.#failureHeaders(deadlineWhileRunning), /* hasMessage */ false);
     });
   }
 
@@ -206,12 +210,14 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     this.#streamCall?.drained();
   }
 
+  /** Lets the client send `bytes` more bytes, as soon as there is memory for them. */
   consume(bytes: number): void {
     const run = (): void => this.#host.connection.consume(this.#stream, bytes);
     if (this.#reader) this.#reader.whenMemoryAvailable(run);
     else run();
   }
 
+  /** Sends a response message. Returns false if the sender should wait for `drained`. */
   send(message: Buffer): boolean {
     if (this.#isOver) return true;
     const isFirst = !this.#hasResponded;
@@ -219,6 +225,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     return sendMessage(this.#host, this.#stream, message, isFirst) && !this.#host.waitForDrainIfFull(this);
   }
 
+  /** Sends the final status, which is OK if `error` is undefined. */
   end(error: StatusError | undefined): void {
     if (this.#isOver) return;
     this.#releaseResources();
@@ -257,19 +264,20 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
   #dispatch(bytes: Buffer): void {
     if (this.#isOver) return;
     this.#reader?.release();
-    if (this.#requestBytes > 0) return this.#serve(bytes);
+    if (this.#chargedRequestBytes > 0) return this.#serve(bytes);
+    // Equivalent to `#acquireBudget`, but allocates no closures in the common case.
     if (this.#host.requests.tryAcquire(bytes.length)) {
-      this.#requestBytes = bytes.length;
+      this.#chargedRequestBytes = bytes.length;
       this.#serve(bytes);
     } else this.#acquireBudget(bytes.length, bytes.length, () => this.#serve(bytes));
   }
 
   /** Calls `run` once the client's budget has room for `bytes`. `heldBytes` is the memory used while waiting. */
   #acquireBudget(bytes: number, heldBytes: number, run: () => void): void {
-    if (this.#requestBytes > 0) return run();
+    if (this.#chargedRequestBytes > 0) return run();
     const start = (): boolean => {
       if (this.#isOver) return false;
-      this.#requestBytes = bytes;
+      this.#chargedRequestBytes = bytes;
       run();
       return true;
     };
@@ -290,22 +298,23 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     const call = new UnaryCall(request, this.#metadata, this, this.deadlineMs);
     this.#unaryCall = call;
     const { responses } = this.#host;
+    // Only a method that is safe to run twice can be postponed, so other methods reserve nothing.
     const reservedBytes = this.#route.isRepeatable ? responses.reserveEstimate() : 0;
     if (reservedBytes === undefined) {
       responses.postpone(this);
       return;
     }
-    this.#reservedBytes = reservedBytes;
+    this.#reservedResponseBytes = reservedBytes;
     this.#runHandler();
   }
 
   /** Reserves memory for a response of this size. Throws `ResponsePostponed` if there is not enough. */
   admit(bytes: number): void {
-    const moreBytes = bytes - this.#reservedBytes;
+    const moreBytes = bytes - this.#reservedResponseBytes;
     // A retried call already has memory reserved for its response.
-    if (this.#isPostponed || moreBytes <= 0) return;
+    if (this.#wasPostponed || moreBytes <= 0) return;
     if (!this.#host.responses.tryReserve(moreBytes)) throw new ResponsePostponed(bytes);
-    this.#reservedBytes = bytes;
+    this.#reservedResponseBytes = bytes;
   }
 
   /** Runs the handler. `onSettled` is called once, when the handler responds or fails. */
@@ -316,11 +325,11 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
       this.#route.handler(this.#unaryCall!, (error, response) => {
         this.#settle();
         if (error instanceof ResponsePostponed) {
-          this.#isPostponed = true;
+          this.#wasPostponed = true;
           responses.postpone(this, error.bytes);
           return false;
         }
-        const isFinal = this.#respond(error, response, this.#isPostponed);
+        const isFinal = this.#respond(error, response, this.#wasPostponed);
         responses.poll();
         return isFinal;
       });
@@ -335,8 +344,8 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     const onSettled = this.#onSettled;
     this.#onSettled = undefined;
     onSettled?.();
-    if (this.#reservedBytes > 0) this.#host.responses.release(this.#reservedBytes);
-    this.#reservedBytes = 0;
+    if (this.#reservedResponseBytes > 0) this.#host.responses.release(this.#reservedResponseBytes);
+    this.#reservedResponseBytes = 0;
   }
 
   /** Whether the client has stopped waiting for the response. */
@@ -366,7 +375,10 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     }
   }
 
-  /** Sends a single response. Returns false if the handler must produce it again later, which happens at most once. */
+  /**
+   * Sends a single response. Returns false if the handler must produce it again later, which happens at most once.
+   * `hasMemory` skips the check of the response budget.
+   */
   #respond(error: StatusError | null | undefined, response: unknown, hasMemory: boolean): boolean {
     const { responses } = this.#host;
     if (error || this.#isOver || this.#unaryCall?.cancelled) {
@@ -384,7 +396,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     }
     responses.updateEstimate(bytes.length);
     if (this.#unaryCall && !hasMemory && !responses.fits(bytes.length) && this.#route.isRepeatable) {
-      this.#isPostponed = true;
+      this.#wasPostponed = true;
       responses.postpone(this, bytes.length);
       return false;
     }
@@ -393,17 +405,18 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     return true;
   }
 
-  #startStreaming(request: unknown): void {
+  /** Runs a streaming handler. `request` is set if only the response is a stream. */
+  #startStreaming(request?: unknown): void {
     const { method, handler } = this.#route;
     const call = new StreamCall(method, this.#metadata, this, this.deadlineMs, request);
     this.#streamCall = call;
     if (method.requestStream) {
       this.#requestStream = new RequestStream(this, call);
-      this.#host.connection.consume(this.#stream, streamWindow);
+      this.#host.connection.consume(this.#stream, extraStreamWindow);
     }
     if (request !== undefined) call.receiveEnd();
     try {
-      handler(call, (error, response) => this.#respond(error, response, true));
+      handler(call, (error, response) => this.#respond(error, response, /* hasMemory */ true));
     } catch (error) {
       this.#onHandlerError(error);
     }
@@ -430,7 +443,7 @@ export class ActiveCall implements HasDeadline, StreamOwner, PostponedCall, Requ
     this.#requestStream?.close();
     this.#reader?.release();
     this.#decompressedShare?.close();
-    if (this.#requestBytes > 0) this.#host.requests.release(this.#requestBytes);
+    if (this.#chargedRequestBytes > 0) this.#host.requests.release(this.#chargedRequestBytes);
     this.#host.onCallEnd(this);
   }
 }

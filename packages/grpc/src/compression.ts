@@ -17,8 +17,9 @@ export function maxDecompressedBytes({ length }: Buffer, maxBytes: number): numb
 }
 
 /**
- * Waits for room in `share`, then decompresses a message and leaves its size reserved. Resolves with undefined if the
- * share closes first. Rejects with a `StatusError` if the message is invalid or exceeds `maxBytes`.
+ * Waits for room in `share`, the call's part of the memory budget. Then decompresses a message and leaves its size
+ * reserved. Resolves with undefined if the share closes first. Rejects with a `StatusError` if the message is invalid
+ * or exceeds `maxBytes`.
  */
 export async function decompress(
   bytes: Buffer,
@@ -27,7 +28,8 @@ export async function decompress(
   share: Share,
 ): Promise<Buffer | undefined> {
   const reservedBytes = maxDecompressedBytes(bytes, maxBytes);
-  if (!share.take(reservedBytes) && !(await share.wait(reservedBytes))) return undefined;
+  const isReserved = share.take(reservedBytes) || (await share.wait(reservedBytes));
+  if (!isReserved) return undefined;
   // Hold the memory until zlib finishes, even if the call ends first.
   const workingMemory = share.split(reservedBytes);
   try {

@@ -33,14 +33,18 @@ export class Deadlines {
     return this.#calls.size;
   }
 
-  add(item: HasDeadline, nowMs: number): void {
-    this.#calls.add(item);
-    if (item.deadlineMs < this.#dueAtMs || this.#armedWith !== setTimeout)
-      this.#arm(Math.min(item.deadlineMs, Math.max(this.#dueAtMs, nowMs)), nowMs);
+  add(call: HasDeadline, nowMs: number): void {
+    this.#calls.add(call);
+    const isTimerStale = this.#armedWith !== setTimeout;
+    if (call.deadlineMs < this.#dueAtMs || isTimerStale) {
+      // A stale timer may be overdue, in which case its replacement is due now.
+      const previousDueAtMs = Math.max(this.#dueAtMs, nowMs);
+      this.#arm(Math.min(call.deadlineMs, previousDueAtMs), nowMs);
+    }
   }
 
-  delete(item: HasDeadline): void {
-    this.#calls.delete(item);
+  delete(call: HasDeadline): void {
+    this.#calls.delete(call);
   }
 
   /** Cancels the timer and removes all calls. */
@@ -61,14 +65,15 @@ export class Deadlines {
   #expireDueCalls(): void {
     const nowMs = this.#clock.monotonicMs();
     let nextDeadlineMs = Number.POSITIVE_INFINITY;
-    this.#dueAtMs = nextDeadlineMs;
-    for (const item of this.#calls) {
-      if (item.deadlineMs > nowMs) nextDeadlineMs = Math.min(nextDeadlineMs, item.deadlineMs);
+    this.#dueAtMs = Number.POSITIVE_INFINITY;
+    for (const call of this.#calls) {
+      if (call.deadlineMs > nowMs) nextDeadlineMs = Math.min(nextDeadlineMs, call.deadlineMs);
       else {
-        this.#calls.delete(item);
-        item.expire();
+        this.#calls.delete(call);
+        call.expire();
       }
     }
+    // An `expire` callback may have added a call, and so armed the timer already.
     if (nextDeadlineMs < this.#dueAtMs) this.#arm(nextDeadlineMs, nowMs);
   }
 }

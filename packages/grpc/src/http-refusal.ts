@@ -5,6 +5,7 @@ import { Status, type StatusError } from './status.js';
 /** The response to a request that is not a gRPC call (gRPC over HTTP/2, "Requests"). */
 export interface HttpResponse {
   readonly status: number;
+  /** Whether the request's method is HEAD, whose response has no body. */
   readonly isHead: boolean;
   readonly error: StatusError;
   /** Additional headers: alternating names and values. */

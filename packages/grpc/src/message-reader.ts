@@ -59,7 +59,8 @@ export abstract class MessageReader {
           ? this.#messageSize(bytes, at, bytes.length)
           : this.#messageSize(this.buffer, 0, this.#heldBytes);
       if (typeof messageBytes === 'string') return messageBytes;
-      if (this.#heldBytes === 0 && messageBytes <= bytes.length - at && messageBytes !== unknownSize) {
+      const isWholeMessage = this.#heldBytes === 0 && messageBytes <= bytes.length - at;
+      if (isWholeMessage) {
         messages.push(messageOf(bytes.subarray(at, at + messageBytes)));
         at += messageBytes;
         continue;
@@ -78,7 +79,7 @@ export abstract class MessageReader {
     return messages;
   }
 
-  /** Drops the incomplete message. */
+  /** Lets go of the buffer, and drops any incomplete message. Messages that were already returned stay valid. */
   release(): void {
     this.buffer = emptyBuffer;
     this.#heldBytes = 0;
@@ -94,6 +95,7 @@ export abstract class MessageReader {
 
   /** The size of the message that starts here, with its prefix. `unknownSize` if the prefix is incomplete. */
   #messageSize(bytes: Buffer, start: number, end: number): number | BodyFault {
+    // The compression flag must be 0 or 1.
     if (bytes[start]! > 1) return 'malformed';
     if (end - start < prefixBytes) return unknownSize;
     const length = bytes.readUInt32BE(start + 1);

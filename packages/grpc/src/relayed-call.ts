@@ -29,7 +29,7 @@ export class RelayedCall {
   /**
    * The memory that the handler has reserved for its response. It is held until the client has accepted the response.
    */
-  #share: Share | undefined;
+  #responseShare: Share | undefined;
 
   /** `onEnd` is called once, in place of `origin.end`. */
   constructor(
@@ -43,10 +43,13 @@ export class RelayedCall {
     this.#origin = origin;
     this.#metadata = new CallMetadata(origin.headers);
     this.#responder = {
-      send: (message) => this.#isOver || origin.send(message),
+      // After the end, drop the message and tell the handler that it need not wait.
+      send: (message) => (this.#isOver ? true : origin.send(message)),
       end: (error) => this.#end(error),
       consume: (bytes) => origin.consume(bytes),
-      admit: (bytes) => responseMemory && this.#admit(bytes, responseMemory),
+      admit: (bytes) => {
+        if (responseMemory) this.#admit(bytes, responseMemory);
+      },
       onAllRead: () => {},
       get progress() {
         return origin.progress;
@@ -88,7 +91,7 @@ export class RelayedCall {
   /** Cancels the call because the client has stopped waiting. */
   cancel(): void {
     this.#isOver = true;
-    this.#share?.close();
+    this.#responseShare?.close();
     if (this.#unaryCall) this.#unaryCall.cancelled = true;
     this.#streamCall?.cancel();
   }
@@ -96,7 +99,8 @@ export class RelayedCall {
   /** Signals that the client has accepted all data. */
   drained(): void {
     this.#streamCall?.drained();
-    if (this.#share) this.#end(undefined);
+    // `#respond` keeps a call with reserved memory open until its response has been sent.
+    if (this.#responseShare) this.#end(undefined);
   }
 
   /** Reserves memory for a large response. Throws `ResponsePostponed` if there is not enough. */
@@ -104,13 +108,14 @@ export class RelayedCall {
     if (bytes <= smallBytes) return;
     if (this.#isOver) throw new ResponsePostponed(bytes);
     // No eviction callback is needed, because the other thread disconnects a client that stops reading.
-    this.#share ??= responseMemory.open(() => {});
-    const moreBytes = bytes - this.#share.bytes;
-    if (moreBytes > 0 && !this.#share.take(moreBytes)) throw new ResponsePostponed(bytes);
+    this.#responseShare ??= responseMemory.open(() => {});
+    const moreBytes = bytes - this.#responseShare.bytes;
+    if (moreBytes > 0 && !this.#responseShare.take(moreBytes)) throw new ResponsePostponed(bytes);
   }
 
   async #retryWhenAdmitted(call: UnaryCall | StreamCall, bytes: number): Promise<void> {
-    if (await this.#share?.wait(bytes - this.#share.bytes)) this.#runHandler(call);
+    const isReserved = await this.#responseShare?.wait(bytes - this.#responseShare.bytes);
+    if (isReserved) this.#runHandler(call);
     else this.#end({ code: Status.resourceExhausted, fault: 'no-room', details: 'not enough memory for the response' });
   }
 
@@ -128,6 +133,7 @@ export class RelayedCall {
         if (error instanceof ResponsePostponed) void this.#retryWhenAdmitted(call, error.bytes);
         else if (error) this.#end(error);
         else this.#respond(response);
+        // Report the response as final. A postponed call is retried by running the handler again.
         return true;
       });
     } catch (error) {
@@ -143,10 +149,12 @@ export class RelayedCall {
     } catch (error) {
       return this.#end(encodeFailure(error as Error));
     }
+    const isSent = this.#origin.send(message);
     // If the response is queued and has memory reserved, `drained` ends the call later.
-    if (this.#origin.send(message) || !this.#share) this.#end(undefined);
+    if (isSent || !this.#responseShare) this.#end(undefined);
   }
 
+  /** Decodes a request. If it is invalid, ends the call and returns undefined. */
   #decode(message: Buffer): unknown {
     try {
       return this.#route.method.requestDeserialize(message);
@@ -159,7 +167,7 @@ export class RelayedCall {
   #end(error: StatusError | undefined): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.#share?.close();
+    this.#responseShare?.close();
     this.#onEnd(error);
   }
 }

@@ -14,16 +14,16 @@ interface QueuedRequest {
  */
 export class RequestBudget {
   readonly #maxBytes: number;
-  readonly #onFull: (isFull: boolean) => void;
+  readonly #onFullChange: (isFull: boolean) => void;
   readonly #queue: QueuedRequest[] = [];
   #activeBytes = 0;
   /** Total size of the complete requests that are waiting. */
   #heldBytes = 0;
 
-  /** `onFull` is called when waiting requests start or stop exceeding `maxBytes`. Pause reading while they do. */
-  constructor(maxBytes: number, onFull: (isFull: boolean) => void) {
+  /** `onFullChange` reports whether the waiting requests exceed `maxBytes`. Pause reading while they do. */
+  constructor(maxBytes: number, onFullChange: (isFull: boolean) => void) {
     this.#maxBytes = maxBytes;
-    this.#onFull = onFull;
+    this.#onFullChange = onFullChange;
   }
 
   /** Reserves room for a request. If this returns true, call `release` after responding. Otherwise, call `wait`. */
@@ -46,6 +46,7 @@ export class RequestBudget {
     this.#queue.push({ bytes, start: resume });
   }
 
+  /** Frees a request's room, and starts the queued requests that now fit. */
   release(bytes: number): void {
     this.#activeBytes -= bytes;
     for (let next = this.#queue[0]; next && this.#fits(next.bytes); next = this.#queue[0]) {
@@ -59,9 +60,10 @@ export class RequestBudget {
     const wasFull = this.#heldBytes > this.#maxBytes;
     this.#heldBytes += bytes;
     const isFull = this.#heldBytes > this.#maxBytes;
-    if (isFull !== wasFull) this.#onFull(isFull);
+    if (isFull !== wasFull) this.#onFullChange(isFull);
   }
 
+  /** A request that runs alone may exceed `maxBytes`, or it would wait forever. */
   #fits(bytes: number): boolean {
     return this.#activeBytes === 0 || this.#activeBytes + bytes <= this.#maxBytes;
   }

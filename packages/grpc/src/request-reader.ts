@@ -1,8 +1,8 @@
 import { lendBuffer, returnBuffer, type Share, type SharedBudget } from '@dcache/base';
 import { MessageReader } from './message-reader.js';
 
-/** An incomplete message reserves memory in steps of this size, in bytes. */
-const stepBytes = 65_536;
+/** After a memory shortage, reading resumes only when this many more bytes fit. */
+const resumeThresholdBytes = 65_536;
 
 /**
  * Initial buffer size for an incomplete message. It doubles as data arrives, because the declared length is untrusted.
@@ -28,7 +28,7 @@ export class RequestReader extends MessageReader {
     if (this.#share) this.#share.isPaused = isPaused;
   }
 
-  /** Calls `run` when there is memory for the whole message. It must be incomplete, and its size known. */
+  /** Waits for memory, grows the buffer to fit the incomplete message, and calls `run`. Its size must be known. */
   reserve(run: () => void): void {
     const share = this.#share!;
     const messageBytes = this.neededBytes!;
@@ -47,10 +47,12 @@ export class RequestReader extends MessageReader {
   /** Calls `run` when there is memory for more of the message. */
   whenMemoryAvailable(run: () => void): void {
     const share = this.#share;
+    // `fits(0)` tests whether this share is still within its part of the budget.
     if (!share || share.fits(0)) return run();
-    void share.wait(stepBytes).then((isReserved) => {
+    void share.wait(resumeThresholdBytes).then((isReserved) => {
       if (!isReserved) return;
-      share.give(stepBytes);
+      // Return the reservation, which only served to wait. `ensureCapacity` charges the bytes that actually arrive.
+      share.give(resumeThresholdBytes);
       run();
     });
   }
@@ -63,14 +65,17 @@ export class RequestReader extends MessageReader {
 
   protected ensureCapacity(length: number, messageBytes: number): void {
     this.#share ??= this.#budget.open(this.#evict);
+    // Record progress, so that the client is not evicted as stalled.
     this.#share.moved();
     if (length <= this.buffer.length) return;
-    const capacity = Math.max(length, Math.min(messageBytes, Math.max(initialBytes, this.buffer.length * 2)));
+    const doubledBytes = Math.max(initialBytes, this.buffer.length * 2);
+    const capacity = Math.max(length, Math.min(messageBytes, doubledBytes));
     this.#share.hold(capacity - this.buffer.length);
     this.buffer = growBuffer(this.buffer, this.heldBytes, capacity);
   }
 }
 
+/** Moves the first `length` bytes to a larger pooled buffer. The old buffer must not be used afterward. */
 function growBuffer(bytes: Buffer, length: number, capacity: number): Buffer {
   const newBuffer = lendBuffer(capacity);
   bytes.copy(newBuffer, 0, 0, length);

@@ -41,6 +41,7 @@ export class ResponseBudget {
   #reservedBytes = 0;
   /** The expected size of a response, based on the largest recent ones. */
   #expectedBytes = initialEstimateBytes;
+  /** Whether `#expectedBytes` is based on an actual response. */
   #hasEstimate = false;
   #hasTriedFirstCall = false;
   #isPolling = false;
@@ -65,7 +66,8 @@ export class ResponseBudget {
   }
 
   /**
-   * Reserves room for a response before it is created. Returns the number of bytes, or undefined if there is no room.
+   * Reserves room for a response before it is created. Returns the number of bytes reserved, which is 0 if the
+   * response is probably small, or undefined if there is no room.
    */
   reserveEstimate(): number | undefined {
     if (this.#expectedBytes <= smallBytes) return 0;
@@ -134,6 +136,7 @@ export class ResponseBudget {
     void this.#share.wait(bytes).then((isReserved) => {
       this.#isWaitingForShare = false;
       if (!isReserved) return;
+      // Return the reservation, which only served to wait. `poll` reserves memory for each call that it retries.
       this.#share.give(bytes);
       this.poll();
     });
@@ -141,6 +144,7 @@ export class ResponseBudget {
 
   /** Ends all postponed calls after the client has disconnected. */
   close(): void {
+    // The calls are cancelled by now, so `retry` ends them without running their handlers.
     for (const { call } of this.#postponedCalls.splice(0)) call.retry(() => {});
   }
 }

@@ -47,6 +47,7 @@ export class Routes {
     }
   }
 
+  /** Returns a method's route. With a fallback handler, an unknown path gets a bidirectional route for raw bytes. */
   get(path: string): Route | undefined {
     const route = this.#routes.get(path);
     const handler = this.#fallback;

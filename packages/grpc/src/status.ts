@@ -88,6 +88,7 @@ const maxMessageLength = 4_096;
  * "Responses").
  */
 function percentEncode(text: string): string {
+  // Most messages need no escapes. 0x25 is `%`.
   if (text.length <= maxMessageLength && /^[\x20-\x24\x26-\x7e]*$/.test(text)) return text;
   let encoded = '';
   for (const byte of Buffer.from(text.slice(0, maxMessageLength)))

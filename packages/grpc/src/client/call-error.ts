@@ -50,6 +50,7 @@ export class CallError extends Error implements CallFailure {
   }
 }
 
+/** Returns the first value of a header. `headers` alternates between names and values. */
 export function headerValue(headers: HeaderList, name: string): string | undefined {
   for (let i = 0; i < headers.length; i += 2) if (headers[i] === name) return headers[i + 1];
   return undefined;

@@ -18,10 +18,13 @@ export interface CallSetup<Request, Response> extends CallLimits {
   readonly headers: RequestHeaders;
 }
 
+/** Sends one request, and resolves with the only response. */
 export function unaryCall<Request, Response>(setup: CallSetup<Request, Response>, request: Request): Promise<Response> {
   return new Promise((resolve, reject) => {
     const bytes = setup.method.requestSerialize(request);
-    setup.session.start(setup.headers, setup, new SingleResponse(setup.method, resolve, reject)).send(bytes, true);
+    setup.session
+      .start(setup.headers, setup, new SingleResponse(setup.method, resolve, reject))
+      .send(bytes, /* isLast */ true);
   });
 }
 
@@ -33,7 +36,9 @@ export async function* serverStreamCall<Request, Response>(
   const { session, method, headers } = setup;
   const bytes = method.requestSerialize(request);
   let unread: Response[] = [];
+  // Set when the call has ended.
   let result: { readonly error: CallError | undefined } | undefined;
+  const isCancelled = (): boolean => setup.signal?.aborted || result?.error?.code === Status.cancelled;
   let wake = (): void => {};
   const call = session.start(headers, setup, {
     message: (message) => {
@@ -46,7 +51,7 @@ export async function* serverStreamCall<Request, Response>(
       wake();
     },
   });
-  call.send(bytes, true);
+  call.send(bytes, /* isLast */ true);
   try {
     while (unread.length > 0 || !result) {
       if (unread.length === 0) {
@@ -57,8 +62,7 @@ export async function* serverStreamCall<Request, Response>(
       unread = [];
       for (const response of responses) {
         // Discard the remaining messages if the caller has cancelled.
-        if (setup.signal?.aborted || (result as { error?: CallError } | undefined)?.error?.code === Status.cancelled)
-          throw new CallError(Status.cancelled, 'the call was cancelled');
+        if (isCancelled()) throw new CallError(Status.cancelled, 'the call was cancelled');
         yield response;
       }
     }
@@ -96,7 +100,8 @@ export async function clientStreamCall<Request, Response>(
       while (!isOver) {
         const next = await source.next();
         if (next.done) return call.endRequest();
-        if (!call.send(method.requestSerialize(next.value))) await new Promise<void>((drained) => (wake = drained));
+        const isWritable = call.send(method.requestSerialize(next.value));
+        if (!isWritable) await new Promise<void>((drained) => (wake = drained));
       }
       await source.return?.();
     };

@@ -24,7 +24,10 @@ export class Connection<Owner> extends Endpoint<Owner> {
     this.#shutdown = new GracefulShutdown(this.sender);
   }
 
-  /** Sends the response headers with this HTTP status. `isEnd` means that there is no body. */
+  /**
+   * Sends the response headers with this HTTP status. `fixed` holds the headers that many responses share, and `others`
+   * holds the rest, as alternating names and values. `isEnd` means that there is no body.
+   */
   respond(
     stream: Stream<Owner>,
     status: number,
@@ -64,8 +67,9 @@ export class Connection<Owner> extends Endpoint<Owner> {
   protected onHeaderList({ stream: id, isEnd, dependsOn }: BlockHead, headers: HeaderList): void {
     const openStream = this.streams.get(id);
     if (openStream) {
+      // A second header block holds trailers. Ignore their content, and report only the end of the body.
       if (this.endWithTrailers(openStream, headers, isEnd))
-        this.#events.data(openStream, new Uint8Array(0), 0, 0, true);
+        this.#events.data(openStream, new Uint8Array(0), 0, 0, /* isEnd */ true);
       return;
     }
     if (id <= this.lastStream) return this.onLateFrame(id, isEnd);
@@ -82,10 +86,9 @@ export class Connection<Owner> extends Endpoint<Owner> {
     stream.missingBytes = bodyBytes;
     if (this.#shutdown.isOver || this.streams.size >= this.limits.maxStreams)
       return this.#refuse(stream, ErrorCode.refusedStream);
-    const violation =
-      fault ??
-      (dependsOn === id ? 'a stream must not depend on itself' : undefined) ??
-      (isEnd && (bodyBytes ?? 0) > 0 ? 'the request has a content-length but no body' : undefined);
+    let violation = fault;
+    if (dependsOn === id) violation ??= 'a stream must not depend on itself';
+    if (isEnd && (bodyBytes ?? 0) > 0) violation ??= 'the request has a content-length but no body';
     if (violation !== undefined) {
       this.#events.malformed?.(violation);
       return this.#refuse(stream, ErrorCode.protocolError);
@@ -94,7 +97,7 @@ export class Connection<Owner> extends Endpoint<Owner> {
     this.#events.headers(stream, headers, isEnd);
   }
 
-  /** Resets a stream that was not reported to the user. */
+  /** Resets a stream that the `headers` event has not reported. */
   #refuse(stream: Stream<Owner>, code: ErrorCode): void {
     this.sender.resetStream(stream.id, code);
     if (!stream.isRemoteEnded) this.#closedStreams.remember(stream.id, 'server');

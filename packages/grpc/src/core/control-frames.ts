@@ -15,7 +15,7 @@ export class ControlFrames<Owner> {
   hasSettings = false;
   /** The maximum number of concurrent streams that the peer allows this side to open. */
   maxStreams: number = Number.POSITIVE_INFINITY;
-  /** Number of SETTINGS and PING frames that were acknowledged. */
+  /** Number of SETTINGS and PING frames that this side has acknowledged. */
   acknowledgements = 0;
   readonly #isClient: boolean;
   readonly #sender: Sender<Owner>;
@@ -43,6 +43,7 @@ export class ControlFrames<Owner> {
     this.hasSettings = true;
     this.acknowledgements++;
     this.#sender.acknowledgeSettings();
+    // A larger initial window may have unblocked streams.
     this.#sender.flushAll();
   }
 
@@ -75,6 +76,7 @@ export class ControlFrames<Owner> {
       case Setting.maxFrameSize:
         return this.#sender.setFrameBytes(value);
       default:
+        // Unknown settings must be ignored (RFC 9113 §6.5.2).
         return;
     }
   }

@@ -27,7 +27,7 @@ export abstract class Endpoint<Owner> {
   protected lastStream = 0;
   readonly #isClient: boolean;
   readonly #events: StreamEvents<Owner>;
-  readonly #blocks: HeaderBlocks;
+  readonly #headerBlocks: HeaderBlocks;
   readonly #reader: Http2FrameReader;
   /** Bytes received on all streams since the last WINDOW_UPDATE for the connection. */
   #consumedBytes = 0;
@@ -36,7 +36,7 @@ export abstract class Endpoint<Owner> {
   #error: Http2Error | undefined;
   #isClosed = false;
   /** Set after `takeOutput`, so that only the first new output triggers the `output` event. */
-  #wasEmpty = false;
+  #isOutputEventArmed = false;
 
   constructor(role: 'client' | 'server', events: StreamEvents<Owner>, limits: Partial<ConnectionLimits>) {
     this.#isClient = role === 'client';
@@ -45,7 +45,7 @@ export abstract class Endpoint<Owner> {
     const { maxStreams, streamWindow, connectionWindow, maxBlockBytes, maxListBytes } = this.limits;
     const decoder = new HeaderDecoder(defaultTableBytes, maxListBytes);
     // Decode a block even if it is not needed: it can change the HPACK table for the next one.
-    this.#blocks = new HeaderBlocks(maxBlockBytes, (head, block, start, end) =>
+    this.#headerBlocks = new HeaderBlocks(maxBlockBytes, (head, block, start, end) =>
       this.onHeaderList(head, decoder.decode(block, start, end)),
     );
     this.#reader = new Http2FrameReader(!this.#isClient, (bytes, at, start, end) => {
@@ -64,6 +64,7 @@ export abstract class Endpoint<Owner> {
       [Setting.initialWindowSize, streamWindow],
       [Setting.maxHeaderListSize, maxListBytes],
     ]);
+    // Stream 0 stands for the connection, whose window cannot be set through SETTINGS.
     this.sender.windowUpdate(0, connectionWindow - defaultWindow);
   }
 
@@ -73,6 +74,7 @@ export abstract class Endpoint<Owner> {
   protected abstract onLateFrame(id: number, isEnd: boolean): void;
   /** Called when this side has sent the end of its message. */
   protected abstract onLocalEnd(stream: Stream<Owner>): void;
+  /** Called when the peer has sent the end of its message. */
   protected onRemoteEnd(_stream: Stream<Owner>): void {}
   /** Called when a stream is reset or closed before the peer has finished. */
   protected onEarlyClose(_id: number, _by: 'local' | 'remote'): void {}
@@ -118,7 +120,7 @@ export abstract class Endpoint<Owner> {
 
   /** Returns the output to send now, in order. */
   takeOutput(): readonly Uint8Array[] {
-    this.#wasEmpty = true;
+    this.#isOutputEventArmed = true;
     return this.sender.take();
   }
 
@@ -159,6 +161,7 @@ export abstract class Endpoint<Owner> {
   /** Returns `bytes` of flow control window to the peer. Call after processing that much of the stream. */
   consume(stream: Stream<Owner>, bytes: number): void {
     stream.consumed += bytes;
+    // To save frames, send a WINDOW_UPDATE only once half of the window has been consumed.
     if (stream.isRemoteEnded || stream.consumed * 2 < this.limits.streamWindow) return;
     if (stream.isClosed) return;
     this.sender.windowUpdate(stream.id, stream.consumed);
@@ -169,18 +172,19 @@ export abstract class Endpoint<Owner> {
 
   /** Sends a PING. Any byte from the peer counts as a response. */
   ping(): void {
-    this.sender.ping(0, new Uint8Array(8));
+    this.sender.ping(/* flags */ 0, new Uint8Array(8));
     this.noteOutput();
   }
 
+  /** Whether this side can still send on the stream. */
   protected isOpen(stream: Stream<Owner>): boolean {
     return !stream.isLocalEnded && !stream.isClosed;
   }
 
   /** Triggers the `output` event if the output has just become non-empty. */
   protected noteOutput(): void {
-    if (!this.#wasEmpty || this.sender.isEmpty) return;
-    this.#wasEmpty = false;
+    if (!this.#isOutputEventArmed || this.sender.isEmpty) return;
+    this.#isOutputEventArmed = false;
     this.#events.output();
   }
 
@@ -213,7 +217,7 @@ export abstract class Endpoint<Owner> {
     const id = u32(bytes, at + 5) & maxStreamId;
     if (!this.control.hasSettings && type !== FrameType.settings)
       throw protocolError('the first frame is not SETTINGS');
-    const { stream: partialBlockStream } = this.#blocks;
+    const { stream: partialBlockStream } = this.#headerBlocks;
     if (partialBlockStream !== 0 && (type !== FrameType.continuation || id !== partialBlockStream))
       throw protocolError('a header block is interrupted by another frame');
     switch (type) {
@@ -221,9 +225,9 @@ export abstract class Endpoint<Owner> {
         return this.#onData(flags, id, bytes, start, end);
       case FrameType.headers:
         if (id % 2 === 0) throw protocolError(`HEADERS on stream ${id}: client stream IDs must be odd`);
-        return this.#blocks.onHeaders(flags, id, bytes, start, end);
+        return this.#headerBlocks.onHeaders(flags, id, bytes, start, end);
       case FrameType.continuation:
-        return this.#blocks.onContinuation(flags, id, bytes.subarray(start, end));
+        return this.#headerBlocks.onContinuation(flags, id, bytes.subarray(start, end));
       case FrameType.settings:
         return this.control.onSettings(flags, id, bytes, start, end);
       case FrameType.windowUpdate:
@@ -251,8 +255,10 @@ export abstract class Endpoint<Owner> {
   #onData(flags: number, id: number, bytes: Uint8Array, start: number, end: number): void {
     const stream = this.streams.get(id);
     if (!stream && this.isIdle(id)) throw protocolError(`DATA on stream ${id}, which was never opened`);
-    const from = (flags & Flag.padded) === 0 ? start : start + 1;
-    const to = (flags & Flag.padded) === 0 ? end : end - bytes[start]!;
+    // In a padded frame, the first byte is the length of the padding at the end.
+    const isPadded = (flags & Flag.padded) !== 0;
+    const from = isPadded ? start + 1 : start;
+    const to = isPadded ? end - bytes[start]! : end;
     if (from > to || from > end) throw protocolError('the padding is longer than the frame');
     // Flow control includes padding (RFC 9113 §6.1).
     const length = end - start;
@@ -266,7 +272,9 @@ export abstract class Endpoint<Owner> {
     if (stream.receiveWindow < 0)
       return this.#failStream(stream, ErrorCode.flowControlError, 'DATA exceeds the flow control window');
     if (!this.#countBodyBytes(stream, to - from, isEnd)) return;
-    if (to - from !== length) this.consume(stream, length - (to - from));
+    // The stream's owner never sees the padding, so return its share of the window here.
+    const paddingBytes = length - (to - from);
+    if (paddingBytes !== 0) this.consume(stream, paddingBytes);
     stream.isRemoteEnded = isEnd;
     if (isEnd) this.onRemoteEnd(stream);
     this.#events.data(stream, bytes, from, to, isEnd);
@@ -306,7 +314,7 @@ export abstract class Endpoint<Owner> {
       }
       this.#validTrailers = headers;
     }
-    if (!this.#countBodyBytes(stream, 0, true)) return false;
+    if (!this.#countBodyBytes(stream, 0, isEnd)) return false;
     stream.isRemoteEnded = true;
     this.onRemoteEnd(stream);
     return true;
@@ -325,7 +333,8 @@ export abstract class Endpoint<Owner> {
       if (!stream) throw wrongSize('PRIORITY', end - start);
       return this.#failStream(stream, ErrorCode.frameSizeError, `PRIORITY must be 5 bytes, got ${end - start}`);
     }
-    if ((u32(bytes, start) & maxStreamId) !== id) return;
+    const dependsOn = u32(bytes, start) & maxStreamId;
+    if (dependsOn !== id) return;
     if (stream) return this.rejectMalformed(stream, 'a stream must not depend on itself');
     // An idle stream cannot be reset.
     if (this.isIdle(id)) throw protocolError(`stream ${id} depends on itself`);

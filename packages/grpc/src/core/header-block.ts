@@ -66,7 +66,7 @@ export class HeaderBlocks {
         ErrorCode.enhanceYourCalm,
         `the header block exceeds ${this.#maxBytes} bytes or ${maxFrames} frames`,
       );
-    // `slice` of a `Buffer` would not copy.
+    // Copy the fragment, because the input buffer may be reused. `slice` of a `Buffer` would not copy.
     partialBlock.parts.push(new Uint8Array(part));
     if ((flags & Flag.endHeaders) === 0) return;
     this.#partialBlock = undefined;

@@ -43,10 +43,11 @@ class CachedBlock {
 export class HeaderDecoder {
   readonly #maxTableBytes: number;
   readonly #maxListBytes: number;
-  /** Oldest first. Entries before `#firstLiveEntry` were evicted. */
+  /** The dynamic table, oldest first. Entries before `#firstLiveEntry` were evicted. */
   #entries: (readonly [name: string, value: string])[] = [];
   #firstLiveEntry = 0;
   #tableBytes = 0;
+  /** The table size that the peer has chosen. At most `#maxTableBytes`. */
   #tableLimit: number;
   /** Two cached blocks, because response headers and trailers alternate. */
   #newerBlock = new CachedBlock();
@@ -92,13 +93,14 @@ export class HeaderDecoder {
    * 0x40 for a literal that is added to the table, 0x20 for a table size update, and otherwise an unindexed literal.
    */
   #readList(): HeaderList {
+    // Becomes undefined once the list exceeds its limit.
     let list: string[] | undefined = [];
     let listBytes = 0;
     while (this.#at < this.#end) {
       const firstByte = this.#bytes[this.#at]!;
       let entry: readonly [string, string];
       if (firstByte >= 0x80) {
-        entry = this.#entry(this.#readInteger(7));
+        entry = this.#lookUp(this.#readInteger(7));
       } else if (firstByte >= 0x40) {
         entry = this.#readLiteral(6);
         this.#insert(entry);
@@ -116,13 +118,15 @@ export class HeaderDecoder {
     return list ?? tooLong;
   }
 
+  /** Reads a literal field. Its name is either a table index of `prefixBits` bits, or 0 followed by a string. */
   #readLiteral(prefixBits: number): readonly [string, string] {
     const index = this.#readInteger(prefixBits);
-    const name = index === 0 ? this.#readString() : this.#entry(index)[0];
+    const name = index === 0 ? this.#readString() : this.#lookUp(index)[0];
     return [name, this.#readString()];
   }
 
-  #entry(index: number): readonly [string, string] {
+  /** Returns a table entry. Indexes start at 1 with the static table, and continue from the newest dynamic entry. */
+  #lookUp(index: number): readonly [string, string] {
     const staticEntry = index === 0 ? undefined : staticTable[index - 1];
     if (staticEntry) return staticEntry;
     const at = this.#entries.length - (index - staticTable.length);
@@ -181,6 +185,7 @@ export class HeaderDecoder {
     this.#shrinkTo(limit);
   }
 
+  /** Evicts the oldest entries until the table fits in `bytes`, and compacts the array from time to time. */
   #shrinkTo(bytes: number): void {
     while (this.#tableBytes > bytes && this.#firstLiveEntry < this.#entries.length) {
       const [name, value] = this.#entries[this.#firstLiveEntry++]!;

@@ -45,23 +45,23 @@ export class HeaderEncoder {
   #insertCount = 0;
   #usedBytes = 0;
   /** The size of the peer's table that this encoder uses. At most the default. */
-  #tableBytes = defaultTableBytes;
+  #capacityBytes = defaultTableBytes;
   /** The peer's SETTINGS_HEADER_TABLE_SIZE. */
-  #limit = defaultTableBytes;
+  #peerLimit = defaultTableBytes;
   /** The smallest limit since the last block, if the next block must contain it. */
   #smallestLimit: number | undefined;
   /** The most recent response block, and the most recent request or trailer block. They usually repeat. */
   #lastResponse: CachedBlock | undefined;
-  #lastTrailers: CachedBlock | undefined;
+  #lastWithoutStatus: CachedBlock | undefined;
 
   /**
    * Sets the peer's SETTINGS_HEADER_TABLE_SIZE. After a reduction, the next block must announce the table size (RFC
    * 9113 §4.3.1). After several changes, it announces the smallest size first (RFC 7541 §4.2).
    */
   setTableLimit(bytes: number): void {
-    if (bytes < this.#limit || Math.min(bytes, defaultTableBytes) !== this.#tableBytes)
+    if (bytes < this.#peerLimit || Math.min(bytes, defaultTableBytes) !== this.#capacityBytes)
       this.#smallestLimit = Math.min(this.#smallestLimit ?? bytes, bytes);
-    this.#limit = bytes;
+    this.#peerLimit = bytes;
   }
 
   /**
@@ -69,8 +69,9 @@ export class HeaderEncoder {
    * alternating names and values. The caller must not modify the arguments or the result.
    */
   encode(status: number, fixed: readonly FixedHeader[], others: readonly string[] = []): readonly number[] {
+    // A block that announces a table size must not be repeated.
     const isCacheable = this.#smallestLimit === undefined;
-    const last = status === 0 ? this.#lastTrailers : this.#lastResponse;
+    const last = status === 0 ? this.#lastWithoutStatus : this.#lastResponse;
     const hasSameOthers = last?.others === others || (others.length === 0 && last?.others.length === 0);
     if (
       isCacheable &&
@@ -81,18 +82,18 @@ export class HeaderEncoder {
     )
       return last.bytes;
     const insertCount = this.#insertCount;
-    const bytes = this.#encode(status, fixed, others);
+    const bytes = this.#encodeUncached(status, fixed, others);
     // A newly inserted header becomes an index in the next block, so this block cannot be reused.
     if (!isCacheable || insertCount !== this.#insertCount) return bytes;
     const cached = { status, fixed, others, insertCount, bytes };
-    if (status === 0) this.#lastTrailers = cached;
+    if (status === 0) this.#lastWithoutStatus = cached;
     else this.#lastResponse = cached;
     return bytes;
   }
 
-  #encode(status: number, fixed: readonly FixedHeader[], others: readonly string[]): readonly number[] {
+  #encodeUncached(status: number, fixed: readonly FixedHeader[], others: readonly string[]): readonly number[] {
     const out: number[] = [];
-    if (this.#smallestLimit !== undefined) this.#resize(out, this.#smallestLimit);
+    if (this.#smallestLimit !== undefined) this.#writeSizeUpdate(out, this.#smallestLimit);
     if (status === 200) out.push(Representation.indexed | status200Index);
     else if (status !== 0) writeLiteral(out, ':status', String(status), Representation.literal);
     for (const header of fixed) this.#writeFixed(out, header);
@@ -100,24 +101,27 @@ export class HeaderEncoder {
     return out;
   }
 
-  #resize(out: number[], smallestLimit: number): void {
+  /** Announces the new table size, and evicts the same entries as the peer will. */
+  #writeSizeUpdate(out: number[], smallestLimit: number): void {
     this.#smallestLimit = undefined;
     this.#lastResponse = undefined;
-    this.#lastTrailers = undefined;
-    this.#tableBytes = Math.min(this.#limit, defaultTableBytes);
-    if (smallestLimit < this.#tableBytes) writeInteger(out, Representation.tableSizeUpdate, 5, smallestLimit);
-    writeInteger(out, Representation.tableSizeUpdate, 5, this.#tableBytes);
+    this.#lastWithoutStatus = undefined;
+    this.#capacityBytes = Math.min(this.#peerLimit, defaultTableBytes);
+    if (smallestLimit < this.#capacityBytes) writeInteger(out, Representation.tableSizeUpdate, 5, smallestLimit);
+    writeInteger(out, Representation.tableSizeUpdate, 5, this.#capacityBytes);
     this.#shrinkTo(smallestLimit);
   }
 
   #writeFixed(out: number[], header: FixedHeader): void {
-    const at = this.#insertionNumbers.get(header);
-    if (at !== undefined) {
-      writeInteger(out, Representation.indexed, 7, firstDynamicIndex + this.#insertCount - 1 - at);
+    const insertionNumber = this.#insertionNumbers.get(header);
+    if (insertionNumber !== undefined) {
+      // The dynamic table is indexed from its newest entry.
+      const newerEntryCount = this.#insertCount - 1 - insertionNumber;
+      writeInteger(out, Representation.indexed, 7, firstDynamicIndex + newerEntryCount);
       return;
     }
     const bytes = sizeOf(header);
-    const isIndexed = this.#tableBytes >= minTableBytes && bytes <= this.#tableBytes;
+    const isIndexed = this.#capacityBytes >= minTableBytes && bytes <= this.#capacityBytes;
     writeLiteral(
       out,
       header.name,
@@ -125,7 +129,7 @@ export class HeaderEncoder {
       isIndexed ? Representation.literalWithIndexing : Representation.literal,
     );
     if (!isIndexed) return;
-    this.#shrinkTo(this.#tableBytes - bytes);
+    this.#shrinkTo(this.#capacityBytes - bytes);
     this.#insertionNumbers.set(header, this.#insertCount++);
     this.#entries.push(header);
     this.#usedBytes += bytes;
@@ -152,6 +156,7 @@ function writeLiteral(out: number[], name: string, value: string, representation
 }
 
 function writeString(out: number[], text: string): void {
+  // The leading 0 bit means that the string is not Huffman-coded (RFC 7541 §5.2).
   writeInteger(out, 0, 7, text.length);
   for (let i = 0; i < text.length; i++) out.push(text.charCodeAt(i) & 255);
 }

@@ -16,16 +16,16 @@ const codeLengths: readonly number[] = [
 ];
 
 const endOfString = 256;
-const maxLength = 30;
+const maxCodeLength = 30;
 
 /** Symbols in the order of their codes. */
 const sortedSymbols: readonly number[] = codeLengths
   .map((_, symbol) => symbol)
   .sort((a, b) => codeLengths[a]! - codeLengths[b]! || a - b);
 /** For each code length: the first code, its symbol's index in `sortedSymbols`, and the number of codes. */
-const firstCode = new Float64Array(maxLength + 1);
-const firstSymbolIndex = new Uint16Array(maxLength + 1);
-const codeCounts = new Uint16Array(maxLength + 1);
+const firstCode = new Float64Array(maxCodeLength + 1);
+const firstSymbolIndex = new Uint16Array(maxCodeLength + 1);
+const codeCounts = new Uint16Array(maxCodeLength + 1);
 /** Lookup table for the next eight bits. For a code of at most eight bits, contains symbol × 16 + length, else 0. */
 const shortCodes = new Uint16Array(256);
 
@@ -33,7 +33,7 @@ const shortCodes = new Uint16Array(256);
 {
   let code = 0;
   let at = 0;
-  for (let length = 1; length <= maxLength; length++) {
+  for (let length = 1; length <= maxCodeLength; length++) {
     firstCode[length] = code;
     firstSymbolIndex[length] = at;
     while (at < sortedSymbols.length && codeLengths[sortedSymbols[at]!] === length) {
@@ -77,12 +77,11 @@ export function huffmanDecode(bytes: Uint8Array, start: number, end: number): st
     // Fewer than eight bits are left, and all are ones: they are padding.
     if (bitCount < 8) return bits === 2 ** bitCount - 1 ? text : undefined;
     // The code is too long for the lookup table, so try each longer length in turn.
-    let codeLength = 9;
-    for (; ; codeLength++) {
-      if (codeLength > maxLength) return undefined;
+    for (let codeLength = 9; ; codeLength++) {
+      if (codeLength > maxCodeLength) return undefined;
       while (bitCount < codeLength) {
-        // An incomplete code at the end is valid padding only if it is shorter than a byte.
-        if (at >= end) return bitCount < 8 && bits === 2 ** bitCount - 1 ? text : undefined;
+        // The input ends in the middle of a code. At least eight bits are left, so they cannot be padding.
+        if (at >= end) return undefined;
         bits = bits * 256 + bytes[at++]!;
         bitCount += 8;
       }

@@ -11,10 +11,10 @@ export interface MessageHead {
 }
 
 /** Lower-case `token` of RFC 9110 §5.6.2 (RFC 9113 §8.2.1). */
-const fieldName = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
+const fieldNamePattern = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 
-/** No NUL, CR or LF, and no white space at either end (RFC 9113 §8.2.1). */
-const invalidValue = /[\0\r\n]|^[ \t]|[ \t]$/;
+/** Matches what a value must not have: NUL, CR, LF, or white space at either end (RFC 9113 §8.2.1). */
+const invalidValuePattern = /[\0\r\n]|^[ \t]|[ \t]$/;
 
 const methodPattern = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 const schemePattern = /^[A-Za-z][A-Za-z0-9+\-.]*$/;
@@ -28,13 +28,16 @@ const connectionHeaders: ReadonlySet<string> = new Set([
   'upgrade',
 ]);
 
+/** Header names are truncated to this length in error messages. */
+const maxQuotedLength = 40;
+
 const noFault: MessageHead = {};
 
 /** Validates and parses request headers. */
 export function parseRequestHead(headers: HeaderList): MessageHead {
   // The list was not stored, so it cannot be checked. The request is refused anyway.
   if (headers === tooLong) return noFault;
-  return parseHead(headers, pseudoFault);
+  return parseHead(headers, requestPseudoFault);
 }
 
 /** Validates and parses response headers (RFC 9113 §8.3.2). HTTP/2 has no status 101 (§8.6). */
@@ -43,10 +46,12 @@ export function parseResponseHead(headers: HeaderList): MessageHead {
     if (!/^(?!101)[1-9]\d\d$/.test(pseudo.get(':status') ?? '')) return ':status is missing or invalid';
     return pseudo.size > 1 ? 'a response must have no pseudo-headers other than :status' : undefined;
   });
+  // In a valid response, `:status` is the first header.
   return head.fault === undefined ? { ...head, status: Number(headers[1]) } : head;
 }
 
-function parseHead(headers: HeaderList, checkPseudo: typeof pseudoFault): MessageHead {
+/** Applies the rules that requests and responses share. `checkPseudo` then validates the pseudo-headers. */
+function parseHead(headers: HeaderList, checkPseudo: typeof requestPseudoFault): MessageHead {
   const pseudo = new Map<string, string>();
   let host: string | undefined;
   let bodyBytes: number | undefined;
@@ -54,9 +59,10 @@ function parseHead(headers: HeaderList, checkPseudo: typeof pseudoFault): Messag
     const name = headers[i]!;
     const value = headers[i + 1]!;
     if (name.startsWith(':')) {
-      if (pseudo.size * 2 !== i) return { fault: `${name} must come before regular headers` };
+      const followsRegularHeader = pseudo.size * 2 !== i;
+      if (followsRegularHeader) return { fault: `${name} must come before regular headers` };
       if (pseudo.has(name)) return { fault: `${name} occurs twice` };
-      if (invalidValue.test(value)) return { fault: `${name} has an invalid value` };
+      if (invalidValuePattern.test(value)) return { fault: `${name} has an invalid value` };
       pseudo.set(name, value);
       continue;
     }
@@ -86,22 +92,23 @@ export function trailersFault(headers: HeaderList): string | undefined {
 }
 
 function fieldFault(name: string, value: string): string | undefined {
-  if (!fieldName.test(name)) return `${JSON.stringify(name.slice(0, 40))} is not a valid lowercase header name`;
-  if (invalidValue.test(value)) return `${name} has an invalid value`;
+  if (!fieldNamePattern.test(name))
+    return `${JSON.stringify(name.slice(0, maxQuotedLength))} is not a valid lowercase header name`;
+  if (invalidValuePattern.test(value)) return `${name} has an invalid value`;
   if (connectionHeaders.has(name)) return `${name} is not allowed in HTTP/2`;
   if (name === 'te' && value.toLowerCase() !== 'trailers') return 'te must be trailers';
   return undefined;
 }
 
 /** Checks the pseudo-headers (RFC 9113 §8.3.1, and §8.5 for CONNECT). */
-function pseudoFault(pseudo: ReadonlyMap<string, string>, host: string | undefined): string | undefined {
+function requestPseudoFault(pseudo: ReadonlyMap<string, string>, host: string | undefined): string | undefined {
   const method = pseudo.get(':method');
   const path = pseudo.get(':path');
   const authority = pseudo.get(':authority');
   if (method === undefined || !methodPattern.test(method)) return ':method is missing or invalid';
   for (const name of pseudo.keys())
     if (name !== ':method' && name !== ':scheme' && name !== ':path' && name !== ':authority')
-      return `${name.slice(0, 40)} is not a valid request pseudo-header`;
+      return `${name.slice(0, maxQuotedLength)} is not a valid request pseudo-header`;
   if (method === 'CONNECT')
     return authority === undefined || pseudo.size !== 2 ? 'CONNECT must have only :method and :authority' : undefined;
   if (!schemePattern.test(pseudo.get(':scheme') ?? '')) return ':scheme is missing or invalid';

@@ -85,6 +85,7 @@ export class Output {
     return parts;
   }
 
+  /** Ensures that the slab has room for `length` more bytes, by starting a new slab if necessary. */
   #reserve(length: number): void {
     if (this.#at + length <= this.#slab.length) return;
     this.#endPart();
@@ -93,6 +94,7 @@ export class Output {
     this.#at = 0;
   }
 
+  /** Moves the slab's pending bytes to `#parts`. */
   #endPart(): void {
     if (this.#at > this.#start) this.#parts.push(this.#slab.subarray(this.#start, this.#at));
     this.#partsBytes += this.#at - this.#start;

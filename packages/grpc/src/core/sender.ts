@@ -29,8 +29,8 @@ export class Sender<Owner> {
    * exhausted are excluded, so that connection window updates do not visit them.
    */
   readonly #blockedStreams = new Set<Stream<Owner>>();
-  #window = defaultWindow;
-  #streamWindow = defaultWindow;
+  #connectionWindow = defaultWindow;
+  #initialStreamWindow = defaultWindow;
   #maxFrameBytes = defaultFrameBytes;
   #waitingBytes = 0;
   /** How many more bytes of multi-frame messages may be sent before the next `allow`. The last frame may overshoot. */
@@ -56,12 +56,15 @@ export class Sender<Owner> {
 
   /** The initial window of a new stream. */
   get streamWindow(): number {
-    return this.#streamWindow;
+    return this.#initialStreamWindow;
   }
 
   take(): readonly Uint8Array[] {
     return this.#out.take();
   }
+
+  // The following methods write the preface and control frames. `frame` takes the payload length, type, flags and
+  // stream ID, where 0 stands for the connection.
 
   preface(): void {
     this.#out.copy(clientPreface);
@@ -95,6 +98,7 @@ export class Sender<Owner> {
   }
 
   goAway(lastStream: number, code: ErrorCode, reason: string): void {
+    // Restrict the debug data to ASCII.
     const text = Uint8Array.from(reason, (char) => char.charCodeAt(0) & 127);
     this.#out.frame(8 + text.length, FrameType.goAway, 0, 0);
     this.#out.u32(lastStream);
@@ -114,8 +118,8 @@ export class Sender<Owner> {
         ErrorCode.flowControlError,
         `SETTINGS_INITIAL_WINDOW_SIZE must be at most ${maxWindow}, got ${window}`,
       );
-    const increment = window - this.#streamWindow;
-    this.#streamWindow = window;
+    const increment = window - this.#initialStreamWindow;
+    this.#initialStreamWindow = window;
     for (const stream of openStreams) {
       stream.sendWindow += increment;
       if (stream.sendWindow > maxWindow) throw windowTooLarge();
@@ -131,8 +135,8 @@ export class Sender<Owner> {
 
   /** Increases the window of the connection. */
   openWindow(increment: number): void {
-    this.#window += increment;
-    if (this.#window > maxWindow) throw windowTooLarge();
+    this.#connectionWindow += increment;
+    if (this.#connectionWindow > maxWindow) throw windowTooLarge();
     this.flushAll();
   }
 
@@ -157,7 +161,8 @@ export class Sender<Owner> {
     // Streams that must wait again move to the end of the set.
     let turnsLeft = this.#blockedStreams.size;
     for (const stream of this.#blockedStreams) {
-      if (this.#window <= 0 || this.#allowedBytes <= 0 || turnsLeft-- === 0) return;
+      if (this.#connectionWindow <= 0 || this.#allowedBytes <= 0 || turnsLeft === 0) return;
+      turnsLeft--;
       this.#flush(stream);
     }
   }
@@ -191,12 +196,11 @@ export class Sender<Owner> {
     let at = 0;
     if (stream.waitingBytes === 0) {
       while (at < bytes.length) {
-        const length = Math.min(bytes.length - at, this.#window, stream.sendWindow, this.#maxFrameBytes);
+        const length = Math.min(bytes.length - at, this.#connectionWindow, stream.sendWindow, this.#maxFrameBytes);
         if (length <= 0 || this.#allowedBytes <= 0) break;
-        this.#writeDataFrame(
-          stream,
-          at + length === bytes.length ? tailOf(bytes, at) : bytes.subarray(at, at + length),
-        );
+        // Unlike `subarray`, `tailOf` passes on the ownership of a pooled buffer, so use it for the last part.
+        const isLastPart = at + length === bytes.length;
+        this.#writeDataFrame(stream, isLastPart ? tailOf(bytes, at) : bytes.subarray(at, at + length));
         at += length;
       }
     }
@@ -211,7 +215,10 @@ export class Sender<Owner> {
   /** Sends `prefix` and `bytes`, in one frame if possible. The prefix is copied. `isEnd` ends the message. */
   prefixed(stream: Stream<Owner>, prefix: Uint8Array, bytes: Uint8Array, isEnd: boolean): void {
     const length = prefix.length + bytes.length;
-    if (stream.waitingBytes === 0 && length <= Math.min(this.#window, stream.sendWindow, this.#maxFrameBytes)) {
+    if (
+      stream.waitingBytes === 0 &&
+      length <= Math.min(this.#connectionWindow, stream.sendWindow, this.#maxFrameBytes)
+    ) {
       this.#writeDataHeader(stream, length, isEnd ? Flag.endStream : 0);
       this.#out.copy(prefix);
       this.#out.bytes(bytes);
@@ -237,7 +244,7 @@ export class Sender<Owner> {
       return;
     }
     if (trailers === noTrailers) this.#out.frame(0, FrameType.data, Flag.endStream, stream.id);
-    else this.headers(stream, 0, trailers.fixed, trailers.others, true);
+    else this.headers(stream, /* status */ 0, trailers.fixed, trailers.others, /* isEnd */ true);
     this.#events.ended(stream);
   }
 
@@ -252,22 +259,24 @@ export class Sender<Owner> {
 
   #writeDataFrame(stream: Stream<Owner>, bytes: Uint8Array): void {
     this.#allowedBytes -= bytes.length;
-    this.#writeDataHeader(stream, bytes.length, 0);
+    this.#writeDataHeader(stream, bytes.length, /* flags */ 0);
     this.#out.bytes(bytes);
   }
 
+  /** Writes a DATA frame's header, and charges its payload to both flow control windows. */
   #writeDataHeader(stream: Stream<Owner>, length: number, flags: number): void {
-    this.#window -= length;
+    this.#connectionWindow -= length;
     stream.sendWindow -= length;
     stream.sentBytes += length;
     this.#out.frame(length, FrameType.data, flags, stream.id);
   }
 
+  /** Sends as much of a stream's queued data as possible. If none is left, sends its trailers or reports `drained`. */
   #flush(stream: Stream<Owner>): void {
     const { waiting = [] } = stream;
     while (stream.waitingBytes > 0) {
       const first = waiting[0]!;
-      const length = Math.min(first.length, this.#window, stream.sendWindow, this.#maxFrameBytes);
+      const length = Math.min(first.length, this.#connectionWindow, stream.sendWindow, this.#maxFrameBytes);
       if (length <= 0 || this.#allowedBytes <= 0) {
         this.#blockedStreams.delete(stream);
         // Moves this stream to the end, so that one large message does not delay the others.
