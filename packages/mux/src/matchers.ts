@@ -48,15 +48,22 @@ export const tls: Matcher = (prefix) => {
  */
 export const http1: Matcher = (prefix) => {
   let at = 0;
-  while (prefix[at] === carriageReturn || prefix[at] === lineFeed) if (++at > maxLeadingLineBreakBytes) return 'no';
+  while (prefix[at] === carriageReturn || prefix[at] === lineFeed) {
+    at++;
+    if (at > maxLeadingLineBreakBytes) return 'no';
+  }
   const methodStart = at;
-  while (at < prefix.length && isMethodByte(prefix[at]!)) if (++at - methodStart > maxMethodBytes) return 'no';
+  while (at < prefix.length && isMethodByte(prefix[at]!)) {
+    at++;
+    if (at - methodStart > maxMethodBytes) return 'no';
+  }
   if (at === prefix.length) return 'more';
   if (at === methodStart || prefix[at] !== space) return 'no';
   const lineEnd = prefix.indexOf(lineFeed, at);
-  const line = prefix.subarray(at, lineEnd === -1 ? prefix.length : lineEnd);
-  const lastSpaceAt = line.lastIndexOf(space);
-  const version = line.subarray(lastSpaceAt + 1);
+  const afterMethod = prefix.subarray(at, lineEnd === -1 ? prefix.length : lineEnd);
+  const lastSpaceAt = afterMethod.lastIndexOf(space);
+  const version = afterMethod.subarray(lastSpaceAt + 1);
+  // The space at index 0 precedes the target, so the version needs a later one.
   const isVersion = lastSpaceAt > 0 && beginsHttp1(version);
   if (isVersion) return 'yes';
   return lineEnd === -1 ? 'more' : 'no';
