@@ -25,6 +25,7 @@ export function writeCondition(writer: ByteWriter, { type, revision }: Condition
 export function readCondition(reader: ByteReader): Condition {
   const type = checkedConditionType(reader.u8());
   const revision = reader.varint();
+  // Reuse the shared `ifAbsent` object to save an allocation.
   return type === ConditionType.absent && revision === 0 ? ifAbsent : { type, revision };
 }
 

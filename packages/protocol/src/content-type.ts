@@ -11,7 +11,7 @@ import { DcacheError } from './errors.js';
  */
 
 // Append only: logs and snapshots store a type's index in this array. 0 means that no type was given.
-const types: readonly string[] = [
+const commonTypes: readonly string[] = [
   'application/octet-stream',
   'text/plain',
   'text/plain; charset=utf-8',
@@ -65,10 +65,13 @@ const types: readonly string[] = [
   'application/x-www-form-urlencoded',
 ];
 
-const typeIndexes: ReadonlyMap<string, number> = new Map(types.map((type, typeIndex) => [type, typeIndex]));
+const defaultType = commonTypes[0]!;
+const typeIndexes: ReadonlyMap<string, number> = new Map(commonTypes.map((type, typeIndex) => [type, typeIndex]));
 
+/** The flag bits that hold an index into `commonTypes`. */
+const typeIndexMask = 0xff;
 /** The flag bit indicating that the media type is stored as a prefix of the value. */
-const typeInValue = 0x100;
+const typePrefixFlag = 0x100;
 /** Maximum length of a type in bytes. */
 const maxTypeBytes = 255;
 /** Maximum size that a type adds to its stored value. */
@@ -90,15 +93,15 @@ export function typedValue(
   const prefix = new Uint8Array(length + 1);
   prefix[0] = length;
   for (let i = 0; i < length; i++) prefix[i + 1] = contentType.charCodeAt(i);
-  return { value: concatBytes([prefix, value]), flags: typeInValue };
+  return { value: concatBytes([prefix, value]), flags: typePrefixFlag };
 }
 
 /** Valid characters of a header value (RFC 9110 §5.5). */
-const headerText = /^[\t\x20-\x7e\x80-\xff]+$/;
+const headerValuePattern = /^[\t\x20-\x7e\x80-\xff]+$/;
 
 /** Whether `splitTyped` must be used for a value with these flags. */
 export function hasTypePrefix(flags: number): boolean {
-  return (flags & typeInValue) !== 0;
+  return (flags & typePrefixFlag) !== 0;
 }
 
 /** Splits a stored value into its media type and its content, which is a view of `stored`. */
@@ -108,13 +111,13 @@ export function splitTyped(stored: Uint8Array): { readonly contentType: string; 
 }
 
 /** Caches the last decoded type, because an application usually uses the same type for most values. */
-let lastDecoded = { bytes: new Uint8Array(0), text: types[0]! };
+let lastDecoded = { bytes: new Uint8Array(0), text: defaultType };
 
 function decodeType(bytes: Uint8Array): string {
   if (equalBytes(bytes, lastDecoded.bytes)) return lastDecoded.text;
   const text = String.fromCharCode(...bytes);
   // A restored file can contain arbitrary bytes, and an invalid type must not end up in a header.
-  lastDecoded = { bytes: new Uint8Array(bytes), text: headerText.test(text) ? text : types[0]! };
+  lastDecoded = { bytes: new Uint8Array(bytes), text: headerValuePattern.test(text) ? text : defaultType };
   return lastDecoded.text;
 }
 
@@ -122,5 +125,5 @@ function decodeType(bytes: Uint8Array): string {
  * Returns the Content-Type encoded in `flags`, or `application/octet-stream` if it is unset or from a newer version.
  */
 export function contentTypeOf(flags: number): string {
-  return types[flags & 0xff] ?? 'application/octet-stream';
+  return commonTypes[flags & typeIndexMask] ?? defaultType;
 }

@@ -59,7 +59,7 @@ export function keyIn(database: number, key: Uint8Array): Uint8Array {
 /** The hidden key that stores Redis function libraries. Clients cannot access it directly. */
 export const librariesKey: Uint8Array = keyIn(libraryDatabase, new TextEncoder().encode('libraries'));
 
-/** Whether a stored key is `librariesKey`. */
+/** Whether a stored key is in the hidden database, whose only key is `librariesKey`. */
 export function isLibrariesKey(key: Uint8Array): boolean {
   return databaseOf(key) === libraryDatabase;
 }
