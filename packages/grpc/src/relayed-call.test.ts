@@ -127,3 +127,16 @@ test('a relayed call waits for response memory until another client has accepted
   calls[1]!.cancel();
   assert.equal(answers.usedBytes, 0);
 });
+
+test('an invalid message cancels the handler of a relayed stream, so that it can release its resources', () => {
+  const server = new GrpcServer({});
+  cleanups.push(() => server.close(0));
+  const requestDeserialize = (): never => assert.fail('invalid message');
+  let stream!: StreamCall;
+  server.addService({ both: { ...both, requestDeserialize } }, { both: (call: StreamCall) => (stream = call) });
+  const errors: unknown[] = [];
+  const origin = { headers: [], deadlineMs: Infinity, connection: {}, end: (error: unknown) => errors.push(error) };
+  server.run(both.path, origin as never)!.receive(Buffer.of(1));
+  assert.match(JSON.stringify(errors), /invalid message/);
+  assert.equal(stream.cancelled, true);
+});

@@ -160,6 +160,7 @@ export class RelayedCall {
       return this.#route.method.requestDeserialize(message);
     } catch (error) {
       this.#end(decodeFailure(error as Error));
+      this.#streamCall?.cancel();
       return undefined;
     }
   }
