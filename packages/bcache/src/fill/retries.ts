@@ -10,7 +10,7 @@ export interface RefreshTarget {
 
 interface Failure {
   readonly stamp: number;
-  /** Failed refreshes of this value on this node. */
+  /** Failed refreshes of this value on this node. 0 if the refresh was only postponed. */
   readonly count: number;
   /** Monotonic time of the next attempt. */
   readonly untilMs: number;
@@ -19,7 +19,8 @@ interface Failure {
 /** The first retry delay, capped at an eighth of the grace period. The delay doubles after each failure. */
 const firstDelayMs = 1_000;
 const maxDelayMs = 60_000;
-const maxFailures = 10_000;
+const postponeDelayMs = 1_000;
+const maxTrackedKeys = 10_000;
 
 export interface RetriesOptions {
   readonly clock: Clock;
@@ -47,8 +48,8 @@ export class Retries {
   }
 
   /** Records a failed refresh. Returns whether it is the first known failure for this value. */
-  recordFailure(space: string, key: string, staleEntry: RefreshTarget = this.#options.expiredOf(space, key)): boolean {
-    const { stamp, graceMs } = staleEntry;
+  recordFailure(space: string, key: string, target: RefreshTarget = this.#options.expiredOf(space, key)): boolean {
+    const { stamp, graceMs } = target;
     const previousFailure = this.#failureOf(space, key, stamp);
     const count = (previousFailure?.count ?? 0) + 1;
     const baseDelayMs = graceMs > 0 ? Math.min(firstDelayMs, graceMs / 8) : firstDelayMs;
@@ -64,7 +65,7 @@ export class Retries {
   postpone(space: string, key: string): void {
     const { stamp } = this.#options.expiredOf(space, key);
     const count = this.#failureOf(space, key, stamp)?.count ?? 0;
-    this.#set(space, key, { stamp, count, untilMs: this.#nowMs + firstDelayMs });
+    this.#set(space, key, { stamp, count, untilMs: this.#nowMs + postponeDelayMs });
   }
 
   recordSuccess(space: string, key: string): void {
@@ -89,6 +90,6 @@ export class Retries {
     const qualifiedKey = fullKey(space, key);
     this.#failures.delete(qualifiedKey);
     this.#failures.set(qualifiedKey, failure);
-    if (this.#failures.size > maxFailures) this.#failures.delete(this.#failures.oldestKey()!);
+    if (this.#failures.size > maxTrackedKeys) this.#failures.delete(this.#failures.oldestKey()!);
   }
 }

@@ -44,7 +44,7 @@ export interface WrapTarget<V> {
   check(options: FillOptions): void;
 }
 
-const wrapNames: Known<WrapOptions<[], unknown>> = { ...fillOptionNames, name: true, version: true, key: true };
+const wrapOptionNames: Known<WrapOptions<[], unknown>> = { ...fillOptionNames, name: true, version: true, key: true };
 const maxNameLength = 1_000;
 
 /** Implements `Namespace.wrap`: returns a version of `load` that caches its results in `target`. */
@@ -57,21 +57,21 @@ export function wrapFunction<A extends readonly unknown[], V>(
     throw new ArgumentError(
       `wrap requires a function, got ${showRedacted(load)}; for a single key, use getOrSet(key, function)`,
     );
-  checkKnownOptions(options, wrapNames, 'wrap');
+  checkKnownOptions(options, wrapOptionNames, 'wrap');
   const { name, version, key, ttl, tags, ...others } = options;
-  const fill: FillOptions = {
+  const fillOptions: FillOptions = {
     ...others,
     ...(ttl === undefined || typeof ttl === 'function' ? {} : { ttl }),
     ...(tags === undefined || typeof tags === 'function' ? {} : { tags }),
   };
-  target.check(fill);
+  target.check(fillOptions);
   const suffix = versionSuffix(version);
   const baseKeyOf = createKeyBuilder(target.wrapped, load, name, key);
   // The version becomes a key prefix, without the suffix's leading `@`.
   const keyOf = suffix === '' ? baseKeyOf : (...args: A) => `${suffix.slice(1)}:${baseKeyOf(...args)}`;
-  const isComputed = typeof ttl === 'function' || typeof tags === 'function';
+  const hasComputedOptions = typeof ttl === 'function' || typeof tags === 'function';
   const fillerOf = (args: A): Filler<V> => {
-    if (!isComputed) return () => load(...args);
+    if (!hasComputedOptions) return () => load(...args);
     return async (_key, context) => {
       const result = await load(...args);
       const computedTtl = typeof ttl === 'function' ? ttl(result, ...args) : undefined;
@@ -81,10 +81,15 @@ export function wrapFunction<A extends readonly unknown[], V>(
       return result;
     };
   };
-  const wrapped = async (...args: A): Promise<V | undefined> => target.getOrSet(keyOf(...args), fillerOf(args), fill);
+  const wrapped = async (...args: A): Promise<V | undefined> =>
+    target.getOrSet(keyOf(...args), fillerOf(args), fillOptions);
   return Object.assign(wrapped, { delete: (...args: A) => target.delete(keyOf(...args)) });
 }
 
+/**
+ * Validates the `name` and `key` options, and returns the function that maps arguments to a cache key. If neither is
+ * set, registers `load` in `wrapped` to derive a key prefix from its name and source.
+ */
 function createKeyBuilder<A extends readonly unknown[]>(
   wrapped: Map<string, LoadFunction>,
   load: (...args: A) => unknown,

@@ -36,6 +36,7 @@ interface Queue<C> {
 
 /** A holder loses its lock after being unresponsive for this long, or for a quarter of its lease if that is shorter. */
 const silenceMs = 1_000;
+const slowLeaseFraction = 0.75;
 /** The maximum delay of a Node.js timer. */
 const maxTimerMs = 2 ** 31 - 1;
 
@@ -68,6 +69,7 @@ export class Locks<C extends Claim> {
       this.#queues.set(qualifiedKey, newQueue);
       this.#grant(qualifiedKey, newQueue, claim);
     } else if (!queue.claims.has(id)) queue.claims.set(id, claim);
+    // The holder has repeated its request, so the first grant may have been lost.
     else if (holderIdOf(queue) === id) this.#options.grant(claim);
   }
 
@@ -134,6 +136,7 @@ export class Locks<C extends Claim> {
     else this.#grant(qualifiedKey, queue, next[1]);
   }
 
+  /** Gives the lock to `claim`, and starts the timers that limit how long it may hold the lock. */
   #grant(qualifiedKey: string, queue: Queue<C>, claim: C): void {
     const { node, clock, watch, grant, onExpired, onSlow, onEnd } = this.#options;
     const { peer, leaseMs } = claim;
@@ -146,7 +149,7 @@ export class Locks<C extends Claim> {
     else if (peer !== node) startLeaseTimer(remove);
     if (peer !== node) timerCancellers.push(watch.watch(peer, maxSilenceMs(leaseMs), remove));
     if (onSlow !== undefined)
-      timerCancellers.push(clock.after(Math.min(leaseMs * 0.75, maxTimerMs), () => onSlow(claim)));
+      timerCancellers.push(clock.after(Math.min(leaseMs * slowLeaseFraction, maxTimerMs), () => onSlow(claim)));
     queue.endHold = () => {
       for (const cancel of timerCancellers) cancel();
       onEnd?.(claim);

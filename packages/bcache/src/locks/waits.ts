@@ -18,6 +18,7 @@ export interface LockRequest extends WaitedLock {
 
 interface Request extends LockRequest {
   readonly id: number;
+  /** The number of probes sent for this request. */
   round: number;
 }
 
@@ -38,7 +39,7 @@ const maxForwardedProbes = 10_000;
 export class DeadlockDetector {
   readonly #options: DeadlockDetectorOptions;
   readonly #requests = new Map<number, Request>();
-  /** This node's flights that hold a lock, by lock name. */
+  /** This node's flights (running fills and updates) that hold a lock, by lock name. */
   readonly #holders = new Map<string, Flight>();
   /** Probes that this node has forwarded. Each is forwarded only once per request. */
   readonly #forwardedProbes = new Set<string>();
@@ -75,6 +76,7 @@ export class DeadlockDetector {
     return this.#holders.get(nameOf(lock));
   }
 
+  /** Handles a message. As a key's coordinator, this node passes a probe on to the holder of the lock. */
   step(message: WaitMessage): void {
     if (message.type === WaitType.yield) this.#requests.get(message.id)?.giveUp();
     else if (message.isForHolder) this.#passFromHolder(message);
@@ -95,12 +97,13 @@ export class DeadlockDetector {
   #passFromHolder(probe: Probe): void {
     const { node } = this.#options;
     const { from, victim } = probe;
-    const ids = [...(this.holder(probe)?.pendingLockRequests() ?? [])].map(({ id }) => id);
-    if (from.node === node && ids.includes(from.id)) {
+    const awaitedRequestIds = [...(this.holder(probe)?.pendingLockRequests() ?? [])].map(({ id }) => id);
+    // The probe has returned to the request that started it, so there is a cycle.
+    if (from.node === node && awaitedRequestIds.includes(from.id)) {
       this.#send(victim.node, { type: WaitType.yield, id: victim.id });
       return;
     }
-    for (const id of ids) {
+    for (const id of awaitedRequestIds) {
       const request = this.#requests.get(id);
       if (request === undefined || !this.#markForwarded(probe, id)) continue;
       const { owner, isFill, space, key } = request;

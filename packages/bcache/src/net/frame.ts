@@ -7,6 +7,9 @@ export const maxMessageBytes: number = 40 * 1024 * 1024;
 export const maxHandshakeBytes: number = 4_096;
 const lengthPrefixBytes = 4;
 const authTagBytes = 16;
+const nonceBytes = 12;
+/** The frame number fills the end of the nonce. This is the largest size that `writeUIntBE` supports. */
+const frameNumberBytes = 6;
 
 /** Returns `u32 length, message`. All peers can share the buffer if the streams are not encrypted. */
 export function frame(message: Uint8Array): Buffer {
@@ -67,8 +70,8 @@ export class FrameCipher {
   }
 
   #nextNonce(): Buffer {
-    const nonce = Buffer.alloc(12);
-    nonce.writeUIntBE(this.#frameNumber++, 6, 6);
+    const nonce = Buffer.alloc(nonceBytes);
+    nonce.writeUIntBE(this.#frameNumber++, nonceBytes - frameNumberBytes, frameNumberBytes);
     return nonce;
   }
 }

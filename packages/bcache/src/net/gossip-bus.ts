@@ -30,7 +30,7 @@ export interface GossipBusOptions extends ResolvedNetwork {
 const restartDelayMs = 10_000;
 
 /** Interval between searches at an address that may resolve to several nodes. */
-const repeatMs = 30_000;
+const searchIntervalMs = 30_000;
 
 /** How long `start` waits for the first reply. */
 const firstReplyTimeoutMs = 2_100;
@@ -237,6 +237,7 @@ export class GossipBus implements Bus {
     if (this.#links.size === 0 && this.#activeSearchCount === 0 && !this.#isStopped) this.#handlers.alone();
   }
 
+  /** Lets a running search finish and the send queues drain, and then leaves the cluster, all within `timeoutMs`. */
   async stop(timeoutMs: number): Promise<void> {
     if (this.#isStopped) return;
     this.#seeker?.stop();
@@ -252,7 +253,7 @@ export class GossipBus implements Bus {
       await Promise.race([serf.leave(), pause(this.#clock, leftMs())]).catch(() => {});
       await serf.stop().catch(() => {});
     }
-    for (const name of [...this.#links.keys()]) this.#unlink(name);
+    for (const name of [...this.#links.keys()]) this.#closeLink(name);
     await this.#listener.close();
   }
 
@@ -267,12 +268,12 @@ export class GossipBus implements Bus {
   }
 
   #subscribeToGossip(serf: Serf): void {
-    const onMember = (member: Member): void => this.#link(member);
+    const onMember = (member: Member): void => this.#openLink(member);
     serf.on('member-join', onMember);
     serf.on('member-update', onMember);
     serf.on('member-leave', (member) => this.#onMemberGone('member-leave', member));
     serf.on('member-failed', (member) => this.#onMemberGone('member-failed', member));
-    serf.on('member-reap', (member) => this.#unlink(member.name));
+    serf.on('member-reap', (member) => this.#closeLink(member.name));
     // Serf itself logs the conflicts of other nodes.
     serf.on('conflict', ({ name, mine, existing, other }) => {
       const message = `two nodes use the id '${name}': ${existing} and ${other}`;
@@ -283,26 +284,28 @@ export class GossipBus implements Bus {
       const message = `another node uses the id '${node}': ${cause.message}. This node runs standalone and keeps retrying; give each node its own peerId`;
       this.#report('conflict', new CacheError('duplicate-id', message, { cause }));
       this.#seeker?.stop();
-      for (const name of [...this.#links.keys()]) this.#unlink(name);
+      for (const name of [...this.#links.keys()]) this.#closeLink(name);
       if (!this.#isStopped) this.#handlers.alone();
       this.#clock.after(restartDelayMs, () => void this.#restartGossip());
     });
   }
 
   /** Opens a stream to a member, replacing the existing stream if the member has restarted or changed its address. */
-  #link(member: Member): void {
+  #openLink(member: Member): void {
+    // Port 0 means that the member has not announced a stream port.
     const port = Number(member.tags.get(portTag) ?? 0);
     if (member.name === this.#options.node || port === 0 || this.#isStopped) return;
     const instance = `${member.address}:${port}/${member.tags.get(incarnationTag)}`;
     const existing = this.#links.get(member.name);
     if (existing?.instance === instance) return;
+    // A member without the tag uses the first protocol version.
     const protocol = Number(member.tags.get(protocolTag) ?? 1);
     if (protocol < minProtocol) {
       this.#rejectMember(member);
       return;
     }
     this.#rejectedMembers.delete(member.name);
-    this.#unlink(member.name);
+    this.#closeLink(member.name);
     const link = new Link({
       identity: this.#identity,
       peer: member.name,
@@ -334,7 +337,7 @@ export class GossipBus implements Bus {
 
   /** Rejects a member whose protocol is too old, because its data could be inconsistent with the cluster's. */
   #rejectMember({ name, address }: Member): void {
-    this.#unlink(name);
+    this.#closeLink(name);
     this.#rejectedMembers.add(name);
     const message = `peer '${name}' at ${address} runs an unsupported build of 0.1.0; upgrade it to this version`;
     this.#report(name, new CacheError('handshake-refused', message), name);
@@ -346,13 +349,13 @@ export class GossipBus implements Bus {
     this.#formerMembers.add(existing.member.address);
     // Gossip cannot tell a paused process from a dead one.
     if (type === 'member-failed') this.#searchAt([existing.member.address]);
-    this.#unlink(name);
+    this.#closeLink(name);
     this.#handlers.member(type, existing.member);
     // This node may have been waiting for a state transfer from the departed member.
     this.#reportIfAlone();
   }
 
-  #unlink(name: string): void {
+  #closeLink(name: string): void {
     const existing = this.#links.get(name);
     if (existing === undefined) return;
     existing.link.close();
@@ -371,7 +374,7 @@ export class GossipBus implements Bus {
     const faults = new Map<string, PeerFault>();
     const endSearch = this.#beginSearch();
     this.#seeker = serf.seek(this.#configuredAddresses, {
-      repeatMs,
+      repeatMs: searchIntervalMs,
       slowMs: slowPeerTimeoutMs,
       onAllTried: () => {
         this.#pool.onResolved(peers.flatMap((peer) => this.#seeker!.endpointsOf(peer)));
@@ -394,6 +397,7 @@ export class GossipBus implements Bus {
     });
     const searchResult = await withTimeout(this.#clock, firstReplyTimeoutMs, this.#seeker.start());
     if (searchResult !== undefined || this.#links.size > 0) return;
+    // No peer has replied in time. Report why, while the search continues.
     const unresponsivePeers = peers.filter((address) => !selfAddresses.has(address));
     const reasons = new Map<string, PeerFault>(
       unresponsivePeers.map((address) => [

@@ -36,7 +36,11 @@ export interface Hello {
 
 const magic = 'bcache';
 const version = 1;
-const nonceBytes = 16;
+export const nonceBytes = 16;
+const keyIdBytes = 8;
+const streamKeyBytes = 32;
+/** A peer's reason for a rejection is truncated to this length. */
+const maxReasonLength = 200;
 /** The first byte of the server's reply. */
 const ReplyStatus = { accepted: 0, rejected: 1 } as const;
 
@@ -68,7 +72,7 @@ export function readHello(identity: Identity, bytes: Uint8Array): Hello {
   const node = reader.text();
   const incarnation = reader.text();
   const nonce = reader.bytes();
-  const id = reader.bytes();
+  const peerKeyId = reader.bytes();
   reader.end();
   if (cluster !== identity.cluster)
     throw handshakeError(`the peer belongs to cluster '${cluster}', but this node belongs to '${identity.cluster}'`);
@@ -76,10 +80,10 @@ export function readHello(identity: Identity, bytes: Uint8Array): Hello {
     throw new CacheError('duplicate-id', `the peer has the same id as this node, '${node}'; ids must be unique`);
   if (nonce.length !== nonceBytes) throw handshakeError(`invalid nonce length: ${nonce.length} bytes`);
   const keys = identity.keys();
-  if (keys.length === 0 && id.length > 0) throw handshakeError('the peer has a key, but this node has none');
-  const key = keys.find((candidate) => sameBytes(keyId(candidate), id));
+  if (keys.length === 0 && peerKeyId.length > 0) throw handshakeError('the peer has a key, but this node has none');
+  const key = keys.find((candidate) => sameBytes(keyId(candidate), peerKeyId));
   if (keys.length > 0 && key === undefined)
-    throw handshakeError(id.length === 0 ? 'the peer has no key' : 'the peer has a different key');
+    throw handshakeError(peerKeyId.length === 0 ? 'the peer has no key' : 'the peer has a different key');
   return { node, incarnation, bytes, nonce, key };
 }
 
@@ -107,7 +111,7 @@ export function readReply(
 ): { readonly proof: Uint8Array; readonly streamKey: Buffer | undefined } {
   const reader = new ByteReader(bytes);
   if (reader.u8() !== ReplyStatus.accepted)
-    throw handshakeError(`the peer rejected this node, reporting: ${reader.text().slice(0, 200)}`);
+    throw handshakeError(`the peer rejected this node, reporting: ${reader.text().slice(0, maxReasonLength)}`);
   const node = reader.text();
   const incarnation = reader.text();
   const nonce = reader.bytes();
@@ -116,14 +120,14 @@ export function readReply(
   if (node !== expectedNode) throw handshakeError(`expected peer '${expectedNode}', but reached '${node}'`);
   // A different process now has this address, and it may belong to another cluster. If it is ours, gossip will announce
   // it.
-  if (incarnation !== (expectedIncarnation ?? incarnation))
+  if (expectedIncarnation !== undefined && incarnation !== expectedIncarnation)
     throw new CacheError('unreachable', `another process with the id '${node}' has taken over its address`);
   if (hello.key === undefined) return { proof: noProof, streamKey: undefined };
   if (!sameBytes(proof, prove(hello.key, 'server', hello.bytes, node, nonce)))
     throw handshakeError('the peer failed to prove that it has the key');
   return {
     proof: prove(hello.key, 'client', hello.bytes, node, nonce),
-    streamKey: streamKey(hello.key, hello.nonce, nonce),
+    streamKey: deriveStreamKey(hello.key, hello.nonce, nonce),
   };
 }
 
@@ -132,23 +136,27 @@ export function readProof(identity: Identity, hello: Hello, nonce: Uint8Array, b
   if (hello.key === undefined) return undefined;
   if (!sameBytes(bytes, prove(hello.key, 'client', hello.bytes, identity.node, nonce)))
     throw handshakeError('the peer failed to prove that it has the key');
-  return streamKey(hello.key, hello.nonce, nonce);
+  return deriveStreamKey(hello.key, hello.nonce, nonce);
 }
 
 const noProof = new Uint8Array(0);
 
+/**
+ * Computes a proof over the client's hello and the server's ID and nonce. `side` keeps one side's proof from being
+ * reused by the other.
+ */
 function prove(key: Uint8Array, side: string, hello: Uint8Array, server: string, nonce: Uint8Array): Uint8Array {
   const signed = concatBytes([utf8(`${side}\0`), new ByteWriter().bytes(hello).text(server).bytes(nonce).copy()]);
   return createHmac('sha256', key).update(signed).digest();
 }
 
-function streamKey(key: Uint8Array, clientNonce: Uint8Array, serverNonce: Uint8Array): Buffer {
-  return Buffer.from(hkdfSync('sha256', key, concatBytes([clientNonce, serverNonce]), 'bcache stream', 32));
+function deriveStreamKey(key: Uint8Array, clientNonce: Uint8Array, serverNonce: Uint8Array): Buffer {
+  return Buffer.from(hkdfSync('sha256', key, concatBytes([clientNonce, serverNonce]), 'bcache stream', streamKeyBytes));
 }
 
 /** Identifies a key without revealing it. */
 function keyId(key: Uint8Array): Uint8Array {
-  return createHash('sha256').update('bcache key id').update(key).digest().subarray(0, 8);
+  return createHash('sha256').update('bcache key id').update(key).digest().subarray(0, keyIdBytes);
 }
 
 function sameBytes(a: Uint8Array, b: Uint8Array): boolean {

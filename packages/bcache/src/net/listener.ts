@@ -4,7 +4,15 @@ import { createServer as createTlsServer } from 'node:tls';
 import { BytesError, type Clock } from '@dcache/base';
 import { CacheError } from '../errors.js';
 import { createMessageReader, FrameCipher, frame, maxHandshakeBytes, maxMessageBytes } from './frame.js';
-import { type Hello, type Identity, readHello, readProof, writeRejection, writeReply } from './handshake.js';
+import {
+  type Hello,
+  type Identity,
+  nonceBytes,
+  readHello,
+  readProof,
+  writeRejection,
+  writeReply,
+} from './handshake.js';
 
 /** Options for `node:tls`, in PEM format. Both sides must present a certificate signed by `ca` (mTLS). */
 export interface TlsMaterial {
@@ -22,6 +30,7 @@ export interface ListenerOptions {
   readonly onError: (error: Error) => void;
 }
 
+const keepAliveDelayMs = 10_000;
 const handshakeTimeoutMs = 5_000;
 /** Maximum number of streams that have not authenticated. */
 const maxUnauthenticated = 64;
@@ -32,7 +41,7 @@ export class Listener {
   #server: Server;
   readonly #sockets = new Set<Socket>();
   /** The stream of each peer. A new stream replaces the old one. */
-  readonly #peers = new Map<string, Socket>();
+  readonly #socketsByPeer = new Map<string, Socket>();
   #pendingHandshakes = 0;
   /** Number of connections that were rejected, or closed because of an invalid message. */
   refusals = 0;
@@ -77,7 +86,7 @@ export class Listener {
 
   /** Closes the stream of a peer that has left or sends invalid messages. */
   drop(peer: string): void {
-    this.#peers.get(peer)?.destroy();
+    this.#socketsByPeer.get(peer)?.destroy();
   }
 
   close(): Promise<void> {
@@ -93,21 +102,21 @@ export class Listener {
     }
     this.#pendingHandshakes++;
     this.#sockets.add(socket);
-    socket.setKeepAlive(true, 10_000);
+    socket.setKeepAlive(true, keepAliveDelayMs);
     const stream: IncomingStream = new IncomingStream(
       socket,
       this.#options.identity,
       () => {
         endHandshake();
-        this.#peers.get(stream.peer)?.destroy();
-        this.#peers.set(stream.peer, socket);
+        this.#socketsByPeer.get(stream.peer)?.destroy();
+        this.#socketsByPeer.set(stream.peer, socket);
       },
       (message) => this.#options.onMessage(stream.peer, message),
     );
-    let isUnauthenticated = true;
+    let isHandshakePending = true;
     const endHandshake = (): void => {
-      if (isUnauthenticated) this.#pendingHandshakes--;
-      isUnauthenticated = false;
+      if (isHandshakePending) this.#pendingHandshakes--;
+      isHandshakePending = false;
       cancelTimeout();
     };
     const cancelTimeout = this.#options.clock.after(handshakeTimeoutMs, () => socket.destroy());
@@ -123,16 +132,18 @@ export class Listener {
     socket.once('close', () => {
       endHandshake();
       this.#sockets.delete(socket);
-      if (this.#peers.get(stream.peer) === socket) this.#peers.delete(stream.peer);
+      if (this.#socketsByPeer.get(stream.peer) === socket) this.#socketsByPeer.delete(stream.peer);
     });
   }
 
+  /** Closes a stream and reports the error. A peer that fails the handshake is told the reason first. */
   #reject(socket: Socket, stream: IncomingStream, error: Error): void {
     this.refusals++;
     const isPeerError = error instanceof CacheError || error instanceof BytesError;
     if (!stream.isAuthenticated && isPeerError)
       socket.end(frame(writeRejection(error.message)), () => socket.destroy());
     else socket.destroy();
+    // `nonsense` is the error code for a malformed message. Errors that the peer did not cause are reported unchanged.
     const fallbackCode = isPeerError ? 'nonsense' : undefined;
     const code = error instanceof CacheError ? error.code : fallbackCode;
     const sender = stream.peer === '' ? `a peer at ${socket.remoteAddress}` : `peer '${stream.peer}'`;
@@ -148,7 +159,7 @@ class IncomingStream {
   readonly #onAuthenticated: () => void;
   readonly #onMessage: (message: Uint8Array) => void;
   readonly #reader = createMessageReader(maxHandshakeBytes, (bytes) => this.#onFrame(bytes));
-  readonly #nonce = randomBytes(16);
+  readonly #nonce = randomBytes(nonceBytes);
   #hello: Hello | undefined;
   #cipher: FrameCipher | undefined;
   isAuthenticated = false;

@@ -91,7 +91,7 @@ export function resolveNetwork(options: NetworkOptions, hasBus: boolean): Resolv
     keyring: keyring === undefined ? undefined : checkKeyring(keyring),
     tls: tls === undefined ? undefined : checkTls(tls),
   };
-  if (ports.length > 1) checkSharedOptions(resolved);
+  if (ports.length > 1) checkPortRangeOptions(resolved);
   if (listenAddress !== undefined) return resolved;
   for (const name of optionsRequiringListen) {
     if (options[name] === undefined || (name === 'peers' && peers.length === 0)) continue;
@@ -132,7 +132,7 @@ function expandPeer(peer: unknown, ports: readonly number[]): string[] {
 }
 
 /** All processes on a port range have the same options, so no other option may name a single port. */
-function checkSharedOptions({ streamPort, advertise }: ResolvedNetwork): void {
+function checkPortRangeOptions({ streamPort, advertise }: ResolvedNetwork): void {
   const reason = 'if listen is a port range, because each process needs its own port';
   if (streamPort !== 0) throw new ArgumentError(`streamPort must be omitted ${reason}; got ${streamPort}`);
   if (advertise !== undefined && readHostPort(advertise)!.port !== undefined)
@@ -155,8 +155,8 @@ function checkAddress(
 }
 
 function checkCluster(cluster: unknown): string {
-  const isText = typeof cluster === 'string' && cluster.length >= 1 && cluster.length <= maxClusterLength;
-  if (!isText || Buffer.byteLength(cluster) > maxClusterBytes)
+  const hasValidLength = typeof cluster === 'string' && cluster.length >= 1 && cluster.length <= maxClusterLength;
+  if (!hasValidLength || Buffer.byteLength(cluster) > maxClusterBytes)
     throw new ArgumentError(
       `cluster must be 1 to ${maxClusterLength} characters and at most ${maxClusterBytes} bytes, got ${show(cluster)}`,
     );
@@ -169,7 +169,7 @@ function checkKeyring(keyring: unknown): Keyring {
   if (keyring instanceof Keyring) return keyring;
   const requirement = 'keyring must be a Keyring or an array of base64 keys of 16, 24 or 32 bytes';
   if (!Array.isArray(keyring) || keyring.length === 0 || !keyring.every((key) => typeof key === 'string'))
-    throw new ArgumentError(`${requirement}, got ${kindOf(keyring)}`);
+    throw new ArgumentError(`${requirement}, got ${describeInvalidKeyring(keyring)}`);
   try {
     return Keyring.fromBase64(keyring);
   } catch (cause) {
@@ -177,7 +177,7 @@ function checkKeyring(keyring: unknown): Keyring {
   }
 }
 
-function kindOf(keyring: unknown): string {
+function describeInvalidKeyring(keyring: unknown): string {
   if (!Array.isArray(keyring)) return `a ${typeof keyring}`;
   const at = keyring.findIndex((key) => typeof key !== 'string');
   return at === -1 ? '[]' : `an array whose element ${at + 1} has type ${typeof keyring[at]}`;
@@ -187,11 +187,13 @@ const tlsNames: Known<TlsMaterial> = { key: true, cert: true, ca: true };
 
 function checkTls(tls: TlsMaterial): TlsMaterial {
   checkKnownOptions(tls, tlsNames, 'tls');
-  for (const name of ['key', 'cert', 'ca'] as const)
-    if (!((typeof tls[name] === 'string' || Buffer.isBuffer(tls[name])) && tls[name].length > 0))
+  for (const name of ['key', 'cert', 'ca'] as const) {
+    const isTextOrBuffer = typeof tls[name] === 'string' || Buffer.isBuffer(tls[name]);
+    if (!isTextOrBuffer || tls[name].length === 0)
       throw new ArgumentError(
         `tls must contain key, cert and ca in PEM format; ${name} is ${show(tls[name] && typeof tls[name])}`,
       );
+  }
   try {
     createSecureContext(tls);
   } catch (cause) {

@@ -4,16 +4,19 @@ import type { ListedMember, PoolRule, Serf } from '@dcache/serf';
 import { endpointOf, readHostPort } from './endpoint.js';
 import { incarnationTag } from './tags.js';
 
-/** A hash of the addresses to which a node's `peers` resolved, or one of the three values below. */
+/**
+ * The gossip tag that identifies a node's pool. Its value is a hash of the addresses to which the node's `peers`
+ * resolved, or one of the three values below.
+ */
 const peersTag = 'bcache_peers';
 const unresolved = '?';
-/** A seed is a node without `peers`. */
+/** A seed is a node without `peers`. It is empty until its cache first contains data. */
 const emptySeed = 'empty';
-const usedSeed = 'seed';
+const seedWithData = 'seed';
 /** Distinguishes a hash from the values above. */
 const hashPrefix = '#';
 
-const isSeed = (tag: string | undefined): boolean => tag === emptySeed || tag === usedSeed;
+const isSeed = (tag: string | undefined): boolean => tag === emptySeed || tag === seedWithData;
 
 /**
  * Decides whether a node at a former member's address belongs to this pool, or to another application with the same
@@ -23,18 +26,18 @@ export class OwnPool implements PoolRule {
   #allowsEmptySuccessor = false;
   readonly #peers: readonly string[];
   readonly #serf: () => Serf | undefined;
-  #tag: string;
+  #tagValue: string;
 
   /** `hasRange` means that `listen` is a port range, whose other ports act as peers. */
   constructor(peers: readonly string[], hasRange: boolean, serf: () => Serf | undefined) {
     this.#peers = peers;
     this.#serf = serf;
-    this.#tag = peers.length === 0 && !hasRange ? emptySeed : unresolved;
-    if (peers.length > 0 && peers.every(isEndpoint)) this.#tag = hashOf(peers);
+    this.#tagValue = peers.length === 0 && !hasRange ? emptySeed : unresolved;
+    if (peers.length > 0 && peers.every(isEndpoint)) this.#tagValue = hashOf(peers);
   }
 
   get tags(): Record<string, string> {
-    return { [peersTag]: this.#tag };
+    return { [peersTag]: this.#tagValue };
   }
 
   /**
@@ -42,13 +45,14 @@ export class OwnPool implements PoolRule {
    * resolves them differently.
    */
   onResolved(endpoints: readonly string[]): void {
+    // This node's own address says nothing about its pool.
     if (endpoints.every((endpoint) => endpoint === this.#serf()?.address)) return;
     this.#announce(hashOf(endpoints));
   }
 
   /** Stops announcing this node as an empty seed. Call it when the cache contains data. */
   onData(): void {
-    if (this.#tag === emptySeed && this.#serf() !== undefined) this.#announce(usedSeed);
+    if (this.#tagValue === emptySeed && this.#serf() !== undefined) this.#announce(seedWithData);
   }
 
   /** Lets the pool's last node hand its data to an empty seed. Call it when this node starts closing. */
@@ -86,14 +90,15 @@ export class OwnPool implements PoolRule {
   }
 
   #announce(tag: string): void {
-    if (tag === this.#tag) return;
+    if (tag === this.#tagValue) return;
     const serf = this.#serf()!;
-    this.#tag = tag;
+    this.#tagValue = tag;
     // Ignore the rejection, which means that gossip has stopped.
     serf.setTags(new Map(serf.tags).set(peersTag, tag)).catch(() => {});
   }
 }
 
+/** Whether an address is an IP address with a port, and so needs no resolution. */
 function isEndpoint(address: string): boolean {
   const { host, port } = readHostPort(address)!;
   return port !== undefined && isIP(host) !== 0;

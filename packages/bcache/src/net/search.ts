@@ -3,7 +3,9 @@ import type { Serf } from '@dcache/serf';
 
 /** How long a node waits for a peer that has accepted the connection: its process exists, but is busy or paused. */
 export const slowPeerTimeoutMs = 60_000;
-/** How long a former member may take to accept a connection, and to become a member after its reply. */
+/** How long a former member may take to accept a connection. */
+const connectTimeoutMs = 1_000;
+/** How long a former member may take to become a member again after its reply. */
 const rejoinTimeoutMs = 1_000;
 const pollMs = 20;
 
@@ -17,6 +19,7 @@ const maxAddresses = 64;
 /** The addresses of members that have left or failed. A restarted node may listen there without knowing any peer. */
 export class FormerMembers {
   readonly #clock: Clock;
+  /** When each address was lost, oldest first. */
   readonly #goneAtMs = new Map<string, number>();
 
   constructor(clock: Clock) {
@@ -49,7 +52,7 @@ export async function searchOnce(
   const respondingAddresses: string[] = [];
   await new Promise<void>((resolve) => {
     const seeker = serf.seek(addresses, {
-      tryMs: rejoinTimeoutMs,
+      tryMs: connectTimeoutMs,
       slowMs: slowPeerTimeoutMs,
       checksPool,
       onFound: (address, who) => {
@@ -62,6 +65,6 @@ export async function searchOnce(
     });
     void seeker.start();
   });
-  for (let ms = 0; ms < rejoinTimeoutMs && respondingAddresses.some(isMissing); ms += pollMs)
+  for (let waitedMs = 0; waitedMs < rejoinTimeoutMs && respondingAddresses.some(isMissing); waitedMs += pollMs)
     await pause(clock, pollMs);
 }

@@ -27,7 +27,7 @@ export class Network {
   readonly #host: NetworkHost;
   readonly #bus: Bus | undefined;
   readonly #contacts: Contacts;
-  /** Members whose positions this node knows. */
+  /** Members that have replied with their positions, which state how many of each node's updates they have received. */
   readonly #respondingPeers = new Set<string>();
   /** The ids of the other live members. */
   peers: readonly string[] = [];

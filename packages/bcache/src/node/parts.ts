@@ -50,7 +50,7 @@ export class Parts {
       onSilent: (peer) => network.reportSilent(peer),
     });
     const send = (to: string, bytes: Uint8Array): void => network.send(to, bytes);
-    const expiredOf = (name: string, key: string): RefreshTarget => this.#refreshTargetOf(name, key);
+    const expiredOf = (spaceName: string, key: string): RefreshTarget => this.#refreshTargetOf(spaceName, key);
     this.#leases = new FillLeases({
       node,
       clock,
@@ -66,6 +66,7 @@ export class Parts {
       node,
       send: (to, message) => {
         const member = network.members().find(({ id }) => id === to);
+        // Older nodes do not understand deadlock detection messages.
         if ((member?.protocol ?? minProtocol) >= waitProtocol) send(to, encodeWait(message));
       },
       holderOf: ({ isFill, space, key }) => (isFill ? this.#leases : this.coordinator).holderOf(space, key),
@@ -118,6 +119,7 @@ export class Parts {
       logBytes: options.historyBytes,
       isShared: network.isShared,
       now: host.now,
+      // `change` is undefined for a local write.
       onSet: (namespace, key, change) => {
         if (change !== undefined) this.#leases.onValueStored(namespace, key);
         if (events.listenerCount('set') > 0) events.note('set', { namespace, key, isLocal: change === undefined });
@@ -145,9 +147,10 @@ export class Parts {
     });
   }
 
-  #refreshTargetOf(name: string, key: string): RefreshTarget {
+  /** Identifies the value, possibly expired, that a fill would replace. The stamp is 0 if this node has none. */
+  #refreshTargetOf(spaceName: string, key: string): RefreshTarget {
     const { store } = this.replica;
-    const slot = store.entries.find(store.space(name), key);
+    const slot = store.entries.find(store.space(spaceName), key);
     return slot < 0
       ? { stamp: 0, graceMs: 0 }
       : { stamp: store.entries.stampAt(slot), graceMs: store.entries.extraAt(slot).graceMs };

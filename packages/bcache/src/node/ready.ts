@@ -29,13 +29,14 @@ export interface ReadySource {
 
 const optionNames: Known<ReadyOptions> = { members: true, timeout: true, signal: true };
 const maxMembers = 100_000;
+const defaultMembersTimeoutMs = 30_000;
 
 /** Implements `Cache.ready` with options: waits until this node has the data of enough members. */
 export async function waitUntilReady(source: ReadySource, options: ReadyOptions): Promise<void> {
   checkKnownOptions(options, optionNames, 'ready');
   const { members, timeout, signal } = options;
   const minMembers = members === undefined ? 1 : checkInteger('members', members, 1, maxMembers);
-  const defaultTimeoutMs = members === undefined ? Infinity : 30_000;
+  const defaultTimeoutMs = members === undefined ? Infinity : defaultMembersTimeoutMs;
   const timeoutMs = toTimerMs(timeout ?? defaultTimeoutMs, 'timeout', { minMs: 0, mayBeInfinite: true });
   if (signal !== undefined) checkSignal(signal);
   if (minMembers > 1 && !source.network.isShared)

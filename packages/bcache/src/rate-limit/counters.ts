@@ -4,7 +4,7 @@ import type { Namespace } from '../api/namespace.js';
 import type { Counted } from '../update/count.js';
 
 /** Keys longer than this are hashed, because clients may control them. */
-const maxCharacters = 100;
+const maxPlainKeyLength = 100;
 
 /**
  * The counters used by `RateLimiter` and the rate limit adapters. A single node counts all requests for a given key, so
@@ -32,14 +32,15 @@ export class RateCounters {
   /** Refunds one request. */
   async giveBack(key: string | number): Promise<Counted> {
     // The window length is irrelevant, because a refund never creates a counter.
-    return this.take(key, 1, Number.MAX_SAFE_INTEGER, -1);
+    const unusedWindowMs = 1;
+    return this.take(key, unusedWindowMs, Number.MAX_SAFE_INTEGER, -1);
   }
 
   /** Returns this node's view of a key's counter. */
   get(key: string | number): Pick<Counted, 'total' | 'leftMs'> | undefined {
-    const name = this.#cacheKeyOf(key);
-    const total = this.#cache.peek(name);
-    return total === undefined ? undefined : { total, leftMs: this.#cache.ttl(name) ?? 0 };
+    const cacheKey = this.#cacheKeyOf(key);
+    const total = this.#cache.peek(cacheKey);
+    return total === undefined ? undefined : { total, leftMs: this.#cache.ttl(cacheKey) ?? 0 };
   }
 
   /** Resets the request count for a key. */
@@ -57,7 +58,8 @@ export class RateCounters {
         `the client key for rate limit '${this.name}' must be a string or a number, got ${show(key)}`,
       );
     const text = String(key);
-    const isPlain = text.length <= maxCharacters && text.isWellFormed();
+    const isPlain = text.length <= maxPlainKeyLength && text.isWellFormed();
+    // JSON escapes lone surrogates, which would otherwise all hash as the same replacement character.
     return `${this.name}:${isPlain ? text : `#${createHash('sha256').update(JSON.stringify(text)).digest('base64url')}`}`;
   }
 }

@@ -23,7 +23,7 @@ export interface RateLimit {
   readonly resetMs: number;
 }
 
-const names: Known<RateLimiterOptions> = { name: true, limit: true, window: true };
+const optionNames: Known<RateLimiterOptions> = { name: true, limit: true, window: true };
 
 /**
  * A cluster-wide, fixed-window rate limiter.
@@ -43,7 +43,7 @@ export class RateLimiter {
   readonly #counters: RateCounters;
 
   constructor(cache: Namespace<unknown>, options: RateLimiterOptions) {
-    checkKnownOptions(options, names, 'RateLimiter');
+    checkKnownOptions(options, optionNames, 'RateLimiter');
     this.limit = checkInteger('limit', options.limit, 0, Number.MAX_SAFE_INTEGER);
     this.windowMs = toTimerMs(options.window, 'window', { minMs: 1 });
     this.#counters = new RateCounters(cache, options.name);

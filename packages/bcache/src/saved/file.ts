@@ -21,8 +21,8 @@ const maxChunkBytes = 2 ** 28;
 
 /** Overlapping writes to one file, numbered in the order they started. */
 interface Writes {
-  started: number;
-  ended: number;
+  startedCount: number;
+  endedCount: number;
   /** Resolves once all queued renames have finished, with the number of the write that the file now contains. */
   newest: Promise<number>;
 }
@@ -37,9 +37,9 @@ const writesByPath = new Map<string, Writes>();
 export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
   const temporaryPath = `${path}.${randomInt(2 ** 40).toString(36)}.tmp`;
   const absolutePath = resolve(path);
-  const writes = writesByPath.get(absolutePath) ?? { started: 0, ended: 0, newest: Promise.resolve(0) };
+  const writes = writesByPath.get(absolutePath) ?? { startedCount: 0, endedCount: 0, newest: Promise.resolve(0) };
   writesByPath.set(absolutePath, writes);
-  const writeNumber = ++writes.started;
+  const writeNumber = ++writes.startedCount;
   try {
     const file = await open(temporaryPath, 'wx', 0o600);
     try {
@@ -57,7 +57,8 @@ export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array
     }
     const previousRename = writes.newest;
     const pendingRename = previousRename.then(async (newest) => {
-      await (newest > writeNumber ? rm(temporaryPath) : rename(temporaryPath, path));
+      if (newest > writeNumber) await rm(temporaryPath);
+      else await rename(temporaryPath, path);
       return Math.max(newest, writeNumber);
     });
     writes.newest = pendingRename.catch(() => previousRename);
@@ -66,7 +67,7 @@ export async function writeChunks(path: string, chunks: AsyncIterable<Uint8Array
     await rm(temporaryPath, { force: true });
     throw error;
   } finally {
-    if (++writes.ended === writes.started) writesByPath.delete(absolutePath);
+    if (++writes.endedCount === writes.startedCount) writesByPath.delete(absolutePath);
   }
 }
 
@@ -101,12 +102,12 @@ export async function* readChunks(path: string, file: FileHandle): AsyncGenerato
     }
     return bytes;
   };
-  const start = await readBytes(magic.length);
-  if (!start.subarray(0, versionOffset).equals(magic.subarray(0, versionOffset)))
+  const fileMagic = await readBytes(magic.length);
+  if (!fileMagic.subarray(0, versionOffset).equals(magic.subarray(0, versionOffset)))
     throw damagedError('not a saved cache file');
-  if (start[versionOffset] !== magic[versionOffset])
+  if (fileMagic[versionOffset] !== magic[versionOffset])
     throw damagedError(
-      `the file has format ${start[versionOffset]}, but this version supports format ${magic[versionOffset]}`,
+      `the file has format ${fileMagic[versionOffset]}, but this version supports format ${magic[versionOffset]}`,
     );
   for (let count = 0; ; count++) {
     const { length, check } = decodeHeader(await readBytes(headerBytes));

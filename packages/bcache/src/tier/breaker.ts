@@ -20,6 +20,7 @@ const maxPauseMs = 10_000;
 export class Breaker {
   readonly #options: BreakerOptions;
   #consecutiveFailures = 0;
+  /** The current pause between trials, or 0 while the breaker is closed. */
   #pauseMs = 0;
   #openUntilMs = 0;
   #isTrialInFlight = false;

@@ -17,6 +17,7 @@ const oldMarksPrefix = '~';
 export class Marks {
   /** Marks, oldest first. They are keyed by namespace and tag, or by namespace alone for a `clear`. */
   readonly #marks = new QueueMap<string, Change>();
+  /** The prefixes that have a mark, by namespace. */
   readonly #prefixes = new Map<string, Prefixes>();
   readonly old: OldMarks = new OldMarks();
   /** All entries up to this stamp count as deleted. */
@@ -50,9 +51,9 @@ export class Marks {
    */
   toText(): string {
     const stamp = Math.max(this.#floor, this.old.latestStamp);
-    const rest = { expiresAtMs: 0, graceMs: 0, tags: noTags, value: noBytes };
-    const first = { kind: ChangeKind.clear, space: '', key: '', origin: '', stamp, dot: stamp, ...rest };
-    const records = [first, ...this.#marks.values()].map(writeRecord).join();
+    const emptyFields = { expiresAtMs: 0, graceMs: 0, tags: noTags, value: noBytes };
+    const floorRecord = { kind: ChangeKind.clear, space: '', key: '', origin: '', stamp, dot: stamp, ...emptyFields };
+    const records = [floorRecord, ...this.#marks.values()].map(writeRecord).join();
     if (this.old.latestStamp === 0) return records;
     const writer = new ByteWriter().varint(this.#floor);
     this.old.write(writer);
@@ -62,11 +63,11 @@ export class Marks {
   /** Merges marks serialized by `toText`. Returns their highest stamp. */
   merge(text: string): number {
     const parts = text.split(',');
-    const [first, ...changes] = parts.map(readRecord);
+    const [floorRecord, ...changes] = parts.map(readRecord);
     // The exact floor is stored with the old marks. Without them, use the first record's stamp (see `toText`).
-    this.raiseFloor(this.#mergeOld(parts.at(-1)!) ?? first?.stamp ?? 0);
+    this.raiseFloor(this.#mergeOld(parts.at(-1)!) ?? floorRecord?.stamp ?? 0);
     for (const change of changes) if (change) this.add(change);
-    return changes.reduce((latest, change) => Math.max(latest, change?.stamp ?? 0), first?.stamp ?? 0);
+    return changes.reduce((latest, change) => Math.max(latest, change?.stamp ?? 0), floorRecord?.stamp ?? 0);
   }
 
   /** Merges serialized old marks. Returns the floor, or undefined if the part has no valid old marks. */
@@ -82,6 +83,7 @@ export class Marks {
     }
   }
 
+  /** Treats all entries with a stamp up to `floor` as deleted. */
   raiseFloor(floor: number): void {
     this.#floor = Math.max(this.#floor, floor);
   }

@@ -6,6 +6,7 @@ import { isUserTag } from '../core/record/counter.js';
 const maxHashes = 16_384;
 /** Shrinking leaves room for this many hashes, so that not every addition needs a sort. */
 const shrinkHeadroom = 1_024;
+/** A family is a group of similar marks that can be replaced by a single stamp. See `OldMarks`. */
 const familiesPerKind = 1_024;
 const familyCount = 3 * familiesPerKind;
 /** Append only: these numbers are persisted in the second tier. */
@@ -16,8 +17,8 @@ const stemOf = (name: string): string => /^[^\d:]*/.exec(name)![0];
 
 /** Hashes a deletion. The hash modulo `familyCount` is its family. */
 function idOf(kind: number, space: string, tag: string): number {
-  const stem = keyHash(kind === Kind.clear ? stemOf(space) : space, kind === Kind.tag ? stemOf(tag) : '');
-  const family = kind * familiesPerKind + (stem % familiesPerKind);
+  const stemHash = keyHash(kind === Kind.clear ? stemOf(space) : space, kind === Kind.tag ? stemOf(tag) : '');
+  const family = kind * familiesPerKind + (stemHash % familiesPerKind);
   // Truncate the hash, so that the result is a safe integer.
   return (tagHash(space, tag) % 2 ** 36) * familyCount + family;
 }
@@ -37,8 +38,11 @@ function idOfMark({ kind, space, key }: Change): number {
 export class OldMarks {
   /** The highest stamp of any mark. */
   latestStamp = 0;
+  /** The stamp of each mark, by its hash. Values up to that stamp are deleted. */
   readonly #stamps = new Map<number, number>();
+  /** The highest stamp of the widened marks in each family. */
   readonly #familyStamps = new Map<number, number>();
+  /** The lengths of the deleted prefixes, which tell `covers` which prefixes of a key to hash. */
   readonly #prefixLengths = new Set<number>();
 
   /** Whether marks have been widened to their families. */
@@ -46,6 +50,7 @@ export class OldMarks {
     return this.#familyStamps.size > 0;
   }
 
+  /** Whether the same or a newer mark is already recorded, individually or through its family. */
   has(mark: Change): boolean {
     return mark.stamp <= this.latestStamp && mark.stamp <= this.#stampOf(idOfMark(mark));
   }
@@ -53,7 +58,7 @@ export class OldMarks {
   add(mark: Change): void {
     const prefix = prefixOf(mark.key);
     if (prefix !== undefined) this.#prefixLengths.add(prefix.length);
-    this.#raise(this.#stamps, idOfMark(mark), mark.stamp);
+    this.#raiseStamp(this.#stamps, idOfMark(mark), mark.stamp);
     this.#shrink();
   }
 
@@ -80,7 +85,7 @@ export class OldMarks {
   /** Merges marks serialized by `write`. Throws a `BytesError` if they are invalid. */
   merge(reader: ByteReader): void {
     for (const stamps of [this.#familyStamps, this.#stamps])
-      reader.many(() => this.#raise(stamps, reader.varint(), reader.varint()));
+      reader.many(() => this.#raiseStamp(stamps, reader.varint(), reader.varint()));
     reader.many(() => this.#prefixLengths.add(reader.varint()));
     this.#shrink();
   }
@@ -89,17 +94,18 @@ export class OldMarks {
     return Math.max(this.#stamps.get(id) ?? 0, this.#familyStamps.get(id % familyCount) ?? 0);
   }
 
-  #raise(stamps: Map<number, number>, id: number, stamp: number): void {
+  #raiseStamp(stamps: Map<number, number>, id: number, stamp: number): void {
     if (stamp > this.#stampOf(id)) stamps.set(id, stamp);
     this.latestStamp = Math.max(this.latestStamp, stamp);
   }
 
+  /** If there are too many hashes, widens the oldest to their families. */
   #shrink(): void {
     if (this.#stamps.size <= maxHashes) return;
     const newestFirst = [...this.#stamps].sort(([, a], [, b]) => b - a);
     for (const [id, stamp] of newestFirst.slice(maxHashes - shrinkHeadroom)) {
       this.#stamps.delete(id);
-      this.#raise(this.#familyStamps, id % familyCount, stamp);
+      this.#raiseStamp(this.#familyStamps, id % familyCount, stamp);
     }
   }
 }

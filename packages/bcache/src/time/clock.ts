@@ -3,6 +3,7 @@ import { isSystemClock } from './waking-clock.js';
 
 /** Maximum number of reads that share one cached time. */
 const maxCachedReads = 16;
+/** How long a cached time stays valid. */
 const resolutionMs = 1;
 /**
  * The cached time can be a little old. A value that expires within this time is therefore compared with the exact time.
@@ -35,11 +36,11 @@ export function createCachedClock(clock: Clock): { now: ReadTime; set: (nowMs: n
   // calls would start a timer for every call. The time is therefore used only while `readNow`'s timer is running.
   const set = (currentMs: number): void => {
     nowMs = currentMs;
-    readsLeft = hasTimer && isSystemTime() ? maxCachedReads : 0;
+    readsLeft = hasTimer && hasRealTimers() ? maxCachedReads : 0;
   };
   const readNow = (): number => {
     nowMs = clock.monotonicMs();
-    readsLeft = isSystemTime() ? maxCachedReads : 0;
+    readsLeft = hasRealTimers() ? maxCachedReads : 0;
     if (hasTimer || readsLeft === 0) return nowMs;
     hasTimer = true;
     setTimeout(expire, resolutionMs).unref();
@@ -50,7 +51,7 @@ export function createCachedClock(clock: Clock): { now: ReadTime; set: (nowMs: n
   return { now, set };
 }
 
-function isSystemTime(): boolean {
+function hasRealTimers(): boolean {
   return (
     globalThis.performance === performance && performance.now === monotonicNow && globalThis.setTimeout === setTimeout
   );

@@ -23,6 +23,7 @@ export interface CoordinatorOptions {
 
 /** Permission to change a key. Its coordinator accepts one `write` per lock. */
 export interface Lock {
+  /** The node that coordinates the key and granted the lock. */
   readonly owner: string;
   readonly id: number;
   readonly space: string;
@@ -45,6 +46,10 @@ type Reply = Extract<UpdateMessage, { type: (typeof UpdateType)['locked' | 'writ
 const lockRetryDelayMs = 50;
 /** If the coordinator does not respond for this long, a node changes its own copy of the counter. */
 const incrementTimeoutMs = 1_000;
+/** Time limit for reading a counter from the second tier, which leaves time to reply before the requester gives up. */
+const recoverTimeoutMs = incrementTimeoutMs / 2;
+/** An increment's timeout is split across this many timers, so that one process pause cannot use all of it. */
+const incrementTimerSteps = 4;
 /** Interval at which a request is resent, in case a message was lost. */
 const resendIntervalMs = 1_000;
 /** Number of recent writes to remember in order to detect duplicate requests. */
@@ -68,7 +73,7 @@ export class Coordinator {
   readonly #locks: Locks<UpdateClaim>;
   readonly #requests: Requests<Reply>;
   /** IDs of the locks that this node has requested or holds. */
-  readonly #activeIds = new Set<number>();
+  readonly #activeLockIds = new Set<number>();
   readonly #recentWriteIds = new QueueSet<string>();
   /** The updates whose locks this node has granted, by their claims. */
   readonly #activeUpdates = new Map<string, RunningFill>();
@@ -116,7 +121,7 @@ export class Coordinator {
     const id = this.#nextId++;
     const slot = store.entries.findFresh(store.space(space), key);
     const knownStamp = slot < 0 ? 0 : store.entries.stampAt(slot);
-    this.#activeIds.add(id);
+    this.#activeLockIds.add(id);
     const message = { type: UpdateType.lock, id, space, key, known: knownStamp, leaseMs } as const;
     const reply = await this.#request(owner, message, UpdateType.locked, leaseMs);
     if (reply?.type !== UpdateType.locked) {
@@ -137,7 +142,7 @@ export class Coordinator {
   async write({ owner, id, space, key }: Lock, record: Change, timeoutMs: number): Promise<boolean | undefined> {
     const message = { type: UpdateType.write, id, space, key, record } as const;
     const reply = await this.#request(owner, message, UpdateType.written, timeoutMs);
-    this.#activeIds.delete(id);
+    this.#activeLockIds.delete(id);
     return reply?.type === UpdateType.written ? reply.isWritten : undefined;
   }
 
@@ -148,27 +153,28 @@ export class Coordinator {
 
   /** Releases a lock without writing. */
   release({ owner, id, space, key }: Pick<Lock, 'owner' | 'id' | 'space' | 'key'>): void {
-    if (this.#activeIds.delete(id)) this.#send(owner, { type: UpdateType.write, id, space, key, record: undefined });
+    if (this.#activeLockIds.delete(id))
+      this.#send(owner, { type: UpdateType.write, id, space, key, record: undefined });
   }
 
   /**
    * Changes a counter at its coordinator, so that no two callers get the same total. If the coordinator does not reply
    * in time, this node changes its own copy. Returns undefined if the value is not a number.
    */
-  async count(name: string, key: string, change: Count): Promise<Counted | undefined> {
+  async count(spaceName: string, key: string, change: Count): Promise<Counted | undefined> {
     const { replica, peerId } = this.#host;
-    const space = replica.store.space(name);
+    const space = replica.store.space(spaceName);
     // A total only grows until it expires, so a request above the limit can be rejected without asking the coordinator.
     const current = peekCount(replica, space, key, change, this.#host.options.clock.monotonicMs());
     if (current === undefined || !current.isCounted) return current;
-    const owner = this.ownerOf(name, key);
+    const owner = this.ownerOf(spaceName, key);
     if (owner !== peerId && !this.#options.watch.isSilent(owner)) {
-      const message = { type: UpdateType.count, id: this.#nextId++, space: name, key, ...change } as const;
+      const message = { type: UpdateType.count, id: this.#nextId++, space: spaceName, key, ...change } as const;
       const reply = await this.#request(owner, message, UpdateType.counted, incrementTimeoutMs);
       // A `leftMs` of 0 means that the value is not a number. See `#onCount`.
       if (reply?.type === UpdateType.counted) return reply.leftMs > 0 ? reply : undefined;
     }
-    return this.#incrementLocally(name, key, change);
+    return this.#incrementLocally(spaceName, key, change);
   }
 
   /**
@@ -199,7 +205,7 @@ export class Coordinator {
         return;
       case UpdateType.locked: {
         const { id, space, key } = message;
-        if (this.#activeIds.has(id)) this.#requests.settle(id, message);
+        if (this.#activeLockIds.has(id)) this.#requests.settle(id, message);
         // The caller has given up, and its release message was lost. Release the lock again.
         else this.#send(from, { type: UpdateType.write, id, space, key, record: undefined });
         return;
@@ -218,6 +224,7 @@ export class Coordinator {
     this.#locks.close();
   }
 
+  /** Sends a request to the coordinator `owner`. Resolves with undefined if it leaves or does not reply in time. */
   #request(
     owner: string,
     message: UpdateMessage,
@@ -232,7 +239,7 @@ export class Coordinator {
       // A coordinator rejects a request by replying with `written`.
       accepts: ({ type }) => type === replyType || type === UpdateType.written,
       limitMs: timeoutMs,
-      repeatMs: isCount ? timeoutMs / 4 : resendIntervalMs,
+      repeatMs: isCount ? timeoutMs / incrementTimerSteps : resendIntervalMs,
       // Never resend an increment, which would be counted twice. Watch for an unresponsive coordinator, so that later
       // increments can skip it.
       ...(isCount ? { isRepeated: false, silenceMs: timeoutMs } : {}),
@@ -258,13 +265,13 @@ export class Coordinator {
   }
 
   /** Tells a node that it has the lock, and sends the current value unless the node already holds it. */
-  async #grant({ peer, id, space: name, key, known: knownStamp }: UpdateClaim): Promise<void> {
+  async #grant({ peer, id, space: spaceName, key, known: knownStamp }: UpdateClaim): Promise<void> {
     const { store, replicator } = this.#host.replica;
-    const space = store.space(name);
+    const space = store.space(spaceName);
     // If the value was evicted, the lock holder will read it from the second tier, so finish any pending write first.
     const { tier } = this.#options;
-    if (tier !== undefined && store.entries.findFresh(space, key) < 0) await tier.written(name, key);
-    if (!this.#locks.isHeldBy(name, key, peer, id)) return;
+    if (tier !== undefined && store.entries.findFresh(space, key) < 0) await tier.written(spaceName, key);
+    if (!this.#locks.isHeldBy(spaceName, key, peer, id)) return;
     replicator.observe(knownStamp);
     if (!this.#activeUpdates.has(idOf(peer, id)))
       this.#activeUpdates.set(idOf(peer, id), this.#host.replica.beginFill(space, key));
@@ -272,26 +279,26 @@ export class Coordinator {
     const current = replicator.isSyncing ? undefined : store.recordOf(space, key);
     const peerHasValue = current?.stamp === knownStamp && !isCounter(current.tags);
     // Consider deletions but not evictions, because the requester may still hold a valid value that was evicted here.
-    const deletedAt = Math.max(space.tombstones.get(key)?.stamp ?? 0, space.cleared?.stamp ?? 0);
-    const floor = current === undefined ? deletedAt : 0;
+    const deletionStamp = Math.max(space.tombstones.get(key)?.stamp ?? 0, space.cleared?.stamp ?? 0);
+    const floor = current === undefined ? deletionStamp : 0;
     const record = peerHasValue || peer === this.#host.peerId ? undefined : current;
-    this.#send(peer, { type: UpdateType.locked, id, space: name, key, stamp: replicator.stamp(), floor, record });
+    this.#send(peer, { type: UpdateType.locked, id, space: spaceName, key, stamp: replicator.stamp(), floor, record });
   }
 
   /** Applies the holder's write and releases its lock. A message without a record only releases the lock. */
   #onWrite(from: string, { id, space, key, record }: Extract<UpdateMessage, { type: typeof UpdateType.write }>): void {
-    const name = idOf(from, id);
+    const claimId = idOf(from, id);
     if (record !== undefined && this.#locks.isHeldBy(space, key, from, id) && this.#isCoordinatorOf(record)) {
       // Assure peers that the record is current, although it is stamped with the time at which the lock was granted.
-      this.#activeUpdates.get(name)?.vouch();
+      this.#activeUpdates.get(claimId)?.vouch();
       this.#host.replica.issue(record);
       // Send the record before granting the next lock, because the next holder needs it.
       this.#host.flush();
-      this.#recentWriteIds.add(name);
+      this.#recentWriteIds.add(claimId);
       this.#recentWriteIds.trim(maxRecentWrites);
     }
     if (record !== undefined)
-      this.#send(from, { type: UpdateType.written, id, isWritten: this.#recentWriteIds.has(name) });
+      this.#send(from, { type: UpdateType.written, id, isWritten: this.#recentWriteIds.has(claimId) });
     this.#locks.release(space, key, from, id);
     this.#host.changed();
   }
@@ -303,14 +310,14 @@ export class Coordinator {
   }
 
   /** Increments a counter locally. If it is not in memory, checks the second tier first. */
-  async #incrementLocally(name: string, key: string, change: Count): Promise<Counted | undefined> {
+  async #incrementLocally(spaceName: string, key: string, change: Count): Promise<Counted | undefined> {
     const { tier, loader } = this.#options;
     const { replica } = this.#host;
     const { clock } = this.#host.options;
     const { store } = replica;
-    if (tier !== undefined && store.entries.findFresh(store.space(name), key) < 0)
-      await withTimeout(clock, incrementTimeoutMs / 2, loader.recover(store.space(name), key));
-    const result = incrementWithinLimit(replica, store.space(name), key, change, clock.monotonicMs());
+    if (tier !== undefined && store.entries.findFresh(store.space(spaceName), key) < 0)
+      await withTimeout(clock, recoverTimeoutMs, loader.recover(store.space(spaceName), key));
+    const result = incrementWithinLimit(replica, store.space(spaceName), key, change, clock.monotonicMs());
     this.#host.changed();
     return result;
   }

@@ -4,6 +4,7 @@ import type { Replica } from '../replica/replica.js';
 
 /** A counter increment that is subject to a limit. */
 export interface Count {
+  /** The amount to add, which may be negative. */
   readonly by: number;
   /** Time to live of a new counter. */
   readonly ttlMs: number;
@@ -16,6 +17,7 @@ export interface Counted {
   readonly total: number;
   /** The counter's remaining TTL, in milliseconds. */
   readonly leftMs: number;
+  /** Whether the increment was accepted. */
   readonly isCounted: boolean;
 }
 
@@ -47,8 +49,9 @@ export function peekCount(
   const counterState = store.counters.read(space, key);
   if (counterState === undefined) return undefined;
   const slot = store.entries.findFresh(space, key);
+  const exists = slot >= 0;
   const total = totalOf(counterState.counter);
   // An expired counter cannot be decremented.
-  const isCounted = by < 0 ? slot >= 0 : total + by <= max;
-  return { total, leftMs: slot < 0 ? ttlMs : store.entries.deadlineAt(slot) - nowMs, isCounted };
+  const isCounted = by < 0 ? exists : total + by <= max;
+  return { total, leftMs: exists ? store.entries.deadlineAt(slot) - nowMs : ttlMs, isCounted };
 }

@@ -46,7 +46,10 @@ export type UpdateMessage =
       /** The new value, or a deletion. Undefined to release the lock without a change. */
       readonly record: Change | undefined;
     })
-  /** The reply to `write`. `isWritten` is false if the writer had lost the lock, in which case nothing was written. */
+  /**
+   * The reply to `write`. `isWritten` is false if the writer had lost the lock, in which case nothing was written. A
+   * coordinator also rejects `lock` and `count` requests with this message.
+   */
   | { readonly type: typeof UpdateType.written; readonly id: number; readonly isWritten: boolean }
   | (KeyedMessage & Count & { readonly type: typeof UpdateType.count })
   | {
@@ -58,13 +61,13 @@ export type UpdateMessage =
       readonly isCounted: boolean;
     };
 
-const key = { id: varint, space: text, key: text };
+const keyedFields = { id: varint, space: text, key: text };
 const formats: Formats<UpdateMessage> = {
-  [UpdateType.lock]: { ...key, known: stamp, leaseMs: duration },
-  [UpdateType.locked]: { ...key, stamp, floor: stamp, record },
-  [UpdateType.write]: { ...key, record },
+  [UpdateType.lock]: { ...keyedFields, known: stamp, leaseMs: duration },
+  [UpdateType.locked]: { ...keyedFields, stamp, floor: stamp, record },
+  [UpdateType.write]: { ...keyedFields, record },
   [UpdateType.written]: { id: varint, isWritten: flag },
-  [UpdateType.count]: { ...key, by: decimal, ttlMs: duration, max: varint },
+  [UpdateType.count]: { ...keyedFields, by: decimal, ttlMs: duration, max: varint },
   [UpdateType.counted]: { id: varint, total: decimal, leftMs: duration, isCounted: flag },
 };
 

@@ -45,8 +45,8 @@ export function lostClassName(value: object, type: keyof typeof builtInChainLeng
   const classes = classesOf(value, builtInChainLengths[type]);
   if (classes.length === 0) return undefined;
   const { name = '' } = (value.constructor as { name?: string } | undefined) ?? {};
-  const isStrict = type === 'other' || type === 'view';
-  if (!isStrict && (name === rowClass || !classes.some(hasMembers))) return undefined;
+  const rejectsAnySubclass = type === 'other' || type === 'view';
+  if (!rejectsAnySubclass && (name === rowClass || !classes.some(hasMembers))) return undefined;
   return name === '' ? 'a class' : name;
 }
 

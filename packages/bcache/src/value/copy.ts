@@ -47,19 +47,19 @@ export function createCopier(mode: CopyMode, codec?: Codec): Copier {
 function plainCopier(mode: CopyMode): Omit<Copier, 'measure'> {
   // In `freeze` mode, objects with mutable parts stay unfrozen, which tells `cloneValue` what it must copy.
   const freeze = mode === 'freeze' ? 'immutable' : mode === 'share';
-  const withReferences = new WeakSet<object>();
+  const valuesWithReferences = new WeakSet<object>();
   const rejectsClasses = mode !== 'none';
   const decode = (bytes: Uint8Array): Stored => {
     const { value, hasMutable, hasReferences } = decodeValue(bytes, freeze);
     const cloneOnGet = mode === 'clone' ? isObject(value) : mode === 'freeze' && hasMutable;
-    if (cloneOnGet && hasReferences) withReferences.add(value as object);
+    if (cloneOnGet && hasReferences) valuesWithReferences.add(value as object);
     return { value, cloneOnGet };
   };
   return {
     encode: (value) => encodeValue(value, rejectsClasses),
     decode,
     store: (value, bytes) => (mode === 'none' || !isObject(value) ? storePlain(value) : decode(bytes)),
-    clone: (value) => cloneValue(value, mode === 'freeze', withReferences.has(value as object)),
+    clone: (value) => cloneValue(value, mode === 'freeze', valuesWithReferences.has(value as object)),
     draft: (value) => (mode === 'none' || !isObject(value) ? value : decodeValue(encodeValue(value)).value),
   };
 }
