@@ -34,8 +34,9 @@ export class ClientStore {
   readonly #client: Client;
   readonly #prefix: string;
   #namespace: string | undefined;
+  /** Every namespace that was ever assigned, which reveals whether several Keyv instances share this store. */
   readonly #namespaces = new Set<string | undefined>();
-  #keyvInstances = 0;
+  #keyvInstanceCount = 0;
   /** Whether keys arrive without their namespace, as with `useKeyPrefix: false`. */
   #addsNamespace = false;
 
@@ -58,7 +59,7 @@ export class ClientStore {
 
   /** Called once by each Keyv instance. The store emits no events; failures reject the affected call instead. */
   on(_event: string, _listener: (...args: never[]) => void): this {
-    this.#keyvInstances++;
+    this.#keyvInstanceCount++;
     return this;
   }
 
@@ -109,23 +110,23 @@ export class ClientStore {
   /** Iterates over the key-value pairs in a namespace. */
   async *iterator(namespace: string | undefined = this.#namespace): AsyncGenerator<[key: string, value: string], void> {
     const scanPrefix = this.#requireScanPrefix('iterator', namespace);
-    const start = (this.#addsNamespace ? scanPrefix : this.#prefix).length;
+    const addedPrefixLength = (this.#addsNamespace ? scanPrefix : this.#prefix).length;
     for await (const keys of this.#pages(scanPrefix))
       for (const [at, value] of (await this.#read(keys)).entries())
-        if (value !== undefined) yield [keys[at]!.slice(start), value];
+        if (value !== undefined) yield [keys[at]!.slice(addedPrefixLength), value];
   }
 
   /** Whether several instances of Keyv 5 have overwritten each other's namespace. */
   get #isShared(): boolean {
-    return this.#keyvInstances > 1 && this.#namespaces.size > 1;
+    return this.#keyvInstanceCount > 1 && this.#namespaces.size > 1;
   }
 
-  /** Returns the prefix of a namespace's keys. Throws if it would be empty. `call` names the method for the error. */
-  #requireScanPrefix(call: string, namespace: string | undefined): string {
+  /** Returns the prefix of a namespace's keys. Throws if it would be empty. `methodName` appears in the error. */
+  #requireScanPrefix(methodName: string, namespace: string | undefined): string {
     if (namespace) return `${this.#prefix}${namespace}:`;
     if (this.#prefix !== '') return this.#prefix;
     throw new ArgumentError(
-      `${call} would include all keys in the cluster; give Keyv a namespace, or use new ClientStore(client, { prefix: 'cache:' })`,
+      `${methodName} would include all keys in the cluster; give Keyv a namespace, or use new ClientStore(client, { prefix: 'cache:' })`,
     );
   }
 
@@ -136,11 +137,14 @@ export class ClientStore {
     return `${this.#prefix}${this.#namespace}:${key}`;
   }
 
+  /** Yields the stored keys in pages. Skips keys that are not UTF-8, which this store cannot have written. */
   async *#pages(scanPrefix: string): AsyncGenerator<string[]> {
     const keys: string[] = [];
     for await (const { key } of this.#client.scan(scanPrefix)) {
       const text = tryFromUtf8(key);
-      if (text !== undefined && keys.push(text) === keysPerPage) yield keys.splice(0);
+      if (text === undefined) continue;
+      keys.push(text);
+      if (keys.length === keysPerPage) yield keys.splice(0);
     }
     yield keys;
   }

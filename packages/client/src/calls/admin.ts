@@ -76,11 +76,9 @@ export class Admin {
     options: TracedOptions,
   ): Promise<NodeStatus & { readonly version: string }> {
     const request = v1StatusRequest();
+    const limit = this.#caller.limit(options, /* needsLeader */ false);
     if (address !== undefined)
-      return fromGrpcStatus(
-        await this.#callServer(address, adminService.status, request, 'read', this.#caller.limit(options, false)),
-      );
-    const limit = this.#caller.limit(options, false);
+      return fromGrpcStatus(await this.#callServer(address, adminService.status, request, 'read', limit));
     const response = await this.#caller.call(adminService.status, request, 'any', 'read', limit);
     assert(response !== sessionExpired, 'a read must not use a session');
     return fromGrpcStatus(response);
@@ -91,7 +89,7 @@ export class Admin {
     checkCall('admin.transferLeadership', options);
     if (to !== undefined) checkText('to', to, 'the name of a voter');
     const response = await this.#calls.run('admin.transferLeadership', options, async (call) => {
-      const limit = this.#caller.limit(call, true);
+      const limit = this.#caller.limit(call, /* needsLeader */ true);
       // Verify the connection with a read first. Otherwise, a wrong address would be reported as a transfer with an
       // unknown outcome.
       if (!this.#caller.hasReachedServer) await this.#caller.servers(call);
@@ -119,7 +117,7 @@ export class Admin {
   }
 
   async #leave(name: string, options: TracedOptions): Promise<void> {
-    const limit = this.#caller.limit(options, true);
+    const limit = this.#caller.limit(options, /* needsLeader */ true);
     const isTarget = (server: ServerInfo): boolean => server.id === name;
     // Any server may respond first. If it has just joined, it may not know all members yet, but the leader does.
     let servers = await this.#caller.servers(options);
@@ -158,7 +156,7 @@ export class Admin {
     const link =
       address === undefined
         ? await this.#caller.reach({ signal })
-        : await this.#caller.linkTo(address, this.#caller.limit({ signal }, false));
+        : await this.#caller.linkTo(address, this.#caller.limit({ signal }, /* needsLeader */ false));
     let onMoment = options.onMoment;
     try {
       for await (const chunk of link.download(adminService.snapshotSave, v1SnapshotSaveRequest(level), signal)) {
@@ -185,12 +183,16 @@ export class Admin {
   }
 
   async #restore(file: AsyncIterable<Uint8Array>, replace: boolean, options: TracedOptions): Promise<RestoreResult> {
-    const limit = this.#caller.limit({ ...options, timeoutMs: options.timeoutMs ?? defaultRestoreTimeoutMs }, true);
+    const limit = this.#caller.limit(
+      { ...options, timeoutMs: options.timeoutMs ?? defaultRestoreTimeoutMs },
+      /* needsLeader */ true,
+    );
+    // Finding a server uses the client's default timeout instead of the long timeout of the restore.
     const link = await this.#caller.reach({ ...options, timeoutMs: undefined });
-    let isComplete = false;
+    let isFileSent = false;
     const requests = async function* (): ReturnType<typeof toRequests> {
       yield* toRequests(file, replace);
-      isComplete = true;
+      isFileSent = true;
     };
     try {
       const response = await link.upload(adminService.snapshotRestore, requests(), limit);
@@ -204,11 +206,12 @@ export class Admin {
       if (!(error instanceof AttemptError)) throw error;
       const { kind, error: cause } = error.failure;
       // The server writes nothing until it has received the whole file.
-      if (isComplete && isOutcomeUncertain(error.failure))
+      if (isFileSent && isOutcomeUncertain(error.failure))
         throw new ClientError('unknown-outcome', `${cause.message}; part of the snapshot may have been restored`, {
           cause,
         });
-      const reportedError = finalError(error.failure, 'prepare', false, link.address);
+      // The outcome is certain, so report the failure like that of a step before a write.
+      const reportedError = finalError(error.failure, 'prepare', /* mayBeApplied */ false, link.address);
       if (kind !== 'unknown') throw reportedError;
       throw new ClientError(reportedError.code, `${cause.message}; nothing was restored`, {
         cause,

@@ -6,9 +6,14 @@ import { cancellationError } from '../connection/link.js';
 /** Tracks the application's running calls. Creates a span for each call, and lets `close` wait for them. */
 export class RunningCalls {
   readonly #streams = new Set<AbortController>();
+  /** The number of running calls, excluding streams. */
   #count = 0;
-  /** Set when the client begins to close. */
+  /** Resolves `drain`. Undefined until the client begins to close. */
   #onIdle: (() => void) | undefined;
+
+  get #isClosing(): boolean {
+    return this.#onIdle !== undefined;
+  }
 
   /** Starts `call` synchronously, so that calls are queued in the order they are made. Throws after `drain`. */
   run<Result>(
@@ -17,7 +22,7 @@ export class RunningCalls {
     call: (options: TracedOptions) => Promise<Result>,
     batchSize?: number,
   ): Promise<Result> {
-    if (this.#onIdle) throw cancellationError(undefined);
+    if (this.#isClosing) throw cancellationError(undefined);
     const span = startSpan(operation, batchSize);
     const result = span ? traced(span, () => call({ ...options, span })) : call(options);
     this.#count++;
@@ -35,7 +40,7 @@ export class RunningCalls {
     options: CallOptions,
     open: (options: TracedOptions) => AsyncIterable<Item>,
   ): AsyncGenerator<Item, void, undefined> {
-    if (this.#onIdle) throw cancellationError(undefined);
+    if (this.#isClosing) throw cancellationError(undefined);
     const { signal } = options;
     const span = operation === undefined ? undefined : startSpan(operation);
     const controller = new AbortController();
@@ -50,11 +55,11 @@ export class RunningCalls {
       for await (const item of open({ ...options, signal: controller.signal, span })) {
         this.#streams.delete(controller);
         yield item;
-        if (this.#onIdle) throw cancellationError(undefined);
+        if (this.#isClosing) throw cancellationError(undefined);
         this.#streams.add(controller);
       }
     } catch (cause) {
-      const error = this.#onIdle ? cancellationError(signal) : cause;
+      const error = this.#isClosing ? cancellationError(signal) : cause;
       span?.fail(error);
       throw error;
     } finally {

@@ -23,10 +23,12 @@ export async function* scanPages(
   level: ReadLevel | undefined,
   options: TracedOptions,
 ): AsyncGenerator<readonly ScannedKey[], void, undefined> {
+  const needsLeader = level !== 'local';
   let link: Link | undefined;
+  // An empty cursor starts a scan, and in a response it marks the last page.
   let cursor = '';
   do {
-    const limit = caller.limit(options, level !== 'local');
+    const limit = caller.limit(options, needsLeader);
     for (;;) {
       const leftMs = Math.max(1, limit.deadlineMs - performance.now());
       link ??= await caller.reach({ ...options, timeoutMs: leftMs });
@@ -43,7 +45,7 @@ export async function* scanPages(
         const isCursorRejected = failure.error.code === 'bad-argument' && cursor !== '';
         const shouldStop = options.signal?.aborted || caller.isClosed || limit.deadlineMs - performance.now() < 1;
         if (shouldStop || (failure.kind === 'final' && !isCursorRejected))
-          throw finalError(failure, 'read', false, link.address);
+          throw finalError(failure, 'read', /* mayBeApplied */ false, link.address);
         link = undefined;
         cursor = '';
         await caller.pause(limit);

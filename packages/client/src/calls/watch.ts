@@ -78,6 +78,7 @@ export function watch(
   return calls.stream(undefined, { signal }, (call) => changes(caller, filter, position ?? '', call.signal, onStart));
 }
 
+/** Flattens the updates into single changes. An empty `startPosition` starts at the present. */
 async function* changes(
   caller: Servers,
   filter: WatchFilter,
@@ -125,18 +126,20 @@ export async function* watchUpdates(
       }
     } catch (error) {
       const isStopped = signal?.aborted || caller.isClosed;
+      // A `ClientError` comes from the search for a server, and an `AttemptError` from its stream.
       if (error instanceof ClientError) {
         if (isStopped || !hasStarted || !transientCodes.has(error.code)) throw error;
-      } else if (!(error instanceof AttemptError)) throw error;
-      else {
+      } else {
+        if (!(error instanceof AttemptError)) throw error;
         const { failure } = error;
         const { code } = failure.error;
         // The position belongs to an earlier cluster, and a new cluster now uses these addresses.
         const isFromEarlierCluster = hasStarted && code === 'bad-argument';
-        const isUpgrading = code === 'unsupported' && ++unsupportedCount < maxUnsupported;
+        if (code === 'unsupported') unsupportedCount++;
+        const isUpgrading = code === 'unsupported' && unsupportedCount < maxUnsupported;
         const isTransient = hasStarted && transientCodes.has(code);
         if (isStopped || (failure.kind === 'final' && !isFromEarlierCluster && !isUpgrading && !isTransient))
-          throw finalError(failure, 'read', false, link!.address);
+          throw finalError(failure, 'read', /* mayBeApplied */ false, link!.address);
         if (isFromEarlierCluster) {
           position = '';
           isNewCluster = true;
@@ -144,7 +147,7 @@ export async function* watchUpdates(
         }
       }
     }
-    await caller.pause(caller.limit({ signal }, false), backoffMs * (0.5 + Math.random()));
+    await caller.pause(caller.limit({ signal }, /* needsLeader */ false), backoffMs * (0.5 + Math.random()));
     backoffMs = Math.min(maxBackoffMs, backoffMs * 2);
   }
 }

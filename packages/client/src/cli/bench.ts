@@ -3,6 +3,8 @@ import type { ReadLevel } from '@dcache/protocol';
 import type { Client } from '../client.js';
 import { ClientError } from '../errors/errors.js';
 
+const ttlPerMillionKeysMs = 600_000;
+
 export interface BenchOptions {
   readonly durationMs: number;
   /** Number of concurrent operations. */
@@ -48,9 +50,9 @@ export async function bench(
   onProgress: (share: number, text: string) => void,
 ): Promise<BenchResult> {
   const { durationMs, clients, keys, readPercent, level, signal } = options;
-  const value = new Uint8Array(options.valueBytes).fill(0x78);
+  const value = new Uint8Array(options.valueBytes).fill('x'.charCodeAt(0));
   // Long enough for all keys to exist at the same time, even if writing them is slow.
-  const ttlMs = durationMs + 600_000 * Math.ceil(keys / 1_000_000);
+  const ttlMs = durationMs + ttlPerMillionKeysMs * Math.ceil(keys / 1_000_000);
   const set = (key: number) => client.set(`dcache-bench-${key}`, value, { ttlMs, signal });
   let keysWritten = 0;
   await runConcurrently(clients, async () => {
@@ -78,7 +80,7 @@ export async function bench(
       try {
         if (!isRead) await set(key);
         else if ((await client.get(`dcache-bench-${key}`, { level, signal })) === undefined) misses++;
-        record(isRead ? reads : writes, performance.now() - nowMs);
+        recordLatency(isRead ? reads : writes, performance.now() - nowMs);
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         if (signal?.aborted) return;
@@ -123,7 +125,8 @@ function summarize(histogram: RecordableHistogram, seconds: number): BenchStats 
   };
 }
 
-function record(histogram: RecordableHistogram, ms: number): void {
+/** Records a latency in microseconds. The histogram accepts only positive integers. */
+function recordLatency(histogram: RecordableHistogram, ms: number): void {
   histogram.record(Math.max(1, Math.round(ms * 1_000)));
 }
 

@@ -35,43 +35,44 @@ export function findClusterFault(
   // Prefer the most up-to-date leader, because an isolated leader may not know that it has been replaced.
   const [leader] = responses.filter(({ role }) => role === 'leader').sort((a, b) => b.appliedIndex - a.appliedIndex);
   if (!leader?.faultTolerance || partialAssessmentVersions.test(leader.version ?? ''))
-    return checkQuorum(servers, responses) ?? checkDiskSpace(servers, responses) ?? outageOf(leader ?? {});
+    return findQuorumFault(servers, responses) ?? findDiskFault(servers, responses) ?? outageOf(leader ?? {});
   const outage = outageOf(leader);
-  return outage?.code === 'unavailable' ? (checkQuorum(servers, responses) ?? outage) : outage;
+  // If the quorum is lost, prefer that explanation, which is more specific.
+  return outage?.code === 'unavailable' ? (findQuorumFault(servers, responses) ?? outage) : outage;
 }
 
 /** Explains a missing leader or quorum. Returns undefined if a leader and a majority of the voters respond. */
-function checkQuorum(
+function findQuorumFault(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
   responses: readonly StatusReply[],
 ): ClusterFault | undefined {
   const voters = servers.filter((server) => server.voteStatus === 'Voter').map((server) => server.id);
-  if (voters.length === 0) return noMembers(responses);
+  if (voters.length === 0) return noMembersFault(responses);
   const restartedNodes = findRestarted(responses);
   const responsesById = new Map(responses.map((view) => [view.id, view] as const));
   const respondingVoters = voters.filter((id) => responsesById.has(id) && !restartedNodes.has(id));
   const lostVoters = voters.filter((id) => restartedNodes.has(id));
   // Waiting does not help: a node without its data never votes again under its old id. (Raft §5.2)
   if (lostVoters.length * 2 >= voters.length)
-    return noLeader(
+    return noLeaderFault(
       `${describeRestarted(lostVoters, restartedNodes)}; the remaining nodes are not a majority of the ${voters.length} voters, so no leader can be elected until the lost voters restart with their original data (docs/operations.md, Lost quorum)`,
     );
   if (respondingVoters.length * 2 <= voters.length) {
     const restartNote = lostVoters.length === 0 ? '' : `; ${describeRestarted(lostVoters, restartedNodes)}`;
-    return noLeader(
+    return noLeaderFault(
       `only ${respondingVoters.length} of ${voters.length} voters responded, which is not a majority; the cluster cannot accept writes${restartNote}`,
     );
   }
   // Require a response from the leader itself, because a follower may still report a leader that is down.
   if (!voters.some((id) => writableRoles.has(responsesById.get(id)?.role ?? '')))
-    return noLeader(
+    return noLeaderFault(
       `${respondingVoters.length} of ${voters.length} voters responded, but there is no leader; the cluster cannot accept writes until one is elected`,
     );
   return undefined;
 }
 
 /** Reports that too many disks are full. Returns undefined if a majority of the voters have free space. */
-function checkDiskSpace(
+function findDiskFault(
   servers: readonly Pick<ServerInfo, 'id' | 'voteStatus'>[],
   responses: readonly StatusReply[],
 ): ClusterFault | undefined {
@@ -85,6 +86,7 @@ function checkDiskSpace(
   return { code: 'disk-full', reason: undefined, message };
 }
 
+/** Returns the fault in a node's `faultTolerance` report, if there is one. */
 function outageOf({ faultTolerance }: Pick<NodeStatus, 'faultTolerance'>): ClusterFault | undefined {
   const { outage, isOutOfSpace } = faultTolerance ?? {};
   if (outage === undefined) return undefined;
@@ -97,7 +99,7 @@ function outageOf({ faultTolerance }: Pick<NodeStatus, 'faultTolerance'>): Clust
  */
 export function faultSeenBy(view: Pick<NodeStatus, 'id' | 'leader' | 'faultTolerance'>): ClusterFault | undefined {
   if (view.leader !== undefined) return outageOf(view);
-  return noLeader(
+  return noLeaderFault(
     `${view.id} has no known leader and cannot accept writes; a majority of the voters must be running and able to reach each other`,
   );
 }
@@ -134,10 +136,10 @@ function describeRestarted(names: readonly string[], restartedNodes: ReadonlyMap
 }
 
 /** Explains an empty member list, which a server reports until it has joined a cluster. */
-function noMembers(responses: readonly StatusReply[]): ClusterFault {
-  if (responses.length === 0) return noLeader("no server reported the cluster's members");
+function noMembersFault(responses: readonly StatusReply[]): ClusterFault {
+  if (responses.length === 0) return noLeaderFault("no server reported the cluster's members");
   const isSingle = responses.length === 1;
-  return noLeader(
+  return noLeaderFault(
     `${formatList(responses.map((view) => view.id))} ${isSingle ? 'has' : 'have'} not joined a cluster yet. If a node is still joining, its log shows what it is waiting for (docs/troubleshooting.md). To inspect a cluster, point --addr at one of its members. If all nodes were restarted without their data, the cluster is lost (docs/operations.md, Lost quorum)`,
   );
 }
@@ -147,6 +149,6 @@ function formatList(names: readonly string[]): string {
   return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
 }
 
-function noLeader(message: string): ClusterFault {
+function noLeaderFault(message: string): ClusterFault {
   return { code: 'unavailable', reason: 'no-leader', message };
 }

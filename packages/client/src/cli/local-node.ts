@@ -15,6 +15,9 @@ import { parseSourceUrl } from '../redis/source-url.js';
 import { effectOf } from './effects.js';
 import { assessOwnership, isSameDirectory, type ShellSettings } from './node-evidence.js';
 
+/** Timeout for checking whether a server is listening at the default address. */
+const connectTimeoutMs = 1_000;
+
 /** The connection that a command will use, with details of the embedded node if one was selected. */
 export interface Destination extends Connection {
   /** Describes the embedded node in messages to the user. */
@@ -67,7 +70,8 @@ async function resolveDestination(
   // Scripts rely on the default address, so a server there has priority.
   if (candidates.length > 0 && purpose === 'clients' && (await isListening(connection.addresses[0]!))) {
     const shell = readShellSettings(connection);
-    if (isBulk && (shell.dataDir || shell.backup) && !ownershipErrorOf(candidates[0]!, connection))
+    const isAmbiguous = isBulk && (shell.dataDir || shell.backup) && !ownershipErrorOf(candidates[0]!, connection);
+    if (isAmbiguous)
       throw new ClientError(
         'bad-argument',
         `a server is listening at the default address, but the environment variables refer to an embedded node; choose --addr ${connection.addresses[0]} or --addr ${candidates[0]!.address}`,
@@ -81,11 +85,12 @@ async function resolveDestination(
       'unavailable',
       `the node for ${node.dataDir} runs in another container; run ui in that container`,
     );
+  // `questions` is the node's local control endpoint. This request enables the web UI and returns its address.
   if (node && purpose === 'ui') return connectionTo(await askAt(node.questions, 'ui'));
   if (node)
     return {
       ...connectionTo(node.address),
-      description: describe(node),
+      description: describeNode(node),
       ownershipError: dataDir === undefined ? ownershipErrorOf(node, connection) : undefined,
     };
   if (purpose === 'ui')
@@ -108,9 +113,9 @@ export async function findLocalBackup(connection: Connection, action: Action): P
   const { backup } = readShellSettings(connection);
   if (backup) return backup;
   const node = chooseNode(await matchingNodes(connection));
-  const isDoubtful =
+  const mayWriteToOtherApplication =
     node && connection.isDefaultAddress && effectOf(action) !== 'read' && ownershipErrorOf(node, connection);
-  if (node?.backup && !isDoubtful) return node.backup;
+  if (node?.backup && !mayWriteToOtherApplication) return node.backup;
   throw new ArgumentError('the backup location is missing; pass its URL as an argument, or set DCACHE_BACKUP');
 }
 
@@ -124,12 +129,12 @@ function ownershipErrorOf(node: LocalNodeEntry, connection: Connection): ClientE
   if (assessOwnership(node, readShellSettings(connection)) === 'proven') return undefined;
   return new ClientError(
     'bad-argument',
-    `the discovered embedded node (${describe(node)}) may belong to another application, so nothing was changed; ` +
+    `the discovered embedded node (${describeNode(node)}) may belong to another application, so nothing was changed; ` +
       `if it is the right one, pass ${node.dataDir ? `--data-dir ${node.dataDir}` : `--addr ${node.address}`}`,
   );
 }
 
-function describe({ pid, cwd, dataDir, backup }: LocalNodeEntry): string {
+function describeNode({ pid, cwd, dataDir, backup }: LocalNodeEntry): string {
   const facts = [
     cwd && `process ${pid} in ${cwd}`,
     dataDir && `data in ${dataDir}`,
@@ -158,8 +163,9 @@ type RunningNode = LocalNodeEntry & { readonly status: NodeStatus };
 async function matchingNodes(connection: Connection): Promise<RunningNode[]> {
   const shell = readShellSettings(connection);
   const { secret, dataDir, backup } = shell;
+  const hasSameDataDir = (node: LocalNodeEntry): boolean => isSameDirectory(node.dataDir, dataDir);
   const criteria: ((node: LocalNodeEntry) => boolean)[] = [
-    (node) => isSameDirectory(node.dataDir, dataDir),
+    hasSameDataDir,
     (node) => provesSecret(node, secret),
     (node) => !!backup && node.backup === backup,
     (node) => isSameDirectory(node.cwd, '.'),
@@ -175,7 +181,7 @@ async function matchingNodes(connection: Connection): Promise<RunningNode[]> {
   let nodes = queriedNodes.filter((node): node is RunningNode => node.status !== undefined);
   if (connection.isDefaultAddress) {
     // A node in another container is not in the registry.
-    if (dataDir && !nodes.some(criteria[0]!)) nodes = nodes.concat(await findNodeIn(dataDir).catch(() => []));
+    if (dataDir && !nodes.some(hasSameDataDir)) nodes = nodes.concat(await findNodeIn(dataDir).catch(() => []));
     const [first] = nodes;
     nodes = nodes.filter((node) => assessOwnership(node, shell) !== 'other');
     if (first && nodes.length === 0 && !connection.isJson)
@@ -183,6 +189,7 @@ async function matchingNodes(connection: Connection): Promise<RunningNode[]> {
         `ignoring the embedded node at --addr ${first.address}, which has a different ${dataDir ? 'data directory' : 'backup location'}`,
       );
   }
+  // Narrow the nodes by each criterion in turn, skipping any that none of them meets.
   for (const matches of criteria) if (nodes.some(matches)) nodes = nodes.filter(matches);
   return nodes;
 }
@@ -246,7 +253,10 @@ function queryStatus({ questions }: Owner): Promise<NodeStatus | undefined> {
 
 function isListening(address: string): Promise<boolean> {
   const socket = connect(splitAddress(address));
-  return once(socket, 'connect', { signal: AbortSignal.timeout(1_000) })
-    .then(Boolean, () => false)
+  return once(socket, 'connect', { signal: AbortSignal.timeout(connectTimeoutMs) })
+    .then(
+      () => true,
+      () => false,
+    )
     .finally(() => socket.on('error', () => {}).destroy());
 }

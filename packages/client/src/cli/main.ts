@@ -55,14 +55,14 @@ export async function main(args: readonly string[]): Promise<number> {
     speaksRedis = database !== 0 || ['redis', 'import', 'export'].includes(action.kind);
     if (action.kind === 'redis' || database !== 0)
       return await runRedis(action, database, clusterSettings(connection, signal), connection.ownershipError);
-    // An interrupt is the normal way to finish `--follow`.
+    // These commands keep their own exit code after an interrupt, which is the normal way to finish `--follow`.
     if (action.kind === 'import' || action.kind === 'export') {
       const side = action.kind === 'import' ? 'source' : 'target';
       const urlTls = action.url?.isTls ? readTls(action.urlTls, side) : undefined;
       if (urlTls) withFlagNames(action.urlTls, side, () => checkTls(urlTls));
       return await runCopy(action, { ...clusterSettings(connection, signal), urlTls });
     }
-    await using client = connect(connection);
+    await using client = createClient(connection);
     const code = await run(client, action, {
       addresses: connection.addresses,
       isJson: connection.isJson,
@@ -106,9 +106,9 @@ async function checkEncoding(args: readonly string[]): Promise<void> {
   );
 }
 
-function connect(connection: Connection): Client {
+function createClient(connection: Connection): Client {
   const { addresses, timeoutMs } = connection;
-  const { token, tls } = readSecrets(connection);
+  const { token, tls } = readCredentials(connection);
   const options = { address: addresses, timeoutMs, ...(token === undefined ? {} : { token }), ...(tls ? { tls } : {}) };
   return withFlagNames(connection, 'tls', () => new Client(options));
 }
@@ -120,15 +120,17 @@ function needsNode(action: Action): boolean {
 
 function clusterSettings(connection: Connection, signal: AbortSignal): ClusterSettings {
   const { addresses, timeoutMs, isJson } = connection;
-  const { token, tls } = readSecrets(connection);
+  const { token, tls } = readCredentials(connection);
   withFlagNames(connection, 'tls', () => {
-    for (const address of addresses.length > 0 ? addresses : ['']) checkAddress(address);
+    // An empty list is rejected with the same message as an empty address.
+    if (addresses.length === 0) checkAddress('');
+    for (const address of addresses) checkAddress(address);
     if (tls) checkTls(tls);
   });
   return { addresses, timeoutMs, isJson, token, tls, signal };
 }
 
-function readSecrets(connection: Connection): Pick<ClusterSettings, 'token' | 'tls'> {
+function readCredentials(connection: Connection): Pick<ClusterSettings, 'token' | 'tls'> {
   const { token, tokenFile, isTls } = connection;
   return {
     token: tokenFile === undefined ? token : readTokenFile(tokenFile),
@@ -136,12 +138,12 @@ function readSecrets(connection: Connection): Pick<ClusterSettings, 'token' | 't
   };
 }
 
-/** Reads the TLS files. `side` is the prefix of their flag names, for error messages. */
-function readTls({ caFile, certFile, keyFile, serverName }: TlsFiles, side: string): TlsOptions {
+/** Reads the TLS files. `flagPrefix` is the start of their flag names, for error messages. */
+function readTls({ caFile, certFile, keyFile, serverName }: TlsFiles, flagPrefix: string): TlsOptions {
   return {
-    ca: readPemFile(`--${side}-ca-file`, caFile),
-    cert: readPemFile(`--${side}-cert-file`, certFile),
-    key: readPemFile(`--${side}-key-file`, keyFile),
+    ca: readPemFile(`--${flagPrefix}-ca-file`, caFile),
+    cert: readPemFile(`--${flagPrefix}-cert-file`, certFile),
+    key: readPemFile(`--${flagPrefix}-key-file`, keyFile),
     serverName,
   };
 }
@@ -161,7 +163,7 @@ function readText(flag: string, file: string, expected: string): string {
 }
 
 /** Calls `use`, and rewrites any `ArgumentError` to mention flags and file names instead of library options. */
-function withFlagNames<Result>({ caFile, certFile, keyFile }: TlsFiles, side: string, use: () => Result): Result {
+function withFlagNames<Result>({ caFile, certFile, keyFile }: TlsFiles, flagPrefix: string, use: () => Result): Result {
   try {
     return use();
   } catch (error) {
@@ -170,9 +172,9 @@ function withFlagNames<Result>({ caFile, certFile, keyFile }: TlsFiles, side: st
       .replace(/^address /, '--addr ')
       .replace(/^token /, '--token ')
       .replace(/^timeoutMs /, '--timeout in milliseconds ')
-      .replace(/^tls\.ca /, `--${side}-ca-file ${caFile} `)
-      .replace(/^tls\.cert /, `--${side}-cert-file ${certFile} `)
-      .replace(/^tls\.key /, `--${side}-key-file ${keyFile} `);
+      .replace(/^tls\.ca /, `--${flagPrefix}-ca-file ${caFile} `)
+      .replace(/^tls\.cert /, `--${flagPrefix}-cert-file ${certFile} `)
+      .replace(/^tls\.key /, `--${flagPrefix}-key-file ${keyFile} `);
     throw new ArgumentError(message, { cause: error });
   }
 }

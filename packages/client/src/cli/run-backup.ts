@@ -45,6 +45,7 @@ export async function runBackup(action: BackupAction, environment: BackupEnviron
     else if (action.kind === 'backup-check') await run.check(action.atMs);
     else if (action.to === undefined) await run.restore(action.atMs, action.replace);
     else await run.restoreTo(action.to, action.atMs, action.replace);
+    // Damage fails a list or a check, but not a restore that succeeded despite it.
     return run.damage.size > 0 && action.kind !== 'backup-restore' ? ExitCode.error : ExitCode.ok;
   } catch (error) {
     if (!(error instanceof BackupError)) throw error;
@@ -74,6 +75,7 @@ class BackupRun {
 
   async list(): Promise<void> {
     const states = await listBackup(this.#archive, this.#onUnreadable);
+    // A missing key is fatal only if the latest state cannot be read.
     if (this.#unknownKeyErrors.length > 0 && states.at(-1)?.kind !== 'latest') throw this.#unknownKeyErrors.at(-1);
     for (const error of this.#unknownKeyErrors) this.report(error);
     if (states.length === 0 && this.damage.size === 0)
@@ -89,6 +91,7 @@ class BackupRun {
     }
   }
 
+  /** Rebuilds the state at `atMs` to verify it. Without `atMs`, verifies every object and the latest state. */
   async check(atMs: number | undefined): Promise<void> {
     const objects =
       atMs === undefined ? await verifyObjects(this.#archive, this.#onUnreadable, this.#onProgress) : undefined;
@@ -108,6 +111,7 @@ class BackupRun {
     this.#print({ time, ...result }, `the state at ${time}: ${describe(result)}`);
   }
 
+  /** Makes the state at `atMs` the latest state of the backup at `url`, without contacting a cluster. */
   async restoreTo(url: string, atMs: number | undefined, replace: boolean): Promise<void> {
     const target = new Archive(openStorage(url, { name: '--to', signal: this.#environment.signal }), this.#keys);
     if (!replace && (await target.lastSequence()) > 0)

@@ -7,12 +7,13 @@ import { ClientError } from '../errors/errors.js';
 import { formatKey } from '../output/format.js';
 import { printHint, printJson, printLine, reportMissing, write } from '../output/output.js';
 
+interface OutputOptions {
+  readonly isJson: boolean;
+  readonly signal: AbortSignal;
+}
+
 /** Runs the commands that increment, touch, scan, watch and delete keys. Resolves with the exit code. */
-export async function runKeys(
-  client: Client,
-  action: KeyAction,
-  { isJson, signal }: { readonly isJson: boolean; readonly signal: AbortSignal },
-): Promise<ExitCode> {
+export async function runKeys(client: Client, action: KeyAction, { isJson, signal }: OutputOptions): Promise<ExitCode> {
   switch (action.kind) {
     case 'increment': {
       const { key, amount, ttlMs } = action;
@@ -32,23 +33,7 @@ export async function runKeys(
     case 'scan':
       return printKeys(client.scan(action.prefix, { level: action.level, signal }), action, { isJson, signal });
     case 'watch':
-      if (!isJson) warnIfPattern(action.prefix);
-      for await (const { kind, key, revision, position } of client.watch({
-        prefix: action.prefix,
-        position: action.position,
-        signal,
-      })) {
-        const affectsAllKeys = kind === 'clear' || kind === 'compacted';
-        const event = { kind, ...(affectsAllKeys ? {} : keyJsonFields(key)), revision, position };
-        if (isJson) await print(JSON.stringify(event), '\n', signal);
-        else {
-          const text = affectsAllKeys
-            ? kind
-            : Buffer.concat([Buffer.from(`${kind} `), Buffer.from(keyText(key, action.isNull))]);
-          await print(text, terminatorOf(action.isNull), signal);
-        }
-      }
-      return ExitCode.ok;
+      return printChanges(client, action, { isJson, signal });
     case 'delete-prefix': {
       const { prefix } = action;
       const deleted = await client.deletePrefix(prefix, { signal });
@@ -60,16 +45,42 @@ export async function runKeys(
   }
 }
 
+/** Watches a prefix, and prints each change until the user interrupts. */
+async function printChanges(
+  client: Client,
+  action: KeyAction & { readonly kind: 'watch' },
+  { isJson, signal }: OutputOptions,
+): Promise<ExitCode> {
+  if (!isJson) warnIfPattern(action.prefix);
+  for await (const { kind, key, revision, position } of client.watch({
+    prefix: action.prefix,
+    position: action.position,
+    signal,
+  })) {
+    const affectsAllKeys = kind === 'clear' || kind === 'compacted';
+    const event = { kind, ...(affectsAllKeys ? {} : keyJsonFields(key)), revision, position };
+    if (isJson) await print(JSON.stringify(event), '\n', signal);
+    else {
+      const text = affectsAllKeys
+        ? kind
+        : Buffer.concat([Buffer.from(`${kind} `), Buffer.from(keyText(key, action.isNull))]);
+      await print(text, terminatorOf(action.isNull), signal);
+    }
+  }
+  return ExitCode.ok;
+}
+
+/** Prints the result of a scan. */
 export async function printKeys(
   keys: AsyncIterable<Pick<ScannedKey, 'key'> & Partial<ScannedKey>>,
-  { prefix, isNull }: KeyAction & { readonly kind: 'scan' },
-  { isJson, signal }: { readonly isJson: boolean; readonly signal: AbortSignal },
+  { prefix, isNull: isNullTerminated }: KeyAction & { readonly kind: 'scan' },
+  { isJson, signal }: OutputOptions,
 ): Promise<ExitCode> {
   let isEmpty = true;
   for await (const { key, revision, ttlMs } of keys) {
     isEmpty = false;
     if (isJson) await print(JSON.stringify({ ...keyJsonFields(key), revision, ttlMs }), '\n', signal);
-    else await print(keyText(key, isNull), terminatorOf(isNull), signal);
+    else await print(keyText(key, isNullTerminated), terminatorOf(isNullTerminated), signal);
   }
   if (isEmpty && !isJson) warnIfPattern(prefix);
   return ExitCode.ok;
@@ -77,15 +88,15 @@ export async function printKeys(
 
 /** Prints a hint if the prefix looks like a glob pattern. */
 function warnIfPattern(prefix: string): void {
-  const wildcard = prefix.search(/[*?]/);
-  if (wildcard >= 0)
+  const wildcardIndex = prefix.search(/[*?]/);
+  if (wildcardIndex >= 0)
     printHint(
-      `the argument is a prefix, not a pattern, so ${prefix[wildcard]} matches only itself; did you mean '${prefix.slice(0, wildcard)}'?`,
+      `the argument is a prefix, not a pattern, so ${prefix[wildcardIndex]} matches only itself; did you mean '${prefix.slice(0, wildcardIndex)}'?`,
     );
 }
 
-function terminatorOf(isNull: boolean): '\0' | '\n' {
-  return isNull ? '\0' : '\n';
+function terminatorOf(isNullTerminated: boolean): '\0' | '\n' {
+  return isNullTerminated ? '\0' : '\n';
 }
 
 function print(text: string | Uint8Array, end: '\0' | '\n', signal: AbortSignal): Promise<void> {
@@ -97,9 +108,12 @@ function keyJsonFields(key: Uint8Array): object {
 }
 
 /** Formats a key for output. With `--null`, the key is printed unchanged, and must not contain a null byte. */
-function keyText(key: Uint8Array, isNull: boolean): Uint8Array | string {
-  if (!isNull) return formatKey(key, process.stdout.isTTY === true);
+function keyText(key: Uint8Array, isNullTerminated: boolean): Uint8Array | string {
+  if (!isNullTerminated) return formatKey(key, process.stdout.isTTY === true);
   if (key.includes(0))
-    throw new ClientError('bad-argument', `the key ${formatKey(key, true)} contains a null byte; use --json`);
+    throw new ClientError(
+      'bad-argument',
+      `the key ${formatKey(key, /* isForDisplay */ true)} contains a null byte; use --json`,
+    );
   return key;
 }

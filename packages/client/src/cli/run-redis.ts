@@ -42,8 +42,8 @@ export async function runRedis(
     if (ownershipError && action.kind === 'redis' && !(await isReadOnlyCommand(wire, action.words)))
       throw ownershipError;
     if (database !== 0) await wire.call('SELECT', String(database));
-    if (action.kind === 'redis') return await send(wire, action.words, settings);
-    if (action.kind === 'scan') return await printKeys(keysOf(wire, action.prefix), action, settings);
+    if (action.kind === 'redis') return await sendAndPrint(wire, action.words, settings);
+    if (action.kind === 'scan') return await printKeys(scanKeys(wire, action.prefix), action, settings);
     const value = await wire.call('GET', action.key);
     return await printEntry(action.key, value instanceof Uint8Array ? { value } : undefined, settings);
   } finally {
@@ -51,6 +51,7 @@ export async function runRedis(
   }
 }
 
+/** Connects to the first address that is reachable. */
 async function openWire(settings: ClusterSettings): Promise<Wire> {
   const failures: string[] = [];
   for (const address of settings.addresses)
@@ -65,14 +66,15 @@ async function openWire(settings: ClusterSettings): Promise<Wire> {
   );
 }
 
-async function* keysOf(wire: Wire, prefix: string): AsyncGenerator<{ readonly key: Uint8Array }> {
+async function* scanKeys(wire: Wire, prefix: string): AsyncGenerator<{ readonly key: Uint8Array }> {
+  // Escape Redis's glob characters, so that the prefix matches literally.
   const pattern = `${prefix.replace(/[*?[\]\\]/g, '\\$&')}*`;
   for await (const page of scanKeyPages((args) => wire.call(...args, 'MATCH', pattern)))
     yield* page.map((key) => ({ key }));
 }
 
 /** Sends a command and prints its replies. It is never retried, because it may be a write. */
-function send(wire: Wire, words: readonly string[], { isJson, timeoutMs }: ClusterSettings): Promise<ExitCode> {
+function sendAndPrint(wire: Wire, words: readonly string[], { isJson, timeoutMs }: ClusterSettings): Promise<ExitCode> {
   const isStreaming = streamingCommands.test(words[0]!);
   if (!isStreaming && !blockingCommands.test(words[0]!))
     setTimeout(
@@ -82,6 +84,7 @@ function send(wire: Wire, words: readonly string[], { isJson, timeoutMs }: Clust
   return new Promise((resolve, reject) => {
     wire.onClose = (error) =>
       reject(isStreaming ? error : new ClientError('unknown-outcome', `${error.message}; the command may have run`));
+    // Returning true tells the connection that the reply has been handled.
     wire.interceptReply = (reply) => {
       if (reply instanceof ServerError) {
         const { message } = reply;

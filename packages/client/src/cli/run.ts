@@ -33,6 +33,8 @@ export interface RunEnvironment {
   readonly localBackup: () => Promise<string>;
 }
 
+const restoreChunkBytes = 262_144;
+
 type ActionOf<Kind extends Action['kind']> = Action & { readonly kind: Kind };
 
 /** Runs a parsed command and resolves with its exit code. Rejects with a `ClientError` if a request fails. */
@@ -46,12 +48,11 @@ export async function run(
     case 'get':
       return printEntry(action.key, await client.getEntry(action.key, { level: action.level, signal }), environment);
     case 'set':
-      return set(client, action, environment);
+      return setKey(client, action, environment);
     case 'delete': {
       const { key, ifRevision } = action;
       const deleted = await withCliMessage(
         client.delete(key, { ifRevision, signal }),
-        /** Returns a formatter that prefixes the message of a failed condition with `outcome`. */
         explainCondition('nothing was deleted'),
       );
       if (isJson) printJson({ key, deleted });
@@ -80,7 +81,7 @@ export async function run(
       return ExitCode.ok;
     }
     case 'status':
-      return status(client, environment);
+      return printStatus(client, environment);
     case 'transfer-leadership': {
       const leader = await client.admin.transferLeadership(action.to, { signal });
       if (isJson) printJson({ leader });
@@ -93,9 +94,9 @@ export async function run(
       else printLine(`${action.id} left`);
       return ExitCode.ok;
     case 'snapshot-save':
-      return save(client, action, environment);
+      return saveSnapshot(client, action, environment);
     case 'snapshot-restore':
-      return restore(client, action, environment);
+      return restoreSnapshot(client, action, environment);
     case 'backup-list':
     case 'backup-check':
     case 'backup-restore': {
@@ -122,6 +123,7 @@ export async function run(
   }
 }
 
+/** Prints the result of `get`, and returns the exit code. Binary data is escaped only on a terminal. */
 export async function printEntry(
   key: string,
   entry: { readonly value: Uint8Array; readonly revision?: number; readonly ttlMs?: number | undefined } | undefined,
@@ -145,7 +147,7 @@ export async function printEntry(
   return ExitCode.ok;
 }
 
-async function set(client: Client, action: ActionOf<'set'>, { isJson, signal }: RunEnvironment): Promise<ExitCode> {
+async function setKey(client: Client, action: ActionOf<'set'>, { isJson, signal }: RunEnvironment): Promise<ExitCode> {
   const { key, file, ttlMs, conditions } = action;
   const value = action.value ?? (await readValue(file, signal));
   const writing = client.set(key, value, { ttlMs, signal, ...conditions });
@@ -155,20 +157,24 @@ async function set(client: Client, action: ActionOf<'set'>, { isJson, signal }: 
 }
 
 /** Prints the status of every server. If the cluster cannot accept writes, also prints the reason. */
-async function status(client: Client, { addresses, isJson, signal }: RunEnvironment): Promise<ExitCode> {
+async function printStatus(client: Client, { addresses, isJson, signal }: RunEnvironment): Promise<ExitCode> {
   const { views, unqueried, fault } = await fetchClusterStatus(client, addresses, signal);
   if (isJson) printJson(views.map((view) => ('error' in view ? view : { ...view, servers: undefined })));
-  else for (const text of formatStatus(views)) printLine(text);
-  if (unqueried && !isJson)
-    printLine(`other members: ${unqueried.join(', ')}; run this command on their machines for details`);
-  if (!isJson)
+  else {
+    for (const text of formatStatus(views)) printLine(text);
+    if (unqueried) printLine(`other members: ${unqueried.join(', ')}; run this command on their machines for details`);
     for (const text of formatSummary(views.flatMap((view) => ('error' in view ? [] : view)))) printLine(text);
+  }
   if (fault === undefined) return ExitCode.ok;
   reportError(isJson, `${fault.message} [${fault.reason ?? fault.code}]`, fault);
   return fault.code === 'unavailable' ? ExitCode.unavailable : ExitCode.error;
 }
 
-async function save(client: Client, action: ActionOf<'snapshot-save'>, environment: RunEnvironment): Promise<ExitCode> {
+async function saveSnapshot(
+  client: Client,
+  action: ActionOf<'snapshot-save'>,
+  environment: RunEnvironment,
+): Promise<ExitCode> {
   const { file, level } = action;
   const progress = new Progress(environment.progress);
   let moment: SavedMoment | undefined;
@@ -214,7 +220,7 @@ async function save(client: Client, action: ActionOf<'snapshot-save'>, environme
   return ExitCode.ok;
 }
 
-async function restore(
+async function restoreSnapshot(
   client: Client,
   action: ActionOf<'snapshot-restore'>,
   environment: RunEnvironment,
@@ -223,7 +229,8 @@ async function restore(
   const progress = new Progress(environment.progress);
   const { signal } = environment;
   const handle = file === '-' ? undefined : await openFor('read', file, 'r', { signal });
-  const source = handle ? handle.createReadStream({ highWaterMark: 262_144 }) : process.stdin;
+  const sourceName = handle ? file : 'standard input';
+  const source = handle ? handle.createReadStream({ highWaterMark: restoreChunkBytes }) : process.stdin;
   const withProgress = async function* (): AsyncGenerator<Uint8Array> {
     let bytes = 0;
     for await (const chunk of source) {
@@ -234,12 +241,10 @@ async function restore(
     progress.show(`sent ${formatBytes(bytes)}; the cluster is restoring it`);
   };
   try {
-    rejectTerminal(handle?.fd ?? process.stdin.fd, handle ? file : 'standard input', 'read');
+    rejectTerminal(handle?.fd ?? process.stdin.fd, sourceName, 'read');
     const restoring = client.admin.restoreSnapshot(withProgress(), { replace, signal });
     const result = await withCliMessage(restoring, (error) =>
-      error.code === 'bad-argument'
-        ? `${handle ? file : 'standard input'}: ${error.message}`
-        : withReplaceHint(error, replace),
+      error.code === 'bad-argument' ? `${sourceName}: ${error.message}` : withReplaceHint(error, replace),
     );
     progress.clear();
     if (environment.isJson) printJson(result);
@@ -272,7 +277,7 @@ async function withCliMessage<T>(promise: Promise<T>, toText: (error: ClientErro
   }
 }
 
-/** Explains a failed condition. */
+/** Returns a formatter that prefixes the message of a failed condition with `outcome`. */
 function explainCondition(outcome: string): (error: ClientError) => string {
   return ({ code, message }) => (code === 'precondition-failed' ? `${outcome}: ${message}` : message);
 }

@@ -48,20 +48,21 @@ export async function fetchClusterStatus(
       addresses.map((rpcAddr) => ({ id: unknownName, rpcAddr })),
       signal,
     );
-    if (addresses.length > 1)
-      servers =
-        seedViews.flatMap((view) => ('error' in view ? [] : [view.servers])).find((reported) => reported.length > 0) ??
-        [];
+    if (addresses.length > 1) servers = withoutErrors(seedViews).find((view) => view.servers.length > 0)?.servers ?? [];
   }
   const views = servers.length === 0 && seedViews ? seedViews : await queryServers(client, servers, signal);
   const fault = findClusterFault(servers, views);
-  const responses = views.flatMap((view) => ('error' in view ? [] : view));
   // A node with gRPC disabled cannot be queried, but it may be the leader. Rely on what the other nodes report.
   const isIncomplete = views.some((view) => 'isGrpcDisabled' in view);
-  const viewWithLeader = isIncomplete && responses.find(({ leader }) => leader !== undefined);
+  const viewWithLeader = isIncomplete && withoutErrors(views).find(({ leader }) => leader !== undefined);
   return { views, fault: viewWithLeader && fault?.reason === 'no-leader' ? faultSeenBy(viewWithLeader) : fault };
 }
 
+function withoutErrors(views: readonly ReportedView[]): NodeStatus[] {
+  return views.flatMap((view) => ('error' in view ? [] : view));
+}
+
+/** Requests each server's status. A response from a different node than expected counts as an error. */
 function queryServers(
   client: Client,
   servers: readonly { readonly id: string; readonly rpcAddr: string }[],

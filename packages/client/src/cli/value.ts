@@ -6,6 +6,7 @@ import { openFor, unlessAborted } from '../output/files.js';
 
 /** Maximum value size that a server can be configured for. */
 const maxValueBytes = 32 * 1_048_576;
+const stdinFd = 0;
 
 /** The subset of standard input that `readValue` uses. */
 export type Input = AsyncIterable<Buffer> & { readonly isTTY?: boolean };
@@ -24,7 +25,7 @@ export async function readValue(
   const isFile = file !== undefined && file !== '-';
   const name = isFile ? file : 'standard input';
   // Reading a directory as standard input returns nothing, or fails on Windows.
-  if (!isFile && input === process.stdin && isDirectory(0))
+  if (!isFile && input === process.stdin && isDirectory(stdinFd))
     throw new ArgumentError('standard input is a directory; it must be a file or a pipe');
   // Tell the user that the program is waiting for input.
   if (!isFile && input.isTTY)

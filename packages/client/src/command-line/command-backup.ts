@@ -56,9 +56,10 @@ export function addBackupCommands(
  */
 export function parsePointInTime(text: string, nowMs: number): number {
   // Captures the date, the time of day, and the hours and minutes of the zone offset.
-  const time = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?)$/i;
-  const [, day, clock = '', hours = '+00', minutes = '00'] = time.exec(text.trim()) ?? [];
-  const timeMs = Date.parse(`${day}T${clock.replace(',', '.')}${hours}:${minutes}`);
+  const timestampPattern =
+    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?)$/i;
+  const [, day, timeOfDay = '', offsetHours = '+00', offsetMinutes = '00'] = timestampPattern.exec(text.trim()) ?? [];
+  const timeMs = Date.parse(`${day}T${timeOfDay.replace(',', '.')}${offsetHours}:${offsetMinutes}`);
   // `Date.parse` treats February 30 as a day in March.
   if (day && !Number.isNaN(timeMs) && new Date(day).toISOString().startsWith(day)) return timeMs;
   const age = text.trim().replace(/ ago$/, '');

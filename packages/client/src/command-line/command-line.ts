@@ -103,6 +103,8 @@ export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
 /** Minimum benchmark duration. A shorter run would mostly measure warm-up. */
 const minBenchMs = 100;
+/** The largest value size that a server can be configured for. */
+const maxValueBytes = 32 * 1_048_576;
 
 type AddCommand = (name: string, description: string) => Command;
 type OnAction = (action: Action) => void;
@@ -114,6 +116,7 @@ export function parseCommandLine(args: readonly string[], version: string): Requ
     action = parsed;
   };
   const program = createProgram(version, onAction);
+  // The `preAction` hook rejects excess arguments, with a more helpful message than Commander has.
   const command = (name: string, description: string): Command =>
     program.command(name).description(description).allowExcessArguments(true);
 
@@ -275,15 +278,24 @@ function addAdminCommands(program: Command, command: AddCommand, onAction: OnAct
     });
 }
 
+interface BenchFlags {
+  readonly duration: number;
+  readonly clients: number;
+  readonly keys: number;
+  readonly valueBytes: number;
+  readonly reads: number;
+  readonly consistency?: ReadLevel;
+}
+
 function addBenchCommand(command: AddCommand, onAction: OnAction): void {
   command('bench', 'measure throughput and latency; writes expiring keys with the prefix dcache-bench-')
     .addOption(durationOption('--duration <time>', 'how long to run; at least 100ms', 5_000, minBenchMs))
     .option('--clients <count>', 'number of concurrent operations', countParser(10_000), 32)
     .option('--keys <count>', 'number of keys', countParser(10_000_000), 1_000)
-    .option('--value-bytes <bytes>', 'size of each value', sizeParser(33_554_432), 100)
+    .option('--value-bytes <bytes>', 'size of each value', sizeParser(maxValueBytes), 100)
     .option('--reads <percent>', 'percentage of reads, 0 to 100', countParser(100, 0), 80)
     .addOption(levelOption())
-    .action((options: { duration: number; clients: number; keys: number; valueBytes: number } & BenchReads) => {
+    .action((options: BenchFlags) => {
       const { duration: durationMs, clients, keys, valueBytes, reads, consistency } = options;
       onAction({ kind: 'bench', durationMs, clients, keys, valueBytes, readPercent: reads, level: consistency });
     });
@@ -302,11 +314,7 @@ function toCompletion(command: Command): CompletedCommand {
   };
 }
 
-interface BenchReads {
-  readonly reads: number;
-  readonly consistency?: ReadLevel;
-}
-
+/** Validates the global options and returns them. Throws a `CommanderError` if they conflict. */
 function toConnection(program: Command): Connection {
   const options = program.opts<
     Record<string, string | undefined> & { timeout: number; json?: boolean; tls?: boolean }

@@ -5,6 +5,8 @@ import { printHint } from '../output/output.js';
 
 /* Parsers for the arguments and options of `dcache-client`. They throw Commander's `InvalidArgumentError`. */
 
+const msPerDay = 86_400_000;
+
 export function levelOption(): Option {
   return new Option('--consistency <level>', "read consistency level; defaults to the server's setting").choices(
     Object.values(ReadLevel),
@@ -36,7 +38,7 @@ export function sizeParser(maxBytes: number): (text: string) => number {
 }
 
 export function durationParser(minMs = 1): (text: string) => number {
-  const min = minMs === 1 ? 'above 0' : `at least ${minMs}ms`;
+  const minText = minMs === 1 ? 'above 0' : `at least ${minMs}ms`;
   return (text) => {
     try {
       const ms = parseDuration(text, 'it');
@@ -45,7 +47,7 @@ export function durationParser(minMs = 1): (text: string) => number {
       if (!(error instanceof DcacheError)) throw error;
     }
     throw new InvalidArgumentError(
-      `it must be a duration such as 30s (units: ms, s, m, h, d, w; default ms), ${min} and at most ${maxDurationMs / 86_400_000}d.`,
+      `it must be a duration such as 30s (units: ms, s, m, h, d, w; default ms), ${minText} and at most ${maxDurationMs / msPerDay}d.`,
     );
   };
 }

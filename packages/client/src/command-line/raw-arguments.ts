@@ -5,7 +5,7 @@ import type { Command } from 'commander';
  * Returns the arguments in the form that Commander expects. Throws a `CommanderError` after it has printed an error.
  */
 export function normalizeArguments(args: readonly string[], program: Command): string[] {
-  const normalized = withTwoDashes(withLiteralRedisCommand(args, program), program);
+  const normalized = withDoubleDashFlags(withLiteralRedisCommand(args, program), program);
   const mistake = detectMisusedHelpFlag(normalized, program);
   if (mistake) program.error(mistake);
   return normalized;
@@ -17,6 +17,7 @@ function withLiteralRedisCommand(args: readonly string[], program: Command): rea
   let hasSeenRedis = false;
   for (let index = 0; index < args.length && args[index] !== '--'; index++) {
     const arg = args[index]!;
+    // Commander's `required` means that the flag takes a value.
     const takesValue = options.some(({ long, required }) => required && (long === arg || long === `-${arg}`));
     if (takesValue) index++;
     else if (arg.startsWith('-')) continue;
@@ -44,7 +45,7 @@ function rejectFlags(words: readonly string[], program: Command): void {
 /**
  * Accepts long flags with one dash. Other words, the values of flags, and the arguments after `--` stay as they are.
  */
-function withTwoDashes(args: readonly string[], program: Command): string[] {
+function withDoubleDashFlags(args: readonly string[], program: Command): string[] {
   const options = [program, ...program.commands].flatMap((command) => command.options);
   const result = [...args];
   for (let at = 0; at < args.length && args[at] !== '--'; at++) {

@@ -34,7 +34,7 @@ export class Channel {
   #currentSession: ClientSession | undefined;
   #isDialing = false;
   /** The error from the last connection attempt, or undefined if it succeeded. */
-  #error: ConnectError | undefined;
+  #lastDialError: ConnectError | undefined;
   #backoffMs = 0;
   #retryAtMs = 0;
   /** The cached probe result. A probe runs when the server closes a connection without responding. */
@@ -75,12 +75,12 @@ export class Channel {
     }
     // Return the session even if the server is already rejecting calls on it. The session reports that error itself.
     if (this.#currentSession) return this.#currentSession;
-    const { fault, cause } = this.#error ?? new ConnectError(noAnswer);
+    const { fault, cause } = this.#lastDialError ?? new ConnectError(noAnswer);
     const { proxy } = this.#route;
     // Do not probe, because the probe would bypass the proxy.
     if (proxy) throw new ConnectError(throughProxy(fault, proxy), cause);
-    const probedFault =
-      fault.isGuess && !this.isClosed && !signal?.aborted ? await this.#probe(deadlineMs, signal) : undefined;
+    const shouldProbe = fault.isGuess && !this.isClosed && !signal?.aborted;
+    const probedFault = shouldProbe ? await this.#probe(deadlineMs, signal) : undefined;
     throw new ConnectError(probedFault ?? fault, cause);
   }
 
@@ -96,13 +96,13 @@ export class Channel {
     const onConnected = (session: ClientSession): void => {
       this.#sessions.add(session);
       this.#currentSession = session;
-      this.#error = undefined;
+      this.#lastDialError = undefined;
       this.#probeResult = undefined;
       this.#backoffMs = 0;
       if (this.isClosed) session.close();
     };
     const onFailed = (error: ConnectError): void => {
-      this.#error = error;
+      this.#lastDialError = error;
       this.#backoffMs = Math.min(maxBackoffMs, Math.max(initialBackoffMs, this.#backoffMs * backoffFactor));
       // Add jitter so that clients that lost their server at the same time do not all reconnect together.
       this.#retryAtMs = performance.now() + this.#backoffMs * (0.8 + 0.4 * Math.random());
@@ -137,13 +137,13 @@ export class Channel {
   /** Checks whether only one side uses TLS. The result is cached until a connection succeeds. */
   async #probe(deadlineMs: number, signal: AbortSignal | undefined): Promise<ConnectFault | undefined> {
     const { target, tls } = this.#route;
-    const ms = Math.min(probeTimeoutMs, deadlineMs - performance.now());
+    const timeoutMs = Math.min(probeTimeoutMs, deadlineMs - performance.now());
     // With no time left, a probe would fail, and that failure would be cached for later calls.
-    if (ms <= 0) return this.#probeResult;
+    if (timeoutMs <= 0) return this.#probeResult;
     const combinedSignal = signal ? AbortSignal.any([signal, this.#closing.signal]) : this.#closing.signal;
     this.#probeResult ??= tls
-      ? speaksHttp2(target, ms, combinedSignal).then((isSupported) => (isSupported ? speaksNoTls : undefined))
-      : speaksTls(target, ms, combinedSignal).then((isSupported) => (isSupported ? wantsTls : undefined));
+      ? speaksHttp2(target, timeoutMs, combinedSignal).then((isSupported) => (isSupported ? speaksNoTls : undefined))
+      : speaksTls(target, timeoutMs, combinedSignal).then((isSupported) => (isSupported ? wantsTls : undefined));
     return this.#probeResult;
   }
 }

@@ -85,11 +85,12 @@ export async function handshake(
  * value.
  */
 let readBuffer: Buffer | undefined;
+const readBufferBytes = 262_144;
 
 /** Opens a TCP connection. If `sharesBuffer` is set, a `data` event's bytes are valid only during that event. */
 function openSocket(address: Address, sharesBuffer: boolean): Socket {
   if (!sharesBuffer) return connect({ ...address, noDelay: true });
-  readBuffer ??= Buffer.allocUnsafeSlow(262_144);
+  readBuffer ??= Buffer.allocUnsafeSlow(readBufferBytes);
   const buffer = readBuffer;
   const callback = (length: number, bytes: Uint8Array): boolean => {
     socket.emit('data', Buffer.from(bytes.buffer, bytes.byteOffset, length));
@@ -106,7 +107,9 @@ function openSocket(address: Address, sharesBuffer: boolean): Socket {
 function waitForConnect(socket: Socket, isAwaited: () => boolean): Promise<void> {
   let timer: NodeJS.Timeout;
   return new Promise<void>((resolve, reject) => {
-    timer = setInterval(() => isAwaited() || reject(new ConnectError(noAnswer)), awaitedCheckMs).unref();
+    timer = setInterval(() => {
+      if (!isAwaited()) reject(new ConnectError(noAnswer));
+    }, awaitedCheckMs).unref();
     waitForEvent(socket, 'connect', socketFault).then(resolve, reject);
   }).finally(() => clearInterval(timer));
 }
@@ -131,6 +134,7 @@ function startTls(socket: Socket, { context, name }: RouteTls): Socket {
   });
 }
 
+/** Starts HTTP/2, and resolves when the server's settings arrive. `onClose` is called whenever the session closes. */
 function startSession(
   socket: Socket,
   tls: RouteTls | undefined,
@@ -146,6 +150,7 @@ function startSession(
       pingInterval,
       onReady: () => resolve(session),
       onClose: (violation) => {
+        // A server that silently closes a plaintext connection may expect TLS, which a probe can find out.
         const closeFault = tls?.hasCertificate ? closedAfterHandshake : { ...closedSilently, isGuess: !tls };
         reject(new ConnectError(violation ? notGrpc : closeFault, violation));
         onClose(session);

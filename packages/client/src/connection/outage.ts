@@ -25,10 +25,11 @@ export class OutageDetector {
   /** Aborted during an outage. Created on first use, so that clients that always wait for a server send no probes. */
   #outage: AbortController | undefined;
   #isProbing = false;
+  /** Whether any server has replied since probing last started. */
   #hasReply = false;
   /** The functions that reject the running attempts. */
-  readonly #attempts = new Set<(error: AttemptError) => void>();
-  #endedAttempts = 0;
+  readonly #attemptRejecters = new Set<(error: AttemptError) => void>();
+  #endedAttemptCount = 0;
   #isWatching = false;
 
   constructor(topology: Topology, closing: AbortSignal) {
@@ -42,11 +43,13 @@ export class OutageDetector {
     return this.#outage.signal;
   }
 
+  /** Records that a server replied, which ends any outage. */
   onReply(): void {
     this.#hasReply = true;
     if (this.#isProbing && this.#outage?.signal.aborted) this.#outage = createSharedController();
   }
 
+  /** Starts probing, unless it is already running or no call has ever asked for `signal()`. */
   onLinkDown(): void {
     if (this.#outage && !this.#isProbing) void this.#probeUntilReply();
   }
@@ -57,28 +60,32 @@ export class OutageDetector {
    */
   watch<Response>(attempt: Promise<Response>): Promise<Response> {
     return new Promise((resolve, reject) => {
-      this.#attempts.add(reject);
+      this.#attemptRejecters.add(reject);
       void attempt.then(resolve, reject).then(() => {
-        this.#attempts.delete(reject);
-        this.#endedAttempts++;
+        this.#attemptRejecters.delete(reject);
+        this.#endedAttemptCount++;
       });
       if (!this.#isWatching) void this.#watchForSilence();
     });
   }
 
+  /** Whenever no attempt ends for `silenceMs`, starts probing or, during an outage, rejects the running attempts. */
   async #watchForSilence(): Promise<void> {
     this.#isWatching = true;
-    while (this.#attempts.size > 0 && !this.#closing.aborted) {
-      const endedCountBefore = this.#endedAttempts;
+    while (this.#attemptRejecters.size > 0 && !this.#closing.aborted) {
+      const endedCountBefore = this.#endedAttemptCount;
       await pause(systemClock, silenceMs, this.#closing);
-      if (this.#endedAttempts !== endedCountBefore) continue;
-      const { aborted, reason: error } = this.signal();
-      if (!aborted) this.onLinkDown();
-      else for (const reject of this.#attempts) reject(new AttemptError({ kind: 'unknown', isLinkDown: true, error }));
+      if (this.#endedAttemptCount !== endedCountBefore) continue;
+      const { aborted: isOutage, reason: error } = this.signal();
+      if (!isOutage) this.onLinkDown();
+      else
+        for (const reject of this.#attemptRejecters)
+          reject(new AttemptError({ kind: 'unknown', isLinkDown: true, error }));
     }
     this.#isWatching = false;
   }
 
+  /** Probes all addresses in rounds. An outage begins if every probe of a round fails. */
   async #probeUntilReply(): Promise<void> {
     this.#isProbing = true;
     this.#hasReply = false;

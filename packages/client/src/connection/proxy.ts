@@ -15,6 +15,7 @@ const proxyVariables = ['grpc_proxy', 'https_proxy', 'http_proxy'];
 
 /** Maximum size of the proxy's response to CONNECT. */
 const maxHeadBytes = 16_384;
+const headTerminator = '\r\n\r\n';
 
 /** The variables that have already triggered a warning about an invalid value. */
 const warnedVariables = new Set<string>();
@@ -37,6 +38,7 @@ export function proxyFor(host: string, env: NodeJS.ProcessEnv = process.env): Ht
   }
   const user = url.password ? `${url.username}:${url.password}` : url.username;
   const credentials = url.username ? percentDecode(user) : undefined;
+  // A URL puts an IPv6 address in brackets, which sockets do not accept.
   return { variable, host: url.hostname.replace(/^\[|\]$/g, ''), port: Number(url.port || 80), credentials };
 }
 
@@ -56,14 +58,15 @@ export function openTunnel(socket: Socket, { credentials }: HttpProxy, target: A
     const onClose = (): void => fail('closed the connection');
     const onData = (chunk: Buffer): void => {
       received = Buffer.concat([received, chunk]);
-      const end = received.indexOf('\r\n\r\n');
+      const end = received.indexOf(headTerminator);
       if (end === -1 && received.length <= maxHeadBytes) return;
       socket.pause().off('data', onData).off('close', onClose);
       const status = /^HTTP\/1\.[01] (\d{3})\b/.exec(received.toString('latin1', 0, 16))?.[1];
       if (end === -1 || status === undefined) return fail('did not send an HTTP response');
       if (!status.startsWith('2')) return fail(`returned HTTP status ${status}`);
       // Put back any extra bytes, because the server's HTTP/2 settings may arrive with the proxy's response.
-      if (end + 4 < received.length) socket.unshift(received.subarray(end + 4));
+      const headBytes = end + headTerminator.length;
+      if (headBytes < received.length) socket.unshift(received.subarray(headBytes));
       resolve();
     };
     socket.on('data', onData).once('close', onClose);

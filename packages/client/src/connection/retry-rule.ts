@@ -9,6 +9,8 @@ export const firstContactMs = 1_000;
  * timers that fire slightly early.
  */
 const minRemainingMs: Readonly<Record<CallKind, number>> = { read: 1, prepare: 1, stamped: 50, once: 500 };
+/** A retry is expected to take at most this multiple of the duration of the failed attempt. */
+const retryDurationFactor = 1.5;
 
 /** The state of a call after a failed attempt. */
 export interface RetryFacts {
@@ -57,10 +59,12 @@ export function decideRetry(facts: RetryFacts): RetryAction {
     if (isMisconfigured || (hasTriedAll && elapsedMs >= firstContactMs)) return 'no-server';
   }
   // A `once` call is not deduplicated, so retry only if it had no effect and another attempt should finish in time.
-  if (callKind === 'once' && (isInDoubt || leftMs < facts.attemptMs * 1.5)) return 'fail';
+  if (callKind === 'once' && (isInDoubt || leftMs < facts.attemptMs * retryDurationFactor)) return 'fail';
   // Keep retrying an in-doubt write if the server is overloaded or not yet upgraded, because a later attempt may reveal
   // the outcome.
   const isTransient = failure.error.code === 'busy' || (failure.error.code === 'unsupported' && !failure.isForeign);
   if (failure.kind === 'final' && !(isInDoubt && isTransient)) return 'fail';
-  return leftMs < (mayBeApplied ? 1 : minRemainingMs[callKind]) ? 'fail' : 'retry';
+  // Once the outcome is unknown, failing early guarantees nothing, so use all the remaining time, as a read does.
+  const neededMs = mayBeApplied ? minRemainingMs.read : minRemainingMs[callKind];
+  return leftMs < neededMs ? 'fail' : 'retry';
 }

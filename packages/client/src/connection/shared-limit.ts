@@ -41,11 +41,13 @@ export class SharedLimit {
     const outage = limits.find((limit) => limit.outage)?.outage;
     const { deadlineMs: latestDeadlineMs, timeoutMs } = limits.reduce((a, b) => (a.deadlineMs > b.deadlineMs ? a : b));
     const earliestDeadlineMs = limits.reduce((ms, limit) => Math.min(ms, limit.deadlineMs), latestDeadlineMs);
+    // If the deadlines are nearly equal, using the earliest one costs nothing and avoids a timer for each call.
     const endsEarly = isUnavailable || latestDeadlineMs - earliestDeadlineMs < deadlineMarginMs;
     const deadlineMs = endsEarly
       ? Math.min(latestDeadlineMs, Math.max(earliestDeadlineMs, performance.now() + minAttemptMs))
       : latestDeadlineMs;
-    this.#giveUpAtMs = deadlineMs - (deadlineMs - performance.now()) * (1 - maxWaitFraction) - deadlineMarginMs;
+    const reservedForResponseMs = (deadlineMs - performance.now()) * (1 - maxWaitFraction);
+    this.#giveUpAtMs = deadlineMs - reservedForResponseMs - deadlineMarginMs;
     const span = { metadata: [], onAttempt };
     this.initial = { deadlineMs, timeoutMs, signal: undefined, needsLeader: true, outage, span };
     this.#extendedLimit = {
@@ -53,9 +55,9 @@ export class SharedLimit {
       deadlineMs: latestDeadlineMs,
       outage: limits.every((limit) => limit.outage) ? outage : undefined,
     };
-    for (const [at, limit] of limits.entries()) {
-      if (limit.signal) this.#stopOn(limit.signal, at, cancellationError);
-      if (limit.deadlineMs < deadlineMs) this.#stopAtDeadline(at);
+    for (const [callIndex, limit] of limits.entries()) {
+      if (limit.signal) this.#stopOn(limit.signal, callIndex, cancellationError);
+      if (limit.deadlineMs < deadlineMs) this.#stopAtDeadline(callIndex);
     }
   }
 
@@ -76,9 +78,9 @@ export class SharedLimit {
    * Each call still stops at its own deadline.
    */
   extend(): CallLimit {
-    for (const [at, { outage }] of this.#limits.entries()) {
-      this.#stopAtDeadline(at);
-      if (outage) this.#stopOn(outage, at, ({ reason }) => reason);
+    for (const [callIndex, { outage }] of this.#limits.entries()) {
+      this.#stopAtDeadline(callIndex);
+      if (outage) this.#stopOn(outage, callIndex, ({ reason }) => reason);
     }
     return this.#extendedLimit;
   }
@@ -88,17 +90,17 @@ export class SharedLimit {
     for (const cleanup of this.#cleanups) cleanup();
   }
 
-  #stopOn(signal: AbortSignal, at: number, toError: (signal: AbortSignal) => ClientError): void {
-    const stop = (): void => this.#onStop(at, toError(signal));
+  #stopOn(signal: AbortSignal, callIndex: number, toError: (signal: AbortSignal) => ClientError): void {
+    const stop = (): void => this.#onStop(callIndex, toError(signal));
     if (signal.aborted) stop();
     signal.addEventListener('abort', stop);
     this.#cleanups.push(() => signal.removeEventListener('abort', stop));
   }
 
-  #stopAtDeadline(at: number): void {
+  #stopAtDeadline(callIndex: number): void {
     const stop = (): void =>
-      this.#onStop(at, new ClientError('timeout', `${this.address || 'the cluster'}: no response in time`));
-    const timer = setTimeout(stop, Math.max(0, this.#limits[at]!.deadlineMs - performance.now()));
+      this.#onStop(callIndex, new ClientError('timeout', `${this.address || 'the cluster'}: no response in time`));
+    const timer = setTimeout(stop, Math.max(0, this.#limits[callIndex]!.deadlineMs - performance.now()));
     this.#cleanups.push(() => clearTimeout(timer));
   }
 }

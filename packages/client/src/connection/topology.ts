@@ -20,6 +20,7 @@ export interface TopologyOptions {
 interface Discovered {
   /** Set after a successful check. */
   identity?: Identity;
+  /** The check in progress, which concurrent callers share. */
   checking: Promise<ClientError | undefined> | undefined;
   retryAtMs: number;
 }
@@ -42,6 +43,7 @@ export class Topology {
   #leader: ServerInfo | undefined;
   /** The identity of the seed that most recently returned a server list. */
   #seed: (Identity & { readonly address: string }) | undefined;
+  /** The latest request for a seed's identity, which sets `#seed`. */
   #identifying: Promise<void> | undefined;
   #roundRobinIndex: number;
 
@@ -79,7 +81,7 @@ export class Topology {
         this.#discovered.set(address, { checking: undefined, retryAtMs: 0 });
     if (seeds.includes(source.address) && this.#discovered.size > 0) this.#identifying = this.#identifySeed(source);
     await this.#identifying;
-    this.#checkAll();
+    this.#startDueChecks();
   }
 
   /**
@@ -88,7 +90,7 @@ export class Topology {
    */
   pick(target: Target, triedLinks: ReadonlySet<Link>): Link {
     const { seeds } = this.#options;
-    this.#checkAll();
+    this.#startDueChecks();
     const leader = target === 'leader' && this.#options.discover ? this.#leader : undefined;
     if (leader && this.mayUse(leader.rpcAddr)) {
       const link = this.link(leader.rpcAddr);
@@ -113,6 +115,7 @@ export class Topology {
     return !this.#discovered.has(address) || this.isVerified(address);
   }
 
+  /** Whether the current connection to an announced address is known to reach the seeds' cluster. */
   isVerified(address: string): boolean {
     const { cluster, connection } = this.#discovered.get(address)?.identity ?? {};
     return (
@@ -174,6 +177,7 @@ export class Topology {
     }
   }
 
+  /** Records the identity of an address if it belongs to the seeds' cluster. Otherwise, resolves with an error. */
   async #verify(address: string, discovered: Discovered): Promise<ClientError | undefined> {
     const link = this.link(address);
     try {
@@ -198,7 +202,8 @@ export class Topology {
     }
   }
 
-  #checkAll(): void {
+  /** Starts a background check of each unverified address whose retry delay has passed. */
+  #startDueChecks(): void {
     if (!this.#options.discover || !this.#seed?.cluster) return;
     for (const [address, { checking, retryAtMs }] of this.#discovered)
       if (!checking && !this.mayUse(address) && performance.now() >= retryAtMs) void this.check(address);

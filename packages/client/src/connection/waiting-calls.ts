@@ -26,7 +26,7 @@ export class WaitingCalls {
   constructor(closing: AbortSignal, timeoutMessage: string) {
     this.#closing = closing;
     this.#timeoutMessage = timeoutMessage;
-    closing.addEventListener('abort', this.#stopAll);
+    closing.addEventListener('abort', this.#rejectStopped);
   }
 
   /** Resolves when `wake(ticket)` is called. Rejects with a `ClientError` on a timeout, an abort or a full queue. */
@@ -55,7 +55,7 @@ export class WaitingCalls {
       );
       signal?.addEventListener('abort', abort, { once: true });
       // All calls share one listener, because adding a listener takes time linear in the number already registered.
-      outage?.addEventListener('abort', this.#stopAll);
+      outage?.addEventListener('abort', this.#rejectStopped);
       this.#bytes += bytes;
       this.#waiters.set(ticket, { limit, settle });
     });
@@ -68,7 +68,8 @@ export class WaitingCalls {
     return waiter !== undefined;
   }
 
-  readonly #stopAll = (): void => {
+  /** Rejects the calls that must stop, because the client is closing or an outage has begun. */
+  readonly #rejectStopped = (): void => {
     for (const { limit, settle } of this.#waiters.values()) {
       const stopError = stopReason(limit, this.#closing);
       if (stopError) settle(stopError);

@@ -90,13 +90,16 @@ export function throughProxy(fault: ConnectFault, proxy: Address & { readonly va
   return { ...fault, text: `${description}; the client uses ${proxyLabel}, unless no_proxy lists the host` };
 }
 
-/** Classifies an error from `node:tls`. `name` is the name that the server's certificate should contain. */
+/**
+ * Classifies an error from `node:tls`. `name` is the name that the server's certificate should contain, and
+ * `hasCertificate` is whether this client has a certificate of its own.
+ */
 export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertificate: boolean): ConnectFault {
   const code = error.code ?? '';
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return permanentFault(
       'certificate-wrong-name',
-      `presented a certificate that is not valid for ${name}${namesOf(error)}`,
+      `presented a certificate that is not valid for ${name}${validNamesSuffix(error)}`,
     );
   if (code === 'CERT_HAS_EXPIRED') return permanentFault('certificate-expired', 'presented an expired certificate');
   if (untrustedCertificateCodes.has(code))
@@ -106,8 +109,7 @@ export function tlsFault(error: NodeJS.ErrnoException, name: string, hasCertific
   if (/ALERT_(BAD_CERTIFICATE|UNKNOWN_CA|CERTIFICATE_\w+|UNSUPPORTED_CERTIFICATE|ACCESS_DENIED)/.test(code))
     return permanentFault('certificate-refused', `rejected the client certificate: ${reasonOf(error)}`);
   // The received data is not a TLS record.
-  if (/WRONG_VERSION_NUMBER|HTTP_REQUEST|PACKET_LENGTH_TOO_LONG|RECORD_LENGTH_MISMATCH/.test(code))
-    return permanentFault('no-tls', 'does not use TLS, but this client does');
+  if (/WRONG_VERSION_NUMBER|HTTP_REQUEST|PACKET_LENGTH_TOO_LONG|RECORD_LENGTH_MISMATCH/.test(code)) return speaksNoTls;
   if (code === 'ECONNRESET' || code === 'EPIPE') return { ...closedSilently, isGuess: true };
   return temporaryFault('tls-failed', `failed the TLS handshake: ${reasonOf(error)}`);
 }
@@ -160,13 +162,13 @@ function temporaryFault(reason: ClientErrorReason, text: string): ConnectFault {
   return { reason, text, isPermanent: false };
 }
 
-/** Removes the memory addresses and source positions at the start of OpenSSL's messages. */
+/** Prefers OpenSSL's short reason, because its full message starts with memory addresses and source positions. */
 function reasonOf(error: Error & { readonly reason?: string }): string {
   return (error.reason ?? error.message).trim();
 }
 
-/** The names for which the certificate is valid. */
-function namesOf(error: Error & { readonly cert?: PeerCertificate }): string {
+/** Returns the end of a message that lists the certificate's names, or an empty string if it has none. */
+function validNamesSuffix(error: Error & { readonly cert?: PeerCertificate }): string {
   const { cert } = error;
   const names = cert?.subjectaltname ?? (cert?.subject?.CN ? [cert.subject.CN].flat().join(', ') : '');
   return names === '' ? '' : `, only for ${names}`;

@@ -97,12 +97,17 @@ const codesByStatus: Partial<Record<number, ClientErrorCode>> = {
 export function toFailure(error: CallFailure, address: string): Failure {
   if (error.metadata?.get(reasonMetadata)[0] === ('grpc-disabled' satisfies FailureReason))
     return connectionFailure(address, error, grpcDisabled(error.details));
-  const code = error.metadata?.get(errorMetadata)[0];
-  if (typeof code === 'string' && Object.hasOwn(errorTable, code)) return fromServer(code as ErrorCode, error, address);
+  const serverCode = error.metadata?.get(errorMetadata)[0];
+  if (typeof serverCode === 'string' && Object.hasOwn(errorTable, serverCode))
+    return fromServer(serverCode as ErrorCode, error, address);
   const { details, isUnprocessed } = error;
   const protocolFault = error.http && nonGrpcFault(error.http);
   if (protocolFault) return connectionFailure(address, error, protocolFault, 'unknown');
-  const fail = (kind: Failure['kind'], code: ClientErrorCode, isLinkDown: boolean, message = details): Failure => ({
+  const fail = (
+    kind: Failure['kind'],
+    code: ClientErrorCode,
+    { isLinkDown = false, message = details } = {},
+  ): Failure => ({
     kind,
     isLinkDown,
     isForeign: kind === 'final' && !legacyPatterns.noMethod.test(details),
@@ -111,27 +116,30 @@ export function toFailure(error: CallFailure, address: string): Failure {
   switch (error.code) {
     case Status.unavailable:
       // Even a healthy server or proxy rejects calls while recycling a connection, so that does not mark it as down.
-      return isUnprocessed ? fail('undone', 'unavailable', false) : fail('unknown', 'unavailable', !error.isRefused);
+      return isUnprocessed
+        ? fail('undone', 'unavailable')
+        : fail('unknown', 'unavailable', { isLinkDown: !error.isRefused });
     case Status.deadlineExceeded:
-      return fail(isUnprocessed ? 'undone' : 'unknown', 'timeout', true, 'no response in time');
+      return fail(isUnprocessed ? 'undone' : 'unknown', 'timeout', {
+        isLinkDown: true,
+        message: 'no response in time',
+      });
     case Status.cancelled:
     case Status.unknown:
     case Status.internal:
     case Status.dataLoss:
-      return fail('unknown', 'internal', false);
+      return fail('unknown', 'internal');
     case Status.resourceExhausted:
       if (legacyPatterns.tooLarge.test(details)) return tooLarge(error, address);
+      // This is the wording of other gRPC implementations, so the limit is a proxy's.
       if (/larger than max/.test(details)) return { ...tooLarge(error, address), isForeign: true };
-      return fail('final', 'busy', false);
+      return fail('final', 'busy');
     case Status.unimplemented:
-      return fail(
-        'final',
-        'unsupported',
-        false,
-        legacyPatterns.noMethod.test(details) ? unknownMethod(details) : details,
-      );
+      return fail('final', 'unsupported', {
+        message: legacyPatterns.noMethod.test(details) ? describeUnknownMethod(details) : details,
+      });
     default:
-      return fail('final', codesByStatus[error.code] ?? 'internal', false);
+      return fail('final', codesByStatus[error.code] ?? 'internal');
   }
 }
 
@@ -158,7 +166,7 @@ export function batchedError({ code, message }: { code: string; message: string 
 }
 
 /** Explains the error for an unknown method: the server is older than this client. */
-function unknownMethod(details: string): string {
+function describeUnknownMethod(details: string): string {
   const name = /\/dcache\.v1\.\w+\/(\w+)/.exec(details)?.[1];
   if (name === undefined) return details;
   return `this server does not support ${name} because it runs an earlier version; upgrade every node in the cluster, then try again`;
@@ -223,7 +231,10 @@ function fromServer(code: ErrorCode, error: CallFailure, address: string): Failu
   // Only HTTP has idempotency keys.
   if (code === 'key-reused') return fail('final', 'bad-argument');
   if (code === 'method-not-allowed')
-    return { ...fail('final', 'unsupported'), error: unsupported(unknownMethod(error.details), error, address) };
+    return {
+      ...fail('final', 'unsupported'),
+      error: unsupported(describeUnknownMethod(error.details), error, address),
+    };
   if (code === 'overloaded') return fail('final', 'busy');
   // A message far above the size limit is rejected before it is read, and has a different gRPC status.
   if (code === 'too-large' && error.code === Status.resourceExhausted) return tooLarge(error, address);

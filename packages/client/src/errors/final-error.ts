@@ -24,8 +24,8 @@ export function isMutation(callKind: CallKind): callKind is 'stamped' | 'once' {
   return callKind === 'stamped' || callKind === 'once';
 }
 
-/** Whether a failure is the result of applying the write. */
-function isOutcome({ kind, isForeign, error }: Failure): boolean {
+/** Whether the cluster evaluated the write and rejected it, which removes any doubt about earlier attempts. */
+function isDefinitiveRejection({ kind, isForeign, error }: Failure): boolean {
   return kind === 'final' && !isForeign && appliedCodes.has(error.code);
 }
 
@@ -45,16 +45,21 @@ export function unknownOutcome(cause: Error, callKind: 'stamped' | 'once'): Clie
  */
 export function finalError(failure: Failure, callKind: CallKind, mayBeApplied: boolean, address: string): ClientError {
   const { kind, error, stated } = failure;
-  if (isMutation(callKind) && (mayBeApplied || kind === 'session-expired' || isOutcomeUncertain(failure))) {
-    if (isOutcome(failure)) return error;
+  const isInDoubt = mayBeApplied || kind === 'session-expired' || isOutcomeUncertain(failure);
+  if (isMutation(callKind) && isInDoubt) {
+    if (isDefinitiveRejection(failure)) return error;
     if (stated !== 'unknown') return unknownOutcome(error, callKind);
+    // The server's message already says that the outcome is unknown.
     return new ClientError('unknown-outcome', error.message, { cause: error });
   }
+  // From here on, the call is known not to have changed any data.
   if (!inconclusiveCodes.has(error.code)) return error;
   const isTimeout = error.code !== 'internal';
-  // The server's message is about a write, but this is a read.
+  // The server's message for `unknown-outcome` says that a write may have been applied. That would be misleading for
+  // this call, so describe the failure as a timeout.
   const message = error.code === 'unknown-outcome' ? `${address}: no response in time` : error.message;
   if (callKind === 'read') return isTimeout ? new ClientError('timeout', message, { cause: error }) : error;
+  // Tell the caller that the write did not happen, unless the server has already said so.
   const writeMessage = stated === 'undone' ? message : `${message}; nothing was written`;
   const reason = error.reason ?? (isTimeout ? 'no-answer' : undefined);
   return new ClientError('unavailable', callKind === 'once' ? message : writeMessage, { cause: error, reason });

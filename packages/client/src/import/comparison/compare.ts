@@ -11,8 +11,10 @@ export const expiryToleranceMs = 2_000;
  * Fields that expire within this time are not compared, because they could expire between the reads of the two sides.
  */
 const fieldHorizonMs = 60_000;
-/** Collections above this size are read in pages. Smaller values are batched into requests of about this size. */
+/** Collections above this size are read in pages. */
 const largeBytes = 1_048_576;
+/** A batch of keys ends once it exceeds this size or reaches this number of keys. */
+const maxRequestBytes = 1_048_576;
 const maxRequestKeys = 1_000;
 /** The reply to `PEXPIRETIME` for a missing key. */
 const missingKeyExpiry = -2;
@@ -38,7 +40,7 @@ export async function findDifferences(target: Target, keys: readonly ExpectedKey
     for (const [at, expected] of batch.entries()) {
       const reply = replies[2 * at]!;
       // 1 is the reply to `EXISTS` for a large collection, which must now be read in pages.
-      const actual = reply === 1 ? await digestOfLarge(target, expected) : digestOf(reply, expected.digest);
+      const actual = reply === 1 ? await readLargeDigest(target, expected) : digestOf(reply, expected.digest);
       faults.push(differenceOf(expected, actual, Number(replies[2 * at + 1]), target));
     }
   }
@@ -66,17 +68,17 @@ export function isPermanent({ expiresAtMs, digest }: ExpectedKey): boolean {
 }
 
 /**
- * Reports keys that the target has lost since they were compared. `losses` counts the earlier losses that were
- * repaired.
+ * Reports keys that the target has lost since they were compared. `repairedLosses` is how many of `target.losses` were
+ * already repaired by copying the keys again.
  */
-export async function confirmTarget(target: Target, report: Report, losses: number): Promise<void> {
+export async function confirmTarget(target: Target, report: Report, repairedLosses: number): Promise<void> {
   const missing = report.permanentKeys - (await target.size('permanent'));
   if (missing > 0 && report.isComplete)
     report.problems.add(
       `${formatCount(missing, 'key')} disappeared from ${target.direction.target} during the comparison; keep clients disconnected until it finishes`,
     );
   await target.refresh();
-  if (target.losses > losses)
+  if (target.losses > repairedLosses)
     report.problems.add(`${lossText(target.direction)}; repeat the ${target.direction.verb} with --replace`);
 }
 
@@ -86,15 +88,20 @@ function isLarge({ digest }: ExpectedKey): boolean {
 
 /** Splits the keys into batches of limited size, each within one database. */
 function* splitIntoBatches(keys: readonly ExpectedKey[]): Generator<readonly ExpectedKey[]> {
-  for (let start = 0, end = 0; start < keys.length; start = end) {
-    const isFull = (bytes: number): boolean => bytes > largeBytes || end - start === maxRequestKeys;
-    for (let bytes = 0; keys[end]?.database === keys[start]!.database && !isFull(bytes); end++)
+  let end = 0;
+  while (end < keys.length) {
+    const start = end;
+    const { database } = keys[start]!;
+    let bytes = 0;
+    while (keys[end]?.database === database && bytes <= maxRequestBytes && end - start < maxRequestKeys) {
       bytes += keys[end]!.digest.bytes;
+      end++;
+    }
     yield keys.slice(start, end);
   }
 }
 
-async function digestOfLarge(
+async function readLargeDigest(
   target: Target,
   { database, key, digest: expectedDigest }: ExpectedKey,
 ): Promise<Digest | Error> {
@@ -116,6 +123,7 @@ async function digestOfLarge(
   return digest;
 }
 
+/** Computes the digest of a reply to `DUMP`. A missing key gives an empty digest. */
 function digestOf(dump: ServerReply, expectedDigest: Digest): Digest | Error | ServerError {
   if (dump instanceof ServerError) return dump;
   const digest = new Digest(expectedDigest.horizonMs);
@@ -142,6 +150,7 @@ function differenceOf(
   if (actualExpiry === missingKeyExpiry) return `it is missing in ${target.direction.product}`;
   if (!(actual instanceof Digest)) return `it cannot be compared: ${actual.message}`;
   if (actual.text !== digest.text) return 'its value differs';
-  const isSame = digest.items === 0 || Math.abs(Math.max(0, actualExpiry) - expiresAtMs) <= expiryToleranceMs;
-  return isSame ? undefined : 'its expiry time differs';
+  // No TTL is -1 in the reply, but 0 in `expiresAtMs`.
+  const hasSameExpiry = digest.items === 0 || Math.abs(Math.max(0, actualExpiry) - expiresAtMs) <= expiryToleranceMs;
+  return hasSameExpiry ? undefined : 'its expiry time differs';
 }

@@ -7,7 +7,7 @@ const tagWords = new Int32Array(tagFloat.buffer);
 /** Distinguishes the parts of a stream. Pending entries use their delivery count, which is never negative. */
 const StreamTag = { entry: -1, lastId: -2, group: -3 } as const;
 /** The overhead that each item adds to `bytes`. */
-const itemBytes = 32;
+const itemOverheadBytes = 32;
 
 /**
  * A 64-bit checksum of a value that is independent of its encoding. It sums the hashes of the items, so items can be
@@ -18,6 +18,7 @@ export class Digest {
   readonly horizonMs: number;
   /** Undefined for a string. */
   type: CollectionType | undefined;
+  /** The number of items included in the checksum. A string counts as one. */
   items = 0;
   /** The approximate size of the replies that return the value. */
   bytes = 0;
@@ -30,8 +31,8 @@ export class Digest {
   #sumHigh = 0;
   #sumLow = 0;
   /** The two halves of the current item's hash. */
-  #high = 0;
-  #low = 0;
+  #itemHigh = 0;
+  #itemLow = 0;
 
   constructor(horizonMs: number) {
     this.horizonMs = horizonMs;
@@ -68,7 +69,7 @@ export class Digest {
     if (isTimed) {
       this.hasTimedFields = true;
       if (score <= this.horizonMs) {
-        this.bytes += member.length + value.length + itemBytes;
+        this.bytes += member.length + value.length + itemOverheadBytes;
         return;
       }
       this.firstExpiryMs = Math.min(this.firstExpiryMs, score);
@@ -103,8 +104,8 @@ export class Digest {
     // The addition converts -0 to 0.
     tagFloat[0] = tag + 0;
     // Arbitrary seeds: the first hexadecimal digits of pi's fraction.
-    this.#high = 0x243f_6a88;
-    this.#low = 0x1319_8a2e;
+    this.#itemHigh = 0x243f_6a88;
+    this.#itemLow = 0x1319_8a2e;
     this.#mix(tagWords[0]!);
     this.#mix(tagWords[1]!);
     for (const part of parts) {
@@ -117,18 +118,18 @@ export class Digest {
     }
     // Two extra rounds spread the last word across both halves.
     for (let left = 2; left > 0; left--) this.#mix(left);
-    this.#sumHigh = (this.#sumHigh + this.#high) | 0;
-    this.#sumLow = (this.#sumLow + this.#low) | 0;
+    this.#sumHigh = (this.#sumHigh + this.#itemHigh) | 0;
+    this.#sumLow = (this.#sumLow + this.#itemLow) | 0;
     this.items++;
-    this.bytes += itemBytes;
+    this.bytes += itemOverheadBytes;
   }
 
   /** Mixes a word into the current item's hash. The multipliers come from MurmurHash3's finalizer. */
   #mix(word: number): void {
-    let high = Math.imul(this.#high ^ word, 0x85eb_ca6b);
+    let high = Math.imul(this.#itemHigh ^ word, 0x85eb_ca6b);
     high ^= high >>> 15;
-    const low = Math.imul(this.#low ^ high, 0xc2b2_ae35);
-    this.#low = low ^ (low >>> 13);
-    this.#high = (high + this.#low) | 0;
+    const low = Math.imul(this.#itemLow ^ high, 0xc2b2_ae35);
+    this.#itemLow = low ^ (low >>> 13);
+    this.#itemHigh = (high + this.#itemLow) | 0;
   }
 }

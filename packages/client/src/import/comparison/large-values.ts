@@ -13,6 +13,9 @@ import {
 import { fieldOf, listOf, textOf } from '../../redis/wire.js';
 
 const pageBytes = 262_144;
+const pageShrinkFactor = 8;
+/** The reply to `HPEXPIRETIME` for a field that does not exist, such as one that has just expired. */
+const missingFieldExpiry = -2;
 const noBytes = new Uint8Array();
 
 export interface LargeValue {
@@ -46,12 +49,12 @@ export async function* readLarge(value: LargeValue): AsyncGenerator<ValuePart> {
 class Pager {
   readonly #send: LargeValue['send'];
   /** The number of items in a page. */
-  count: number;
+  pageSize: number;
   error: ServerError | undefined;
 
   constructor({ send, items, bytes }: LargeValue) {
     this.#send = send;
-    this.count = Math.ceil((pageBytes * Math.max(1, items)) / bytes);
+    this.pageSize = Math.ceil((pageBytes * Math.max(1, items)) / bytes);
   }
 
   async call(...args: RequestArguments): Promise<Row> {
@@ -62,8 +65,8 @@ class Pager {
 
   /** Reads one page. Items can be far larger than average, so a rejected request is retried with a smaller count. */
   async page(request: (count: number) => RequestArguments): Promise<Row> {
-    for (; this.count > 1; this.count = Math.ceil(this.count / 8)) {
-      const reply = await this.#send(request(this.count));
+    for (; this.pageSize > 1; this.pageSize = Math.ceil(this.pageSize / pageShrinkFactor)) {
+      const reply = await this.#send(request(this.pageSize));
       if (!(reply instanceof ServerError)) return listOf(reply);
     }
     return this.call(...request(1));
@@ -74,7 +77,8 @@ class Pager {
     for (let from = '-'; ; ) {
       const rows = (await this.page((count) => request(from, String(count)))).map(listOf);
       yield rows;
-      if (rows.length < this.count) return;
+      if (rows.length < this.pageSize) return;
+      // The parenthesis makes the start of the next range exclusive.
       from = `(${textOf(rows.at(-1)![0])}`;
     }
   }
@@ -88,13 +92,14 @@ function parseStreamId(reply: ServerReply | undefined): StreamId {
 }
 
 async function* readList(pager: Pager, { key, type }: LargeValue): AsyncGenerator<ValuePart> {
-  for (let at = 0; ; at += pager.count) {
+  for (let at = 0; ; at += pager.pageSize) {
     const values = await pager.page((count) => ['LRANGE', key, String(at), String(at + count - 1)]);
     yield { collection: type, items: values.map((value) => item(bytesOf(value), bytesOf(value))) };
-    if (values.length < pager.count) return;
+    if (values.length < pager.pageSize) return;
   }
 }
 
+/** Scans a set, sorted set or hash. */
 async function* readMembers(pager: Pager, { key, type, hasTimedFields }: LargeValue): AsyncGenerator<ValuePart> {
   const isSet = type === CollectionType.set;
   const isHash = type === CollectionType.hash;
@@ -112,8 +117,8 @@ async function* readMembers(pager: Pager, { key, type, hasTimedFields }: LargeVa
     const items: Item[] = [];
     for (const [at, member] of members.entries()) {
       const valueOrScore = words[2 * at + 1];
-      // -2 means that the field has just expired.
-      if (times[at] === -2) continue;
+      if (times[at] === missingFieldExpiry) continue;
+      // `HPEXPIRETIME` returns -1 for a field without a TTL, which an item represents as 0.
       if (isHash) items.push(item(member, valueOrScore, Math.max(0, Number(times[at] ?? 0))));
       else items.push(item(member, undefined, isSet ? 0 : parseDouble(textOf(valueOrScore))));
     }

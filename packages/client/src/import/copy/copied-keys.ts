@@ -21,9 +21,12 @@ const maxLoad = 0.7;
 export class CopiedKeys {
   readonly #seed = randomInt(2 ** 31);
   #words = new Int32Array(minSlots * slotWords);
+  /** The number of slots that hold a key or a tombstone. */
   #usedSlots = 0;
   #size = 0;
+  /** The number of the current pass, which starts above the reserved values. */
   #pass = tombstone + 1;
+  /** The number of known keys that the current pass has seen. */
   #seenCount = 0;
   /** The hash of the last key that was looked up. */
   #hashHigh = 0;
@@ -123,6 +126,7 @@ export class CopiedKeys {
    * and `#hashLow`.
    */
   #hashAndFind({ database, key }: KeyName): number {
+    // The multipliers are the golden ratio constant and those of MurmurHash3's finalizer.
     let high = Math.imul(this.#seed ^ database, 0x9e37_79b1);
     let low = key.length ^ (database << 20);
     for (let at = 0; at < key.length; at++) {
@@ -137,6 +141,7 @@ export class CopiedKeys {
     return this.#probe(high, low);
   }
 
+  /** Probes linearly for the slot with this hash, or else the first empty slot. Returns its index in `#words`. */
   #probe(high: number, low: number): number {
     const words = this.#words;
     let at = ((low >>> 0) % (words.length / slotWords)) * slotWords;

@@ -30,9 +30,9 @@ import { visitShifted } from '../time/shifted-times.js';
 import type { CopiedKeys } from './copied-keys.js';
 import { MemoryEstimate } from './memory-estimate.js';
 
-/** Collections are written in pieces of about this size, counting `itemBytes` of overhead per item. */
+/** Collections are written in pieces of about this size, counting `itemOverheadBytes` of overhead per item. */
 const pieceBytes = 262_144;
-const itemBytes = 64;
+const itemOverheadBytes = 64;
 /** A stream up to this size is sent as a single `RESTORE`, which also preserves its consumers' timestamps. */
 const maxRestoreStreamBytes = 2 * 1_048_576;
 
@@ -50,6 +50,7 @@ interface CurrentKey extends OutgoingKey {
   /** Whether a stream must be rebuilt with individual commands instead of `RESTORE`. */
   needsCommands: boolean;
   readonly memory: MemoryEstimate;
+  /** Undefined for a string. */
   type: CollectionType | undefined;
   /** The number of items or entries that were written. */
   written: number;
@@ -70,6 +71,7 @@ interface CurrentKey extends OutgoingKey {
 export class KeyWriter implements FileVisitor {
   readonly #report: Report;
   readonly #target: Target | undefined;
+  /** Undefined in a dry run. */
   readonly #batches: Batches | undefined;
   readonly #limits: Limits;
   /** The code of the function libraries that have not been sent yet. */
@@ -109,6 +111,7 @@ export class KeyWriter implements FileVisitor {
       nodes: [],
       bufferedBytes: 0,
     };
+    // A new copy of a key supersedes any earlier report that it was incomplete, except across several files.
     if (!this.seenKeys) this.#report.partial.delete(this.#current);
     if (hasExpired) this.#report.expired++;
     else if (fault) this.#report.skipped.add(this.#current, fault);
@@ -197,20 +200,24 @@ export class KeyWriter implements FileVisitor {
   async loadLibraries(): Promise<void> {
     const report = this.#report;
     for (const code of this.#libraries.splice(0)) {
+      // The start of the first line identifies the library in messages, and serves as its name in a dry run.
       const title = /^.{0,100}/.exec(fromLatin1(code))![0];
       const args = ['FUNCTION', 'LOAD', 'REPLACE', code];
       // Use the name that the target returns, because parsing the first line here could give a different name.
       const [reply] = this.#batches ? await this.#target!.write([{ database: 0, args }]) : [title];
       const name = textOf(reply);
-      if (reply instanceof ServerError)
+      if (reply instanceof ServerError) {
         report.problems.add(`skipped the library ${JSON.stringify(title)}: ${reply.message}`);
-      else if (this.loadedLibraries.has(name))
+        continue;
+      }
+      if (this.loadedLibraries.has(name))
         report.problems.add(`several files have the library ${name}, and only the last version is kept`);
-      if (!(reply instanceof ServerError)) this.loadedLibraries.set(name, code);
+      this.loadedLibraries.set(name, code);
     }
     report.libraries = this.loadedLibraries.size;
   }
 
+  /** Returns why a key with this name cannot be imported, or undefined if it can. */
   #keyFault({ database, key }: KeyName): string | undefined {
     if (this.#target?.isFence({ database, key })) return 'this name is reserved for the import';
     if (database >= databaseCount) return `only databases 0 to ${databaseCount - 1} are supported`;
@@ -240,7 +247,7 @@ export class KeyWriter implements FileVisitor {
       current.memory.addItem(type, bytes, isExpiringField ? item.member.length : -1);
       if (current.items.length > 0 && current.bufferedBytes + bytes > pieceBytes) this.#writeItems();
       current.items.push(item);
-      current.bufferedBytes += bytes + itemBytes;
+      current.bufferedBytes += bytes + itemOverheadBytes;
     }
   }
 
@@ -265,21 +272,22 @@ export class KeyWriter implements FileVisitor {
       current.topId = entry.id;
       if (this.#report.direction.verb === 'export')
         current.needsCommands ||= entry.fields.some(({ length }) => ambiguousSizes.includes(length));
-      current.bufferedBytes += bytes + itemBytes;
+      current.bufferedBytes += bytes + itemOverheadBytes;
     }
-    if (!this.#addSizeAndCheckFit(raw)) this.#writeEntries();
-    else current.nodes.push(raw);
+    current.bufferedBytes += raw.length;
+    if (this.#canRestoreStream()) current.nodes.push(raw);
+    else this.#writeEntries();
   }
 
-  /** Adds these bytes to the buffered size. Returns whether the stream is still small enough for one command. */
-  #addSizeAndCheckFit(raw: Uint8Array): boolean {
+  /** Whether the current stream can still be sent as a single `RESTORE`. */
+  #canRestoreStream(): boolean {
     const current = this.#current;
-    current.bufferedBytes += raw.length;
     return (
       !current.needsCommands && current.bufferedBytes <= Math.min(maxRestoreStreamBytes, this.#limits.maxValueBytes)
     );
   }
 
+  /** Writes the buffered stream entries. `bufferedBytes` is not reset, so the stream stays too large for `RESTORE`. */
   #writeEntries(): void {
     const current = this.#current;
     for (const entry of current.entries) this.#write([entryWrite(current.key, entry)]);
@@ -287,14 +295,15 @@ export class KeyWriter implements FileVisitor {
     current.entries = [];
   }
 
-  #endStream(end: StreamEnd, type: number, raw: Uint8Array): void {
+  #endStream(end: StreamEnd, rdbType: number, raw: Uint8Array): void {
     const current = this.#current;
     const { key, nodes, memory } = current;
     current.type = CollectionType.stream;
     memory.addGroups(end.groups);
     if (end.hasProducers) this.#report.partial.add(current, 'the idempotency IDs of XADD … IDMP are not copied');
-    if (this.#addSizeAndCheckFit(raw)) {
-      const payload = sealed([Uint8Array.of(type), lengthBytes(nodes.length), ...nodes, raw]);
+    current.bufferedBytes += raw.length;
+    if (this.#canRestoreStream()) {
+      const payload = sealed([Uint8Array.of(rdbType), lengthBytes(nodes.length), ...nodes, raw]);
       this.#write([{ args: ['RESTORE', key, '0', payload, 'REPLACE'] }]);
       return;
     }
@@ -305,8 +314,15 @@ export class KeyWriter implements FileVisitor {
       this.#report.notes.add('the target cannot set stream counters, so entries-added and lag in XINFO may differ');
     if (end.groups.some(({ consumers }) => consumers.length > 0))
       this.#report.notes.add('in large streams, the idle times of consumers are reset');
-    if (this.#batches) return;
-    // Entry ids are not retained, so a dry run detects only some pending entries whose stream entry was deleted.
+    if (!this.#batches) this.#reportDeletedPending(end);
+  }
+
+  /**
+   * In a dry run, reports pending entries whose stream entry was deleted. It finds only some of them, because entry ids
+   * are not retained.
+   */
+  #reportDeletedPending(end: StreamEnd): void {
+    const current = this.#current;
     const { firstId } = current;
     const { highestDeletedId } = end.about;
     const ids = end.groups.flatMap(({ pending }) => pending.map(({ id }) => id));
@@ -331,6 +347,7 @@ export class KeyWriter implements FileVisitor {
     return fault === undefined;
   }
 
+  /** Reports the current key as skipped, and deletes any part of it that was already written. */
   #drop(reason: string): void {
     const current = this.#current;
     if (current.isDropped) return;

@@ -16,23 +16,24 @@ const streamOverheadBytes = { entry: 20, metadata: 48, group: 48, consumer: 16, 
 
 /** Estimates how much one key counts toward `--max-bytes`. */
 export class MemoryEstimate {
-  #keyBytes: number;
+  /** The key, its fixed overhead and, for a string, the value. */
+  #entryBytes: number;
   #items = 0;
   #packedBytes = 0;
   /** The memory for a tree's secondary index. */
   #indexBytes = 0;
 
   constructor(database: number, key: Uint8Array) {
-    this.#keyBytes = entryOverheadBytes + key.length + (database === 0 ? 0 : databasePrefixBytes);
+    this.#entryBytes = entryOverheadBytes + key.length + (database === 0 ? 0 : databasePrefixBytes);
   }
 
   get bytes(): number {
     const isPacked = this.#items <= maxPackedItems && this.#packedBytes <= maxPackedBytes;
-    return this.#keyBytes + this.#packedBytes + (isPacked ? 0 : this.#items * treeItemBytes + this.#indexBytes);
+    return this.#entryBytes + this.#packedBytes + (isPacked ? 0 : this.#items * treeItemBytes + this.#indexBytes);
   }
 
   addString(bytes: number): void {
-    this.#keyBytes += bytes;
+    this.#entryBytes += bytes;
   }
 
   /** Adds a collection item. `expiringFieldBytes` is the length of the field name if the field expires, or else -1. */
@@ -45,10 +46,12 @@ export class MemoryEstimate {
     if (expiringFieldBytes >= 0) this.addItem(CollectionType.sortedSet, expiringFieldBytes, -1);
   }
 
+  /** Adds a stream entry. */
   addEntry(bytes: number): void {
     this.#add(bytes + streamOverheadBytes.entry);
   }
 
+  /** Adds a stream's metadata and consumer groups. */
   addGroups(groups: readonly DumpedGroup[]): void {
     this.#add(streamOverheadBytes.metadata);
     for (const { name, consumers, pending } of groups) {

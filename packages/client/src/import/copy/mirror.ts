@@ -18,9 +18,15 @@ import { visitShifted } from '../time/shifted-times.js';
 import { CopiedKeys } from './copied-keys.js';
 import type { KeyWriter } from './key-writer.js';
 
+/** How far an inexact expiry time may move between two reads without counting as a change. */
+const inexactExpiryDriftMs = expiryToleranceMs / 2;
+/** Counts any difference in the expiry time as a change. */
+const noExpiryDrift = 0;
+
 export interface MirrorOptions {
   readonly writer: KeyWriter;
   readonly report: Report;
+  /** Undefined in a dry run. */
   readonly target: Target | undefined;
   /** The only database to copy. Undefined means all. */
   readonly database: number | undefined;
@@ -43,6 +49,7 @@ export class Mirror {
   readonly #copiedKeys = new CopiedKeys();
   /** The source databases discovered so far, including any that have since been emptied. */
   readonly #databases = new Set<number>();
+  /** The code of the function libraries that were last copied, by name. */
   #libraries = new Map<string, Uint8Array>();
   /** How many data losses in the target have been repaired. */
   #repairedLosses = 0;
@@ -95,12 +102,12 @@ export class Mirror {
   /** Scans the whole source, copies changed keys, and deletes copied keys that the source no longer has. */
   async runPass(source: Source, { onProgress, isComparing = false }: PassOptions): Promise<void> {
     const { report, writer } = this.#options;
-    const parts: { address: string; database: number }[] = [];
+    const scans: { address: string; database: number }[] = [];
     let keysRead = 0;
     let total = 0;
     for (const address of source.primaries)
       for (const [database, count] of await this.#discoverDatabases(source, address)) {
-        parts.push({ address, database });
+        scans.push({ address, database });
         total += count;
       }
     this.#copiedKeys.beginPass();
@@ -110,13 +117,14 @@ export class Mirror {
       report.different.clear();
     }
     const permanentKeys = isComparing ? await this.#countPermanent(source) : 0;
-    for (const { address, database } of parts)
+    for (const { address, database } of scans)
       for await (const page of source.pages(address, database))
         for await (const keys of source.read(address, database, page)) {
+          // SCAN can return a key twice. Compare only the keys that this pass has not seen yet.
           const unseenKeys = isComparing
             ? keys.filter((entry) => !this.#copiedKeys.has(entry) || this.#copiedKeys.isUnseen(entry))
             : [];
-          await this.#copy(keys, source.hasExactTimes(address) ? 0 : expiryToleranceMs / 2);
+          await this.#copy(keys, source.hasExactTimes(address) ? noExpiryDrift : inexactExpiryDriftMs);
           if (isComparing) await this.#compare(source, address, unseenKeys);
           keysRead += keys.length;
           await onProgress(keysRead, total);
@@ -124,6 +132,7 @@ export class Mirror {
     await writer.flush();
     if (total === 0 && keysRead > 0 && this.hasAllDatabases)
       await this.#noteHiddenDatabases(source, source.primaries[0]!);
+    // Detect an incomplete SCAN. Count again first, because keys may have been deleted during the pass.
     if (keysRead < permanentKeys && keysRead < (await this.#countPermanent(source)))
       report.problems.add(
         `SCAN returned ${formatCount(keysRead, 'key')}, but the source reports ${permanentKeys} without a TTL`,
@@ -136,10 +145,11 @@ export class Mirror {
   async refresh(source: Source, address: string, names: readonly Uint8Array[]): Promise<void> {
     await this.#discoverDatabases(source, address);
     for (const database of this.#databases)
-      for await (const keys of source.read(address, database, names)) await this.#copy(keys, 0);
+      for await (const keys of source.read(address, database, names)) await this.#copy(keys, noExpiryDrift);
     await this.#options.writer.flush();
   }
 
+  /** Loads new and changed function libraries into the target, and deletes those that the source has dropped. */
   async copyLibraries(source: Source): Promise<void> {
     const { writer, target } = this.#options;
     const { libraries: current } = await readLibraries(source);
@@ -183,9 +193,11 @@ export class Mirror {
     // A proxy may leave the databases out of INFO.
     if (!counts.has(selectedDatabase ?? 0)) counts.set(selectedDatabase ?? 0, 0);
     for (const database of counts.keys())
-      if ((selectedDatabase ?? database) === database) this.#databases.add(database);
-      else if (counts.delete(database))
+      if (selectedDatabase === undefined || selectedDatabase === database) this.#databases.add(database);
+      else {
+        counts.delete(database);
         report.notes.add(`database ${database} is not imported, because the URL ends with /${selectedDatabase}`);
+      }
     return counts;
   }
 
@@ -214,6 +226,7 @@ export class Mirror {
    */
   async #copy(keys: readonly SourceKey[], maxExpiryDriftMs: number): Promise<void> {
     const { writer, report } = this.#options;
+    // A large value must be read once for its checksum, in order to tell whether it has changed.
     for (const entry of keys)
       if (entry.payload instanceof PagedValue && (this.#copiedKeys.has(entry) || this.#changeCount !== undefined))
         await entry.payload.measure();
@@ -251,12 +264,13 @@ export class Mirror {
    * wrong, because the source may fail between two pages.
    */
   async #copyPages(entry: SourceKey, value: PagedValue): Promise<boolean> {
-    this.#copiedKeys.record(entry, ~value.checksum, entry.expiresAtMs, 0);
+    this.#copiedKeys.record(entry, ~value.checksum, entry.expiresAtMs, noExpiryDrift);
     const isWritten = await this.#options.writer.writePages(entry, value.parts());
-    this.#copiedKeys.record(entry, value.checksum, entry.expiresAtMs, 0);
+    this.#copiedKeys.record(entry, value.checksum, entry.expiresAtMs, noExpiryDrift);
     return isWritten;
   }
 
+  /** Compares keys of one database with the target, and adds the results to the report. */
   async #compare(source: Source, address: string, keys: readonly SourceKey[]): Promise<void> {
     const { report } = this.#options;
     const results = await this.#findDifferences(keys.filter(({ payload }) => payload));
@@ -265,7 +279,7 @@ export class Mirror {
     report.compared! += keys.filter((entry) => entry.payload && !report.skipped.has(entry)).length;
     // Copy and compare mismatched keys again, because they may have changed between the two reads.
     for await (const reread of source.read(address, keys[0]?.database ?? 0, mismatched)) {
-      await this.#copy(reread, expiryToleranceMs / 2);
+      await this.#copy(reread, inexactExpiryDriftMs);
       for (const [entry, fault] of await this.#findDifferences(reread))
         if (fault) report.different.add(entry, fault);
         else if (isPermanent(entry)) report.permanentKeys++;
@@ -288,7 +302,8 @@ export class Mirror {
   async #deleteRemovedKeys(source: Source): Promise<void> {
     for await (const { database, page } of this.#options.target!.pages()) {
       const unseen = page.filter((key) => this.#copiedKeys.isUnseen({ database, key }));
-      for await (const keys of source.read(source.primaries[0]!, database, unseen)) await this.#copy(keys, 0);
+      for await (const keys of source.read(source.primaries[0]!, database, unseen))
+        await this.#copy(keys, noExpiryDrift);
       await this.#options.writer.flush();
     }
     this.#copiedKeys.removeUnseen();

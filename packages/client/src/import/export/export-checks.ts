@@ -34,8 +34,8 @@ const maxIntegerDigits = 20;
  * Configures the target for this source, and checks that the export can succeed before anything is deleted. Rejects
  * with a `ClientError`.
  */
-export async function prepareExport(check: ExportCheck): Promise<void> {
-  const { source, target, existing, report } = check;
+export async function prepareExport(options: ExportCheck): Promise<void> {
+  const { source, target, existing, report } = options;
   if (!source.info.has('dcache_version'))
     throw new ClientError(
       'bad-argument',
@@ -47,7 +47,8 @@ export async function prepareExport(check: ExportCheck): Promise<void> {
     const keys = await target.sizeOf(database);
     if (keys > 0 && existing === 'refuse')
       throw new ClientError('precondition-failed', notEmptyText(report.direction, keys));
-    if (keys > 0 && existing === 'replace' && database !== (check.database ?? database))
+    const isOutsideUrl = options.database !== undefined && database !== options.database;
+    if (keys > 0 && existing === 'replace' && isOutsideUrl)
       throw new ClientError(
         'precondition-failed',
         `the URL selects database 0, but --replace would also delete ${formatCount(keys, 'key')} in database ${database}; to confirm that, remove /0`,
@@ -68,7 +69,7 @@ export async function prepareExport(check: ExportCheck): Promise<void> {
     );
   target.canRestore = !missing.has('stream payloads');
   target.canSetCounters = !missing.has('stream counters');
-  if (existing === 'replace' && (hasLibraries || (await target.size()) > 0)) await checkReplacement(check, missing);
+  if (existing === 'replace' && (hasLibraries || (await target.size()) > 0)) await checkReplacement(options, missing);
 
   for (const database of await target.otherDatabases())
     report.notes.add(`the target keeps its keys in database ${database}, which is empty in the source`);
@@ -78,8 +79,8 @@ export async function prepareExport(check: ExportCheck): Promise<void> {
 }
 
 /** Reads the whole source first, so that the target's data is never replaced by a copy that cannot be completed. */
-async function checkReplacement(check: ExportCheck, missing: ReadonlyMap<Capability, string>): Promise<void> {
-  const { source, target, signal } = check;
+async function checkReplacement(options: ExportCheck, missing: ReadonlyMap<Capability, string>): Promise<void> {
+  const { source, target, signal } = options;
   const advice = 'nothing was deleted. To export what fits, empty the target yourself, or use --merge';
   const requireCapability = (capability: Capability): void => {
     if (missing.has(capability))
@@ -90,11 +91,11 @@ async function checkReplacement(check: ExportCheck, missing: ReadonlyMap<Capabil
   };
   requireCapability('functions');
   const maxBytes = Number((await target.info()).get('maxmemory'));
-  let minBytes = 0;
+  let minNeededBytes = 0;
   const visit = (part: ValuePart): void => {
     for (const capability of capabilitiesFor(part)) requireCapability(capability);
-    minBytes += sumOf(contentOf(part).map(({ length }) => (length > maxIntegerDigits ? length : 0)));
-    if (maxBytes > 0 && minBytes > maxBytes)
+    minNeededBytes += sumOf(contentOf(part).map(({ length }) => (length > maxIntegerDigits ? length : 0)));
+    if (maxBytes > 0 && minNeededBytes > maxBytes)
       throw new ClientError('full', `the data exceeds the target's maxmemory of ${formatBytes(maxBytes)}; ${advice}`);
   };
   const address = source.primaries[0]!;
@@ -103,7 +104,7 @@ async function checkReplacement(check: ExportCheck, missing: ReadonlyMap<Capabil
       for await (const keys of source.read(address, database, page))
         for (const { key, payload } of keys) {
           signal.throwIfAborted();
-          minBytes += key.length;
+          minNeededBytes += key.length;
           if (payload instanceof Uint8Array) visitDump(payload, visit);
           else if (payload instanceof PagedValue) for await (const part of payload.parts()) visit(part);
         }
@@ -112,8 +113,9 @@ async function checkReplacement(check: ExportCheck, missing: ReadonlyMap<Capabil
 function capabilitiesFor(part: ValuePart): Capability[] {
   if ('end' in part) return part.end.groups.length > 0 ? ['streams', 'consumer groups'] : ['streams'];
   if (!('items' in part)) return [];
-  const hasTimes = part.collection === CollectionType.hash && part.items.some(({ score }) => score !== 0);
-  return hasTimes ? ['hashes', 'expiring fields'] : [capabilityOf[part.collection]];
+  // In a hash, `score` is the field's expiry time, or 0 if it has none.
+  const hasExpiringFields = part.collection === CollectionType.hash && part.items.some(({ score }) => score !== 0);
+  return hasExpiringFields ? ['hashes', 'expiring fields'] : [capabilityOf[part.collection]];
 }
 
 /** Returns the strings that Redis must store. Field names are excluded, because Redis can share them between items. */

@@ -32,6 +32,7 @@ export class RedisTarget extends Target {
   #runIds: readonly (string | undefined)[] = [];
   #isConnected = false;
   #isReleased = false;
+  /** How often a primary was found restarted or replaced, which may have lost acknowledged writes. */
   losses = 0;
   /** The databases that the export writes. */
   readonly databases: Set<number> = new Set();
@@ -59,6 +60,7 @@ export class RedisTarget extends Target {
   }
 
   async write(writes: readonly TargetWrite[]): Promise<ServerReply[]> {
+    // A `FUNCTION` command is always written alone. It has no key, so every shard needs it.
     if (writes[0]?.args[0] === 'FUNCTION') {
       const replies = await this.sendToShards(writes[0].args);
       return [replies.find((reply) => reply instanceof ServerError) ?? replies[0]!];
@@ -80,20 +82,20 @@ export class RedisTarget extends Target {
   }
 
   sendToShards(args: RequestArguments, database = 0): Promise<ServerReply[]> {
-    return this.#withRetries(() => this.#sendToShards(args, database));
+    return this.#withRetries(() => this.#sendToShardsOnce(args, database));
   }
 
   /** Empties the exported databases. Functions are global, so they are kept if another database has keys. */
   async clear(): Promise<void> {
     for (const database of this.databases)
-      if ((await this.sizeOf(database)) > 0) await this.#call(['FLUSHDB'], database);
+      if ((await this.sizeOf(database)) > 0) await this.#callShards(['FLUSHDB'], database);
     // The keys are already deleted, so an error here must not abort the export. Library conflicts are reported later.
     if ((await this.otherDatabases()).length === 0) await this.sendToShards(['FUNCTION', 'FLUSH']);
   }
 
   /** Returns the first shard's information, with the memory and evictions summed over all shards. */
   async info(): Promise<Info> {
-    const infos = await this.#infos();
+    const infos = await this.#fetchInfos();
     const total = (name: string): [string, string] => [
       name,
       String(sumOf(infos.map((info) => Number(info.get(name))))),
@@ -116,20 +118,22 @@ export class RedisTarget extends Target {
   async size(kind: 'all' | 'permanent' = 'all'): Promise<number> {
     let keys = 0;
     for (const database of this.databases) keys += await this.sizeOf(database);
-    // Read this last, so that a key that expires in between is not mistaken for a lost key without a TTL.
-    for (const info of kind === 'permanent' ? await this.#infos() : [])
+    if (kind === 'all') return keys;
+    // Subtract the keys with a TTL. They are counted last, so that a key that expires in between is not mistaken for a
+    // lost key without a TTL.
+    for (const info of await this.#fetchInfos())
       for (const database of this.databases) keys -= keyCounts(info, 'expires').get(database) || 0;
     return keys;
   }
 
   /** Counts a database's keys with `DBSIZE`, because a proxy's `INFO` may not list databases. */
   async sizeOf(database: number): Promise<number> {
-    return sumOf((await this.#call(['DBSIZE'], database)).map(Number));
+    return sumOf((await this.#callShards(['DBSIZE'], database)).map(Number));
   }
 
   /** Returns the non-empty databases that are not part of the export. */
   async otherDatabases(): Promise<number[]> {
-    const counts = (await this.#infos()).flatMap((info) => [...keyCounts(info)]);
+    const counts = (await this.#fetchInfos()).flatMap((info) => [...keyCounts(info)]);
     return [...new Map(counts.filter(([database, keys]) => keys > 0 && !this.databases.has(database))).keys()];
   }
 
@@ -153,7 +157,7 @@ export class RedisTarget extends Target {
 
   async release(): Promise<void> {
     this.#isReleased = true;
-    // A batch that is still in flight must not open a connection after the export has ended.
+    // Queue an empty task to wait for any batch in flight, which must not open a connection after the export has ended.
     await this.runWithRetries(async () => {});
   }
 
@@ -184,25 +188,25 @@ export class RedisTarget extends Target {
   async #connect(check?: (info: Info) => void): Promise<void> {
     const shards = this.#shards;
     await shards.discover(check);
-    const runIds = (await this.#sendToShards(['INFO', 'server'], 0)).map((reply) => parseInfo(reply).get('run_id'));
+    const runIds = (await this.#sendToShardsOnce(['INFO', 'server'], 0)).map((reply) => parseInfo(reply).get('run_id'));
     if (this.#runIds.some((runId) => !runIds.includes(runId))) this.losses++;
     this.#runIds = runIds;
     await this.updateClock(await shards.wireTo(shards.primaries[0]!));
     this.#isConnected = true;
   }
 
-  async #sendToShards(args: RequestArguments, database: number): Promise<ServerReply[]> {
+  async #sendToShardsOnce(args: RequestArguments, database: number): Promise<ServerReply[]> {
     const replies: ServerReply[] = [];
     for (const address of this.#shards.primaries) replies.push(...(await this.#shards.send(address, database, [args])));
     return replies;
   }
 
-  async #call(args: RequestArguments, database = 0): Promise<ServerReply[]> {
+  async #callShards(args: RequestArguments, database = 0): Promise<ServerReply[]> {
     return throwOnError(args, await this.sendToShards(args, database));
   }
 
-  async #infos(): Promise<Info[]> {
-    return (await this.#call(['INFO'])).map(parseInfo);
+  async #fetchInfos(): Promise<Info[]> {
+    return (await this.#callShards(['INFO'])).map(parseInfo);
   }
 }
 
@@ -222,6 +226,7 @@ function checkPrimary(replies: ServerReply[]): ServerReply[] {
   return replies;
 }
 
+/** Throws if the server is a dcache node, a Sentinel, a standalone replica, or older than Redis 7. */
 function checkKind(address: string, info: Info): void {
   const mode = info.get('redis_mode') ?? info.get('server_mode');
   const version = info.get('redis_version') ?? '';

@@ -6,12 +6,15 @@ import { addressInSlots, addressOf, parsePrimaries } from '../../redis/source-cl
 import { type Access, ConnectionLostError, type Info, listOf, parseInfo, textOf, Wire } from '../../redis/wire.js';
 
 const maxRedirections = 5;
+/** Stands for an inserted `ASKING` command in a list of pipeline positions. */
+const askingPosition = -1;
 
 interface Connection {
   readonly wire: Wire;
+  /** The currently selected database. */
   database: number;
   /** The `CLIENT KILL` filter that matches only this connection. */
-  readonly identity: readonly string[] | undefined;
+  readonly killFilter: readonly string[] | undefined;
   /** Whether a pipeline on this connection is still awaiting replies. */
   isBusy: boolean;
 }
@@ -20,6 +23,7 @@ interface Connection {
 interface Route {
   readonly positions: number[];
   readonly address: string;
+  /** Whether each command must be preceded by `ASKING`, as an ASK redirect requires. */
   readonly needsAsking: boolean;
 }
 
@@ -28,6 +32,7 @@ interface Route {
  * Methods reject with a `ConnectionLostError` if a connection fails. Calls must not overlap.
  */
 export class Shards {
+  /** The address that the user specified. */
   readonly #seed: string;
   readonly #access: Access;
   readonly #connections = new Map<string, Connection>();
@@ -50,7 +55,7 @@ export class Shards {
         const wire = await this.wireTo(address);
         const info = parseInfo(await wire.call('INFO'));
         check?.(info);
-        return await this.#readSlots(wire, info);
+        return await this.#updateTopology(wire, info);
       } catch (error) {
         if (!(error instanceof ConnectionLostError) || address === knownAddresses.at(-1)) throw error;
       }
@@ -101,16 +106,17 @@ export class Shards {
     for (let round = 0; routes.length > 0; round++) {
       if (round > maxRedirections) throw new ConnectionLostError("the target's servers disagree about slot ownership");
       for (const address of new Set(routes.map((route) => route.address))) {
-        // A position of -1 stands for ASKING.
         const positions = routes
           .filter((route) => route.address === address)
-          .flatMap((route) => (route.needsAsking ? route.positions.flatMap((at) => [-1, at]) : route.positions));
+          .flatMap((route) =>
+            route.needsAsking ? route.positions.flatMap((at) => [askingPosition, at]) : route.positions,
+          );
         const shardReplies = await this.send(
           address,
           database,
           positions.map((at) => commands[at] ?? ['ASKING']),
         );
-        for (const [index, at] of positions.entries()) if (at >= 0) replies[at] = shardReplies[index]!;
+        for (const [index, at] of positions.entries()) if (at !== askingPosition) replies[at] = shardReplies[index]!;
       }
       routes = routes.flatMap((route) => this.#applyRedirect(route, replies) ?? []);
     }
@@ -137,7 +143,7 @@ export class Shards {
     return undefined;
   }
 
-  async #readSlots(wire: Wire, info: Info): Promise<void> {
+  async #updateTopology(wire: Wire, info: Info): Promise<void> {
     const { address } = wire;
     const subcommands = isInClusterMode(info) ? ['SLOTS', 'NODES'] : [];
     const [slots, nodes] = await wire.send(subcommands.map((name) => ['CLUSTER', name]));
@@ -158,15 +164,22 @@ export class Shards {
     this.primaries = isAlone ? [address] : primaries;
   }
 
+  /** Returns the connection to a server, opening a new one if there is none or it has failed. */
   async #connect(address: string): Promise<Connection> {
-    const last = this.#connections.get(address);
-    if (last && !last.wire.failure) return last;
+    const previous = this.#connections.get(address);
+    if (previous && !previous.wire.failure) return previous;
     const wire = await Wire.open(address, this.#accessTo(address));
     try {
       // Kill the previous connection, so that its unfinished pipeline cannot overwrite later writes.
-      if (last?.isBusy && last.identity) await wire.send([['CLIENT', 'KILL', ...last.identity]]);
-      const [, id, from] = /^id=(\d+) addr=(\S+)/.exec(textOf((await wire.send([['CLIENT', 'INFO']]))[0])) ?? [];
-      const connection = { wire, database: 0, identity: id ? ['ID', id, 'ADDR', from!] : undefined, isBusy: false };
+      if (previous?.isBusy && previous.killFilter) await wire.send([['CLIENT', 'KILL', ...previous.killFilter]]);
+      const [clientInfo] = await wire.send([['CLIENT', 'INFO']]);
+      const [, id, clientAddress] = /^id=(\d+) addr=(\S+)/.exec(textOf(clientInfo)) ?? [];
+      const connection = {
+        wire,
+        database: 0,
+        killFilter: id ? ['ID', id, 'ADDR', clientAddress!] : undefined,
+        isBusy: false,
+      };
       this.#connections.set(address, connection);
       return connection;
     } catch (error) {

@@ -57,6 +57,7 @@ export async function findMissingCapabilities(
       PAYLOAD: emptyStream,
     };
     const parse = (line: string): RequestArguments => line.split(' ').map((word) => placeholders[word] ?? word);
+    // Without the basic key commands, no export is possible, so the other probes are skipped.
     for (const [capability, lines] of Object.entries(probes))
       if (!missing.has('keys'))
         recordErrors(capability as Capability, await target.sendPipeline(database, [...lines, 'DEL KEY'].map(parse)));

@@ -3,6 +3,7 @@ import { type ExpectedKey, expiryToleranceMs, findDifferences, isPermanent, newD
 import type { Report } from '../report/report.js';
 import type { Target } from '../target/target.js';
 
+/** The number of keys that are compared at a time. */
 const batchKeys = 4_000;
 
 /** Compares the keys in files with the target. Buffers each key's name and digest until it is compared. */
@@ -10,6 +11,7 @@ export class FileComparison implements FileVisitor {
   readonly #target: Target;
   readonly #report: Report;
   readonly #buffered: ExpectedKey[] = [];
+  /** The key that is being read, between `begin` and `end`. */
   #current!: ExpectedKey;
 
   constructor(target: Target, report: Report) {

@@ -17,6 +17,7 @@ export interface FileImport {
   readonly display: Display;
   /** Undefined in a dry run. */
   readonly target: Target | undefined;
+  /** What to do if the target already has keys. */
   readonly existing: 'refuse' | 'replace' | 'merge';
   readonly signal: AbortSignal;
 }
@@ -45,9 +46,10 @@ export async function importFiles({
       '--replace checks the data before it deletes anything, so it needs a file instead of a pipe',
     );
   // Check the files first, so that a corrupt file changes nothing.
-  const dryRunReport = new Report(report.direction, true);
+  const dryRunReport = new Report(report.direction, /* isDryRun */ true);
   if (target)
-    for (const file of regularFiles) await read(file, new KeyWriter(dryRunReport, undefined, false), 'checked');
+    for (const file of regularFiles)
+      await read(file, new KeyWriter(dryRunReport, undefined, /* isWriting */ false), 'checked');
   if (target && existing === 'replace') {
     await checkImportReplacement(target, undefined, async () => dryRunReport.neededBytes);
     await target.clear();
@@ -55,7 +57,11 @@ export async function importFiles({
 
   const comparison = target && new FileComparison(target, report);
   if (files.length > 1) writer.seenKeys = new CopiedKeys();
-  for (const file of files) await read(file, comparison && pipes.has(file) ? tee(writer, comparison) : writer, 'read');
+  for (const file of files) {
+    // A pipe cannot be read again, so its digests are computed while its keys are written.
+    const consumer = comparison && pipes.has(file) ? tee(writer, comparison) : writer;
+    await read(file, consumer, 'read');
+  }
   await writer.flush();
   await writer.loadLibraries();
   if (!comparison) return;
@@ -69,7 +75,9 @@ export async function importFiles({
     report.problems.add(
       `the cluster has ${formatCount(extraKeys, 'key')} more than the files, which means that clients are writing to it`,
     );
-  await confirmTarget(target, report, 0);
+  // Files are written only once, so no data loss in the target has been repaired.
+  const repairedLosses = 0;
+  await confirmTarget(target, report, repairedLosses);
   const aheadMs = target.nowMs - Date.now();
   if (report.expired > 0 && aheadMs > maxAheadMs)
     report.problems.add(

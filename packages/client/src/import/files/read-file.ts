@@ -27,11 +27,13 @@ export async function readFile(
   consumer: FileConsumer,
   { display, verb, signal }: { readonly display: Display; readonly verb: string; readonly signal: AbortSignal },
 ): Promise<void> {
-  const names = file === '-' ? undefined : await readdir(file).catch(() => undefined);
-  if (names) throw new ClientError('bad-argument', `${file} cannot be imported: ${directoryAdvice(names)}`);
+  const directoryEntries = file === '-' ? undefined : await readdir(file).catch(() => undefined);
+  if (directoryEntries)
+    throw new ClientError('bad-argument', `${file} cannot be imported: ${directoryAdvice(directoryEntries)}`);
   const handle = file === '-' ? undefined : await openFor('read', file, 'r', { signal });
   const name = handle ? file : 'standard input';
   const stream = handle ? handle.createReadStream({ highWaterMark: chunkBytes }) : process.stdin;
+  // The loop below receives stream errors. The empty listener only keeps them from being uncaught.
   addAbortSignal(signal, stream).on('error', () => {});
   const reader = new RdbFileReader(consumer);
   try {

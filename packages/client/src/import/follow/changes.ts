@@ -6,7 +6,7 @@ const keyOverheadBytes = 64;
 
 /** The keys that may have changed in the source, in any of its databases. */
 export class Changes {
-  /** Keyed by the address of the server that reported them. */
+  /** The changed keys as Latin-1 strings, by the address of the server that reported them. */
   #keys = new Map<string, Set<string>>();
   #bytes = 0;
   /** Whether changes may have been missed, so that a full pass over the source is required. */
@@ -20,12 +20,12 @@ export class Changes {
       return;
     }
     const keys = this.#keys.get(address) ?? new Set();
-    const { size } = keys;
+    const previousSize = keys.size;
     this.#keys.set(address, keys.add(fromLatin1(key)));
-    if (keys.size > size) this.#bytes += key.length + keyOverheadBytes;
+    if (keys.size > previousSize) this.#bytes += key.length + keyOverheadBytes;
   }
 
-  /** Calls `copy` with each server's changed keys, and then clears them. They are kept if `copy` rejects. */
+  /** Removes the tracked keys, and calls `copy` with each server's share. If `copy` rejects, all are tracked again. */
   async take(copy: (address: string, keys: readonly Uint8Array[]) => Promise<void>): Promise<void> {
     const snapshot = Array.from(this.#keys, ([address, names]) => ({
       address,

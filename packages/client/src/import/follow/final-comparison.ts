@@ -45,32 +45,36 @@ export async function compareSides(options: FinalComparison): Promise<void> {
   await confirmTarget(target, report, losses);
 }
 
-/** Reports whether the source has changed since its keys were compared. */
+/**
+ * Adds a problem to the report if the source has changed since its keys were compared, or a note if a change cannot be
+ * ruled out. Copies any changes that it finds.
+ */
 async function confirmSource(options: FinalComparison): Promise<void> {
   const { source, mirror, report, copyChanges } = options;
   for (let passes = 1; ; passes++) {
     const before = await source.counters();
     // Without counters, writes that reach a replica after the pass would go unnoticed, so let it catch up first.
     if (!before) for (const address of source.primaries) await awaitPrimary(source, address, report);
-    let hasSeenAll = false;
-    const changes = await mirror.countChanges(async () => {
-      hasSeenAll = await copyChanges();
-      if (!hasSeenAll) await mirror.runPass(source, { onProgress: progressReporter(options, 'checked') });
+    let feedsSawAllChanges = false;
+    const changeCount = await mirror.countChanges(async () => {
+      feedsSawAllChanges = await copyChanges();
+      if (!feedsSawAllChanges) await mirror.runPass(source, { onProgress: progressReporter(options, 'checked') });
     });
-    if (changes > 0) report.problems.add(`the source changed during the comparison, ${stillWritingAdvice}`);
+    if (changeCount > 0) report.problems.add(`the source changed during the comparison, ${stillWritingAdvice}`);
     for (const address of source.primaries) await awaitPrimary(source, address, report);
-    if (changes > 0) return;
+    if (changeCount > 0) return;
     // Check the counters too, because a pass misses changes to keys that it has already read.
     const after = await source.counters();
-    if (!hasSeenAll && !after)
+    if (!feedsSawAllChanges && !after)
       report.notes.add('the source does not report a write count, so writes during the last pass may be missing');
     if (!before || !after || before.writes === after.writes) return;
     if (passes < maxPasses) continue;
     const text = 'the source reported writes during the comparison';
     // The counters also include writes to other databases, expired fields, and keys that expire on a replica.
-    if (mirror.hasAllDatabases && !after.countsExpiries && before.expiredFields === after.expiredFields)
-      report.problems.add(`${text}, ${stillWritingAdvice}`);
-    else if (!hasSeenAll)
+    const countsOnlyRelevantWrites =
+      mirror.hasAllDatabases && !after.countsExpiries && before.expiredFields === after.expiredFields;
+    if (countsOnlyRelevantWrites) report.problems.add(`${text}, ${stillWritingAdvice}`);
+    else if (!feedsSawAllChanges)
       report.notes.add(
         `${text}. No changes to imported keys were detected, but a write during the last pass may be missing`,
       );

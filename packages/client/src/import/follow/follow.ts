@@ -25,6 +25,7 @@ export interface FollowOptions {
   readonly reconnect: (knownAddresses: readonly string[]) => Promise<Source>;
   /** If false, the comparison starts after the first copy. */
   readonly isFollowing: boolean;
+  /** Whether the import may connect to the source as a replica. False with `--no-sync`. */
   readonly maySync: boolean;
   /** Whether the target is allowed to contain keys that are not in the source. */
   readonly isMerging: boolean;
@@ -41,6 +42,8 @@ export interface FollowOptions {
  */
 const minPauseMs = 50;
 const maxPauseMs = 1_000;
+/** Interval at which a full pass stops to copy the changes that the feeds have reported. */
+const copyDuringPassIntervalMs = 1_000;
 const reconnectDelayMs = 500;
 /** The maximum number of connection attempts while the import is not following changes. */
 const maxReconnects = 20;
@@ -50,6 +53,7 @@ const healthCheckIntervalMs = 2_000;
 const replicaNotice =
   'the source lists the import as a replica without a port. A Sentinel that starts monitoring the source remembers this replica until SENTINEL RESET; use --no-sync to avoid this';
 
+/** Notices that tell the user which changes each fallback for replication can miss. */
 const blindSpots = {
   tracking:
     'following with CLIENT TRACKING, which does not report changes to consumer groups or functions, or SWAPDB. These are copied at the end, so finish this command before clients use the copy',
@@ -60,6 +64,7 @@ const blindSpots = {
 export class Follower {
   readonly #options: FollowOptions;
   readonly #changes = new Changes();
+  /** The replication position of each primary, by address, from which its feed resumes after a reconnect. */
   readonly #positions = new Map<string, Position>();
   #feeds: Feed[] = [];
   /** Whether every source server has a feed, which is a connection that reports changed keys. */
@@ -88,16 +93,23 @@ export class Follower {
     let reconnects = 0;
     this.#initialKeyCount = await countKeys(initialSource);
     let previousSource = initialSource;
-    for (let source: Source | undefined = initialSource; ; source = undefined)
+    let source: Source | undefined = initialSource;
+    for (;;)
       try {
         if (!source) {
           source = await reconnect(previousSource.primaries);
+          if (source.primaries.join() !== previousSource.primaries.join()) {
+            this.#changes.forget();
+            this.#positions.clear();
+          }
           await this.#checkDataRetained(source, previousSource);
           display.print('reconnected to the source');
           previousSource = source;
         }
-        if (isFollowing) await this.#openFeeds(source);
-        await (isFollowing ? this.#follow(source) : this.#runFullPass(source));
+        if (isFollowing) {
+          await this.#openFeeds(source);
+          await this.#follow(source);
+        } else await this.#runFullPass(source);
         return await this.#finish(source);
       } catch (error) {
         if (!(error instanceof ConnectionLostError)) throw error;
@@ -113,6 +125,7 @@ export class Follower {
       } finally {
         for (const feed of this.#feeds.splice(0)) feed.close();
         source?.[Symbol.dispose]();
+        source = undefined;
       }
   }
 
@@ -121,25 +134,18 @@ export class Follower {
     return this.#syncedUntilMs === undefined ? this.#options.signal : undefined;
   }
 
-  /**
-   * Throws if the source restarted and lost most of its keys, because following it would empty the target. Also
-   * discards the tracked changes if the primaries have changed.
-   */
+  /** Throws if the source restarted and lost most of its keys, because following it would empty the target. */
   async #checkDataRetained(source: Source, previousSource: Source): Promise<void> {
-    if (source.primaries.join() !== previousSource.primaries.join()) {
-      this.#changes.forget();
-      this.#positions.clear();
-    }
     const restarted = source.restartedSince(previousSource);
     if (restarted.length === 0 && source.info.get('run_id') === previousSource.info.get('run_id')) return;
     for (const address of restarted)
       this.#options.report.notes.add(`${address} restarted; any writes that it lost are also removed from the copy`);
     const keys = await countKeys(source);
-    const size = this.#syncedUntilMs === undefined ? this.#initialKeyCount : this.#options.mirror.size;
-    if (keys < size / 2)
+    const expectedKeys = this.#syncedUntilMs === undefined ? this.#initialKeyCount : this.#options.mirror.size;
+    if (keys < expectedKeys / 2)
       throw new ClientError(
         'precondition-failed',
-        `the source restarted with ${formatCount(keys, 'key')} instead of ${size}; ${this.#options.report.direction.target} keeps the data copied so far. Use --replace to start over`,
+        `the source restarted with ${formatCount(keys, 'key')} instead of ${expectedKeys}; ${this.#options.report.direction.target} keeps the data copied so far. Use --replace to start over`,
       );
   }
 
@@ -175,6 +181,7 @@ export class Follower {
     }
   }
 
+  /** Makes the initial copy, and then copies changes in rounds until the user interrupts. */
   async #follow(source: Source): Promise<void> {
     const { signal, display } = this.#options;
     let checkedAtMs = performance.now();
@@ -197,6 +204,7 @@ export class Follower {
     }
   }
 
+  /** Schedules a full pass if the target lost keys or a clock offset changed, and updates `#isStale`. */
   async #checkHealth(source: Source): Promise<void> {
     const { mirror, clocks, display } = this.#options;
     if (await mirror.resetIfTargetLostKeys()) {
@@ -214,6 +222,7 @@ export class Follower {
     }
   }
 
+  /** Scans the whole source and copies what has changed. A pass that fails is scheduled again. */
   async #runFullPass(source: Source): Promise<void> {
     const { mirror, display, signal } = this.#options;
     let copiedAtMs = performance.now();
@@ -225,7 +234,7 @@ export class Follower {
         signal.throwIfAborted();
         display.showProgress(`copied ${formatCount(keysRead, 'key')}`, keysRead / total);
       }
-      if (performance.now() - copiedAtMs < maxPauseMs) return;
+      if (performance.now() - copiedAtMs < copyDuringPassIntervalMs) return;
       await this.#copyChanges(source);
       copiedAtMs = performance.now();
     };
@@ -280,6 +289,7 @@ async function countKeys(source: Source): Promise<number> {
   return keys;
 }
 
+/** Returns the message without the command arguments that Redis appends to an "unknown command" error. */
 function withoutArguments({ message }: ServerError): string {
   return message.replace(/, with args.*/s, '');
 }
