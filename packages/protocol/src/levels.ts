@@ -95,6 +95,7 @@ export function levelOf(command: Command): number {
     case CommandType.renew:
       return renewalLevel;
     case CommandType.raise:
+      // Members must support both the level being raised to and the `raise` command itself.
       return Math.max(command.level, collectionsLevel);
     case CommandType.seal:
       return sealLevel;

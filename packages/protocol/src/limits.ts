@@ -85,7 +85,7 @@ export function valueLimitName(): string {
   return settingAdvice('max-value-bytes', (name) => ` (${name})`);
 }
 
-/** Like `valueLimitName`, but phrased to follow other advice. */
+/** Returns a message suffix that suggests raising the value size limit, followed by `remark`. See `valueLimitName`. */
 export function orRaiseValueLimit(remark = ''): string {
   return settingAdvice('max-value-bytes', (name) => `, or raise ${name}${remark}`);
 }

@@ -46,7 +46,7 @@ export function readReply(reader: ByteReader, isResult = false): Reply {
   if ((typeByte & resultsBit) === 0)
     return value === undefined ? { type, revision, count } : { type, revision, count, value };
   if (isResult) throw nestedResultsError();
-  return { type, revision, count, value, results: reader.many(() => readReply(reader, true)) };
+  return { type, revision, count, value, results: reader.many(() => readReply(reader, /* isResult */ true)) };
 }
 
 /** Reads an error. An unknown code from a newer version becomes `internal`. */

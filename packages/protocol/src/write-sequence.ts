@@ -34,7 +34,7 @@ export class WriteSequence {
 
   /**
    * Returns the stamp for a new write. Returns undefined if too many writes follow the oldest unanswered one, and the
-   * caller must then open a new session. See `SessionStamp.after` for `after`.
+   * caller must then open a new session. `after` is the sequence number of a write that must be processed first.
    */
   next(after?: number): SessionStamp | undefined {
     while (this.#lowestUnanswered <= this.#lastSequence && this.#ring[this.#lowestUnanswered % ringLength] === 0)

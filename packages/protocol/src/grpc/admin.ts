@@ -103,34 +103,34 @@ export interface SavedMoment {
 
 /** Builds the response to `Status`. Unknown values become empty strings or 0, and an unknown backup lag becomes -1. */
 export function grpcStatus(status: NodeStatus, version: string): StatusResponse {
-  const { servers, isReady, cluster, leader, raftId, term, commitIndex, appliedIndex, ...rest } = status;
+  const { servers, isReady, cluster, leader, raftId, term, commitIndex, appliedIndex } = status;
   return create(StatusResponseSchema, {
-    id: rest.id,
-    rpcAddr: rest.rpcAddr,
-    role: rest.role,
-    stateHash: rest.stateHash,
+    id: status.id,
+    rpcAddr: status.rpcAddr,
+    role: status.role,
+    stateHash: status.stateHash,
     raftId: BigInt(raftId),
     cluster: cluster ?? '',
     term: BigInt(term),
     leader: leader ?? '',
     ready: isReady,
-    diskFull: rest.isDiskFull,
-    unencryptedPeers: [...(rest.unencryptedPeers ?? [])],
+    diskFull: status.isDiskFull,
+    unencryptedPeers: [...(status.unencryptedPeers ?? [])],
     commitIndex: BigInt(commitIndex),
     appliedIndex: BigInt(appliedIndex),
-    revision: BigInt(rest.revision),
-    stampMs: BigInt(rest.stampMs),
-    entries: BigInt(rest.entries),
-    liveBytes: BigInt(rest.liveBytes),
-    maxBytes: BigInt(Number.isSafeInteger(rest.maxBytes) ? rest.maxBytes! : 0),
-    ...(rest.backup && {
-      backup: { lagMs: BigInt(Math.ceil(rest.backup.lagMs ?? -1)), error: rest.backup.error ?? '' },
+    revision: BigInt(status.revision),
+    stampMs: BigInt(status.stampMs),
+    entries: BigInt(status.entries),
+    liveBytes: BigInt(status.liveBytes),
+    maxBytes: BigInt(Number.isSafeInteger(status.maxBytes) ? status.maxBytes! : 0),
+    ...(status.backup && {
+      backup: { lagMs: BigInt(Math.ceil(status.backup.lagMs ?? -1)), error: status.backup.error ?? '' },
     }),
-    ...(rest.faultTolerance && {
+    ...(status.faultTolerance && {
       faultTolerance: {
-        ...rest.faultTolerance,
-        lostNodes: [...rest.faultTolerance.lostNodes],
-        warnings: [...(rest.faultTolerance.warnings ?? [])],
+        ...status.faultTolerance,
+        lostNodes: [...status.faultTolerance.lostNodes],
+        warnings: [...(status.faultTolerance.warnings ?? [])],
       },
     }),
     version,

@@ -34,7 +34,7 @@ export function v1BatchResponse(outcomes: readonly BatchOutcome[]): BatchRespons
   return { $typeName: 'dcache.v1.BatchResponse', results };
 }
 
-/** Validates the structure of a batch, and returns its stamp. Each call's handler validates its own arguments. */
+/** Validates the structure of a batch, and returns its session stamp. Each call's handler validates its arguments. */
 export function checkBatch({ calls, session }: BatchRequest): SessionStamp | undefined {
   if (calls.length === 0) throw new DcacheError('bad-argument', 'a batch must have at least one call');
   let keyCount = 0;
@@ -44,7 +44,8 @@ export function checkBatch({ calls, session }: BatchRequest): SessionStamp | und
       throw malformedError(at, 'has its own session; set one session for the whole batch');
     if (metadata.length % 2 !== 0) throw malformedError(at, 'has a metadata name without a value');
     if (request.case === 'getMany') keyCount += request.value.keys.length;
-    else keyCount += request.case === 'setMany' ? request.value.sets.length : 1;
+    else if (request.case === 'setMany') keyCount += request.value.sets.length;
+    else keyCount++;
   }
   if (calls.length > maxBatchCalls || keyCount > maxBatchKeys)
     throw new DcacheError(

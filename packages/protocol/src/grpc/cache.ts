@@ -191,11 +191,12 @@ export function v1SetResponse(reply: Reply): SetResponse {
 }
 
 /** Builds the response to a `SetMany`. The keys have consecutive revisions, and the reply contains the last one. */
-export function v1SetManyResponse(reply: Reply, count: number): SetManyResponse {
+export function v1SetManyResponse(reply: Reply, setCount: number): SetManyResponse {
+  // In a failed reply, `count` is the index of the set that was rejected.
   if (reply.type !== ReplyType.ok && reply.count !== undefined) throwSetManyError(reply, reply.count);
   const lastRevision = checkSessionReply(reply);
   return create(SetManyResponseSchema, {
-    revisions: Array.from({ length: count }, (_, at) => BigInt(lastRevision - count + 1 + at)),
+    revisions: Array.from({ length: setCount }, (_, at) => BigInt(lastRevision - setCount + 1 + at)),
   });
 }
 
@@ -213,8 +214,9 @@ export function v1CloseSessionResponse(): CloseSessionResponse {
 }
 
 /**
- * Like `checkReply`, but reports session failures with their own error codes. If the session has expired, a client that
- * has sent the write only once can safely resend it.
+ * Returns the revision of a successful write, and throws otherwise. Unlike `checkReply`, it reports session failures
+ * with their own error codes. If the session has expired, a client that has sent the write only once can safely resend
+ * it.
  */
 export function checkSessionReply(reply: Reply): number {
   if (reply.type === ReplyType.outOfOrder)
@@ -231,7 +233,7 @@ export function checkSessionReply(reply: Reply): number {
   return checkReply(reply);
 }
 
-/** Throws an error that names the failed set. */
+/** Throws the error for a failed reply, with the index `at` of the rejected set added to its message. */
 function throwSetManyError(reply: Reply, at: number): never {
   try {
     checkReply(reply);
@@ -265,6 +267,7 @@ function parseEntryWrite(request: SetRequest, limits: Limits): EntryWrite {
   };
 }
 
+/** Returns the TTL in milliseconds, 0 for the server's default, or `noTtl` for no expiry. */
 function parseTtl(request: SetRequest): number {
   const ttlMs = toNumber(request.ttlMs, 'ttl_ms', maxDurationMs);
   if (!request.noTtl) return ttlMs;
@@ -283,7 +286,7 @@ function toCondition(condition: SetRequest['condition'] | DeleteRequest['conditi
           'bad-argument',
           `${condition.case === 'ifAbsent' ? 'if_absent' : 'if_present'} must be true or omitted`,
         );
-      return { type: ConditionType[condition.case === 'ifAbsent' ? 'absent' : 'present'], revision: 0 };
+      return { type: condition.case === 'ifAbsent' ? ConditionType.absent : ConditionType.present, revision: 0 };
     case 'ifRevision':
       return { type: ConditionType.revision, revision: toNumber(condition.value, 'if_revision') };
   }
@@ -293,6 +296,7 @@ function toCondition(condition: SetRequest['condition'] | DeleteRequest['conditi
 export function parseSessionStamp(stamp: SessionStampMessage | undefined): SessionStamp | undefined {
   if (!stamp) return undefined;
   const session = toNumber(stamp.session, 'session');
+  // An ordered write carries its sequence number in `ordered`, so that a server without ordering rejects the stamp.
   const sequence = toNumber((stamp.ordered ?? stamp).sequence, 'sequence');
   const lowestUnanswered = toNumber(stamp.lowestUnanswered, 'lowest_unanswered');
   if (session === 0 || sequence === 0 || lowestUnanswered > sequence)

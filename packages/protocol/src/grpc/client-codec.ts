@@ -24,7 +24,11 @@ import type {
 const varintTag = (field: number): number => field << 3;
 const bytesTag = (field: number): number => (field << 3) | 2;
 
-const maxNumber = BigInt(Number.MAX_SAFE_INTEGER);
+/** The field numbers of the conditions in a `SetRequest`. */
+const conditionFields = { ifAbsent: 4, ifPresent: 5, ifRevision: 6 } as const;
+
+const maxSafeInteger = BigInt(Number.MAX_SAFE_INTEGER);
+/** Shared by all encoders. Each must decide to fall back before it writes, and must end with `finishMessage`. */
 const writer = new ByteWriter(2 * largeBytes);
 
 export function encodeGetRequest({ key, consistency, $unknown }: GetRequest): Buffer | undefined {
@@ -60,6 +64,7 @@ export function encodeIncrementRequest({
   session,
   $unknown,
 }: IncrementRequest): Buffer | undefined {
+  // Protobuf's ZigZag encoding maps 0, -1, 1, -2 to 0, 1, 2, 3.
   const zigzag = amount < 0n ? -2n * amount - 1n : 2n * amount;
   if ($unknown || !isSafeUnsigned(zigzag) || !isSafeUnsigned(ttlMs) || (session && !isPlainStamp(session)))
     return undefined;
@@ -79,7 +84,7 @@ function isPlainStamp({ session, sequence, lowestUnanswered, ordered, $unknown }
 }
 
 function writeStamp(field: number, { session, sequence, lowestUnanswered, ordered }: SessionStamp): void {
-  // A stamp has fewer than 128 bytes, so each length takes one byte.
+  // A stamp has fewer than 128 bytes, so each length takes one byte. `ordered` adds two for its tag and length.
   const orderedBytes = ordered ? numberBytes(ordered.sequence) + numberBytes(ordered.after) : 0;
   const scalarBytes = numberBytes(session) + numberBytes(sequence) + numberBytes(lowestUnanswered);
   writer.u8(bytesTag(field)).u8(scalarBytes + (ordered ? 2 + orderedBytes : 0));
@@ -92,7 +97,7 @@ function writeStamp(field: number, { session, sequence, lowestUnanswered, ordere
   writeNumber(2, ordered.after);
 }
 
-/** How many bytes `writeNumber` writes. */
+/** How many bytes `writeNumber` writes: one for the tag, and one for every seven bits of the value. */
 function numberBytes(value: bigint): number {
   if (value === 0n) return 0;
   let bytes = 2;
@@ -100,22 +105,21 @@ function numberBytes(value: bigint): number {
   return bytes;
 }
 
-const conditionFields = { ifAbsent: 4, ifPresent: 5, ifRevision: 6 } as const;
-
 /** Decodes a `GetResponse`. Its value is a view of `bytes`. */
 export function decodeGetResponse(bytes: Buffer): GetResponse | undefined {
   const $typeName = 'dcache.v1.GetResponse';
   if (bytes.length === 0) return { $typeName };
   return decode(bytes, (reader) => {
+    // The entry must be the only field.
     if (reader.u8() !== bytesTag(1) || reader.varint() !== reader.remaining) return undefined;
-    const length = readField(reader, bytes, bytesTag(1));
+    const length = readTaggedVarint(reader, bytes, bytesTag(1));
     const start = reader.offset;
     reader.skip(length);
     const entry: Entry = {
       $typeName: 'dcache.v1.Entry',
       value: bytes.subarray(start, start + length),
-      revision: BigInt(readField(reader, bytes, varintTag(2))),
-      ttlMs: BigInt(readField(reader, bytes, varintTag(3))),
+      revision: BigInt(readTaggedVarint(reader, bytes, varintTag(2))),
+      ttlMs: BigInt(readTaggedVarint(reader, bytes, varintTag(3))),
     };
     return { $typeName, entry };
   });
@@ -124,17 +128,17 @@ export function decodeGetResponse(bytes: Buffer): GetResponse | undefined {
 export function decodeSetResponse(bytes: Buffer): SetResponse | undefined {
   return decode(bytes, (reader) => ({
     $typeName: 'dcache.v1.SetResponse',
-    revision: BigInt(readField(reader, bytes, varintTag(1))),
+    revision: BigInt(readTaggedVarint(reader, bytes, varintTag(1))),
   }));
 }
 
 export function decodeIncrementResponse(bytes: Buffer): IncrementResponse | undefined {
   return decode(bytes, (reader) => {
-    const zigzag = readField(reader, bytes, varintTag(1));
+    const zigzag = readTaggedVarint(reader, bytes, varintTag(1));
     return {
       $typeName: 'dcache.v1.IncrementResponse',
       value: BigInt(zigzag % 2 === 0 ? zigzag / 2 : -(zigzag + 1) / 2),
-      revision: BigInt(readField(reader, bytes, varintTag(2))),
+      revision: BigInt(readTaggedVarint(reader, bytes, varintTag(2))),
     };
   });
 }
@@ -169,11 +173,12 @@ export function decodeBatchResponse(bytes: Buffer, codecs: BatchCodecs): BatchRe
   return decode(bytes, (reader) => {
     const results: BatchResult[] = [];
     while (reader.remaining > 0) {
-      const length = readField(reader, bytes, bytesTag(1));
+      const length = readTaggedVarint(reader, bytes, bytesTag(1));
       if (length === 0) return undefined;
       const end = reader.offset + length;
       const tag = reader.u8();
       const name = batchFields[(tag >> 3) - 1];
+      // The result must consist of exactly one known method's response. Errors are left to the library.
       if (!name || tag !== bytesTag(tag >> 3) || reader.varint() !== end - reader.offset) return undefined;
       const start = reader.offset;
       reader.skip(end - start);
@@ -185,7 +190,7 @@ export function decodeBatchResponse(bytes: Buffer, codecs: BatchCodecs): BatchRe
 }
 
 function isSafeUnsigned(value: bigint): boolean {
-  return value >= 0n && value <= maxNumber;
+  return value >= 0n && value <= maxSafeInteger;
 }
 
 /** Writes a varint field, unless it has the default value 0. */
@@ -219,7 +224,7 @@ function finishMessage(): Buffer {
 }
 
 /** Reads the varint after `tag`. Returns 0 if another field, or none, comes next. */
-function readField(reader: ByteReader, bytes: Buffer, tag: number): number {
+function readTaggedVarint(reader: ByteReader, bytes: Buffer, tag: number): number {
   if (bytes[reader.offset] !== tag) return 0;
   reader.u8();
   return reader.varint();

@@ -27,7 +27,10 @@ export class FlatRequest<Name extends string> {
   }
 }
 
-/** Decodes a request into views of `bytes`. Returns undefined if the protobuf library must decode it instead. */
+/**
+ * Decodes a request into views of `bytes`. Returns undefined if the protobuf library must decode it instead. `hasValue`
+ * says whether the message type has a value field after its key.
+ */
 export function readFlat<Name extends string>(
   typeName: Name,
   bytes: Uint8Array,
@@ -50,7 +53,10 @@ export function readFlat<Name extends string>(
   return new FlatRequest(typeName, key, new Uint8Array(bytes.buffer, bytes.byteOffset + valueStart, valueLength));
 }
 
-/** Encodes a message with only field 1. Returns a lent `value` to the buffer pool. A large result uses `lendBuffer`. */
+/**
+ * Encodes a message with `value` as its only field. If `value` came from the buffer pool, it is released, so the caller
+ * must not use it afterwards. A large result comes from that pool.
+ */
 export function writeFlat(value: Uint8Array): Buffer {
   const { length } = value;
   if (length === 0) return Buffer.alloc(0);
@@ -58,13 +64,12 @@ export function writeFlat(value: Uint8Array): Buffer {
   const bytes = length > maxEagerBytes ? lendBuffer(start + length) : Buffer.allocUnsafe(start + length);
   bytes[0] = field1Tag;
   let at = 1;
-  for (let rest = length; ; rest >>>= 7) {
-    if (rest < 0x80) {
-      bytes[at] = rest;
-      break;
-    }
-    bytes[at++] = (rest & 0x7f) | 0x80;
+  let remainingBits = length;
+  while (remainingBits >= 0x80) {
+    bytes[at++] = (remainingBits & 0x7f) | 0x80;
+    remainingBits >>>= 7;
   }
+  bytes[at] = remainingBits;
   bytes.set(value, start);
   returnBuffer(value);
   return bytes;

@@ -36,13 +36,15 @@ function withFlatMessages(methods: GrpcMethods<typeof Cache>): GrpcMethods<typeo
     ...methods,
     get: {
       ...get,
-      requestDeserialize: (bytes) => readFlat('pb.GetRequest', bytes, false) ?? get.requestDeserialize(bytes),
+      requestDeserialize: (bytes) =>
+        readFlat('pb.GetRequest', bytes, /* hasValue */ false) ?? get.requestDeserialize(bytes),
       responseSerialize: (response) =>
         response.$unknown ? get.responseSerialize(response) : writeFlat(response.value),
     },
     set: {
       ...set,
-      requestDeserialize: (bytes) => readFlat('pb.SetRequest', bytes, true) ?? set.requestDeserialize(bytes),
+      requestDeserialize: (bytes) =>
+        readFlat('pb.SetRequest', bytes, /* hasValue */ true) ?? set.requestDeserialize(bytes),
       responseSerialize: (response) => (response === empty ? noBytes : set.responseSerialize(response)),
     },
   };

@@ -1,3 +1,5 @@
+/** Encoders for read responses that copy large values less often than the protobuf library does. */
+
 import { create, toBinary } from '@bufbuild/protobuf';
 import { lendBuffer, maxEagerBytes, returnBuffer } from '@dcache/base';
 import {
@@ -21,10 +23,8 @@ const field2Tag = 0x12;
  */
 export function encodeGetResponse(response: GetResponse): Buffer {
   const { entry } = response;
-  if (!entry || entry.value.length <= maxEagerBytes || entry.$unknown || response.$unknown) {
-    const bytes = toBinary(GetResponseSchema, response);
-    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  }
+  if (!entry || entry.value.length <= maxEagerBytes || entry.$unknown || response.$unknown)
+    return asBuffer(toBinary(GetResponseSchema, response));
   const bytes = joinParts(encodeGetParts(response));
   returnBuffer(entry.value);
   return bytes;
@@ -35,17 +35,17 @@ export function encodeGetResponse(response: GetResponse): Buffer {
  * not returned to the pool, because the server keeps them for retries.
  */
 export function encodeBatchResponse(batch: BatchResponse): Buffer {
-  const reads = batch.results.map(({ response }) => {
+  const getsByResult = batch.results.map(({ response }) => {
     if (response.case === 'getMany') return response.value.results;
     return response.case === 'get' ? [response.value] : [];
   });
   const hasLargeValue = (gets: GetResponse[]) => gets.some(({ entry }) => entry && entry.value.length > smallBytes);
-  if (!reads.some(hasLargeValue)) return asBuffer(toBinary(BatchResponseSchema, batch));
+  if (!getsByResult.some(hasLargeValue)) return asBuffer(toBinary(BatchResponseSchema, batch));
   // Field 1 holds the results of a batch and of a `GetMany`. In a `BatchResult`, `get` is field 1 and `getMany` is 2.
   const parts = batch.results.flatMap((result, at) => {
-    if (!hasLargeValue(reads[at]!)) return encodeField(field1Tag, [toBinary(BatchResultSchema, result)]);
-    const gets = reads[at]!.flatMap((get) => encodeField(field1Tag, encodeGetParts(get)));
-    return encodeField(field1Tag, result.response.case === 'get' ? gets : encodeField(field2Tag, gets));
+    if (!hasLargeValue(getsByResult[at]!)) return encodeField(field1Tag, [toBinary(BatchResultSchema, result)]);
+    const getParts = getsByResult[at]!.flatMap((get) => encodeField(field1Tag, encodeGetParts(get)));
+    return encodeField(field1Tag, result.response.case === 'get' ? getParts : encodeField(field2Tag, getParts));
   });
   return joinParts(parts);
 }

@@ -1,3 +1,5 @@
+/** Converts between the messages of the `Near` and `GetNear` methods and plain objects. */
+
 import { create } from '@bufbuild/protobuf';
 import type { Found } from '../command-handler.js';
 import {

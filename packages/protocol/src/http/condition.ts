@@ -99,6 +99,7 @@ const etagPattern = /[\t ,]*((?:W\/)?"[!\x23-\x7e\x80-\xff]*")[\t ]*(?=,|$)/y;
 const listSyntax = '* or a comma-separated list of quoted ETags such as "42"';
 const onlySeparators = /^[\t ,]*$/;
 
+/** Parses the header `name`, if present. `expected` describes the valid syntax for the error message. */
 function parseEtags(name: string, header: Header, expected = listSyntax): EtagList | undefined {
   if (header === undefined) return undefined;
   const text = typeof header === 'string' ? header : header.join();

@@ -66,20 +66,21 @@ export type HttpRequest =
 export function parseHttpRequest(method: string, target: string, headers: HttpHeaders, limits: Limits): HttpRequest {
   const queryStart = target.indexOf('?');
   const path = queryStart === -1 ? target : target.slice(0, queryStart);
+  // As in `URL.search`, this includes the `?`.
+  const search = queryStart === -1 ? '' : target.slice(queryStart);
   if (isInternalPath(path)) {
-    const query = queryStart === -1 ? '' : target.slice(queryStart + 1);
-    const keysRequest = parseKeysRequest(method, path, query, limits, textOf(headers['last-event-id']));
+    const keysRequest = parseKeysRequest(method, path, search.slice(1), limits, textOf(headers['last-event-id']));
     if (keysRequest) return keysRequest;
     // Check only GET and HEAD. For any other method, the error should be about the method itself.
-    if (queryStart !== -1 && (method === 'GET' || method === 'HEAD')) checkNoParameters(path, target.slice(queryStart));
+    if (search !== '' && (method === 'GET' || method === 'HEAD')) checkNoParameters(path, search);
     return { kind: 'internal', path };
   }
   if (target === '*' && method === 'OPTIONS') throw methodNotAllowed(method);
   if (!path.startsWith('/'))
     throw new DcacheError('bad-argument', `the request target ${JSON.stringify(target.slice(0, 80))} is not a path`);
-  const keyParameter = path === '/' && queryStart !== -1 ? splitKey(target.slice(queryStart)) : undefined;
-  const text = keyParameter?.query ?? (queryStart === -1 ? '' : target.slice(queryStart));
-  const query = text === '' ? noParameters : parseQueryCached(method, text);
+  const keyParameter = path === '/' && search !== '' ? splitKey(search) : undefined;
+  const queryText = keyParameter?.query ?? search;
+  const query = queryText === '' ? noParameters : parseQueryCached(method, queryText);
   const key = decodeKey(keyParameter?.key ?? path.slice(1));
   if (key.length === 0 && method === 'GET')
     throw new DcacheError(
@@ -87,6 +88,16 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
       'the path contains no key; use GET /KEY to read a key, or open /-/ for the web UI',
     );
   checkKey(key, limits);
+  return parseSingleKeyRequest(method, key, query, headers);
+}
+
+/** Builds the request for a single key, which has already been validated. */
+function parseSingleKeyRequest(
+  method: string,
+  key: Uint8Array,
+  query: QueryParameters,
+  headers: HttpHeaders,
+): HttpRequest {
   switch (method) {
     case 'GET':
     case 'HEAD':
@@ -130,7 +141,7 @@ export function parseHttpRequest(method: string, target: string, headers: HttpHe
   }
 }
 
-/** Extracts the `key` parameter from a query. Returns undefined if it is absent. */
+/** Splits a query into its `key` parameter and the remaining query. Returns undefined if it has no `key`. */
 function splitKey(query: string): { readonly key: string; readonly query: string } | undefined {
   const parts = query.slice(1).split('&');
   const at = parts.findIndex((part) => part.startsWith('key='));
@@ -142,8 +153,8 @@ function splitKey(query: string): { readonly key: string; readonly query: string
 /** Parses `?add=5`, with an optional `ttl` for a new entry, or `?touch=10m`. */
 function parseUpdate({ add, touch, ttl }: QueryParameters, headers: HttpHeaders): Update {
   const name = add === undefined ? 'touch' : 'add';
-  if ((textOf(headers['content-length']) ?? '0') !== '0' || headers['transfer-encoding'] !== undefined)
-    throw new DcacheError('bad-argument', `a request with ${name} must not have a body`);
+  const hasBody = (textOf(headers['content-length']) ?? '0') !== '0' || headers['transfer-encoding'] !== undefined;
+  if (hasBody) throw new DcacheError('bad-argument', `a request with ${name} must not have a body`);
   if (touch !== undefined) {
     if (add !== undefined || ttl !== undefined)
       throw new DcacheError(
@@ -158,6 +169,7 @@ function parseUpdate({ add, touch, ttl }: QueryParameters, headers: HttpHeaders)
   return { type: UpdateType.add, amount, expiry: toExpiry(parseTtl(ttl)) };
 }
 
+/** Converts a result of `parseTtl`. An absent TTL (0) keeps the current expiry. */
 function toExpiry(ttlMs: number): Expiry {
   if (ttlMs === 0) return keepExpiry;
   return ttlMs === noTtl ? { type: ExpiryType.never, ms: 0 } : { type: ExpiryType.after, ms: ttlMs };
@@ -278,13 +290,15 @@ function parseQuery(method: string, query: string): QueryParameters {
 
 /** Rejects any query parameter, because the server's own pages have none. */
 function checkNoParameters(path: string, query: string): void {
-  for (const name of new URLSearchParams(query).keys())
+  const [name] = new URLSearchParams(query).keys();
+  if (name !== undefined)
     throw new DcacheError(
       'bad-argument',
       `${path.slice(0, 40)} accepts no parameters, got ${JSON.stringify(name.slice(0, 40))}`,
     );
 }
 
+/** Returns a warning to spread into the request if its TTL has no unit and was probably meant in seconds. */
 function unitWarningOf({ ttl, touch }: QueryParameters): { readonly unitWarning: string } | undefined {
   const text = touch ?? ttl;
   const unitWarning =

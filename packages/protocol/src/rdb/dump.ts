@@ -62,6 +62,7 @@ export function visitDump(payload: Uint8Array, visit: (part: ValuePart) => void)
 export function readDump(payload: Uint8Array): Dumped | undefined {
   const items: Item[] = [];
   const entries: DumpedEntry[] = [];
+  // The cast stops TypeScript from narrowing to `undefined`, because it cannot see the assignments in the callback.
   let dumped = undefined as Dumped | undefined;
   const isIntact = visitDump(payload, (part) => {
     if ('fault' in part) throw new PayloadError(part.fault);

@@ -16,6 +16,7 @@ const minOpcode = 0xf0;
 
 /** The opcodes of records other than keys. */
 export const FileMark = {
+  /** A list of field names that several hashes share. */
   template: 0xf2,
   /** Valkey uses this opcode instead for slots that are being migrated to the node. */
   keyMetadata: 0xf3,
@@ -52,6 +53,11 @@ export interface FileVisitor {
   leaveOut(text: string): void;
 }
 
+/** The steps that read a key's value, `handled` for any other record, or `end` for the end marker. */
+type RecordResult = ValueSteps | 'handled' | 'end';
+
+const firstVersionWithChecksum = 5;
+
 /** Advice for a user who tries to import append-only files. */
 export const aofAdvice =
   'load the append-only files into Redis, then import from that server or from the file that its BGSAVE writes';
@@ -74,6 +80,7 @@ export class RdbFileReader {
   #checksum = 0n;
   #isComplete = false;
   #database = 0;
+  /** The expiry time of the next key, from the record that precedes it. 0 means none. */
   #expiresAtMs = 0;
 
   constructor(visitor: FileVisitor) {
@@ -124,29 +131,31 @@ export class RdbFileReader {
       if (bufferedBytes + reader.missingBytes > maxStringBytes) throw new PayloadError('a value is larger than 1 GiB');
       // Wait for at least twice the input, so that the retries take linear time overall.
       this.#neededBytes = Math.max(reader.missingBytes, bufferedBytes);
+      // Rewind to where the failed read started.
       this.#reader = new PayloadReader(this.#bytes);
       this.#reader.take(position);
       yield;
     }
   }
 
+  /** Parses the whole file. Yields whenever it needs more input. */
   *#readFile(): Generator<undefined, void> {
     const version = yield* this.#readWhenAvailable((reader) => this.#readHeader(reader));
-    const readRecord = (reader: PayloadReader): ValueSteps | boolean => this.#readRecord(reader);
-    for (
-      let steps = yield* this.#readWhenAvailable(readRecord);
-      steps;
-      steps = yield* this.#readWhenAvailable(readRecord)
-    ) {
-      if (steps === true) continue;
-      const { count, read } = steps;
+    const readRecord = (reader: PayloadReader): RecordResult => this.#readRecord(reader);
+    for (;;) {
+      const record = yield* this.#readWhenAvailable(readRecord);
+      if (record === 'end') break;
+      if (record === 'handled') continue;
+      const { count, read } = record;
       for (let at = 0; at < count; at++)
         this.#visitor.add(yield* this.#readWhenAvailable((reader) => read(reader, at)));
       this.#visitor.end();
     }
     const checksum = crc64(this.#reader.since(0), this.#checksum);
     const storedChecksum =
-      version < 5 ? 0n : yield* this.#readWhenAvailable((reader) => BigInt.asUintN(64, reader.integer(8)));
+      version < firstVersionWithChecksum
+        ? 0n
+        : yield* this.#readWhenAvailable((reader) => BigInt.asUintN(64, reader.integer(8)));
     // The stored checksum is 0 with `rdbchecksum no`.
     if (storedChecksum !== 0n && storedChecksum !== checksum) throw new PayloadError('checksum mismatch');
     this.#isComplete = true;
@@ -163,13 +172,13 @@ export class RdbFileReader {
     return Number(redis ?? valkey);
   }
 
-  /** Reads a record. Returns the value's steps for a key, true for any other record, or false at the end. */
-  #readRecord(reader: PayloadReader): ValueSteps | boolean {
+  /** Reads a record. For a key, it calls `begin` on the visitor and leaves the value to the caller. */
+  #readRecord(reader: PayloadReader): RecordResult {
     const type = reader.u8();
-    if (type === FileMark.end) return false;
+    if (type === FileMark.end) return 'end';
     if (type >= minOpcode) {
       this.#readMark(reader, type);
-      return true;
+      return 'handled';
     }
     const key = reader.string();
     const steps = openValue(reader, type, this.#context);
@@ -188,28 +197,53 @@ export class RdbFileReader {
   /** Reads a record that is not a key, such as an expiry time, a database selector or a function library. */
   #readMark(reader: PayloadReader, mark: number): void {
     const { isValkey, templates } = this.#context;
-    if (mark === FileMark.expiry) this.#expiresAtMs = expiryOf(reader.integer(8));
-    else if (mark === FileMark.expirySeconds) this.#expiresAtMs = expiryOf(1_000 * reader.unsigned(4));
-    else if (mark === FileMark.database) this.#database = reader.length();
-    else if (mark === FileMark.library) this.#visitor.library(reader.string());
-    else if (mark === FileMark.frequency) reader.u8();
-    else if (mark === FileMark.idleTime) reader.wideLength();
-    else if (mark === FileMark.about) this.#onAuxiliaryField(fromLatin1(reader.string()), fromLatin1(reader.string()));
-    else if (mark === FileMark.sizes || mark === FileMark.slotSizes)
-      for (let left = mark === FileMark.sizes ? 2 : 3; left > 0; left--) reader.wideLength();
-    else if (mark === FileMark.module)
-      this.#visitor.leaveOut(`auxiliary data of module type ${skipModule(reader)}, such as indexes, is not imported`);
-    else if (mark === FileMark.template && !isValkey)
-      templates.set(
-        reader.length(),
-        reader.many(() => reader.string().slice()),
-      );
-    else if (mark !== FileMark.keyMetadata) throw new PayloadError(`record type ${mark} is not supported`);
-    else if (isValkey)
-      throw new PayloadError('the file was saved during a slot migration; save it again after the migration');
-    else {
-      skipKeyMetadata(reader);
-      this.#visitor.leaveOut('key metadata from modules is not imported');
+    switch (mark) {
+      case FileMark.expiry:
+        this.#expiresAtMs = expiryOf(reader.integer(8));
+        return;
+      case FileMark.expirySeconds:
+        this.#expiresAtMs = expiryOf(1_000 * reader.unsigned(4));
+        return;
+      case FileMark.database:
+        this.#database = reader.length();
+        return;
+      case FileMark.library:
+        this.#visitor.library(reader.string());
+        return;
+      case FileMark.about:
+        this.#onAuxiliaryField(fromLatin1(reader.string()), fromLatin1(reader.string()));
+        return;
+      // Eviction statistics and size hints are skipped.
+      case FileMark.frequency:
+        reader.u8();
+        return;
+      case FileMark.idleTime:
+        return skipLengths(reader, 1);
+      case FileMark.sizes:
+        return skipLengths(reader, 2);
+      case FileMark.slotSizes:
+        return skipLengths(reader, 3);
+      case FileMark.module:
+        this.#visitor.leaveOut(`auxiliary data of module type ${skipModule(reader)}, such as indexes, is not imported`);
+        return;
+      case FileMark.template: {
+        if (isValkey) break;
+        const id = reader.length();
+        const fieldNames = reader.many(() => reader.string().slice());
+        templates.set(id, fieldNames);
+        return;
+      }
+      case FileMark.keyMetadata:
+        if (isValkey)
+          throw new PayloadError('the file was saved during a slot migration; save it again after the migration');
+        skipKeyMetadata(reader);
+        this.#visitor.leaveOut('key metadata from modules is not imported');
+        return;
     }
+    throw new PayloadError(`record type ${mark} is not supported`);
   }
+}
+
+function skipLengths(reader: PayloadReader, count: number): void {
+  for (let i = 0; i < count; i++) reader.wideLength();
 }

@@ -4,16 +4,30 @@ import { chargeElement, PayloadError, type PayloadReader } from './payload-reade
 /*
  * Redis's compact encodings, which store a small collection in a single string. All four can be decoded, with integers
  * returned as decimal text. Only listpacks can be encoded.
+ *
+ * A backlen is the size stored after each listpack element, so that the list can be traversed backwards.
  */
 
 /** The first byte after the last element. */
 const endMarker = 0xff;
 
+const listpackHeaderBytes = 6;
+const ziplistHeaderBytes = 10;
+
+/** The size in bytes of a ziplist integer, by its encoding byte. */
+const ziplistIntegerSizes = new Map([
+  [0xc0, 2],
+  [0xd0, 4],
+  [0xe0, 8],
+  [0xf0, 3],
+  [0xfe, 1],
+]);
+
 const toDecimal = (value: bigint | number): Uint8Array => utf8(String(value));
 
 /** Decodes a listpack (Redis 7.0 and later): `total:u32 | count:u16 | (element | backlen)* | 0xff`. */
 export function decodeListpack(reader: PayloadReader): Uint8Array[] {
-  reader.take(6);
+  reader.take(listpackHeaderBytes);
   const elements: Uint8Array[] = [];
   for (let firstByte = reader.u8(); firstByte !== endMarker; firstByte = reader.u8()) {
     const [element, bytes] = readListpackElement(reader, firstByte);
@@ -36,8 +50,9 @@ function backlenSize(size: number): number {
   return size < 2 ** 28 ? 4 : 5;
 }
 
-/** Encodes a backlen: the size stored after each element, so that a listpack can be traversed backwards. */
+/** Encodes a backlen in groups of seven bits, most significant first. All bytes but the first have the top bit set. */
 function encodeBacklen(size: number, hasShortBacklen: boolean): Uint8Array {
+  // Adding 1 moves the largest size of each range into the next range, which gives Redis 7's extra byte.
   const count = backlenSize(size < 128 || hasShortBacklen ? size : size + 1);
   return Uint8Array.from({ length: count }, (_, at) => {
     const part = Math.floor(size / 128 ** (count - 1 - at)) % 128;
@@ -55,7 +70,7 @@ export function encodeListpack(elements: readonly (Uint8Array | bigint)[], hasSh
     const size = encoded.reduce((sum, part) => sum + part.length, 0);
     return [...encoded, encodeBacklen(size, hasShortBacklen)];
   });
-  const header = new Uint8Array(6);
+  const header = new Uint8Array(listpackHeaderBytes);
   const view = new DataView(header.buffer);
   const totalBytes = parts.reduce((sum, part) => sum + part.length, header.length + 1);
   view.setUint32(0, totalBytes, true);
@@ -64,6 +79,7 @@ export function encodeListpack(elements: readonly (Uint8Array | bigint)[], hasSh
   return concatBytes([header, ...parts, Uint8Array.of(endMarker)]);
 }
 
+/** Encodes a listpack integer in the 7-bit or 64-bit form. `readListpackElement` lists the forms. */
 function encodeInteger(value: bigint): readonly Uint8Array[] {
   if (value >= 0n && value < 128n) return [Uint8Array.of(Number(value))];
   const bytes = new Uint8Array(9);
@@ -72,6 +88,7 @@ function encodeInteger(value: bigint): readonly Uint8Array[] {
   return [bytes];
 }
 
+/** Encodes a listpack string as its length prefix and its bytes. */
 function encodeString(value: Uint8Array): readonly Uint8Array[] {
   const { length } = value;
   if (length < 64) return [Uint8Array.of(0x80 | length), value];
@@ -114,7 +131,7 @@ function readListpackElement(reader: PayloadReader, firstByte: number): readonly
 
 /** Decodes a ziplist (up to Redis 6.2): `total:u32 | tail:u32 | count:u16 | (prevlen | element)* | 0xff`. */
 export function decodeZiplist(reader: PayloadReader): Uint8Array[] {
-  reader.take(10);
+  reader.take(ziplistHeaderBytes);
   const elements: Uint8Array[] = [];
   for (let firstByte = reader.u8(); firstByte !== endMarker; firstByte = reader.u8()) {
     // Skip the previous element's length: either one byte, or 0xfe followed by four bytes.
@@ -133,13 +150,7 @@ function readZiplistElement(reader: PayloadReader, firstByte: number): Uint8Arra
   if (firstByte < 0x40) return reader.take(firstByte);
   if (firstByte < 0x80) return reader.take(((firstByte & 0x3f) << 8) | reader.u8());
   if (firstByte < 0xc0) return reader.take(reader.big(4));
-  const size = new Map([
-    [0xc0, 2],
-    [0xd0, 4],
-    [0xe0, 8],
-    [0xf0, 3],
-    [0xfe, 1],
-  ]).get(firstByte);
+  const size = ziplistIntegerSizes.get(firstByte);
   if (size !== undefined) return toDecimal(reader.integer(size));
   if (firstByte < 0xf1 || firstByte > 0xfd) throw new PayloadError(`unknown ziplist encoding ${firstByte}`);
   return toDecimal((firstByte & 0x0f) - 1);

@@ -30,6 +30,9 @@ function toSafeNumber(value: bigint): number {
 /** The first byte of a 64-bit length. */
 const length64Prefix = 0x81;
 
+/** The special string encoding for compressed data. */
+const lzfEncoding = 3;
+
 /** Three bytes of LZF expand to at most 264. */
 const maxExpansion = 88;
 
@@ -140,14 +143,14 @@ export class PayloadReader {
   string(): Uint8Array {
     const { length, encoding } = this.#readLengthPrefix();
     if (encoding === undefined) return this.take(length);
-    if (encoding < 3) return utf8(String(this.integer(2 ** encoding)));
-    if (encoding > 3) throw new PayloadError(`unknown string encoding ${encoding}`);
+    if (encoding < lzfEncoding) return utf8(String(this.integer(2 ** encoding)));
+    if (encoding > lzfEncoding) throw new PayloadError(`unknown string encoding ${encoding}`);
     const compressedBytes = this.length();
-    const bytes = this.length();
-    if (bytes > Math.min(compressedBytes * maxExpansion, maxStringBytes)) throw truncatedError();
+    const outputBytes = this.length();
+    if (outputBytes > Math.min(compressedBytes * maxExpansion, maxStringBytes)) throw truncatedError();
     const compressedData = this.take(compressedBytes);
-    spend(bytes);
-    return decompressLzf(compressedData, bytes);
+    spend(outputBytes);
+    return decompressLzf(compressedData, outputBytes);
   }
 
   /** Reads a count, followed by that many elements. */
@@ -193,10 +196,10 @@ export class PayloadReader {
 }
 
 /** Decompresses LZF data, which consists of literal runs and back-references. */
-function decompressLzf(compressedData: Uint8Array, bytes: number): Uint8Array {
+function decompressLzf(compressedData: Uint8Array, outputBytes: number): Uint8Array {
   // Every byte is written below. Small results share a block, which costs the garbage collector far less.
-  const block = Buffer.allocUnsafe(bytes);
-  const result = new Uint8Array(block.buffer, block.byteOffset, bytes);
+  const block = Buffer.allocUnsafe(outputBytes);
+  const result = new Uint8Array(block.buffer, block.byteOffset, outputBytes);
   let from = 0;
   let to = 0;
   const next = (): number => {
@@ -208,16 +211,17 @@ function decompressLzf(compressedData: Uint8Array, bytes: number): Uint8Array {
     // If the top three bits are 0, `control + 1` literal bytes follow. Otherwise they hold the length of a
     // back-reference, which continues in the next byte if they are all set.
     if (control < 32) {
-      if (from + control >= compressedData.length || to + control >= bytes) throw truncatedError();
+      if (from + control >= compressedData.length || to + control >= outputBytes) throw truncatedError();
       for (let count = 0; count <= control; count++) result[to++] = compressedData[from++]!;
       continue;
     }
-    const length = (control >> 5 === 7 ? 7 + next() : control >> 5) + 2;
+    const lengthBits = control >> 5;
+    const length = (lengthBits === 7 ? lengthBits + next() : lengthBits) + 2;
     const distance = ((control & 31) << 8) + next() + 1;
-    if (distance > to || to + length > bytes) throw truncatedError();
+    if (distance > to || to + length > outputBytes) throw truncatedError();
     // Copy byte by byte, because a back-reference may overlap its own output.
     for (let count = 0; count < length; count++, to++) result[to] = result[to - distance]!;
   }
-  if (to !== bytes) throw truncatedError();
+  if (to !== outputBytes) throw truncatedError();
   return result;
 }

@@ -69,17 +69,19 @@ export class StreamReader {
   readonly #type: number;
   #entryCount = 0;
   #firstId = 0n;
+  /** -1 until the first entry is read. */
   #highestId = -1n;
 
   constructor(type: number) {
     this.#type = type;
   }
 
+  /** Reads one node, which is a block of consecutive entries. */
   readNode(reader: PayloadReader): StreamPart | Unreadable {
     const start = reader.position;
     const key = reader.string();
-    const part = reader.part();
-    const entries = orUnreadable(() => decodeNode(key, part));
+    const listpack = reader.part();
+    const entries = orUnreadable(() => decodeNode(key, listpack));
     if ('fault' in entries) return entries;
     for (const { id } of entries) {
       if (id <= this.#highestId) return { fault: 'stream IDs are out of order' };
@@ -89,6 +91,9 @@ export class StreamReader {
     return { entries, raw: reader.since(start) };
   }
 
+  /**
+   * Reads the metadata after the last node. Inconsistent metadata is still read in full, so later keys stay readable.
+   */
   readEnd(reader: PayloadReader): StreamPart | Unreadable {
     const faults: string[] = [];
     const start = reader.position;
@@ -111,9 +116,9 @@ export class StreamReader {
     });
     if (new TextSet(groups.map(({ name }) => fromLatin1(name))).size < groups.length)
       faults.push('duplicate consumer group');
-    const hasProducers = type >= streamTypes.withProducers && skipProducers(reader) > 0;
+    const producerCount = type >= streamTypes.withProducers ? skipProducers(reader) : 0;
     if (faults.length > 0) return { fault: faults[0]! };
-    return { end: { about: metadata, groups, hasProducers }, type, raw: reader.since(start) };
+    return { end: { about: metadata, groups, hasProducers: producerCount > 0 }, type, raw: reader.since(start) };
   }
 
   /**
@@ -144,10 +149,10 @@ function skipProducers(reader: PayloadReader): number {
 }
 
 /** Decodes a stream node's listpack, skipping deleted entries. Entry IDs are relative to the ID in `key`. */
-function decodeNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[] {
+function decodeNode(key: Uint8Array, listpack: PayloadReader): readonly DumpedEntry[] {
   if (key.length !== 16) throw new PayloadError('a stream ID must be 16 bytes');
-  const first = readRawId(new PayloadReader(key));
-  const elements = decodeListpack(part).values();
+  const baseId = readRawId(new PayloadReader(key));
+  const elements = decodeListpack(listpack).values();
   const next = (): Uint8Array => {
     const { done, value } = elements.next();
     if (done) throw new PayloadError('a stream entry is truncated');
@@ -163,16 +168,16 @@ function decodeNode(key: Uint8Array, part: PayloadReader): readonly DumpedEntry[
     for (let remaining = count; remaining > 0n; remaining--) values.push(next());
     return values;
   };
-  // The live entries plus the deleted ones.
-  const count = readInteger() + readInteger();
+  const liveCount = readInteger();
+  const deletedCount = readInteger();
   const fieldNames = readElements(readInteger());
   // Skip the 0 that ends the header.
   readInteger();
   const entries: DumpedEntry[] = [];
-  for (let remaining = count; remaining > 0n; remaining--) {
+  for (let remaining = liveCount + deletedCount; remaining > 0n; remaining--) {
     const flags = Number(readInteger());
-    const ms = msOf(first) + readInteger();
-    const sequence = sequenceOf(first) + readInteger();
+    const ms = msOf(baseId) + readInteger();
+    const sequence = sequenceOf(baseId) + readInteger();
     const id = idOf(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
     const fields =
       (flags & sameFields) === 0 ? readElements(2n * readInteger()) : fieldNames.flatMap((name) => [name, next()]);
@@ -193,6 +198,7 @@ function readConsumers(
   const deliveriesById = new IdMap<Pick<Pending, 'deliveredMs' | 'deliveries'>>();
   reader.many(() => deliveriesById.set(readRawId(reader), { deliveredMs: reader.time(), deliveries: reader.length() }));
   const pending: Pending[] = [];
+  // Reads a consumer's IDs, moves their deliveries to `pending`, and returns the number of IDs.
   const readPendingOf = (consumer: Uint8Array): number =>
     reader.many(() => {
       const id = readRawId(reader);
@@ -211,8 +217,8 @@ function readConsumers(
   });
   // Give unowned pending entries to an unnamed consumer. Their time is 0, so others can claim them immediately.
   const noName = new Uint8Array();
-  const hasReleased = type >= streamTypes.withReleased && readPendingOf(noName) > 0;
-  if (hasReleased && consumers.every((consumer) => consumer.name.length > 0))
+  const unownedCount = type >= streamTypes.withReleased ? readPendingOf(noName) : 0;
+  if (unownedCount > 0 && consumers.every((consumer) => consumer.name.length > 0))
     consumers.push({ name: noName, seenMs: 0, activeMs: undefined });
   if (deliveriesById.size > 0) faults.push('a pending entry has no consumer');
   return { pending, consumers };

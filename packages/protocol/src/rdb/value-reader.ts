@@ -1,3 +1,5 @@
+/** Decodes the values in Redis's RDB files and DUMP payloads. */
+
 import { CollectionType, fromLatin1, type Item, item } from '@dcache/base';
 import { parseDouble } from '../resp/double.js';
 import { skipArrayElement, skipModule } from './foreign-values.js';
@@ -63,6 +65,9 @@ export interface ValueContext {
 /** The lowest format version that is specific to Valkey. */
 export const valkeyVersion = 80;
 
+/** Marks a quicklist node that holds a single element. */
+const plainNodeFormat = 1;
+
 type Read = (reader: PayloadReader) => ValuePart;
 
 const singleStep = (read: Read): ValueSteps => ({ count: 1, read });
@@ -72,10 +77,10 @@ const stringSteps = singleStep((reader) => ({ value: reader.string() }));
 const nestedReader =
   (read: Read): Read =>
   (reader) => {
-    const part = reader.part();
-    return orUnreadable(() => read(part));
+    const packed = reader.part();
+    return orUnreadable(() => read(packed));
   };
-const listNode = nestedReader((part) => listOf(decodeListpack(part)));
+const readListNode = nestedReader((packed) => listOf(decodeListpack(packed)));
 
 /** Readers for the RDB types that start with an element count. Each element is one step. */
 const elementReaders: Readonly<Record<number, Read>> = {
@@ -84,22 +89,23 @@ const elementReaders: Readonly<Record<number, Read>> = {
   [RdbType.sortedSetWithTextScores]: (reader) => sortedSetOf([item(reader.string(), undefined, readTextScore(reader))]),
   [ValueType.hash]: (reader) => hashOf([item(reader.string(), reader.string())]),
   [ValueType.sortedSet]: (reader) => sortedSetOf([item(reader.string(), undefined, reader.double())]),
-  [RdbType.quicklistOfZiplists]: nestedReader((part) => listOf(decodeZiplist(part))),
+  [RdbType.quicklistOfZiplists]: nestedReader((packed) => listOf(decodeZiplist(packed))),
   // A quicklist: each node is either one large element or a listpack.
-  [RdbType.quicklist]: (reader) => (reader.length() === 1 ? listOf([reader.string()]) : listNode(reader)),
+  [RdbType.quicklist]: (reader) =>
+    reader.length() === plainNodeFormat ? listOf([reader.string()]) : readListNode(reader),
 };
 
 /** Readers for the RDB types that are decoded in a single step. */
 const singleStepReaders: Readonly<Record<number, Read>> = {
   [RdbType.module]: (reader) => ({ foreign: `a value of the module type ${skipModule(reader)}` }),
-  [RdbType.hashZipmap]: nestedReader((part) => hashOf(pairItems(decodeZipmap(part)))),
-  [RdbType.listZiplist]: nestedReader((part) => listOf(decodeZiplist(part))),
-  [RdbType.setIntset]: nestedReader((part) => setOf(decodeIntset(part))),
-  [RdbType.sortedSetZiplist]: nestedReader((part) => sortedSetOf(itemsWithScores(decodeZiplist(part)))),
-  [RdbType.hashZiplist]: nestedReader((part) => hashOf(pairItems(decodeZiplist(part)))),
-  [RdbType.hashListpack]: nestedReader((part) => hashOf(pairItems(decodeListpack(part)))),
-  [RdbType.sortedSetListpack]: nestedReader((part) => sortedSetOf(itemsWithScores(decodeListpack(part)))),
-  [RdbType.setListpack]: nestedReader((part) => setOf(decodeListpack(part))),
+  [RdbType.hashZipmap]: nestedReader((packed) => hashOf(pairItems(decodeZipmap(packed)))),
+  [RdbType.listZiplist]: nestedReader((packed) => listOf(decodeZiplist(packed))),
+  [RdbType.setIntset]: nestedReader((packed) => setOf(decodeIntset(packed))),
+  [RdbType.sortedSetZiplist]: nestedReader((packed) => sortedSetOf(itemsWithScores(decodeZiplist(packed)))),
+  [RdbType.hashZiplist]: nestedReader((packed) => hashOf(pairItems(decodeZiplist(packed)))),
+  [RdbType.hashListpack]: nestedReader((packed) => hashOf(pairItems(decodeListpack(packed)))),
+  [RdbType.sortedSetListpack]: nestedReader((packed) => sortedSetOf(itemsWithScores(decodeListpack(packed)))),
+  [RdbType.setListpack]: nestedReader((packed) => setOf(decodeListpack(packed))),
 };
 
 /** Reads a value's header and returns the steps that read the rest. Throws a `PayloadError`. */
@@ -123,6 +129,7 @@ function openValkeyValue(header: PayloadReader, type: number): ValueSteps | unde
   };
 }
 
+/** Opens a stream, or a type that is specific to Redis. Returns undefined for an unknown type. */
 function openRedisValue(header: PayloadReader, type: number, { templates }: ValueContext): ValueSteps | undefined {
   const template = (id: number): readonly Uint8Array[] => {
     const fields = templates.get(id);
@@ -142,15 +149,16 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
         read: (reader, step) => (step < nodeCount ? stream.readNode(reader) : stream.readEnd(reader)),
       };
     }
-    // The types from previews of Redis 7.4 do not start with the earliest expiry time.
+    // The types from previews of Redis 7.4 do not start with the earliest expiry time. They store absolute times,
+    // which a base of 1 leaves unchanged.
     case RdbType.previewTimedHash:
     case ValueType.timedHash: {
       const earliestExpiryMs = type === RdbType.previewTimedHash ? 1 : header.time();
       const read: Read = (reader) => {
+        // 0 means no expiry. Otherwise, this is the time after the earliest expiry, plus 1.
         const offset = reader.length();
-        return hashOf([
-          item(reader.string(), reader.string(), offset === 0 ? 0 : expiryOf(earliestExpiryMs + offset - 1)),
-        ]);
+        const expiresAtMs = offset === 0 ? 0 : expiryOf(earliestExpiryMs + offset - 1);
+        return hashOf([item(reader.string(), reader.string(), expiresAtMs)]);
       };
       return { count: header.length(), read };
     }
@@ -158,10 +166,10 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
     case RdbType.timedHashListpack:
       // Skip the earliest expiry time.
       if (type === RdbType.timedHashListpack) header.take(8);
-      return singleStep(nestedReader((part) => hashOf(itemsWithExpiry(decodeListpack(part)))));
+      return singleStep(nestedReader((packed) => hashOf(itemsWithExpiry(decodeListpack(packed)))));
     case RdbType.array: {
       const count = header.length();
-      // The next insertion index.
+      // Skip the next insertion index, which follows if this flag is 1.
       if (header.length() === 1) header.wideLength();
       const read: Read = (reader) => {
         skipArrayElement(reader);
@@ -175,8 +183,8 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
     case RdbType.sharedTemplateListpack: {
       const inlineFields = type === RdbType.inlineTemplateListpack ? readInlineTemplate(header) : undefined;
       return singleStep(
-        nestedReader((part) => {
-          const [id, ...values] = decodeListpack(part);
+        nestedReader((packed) => {
+          const [id, ...values] = decodeListpack(packed);
           const fields = inlineFields ?? template(integerOf(id));
           if (values.length !== fields.length) throw new PayloadError('a hash does not match its template');
           return hashOf(fields.map((field, at) => item(field, values[at]!)));
@@ -193,6 +201,7 @@ function openRedisValue(header: PayloadReader, type: number, { templates }: Valu
   }
 }
 
+/** Reads the field names of a hash. A leading format number selects a listpack (0) or separate strings. */
 function readInlineTemplate(reader: PayloadReader): readonly Uint8Array[] {
   return reader.length() === 0 ? decodeListpack(reader.part()) : reader.many(() => reader.string());
 }

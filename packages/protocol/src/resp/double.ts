@@ -50,12 +50,15 @@ function fromHexadecimal(text: string, power: number): number {
   // Append a sticky bit, which is set if any discarded digit is nonzero.
   const leadingDigits = BigInt(`0x${allDigits.slice(first, first + significantDigits).padEnd(significantDigits, '0')}`);
   const digits = 2n * leadingDigits + (/[^0]/.test(allDigits.slice(first + significantDigits)) ? 1n : 0n);
+  // The value is `digits` * 2^`exponent`. Each hexadecimal digit has four bits, and the sticky bit adds one.
   const exponent = power + 4 * (whole.length - first - significantDigits) - 1;
   const topExponent = exponent + digits.toString(2).length;
   if (topExponent > maxExponent) return Number.POSITIVE_INFINITY;
   if (topExponent < minExponent) return 0;
+  // The exponent of the result's last bit (unit in the last place). Subnormal numbers keep fewer bits.
   const ulpExponent = Math.max(topExponent - significandBits, minExponent);
   const droppedBits = BigInt(ulpExponent - exponent);
+  // Add just under half a unit, plus the last retained bit, so that a tie rounds up only from an odd number.
   const belowHalf = (1n << (droppedBits - 1n)) - 1n;
   const rounded = (digits + belowHalf + ((digits >> droppedBits) & 1n)) >> droppedBits;
   return scaleByPowerOfTwo(Number(rounded), ulpExponent);
@@ -63,7 +66,7 @@ function fromHexadecimal(text: string, power: number): number {
 
 /** Returns `value` * 2^`exponent`. The result must be exactly representable as a double. */
 function scaleByPowerOfTwo(value: number, exponent: number): number {
-  // `**` is not exact in all versions of V8.
+  // `**` is not exact in all versions of V8. Use two factors, because a single one could overflow.
   const half = Math.trunc(Math.abs(exponent) / 2);
   const firstFactor = Number(1n << BigInt(half));
   const secondFactor = Number(1n << BigInt(Math.abs(exponent) - half));

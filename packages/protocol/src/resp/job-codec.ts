@@ -17,7 +17,7 @@ import { encodeRespReply } from './reply-writer.js';
  *             | count:varint | count x outcome    or    2:u8 | code:text | message:text (the job has failed)
  *   outcome   tag:u8 | a payload that depends on the tag (see `writeOutcome`)
  *
- * `results` is also the content of a receipt in the log.
+ * `results` is also the content of a receipt, which delivers the results through the log along with the jobs' writes.
  */
 
 export interface RemoteCommand {
@@ -106,15 +106,16 @@ const Tag = {
 /** `failed` must equal `Tag.fault`, because `writeOutcome` also encodes the error of a failed job. */
 const ResultTag = { failed: 2, steps: 4 } as const;
 const jobFormat = 3;
+const JobFlag = { isAlone: 1, hasTexts: 2 } as const;
 
 export function encodeJobRequest({ number, term, nonce, jobs }: JobRequest): Uint8Array {
   const writer = new ByteWriter(1_024).varint(number).varint(term).u64(nonce).varint(jobs.length);
   for (const { steps, version, maxBytes, isAlone, hasTexts } of jobs) {
-    const flags = Number(isAlone) | (Number(hasTexts) << 1);
+    const flags = (isAlone ? JobFlag.isAlone : 0) | (hasTexts ? JobFlag.hasTexts : 0);
     writer.u8(jobFormat).u8(version).u8(flags).varint(maxBytes).varint(steps.length);
     for (const { kind, commands, watched } of steps) {
       writeCommands(writer.u8(stepKinds.indexOf(kind)), commands);
-      writeChecks(writer, watched, false);
+      writeChecks(writer, watched, /* isCompact */ false);
     }
   }
   return writer.finish();
@@ -138,8 +139,8 @@ export function decodeJobRequest(bytes: Uint8Array): JobRequest {
 }
 
 function readJob(reader: ByteReader): RemoteJob {
-  const kind = reader.u8();
-  if (kind !== jobFormat) throw new BytesError(`unknown job kind ${kind}`);
+  const format = reader.u8();
+  if (format !== jobFormat) throw new BytesError(`unknown job kind ${format}`);
   const version = reader.u8() === 3 ? 3 : 2;
   const readCommands = (): RemoteCommand[] =>
     reader.many(() => ({ database: reader.u8(), args: reader.many(() => reader.bytes()) }));
@@ -148,9 +149,15 @@ function readJob(reader: ByteReader): RemoteJob {
   const steps = reader.many(() => {
     const stepKind = stepKinds[reader.u8()];
     if (!stepKind) throw new BytesError('unknown job step kind');
-    return { kind: stepKind, commands: readCommands(), watched: readChecks(reader, false) };
+    return { kind: stepKind, commands: readCommands(), watched: readChecks(reader, /* isCompact */ false) };
   });
-  return { steps, version, maxBytes, isAlone: (flags & 1) !== 0, hasTexts: (flags & 2) !== 0 };
+  return {
+    steps,
+    version,
+    maxBytes,
+    isAlone: (flags & JobFlag.isAlone) !== 0,
+    hasTexts: (flags & JobFlag.hasTexts) !== 0,
+  };
 }
 
 /** Encodes results, each for its client's RESP version. */
@@ -162,7 +169,7 @@ export function encodeJobResults({ nonce, number, isEnd, results }: JobResults<2
     else {
       const { outcomes, lacksScript = false, neededBytes = 0, revision = 0, revisions = [] } = result;
       writer.u8(ResultTag.steps).u8(Number(lacksScript)).varint(neededBytes).varint(revision).varint(revisions.length);
-      for (const revision of revisions) writer.varint(revision);
+      for (const writeRevision of revisions) writer.varint(writeRevision);
       writer.varint(outcomes.length);
       for (const outcome of outcomes) writeOutcome(writer, outcome, version);
     }

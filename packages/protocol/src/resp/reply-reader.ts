@@ -4,13 +4,16 @@ import { ServerError, type ServerReply, toReply } from './server-reply.js';
 
 const lineFeed = 0x0a;
 const letterT = 0x74;
+const minusSign = 0x2d;
+const digitZero = 0x30;
+const crlfBytes = 2;
 const noBytes = Buffer.alloc(0);
 
 /** An array, set or map that is still waiting for elements. */
 interface PartialAggregate {
   readonly kind: number;
   readonly items: ServerReply[];
-  missing: number;
+  missingCount: number;
 }
 
 /** The approximate memory overhead per element, in bytes. */
@@ -59,15 +62,17 @@ export class ReplyReader {
     for (;;) {
       const item = this.#readElement();
       if (item === undefined) return undefined;
-      const isTooLarge = this.#countElement(item instanceof Uint8Array ? item.length : 0);
+      this.#countElement(item instanceof Uint8Array ? item.length : 0);
+      const isTooLarge = this.#replyBytes > this.#maxBytes;
       let value = item;
       let parent = this.#openAggregates.at(-1);
       // An array that was just opened is not an element yet.
       if (parent && value === parent.items) continue;
+      // Add the value to its parent, and close every aggregate that this completes. An oversized reply keeps no items.
       while (parent) {
         if (isTooLarge) parent.items.length = 0;
         else parent.items.push(value);
-        if (--parent.missing > 0) break;
+        if (--parent.missingCount > 0) break;
         this.#openAggregates.pop();
         value = buildAggregate(parent);
         parent = this.#openAggregates.at(-1);
@@ -78,10 +83,9 @@ export class ReplyReader {
     }
   }
 
-  /** Counts an element. Returns whether the reply exceeds the limit. */
-  #countElement(bytes: number): boolean {
+  /** Adds an element to the size of the current reply. */
+  #countElement(bytes: number): void {
     this.#replyBytes += bytes + elementBytes;
-    return this.#replyBytes > this.#maxBytes;
   }
 
   #tooLargeError(): ServerError {
@@ -95,7 +99,7 @@ export class ReplyReader {
     const count = Math.min(this.#bytesToSkip, this.#bytes.length - this.#at);
     this.#at += count;
     this.#bytesToSkip -= count;
-    return this.#bytesToSkip === 0 ? null : this.#awaitInput(0);
+    return this.#bytesToSkip === 0 ? null : this.#awaitInput();
   }
 
   /** Reads a scalar, or opens an aggregate and returns its still empty `items`. Undefined if more input is needed. */
@@ -104,24 +108,9 @@ export class ReplyReader {
     const bytes = this.#bytes;
     const at = this.#at;
     const end = at < bytes.length ? bytes.indexOf(lineFeed, at) : -1;
-    if (end === -1) return this.#awaitInput(0);
+    if (end === -1) return this.#awaitInput();
     const kind = bytes[at];
-    if (kind === Kind.bulk || kind === Kind.verbatim) {
-      const length = parseDecimal(bytes, at + 1, end - 1);
-      const begin = end + 1;
-      if (length >= 0 && this.#replyBytes + length > this.#maxBytes) {
-        this.#countElement(length);
-        this.#at = begin;
-        this.#bytesToSkip = length + 2;
-        return this.#skip();
-      }
-      if (length >= 0 && begin + length + 2 > bytes.length) return this.#awaitInput(begin - at + length + 2);
-      this.#at = length < 0 ? begin : begin + length + 2;
-      if (length < 0) return null;
-      // Verbatim text begins with its format, such as `txt:`.
-      if (kind === Kind.verbatim) return new RespVerbatim(bytes.toString('utf8', begin + 4, begin + length));
-      return bytes.subarray(begin, begin + length);
-    }
+    if (kind === Kind.bulk || kind === Kind.verbatim) return this.#readString(kind, end);
     this.#at = end + 1;
     switch (kind) {
       case Kind.integer: {
@@ -135,10 +124,10 @@ export class ReplyReader {
       case Kind.array:
       case Kind.map:
       case Kind.set: {
-        const missing = parseDecimal(bytes, at + 1, end - 1) * (kind === Kind.map ? 2 : 1);
-        if (missing < 0) return nullArray;
-        const aggregate: PartialAggregate = { kind, items: [], missing };
-        if (missing === 0) return buildAggregate(aggregate);
+        const missingCount = parseDecimal(bytes, at + 1, end - 1) * (kind === Kind.map ? 2 : 1);
+        if (missingCount < 0) return nullArray;
+        const aggregate: PartialAggregate = { kind, items: [], missingCount };
+        if (missingCount === 0) return buildAggregate(aggregate);
         this.#openAggregates.push(aggregate);
         return aggregate.items;
       }
@@ -158,8 +147,31 @@ export class ReplyReader {
     }
   }
 
-  /** Buffers the rest of the chunk until at least `neededBytes` bytes are available. */
-  #awaitInput(neededBytes: number): undefined {
+  /** Reads a bulk or verbatim string whose length line runs from `#at` to the line feed at `lineEnd`. */
+  #readString(kind: number, lineEnd: number): ServerReply | undefined {
+    const bytes = this.#bytes;
+    const length = parseDecimal(bytes, this.#at + 1, lineEnd - 1);
+    const begin = lineEnd + 1;
+    if (length < 0) {
+      this.#at = begin;
+      return null;
+    }
+    if (this.#replyBytes + length > this.#maxBytes) {
+      this.#countElement(length);
+      this.#at = begin;
+      this.#bytesToSkip = length + crlfBytes;
+      return this.#skip();
+    }
+    const end = begin + length;
+    if (end + crlfBytes > bytes.length) return this.#awaitInput(end + crlfBytes - this.#at);
+    this.#at = end + crlfBytes;
+    // Verbatim text begins with its format, such as `txt:`.
+    if (kind === Kind.verbatim) return new RespVerbatim(bytes.toString('utf8', begin + 'txt:'.length, end));
+    return bytes.subarray(begin, end);
+  }
+
+  /** Buffers the rest of the chunk until `neededBytes` bytes are available, or by default until the next chunk. */
+  #awaitInput(neededBytes = 0): undefined {
     if (this.#at < this.#bytes.length) {
       this.#pendingChunks = [this.#bytes.subarray(this.#at)];
       this.#pendingBytes = this.#bytes.length - this.#at;
@@ -186,8 +198,8 @@ function doubleOf(text: string): number {
 
 /** Parses a decimal integer. The result is exact only if it is a safe integer. */
 function parseDecimal(bytes: Buffer, from: number, to: number): number {
-  const isNegative = bytes[from] === 0x2d;
+  const isNegative = bytes[from] === minusSign;
   let value = 0;
-  for (let at = isNegative ? from + 1 : from; at < to; at++) value = value * 10 + bytes[at]! - 0x30;
+  for (let at = isNegative ? from + 1 : from; at < to; at++) value = value * 10 + bytes[at]! - digitZero;
   return isNegative ? -value : value;
 }

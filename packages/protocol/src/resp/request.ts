@@ -53,6 +53,9 @@ const noArguments: Uint8Array[] = [];
 
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
+const crlfBytes = 2;
+const minusSign = 0x2d;
+const digitZero = 0x30;
 const star = 0x2a;
 const dollar = 0x24;
 const doubleQuote = 0x22;
@@ -64,8 +67,8 @@ const backslash = 0x5c;
  * Memory is allocated only as bytes arrive, regardless of the length that the client declares.
  *
  * Arguments are views of the received bytes, or of a copy if the command arrived in several parts. Copy a small
- * argument to keep it. A large argument may be tied to a lent buffer. Releasing it with `returnTied` invalidates only
- * that argument.
+ * argument to keep it. A large argument may be a view of a buffer lent by the buffer pool, and is then tied to it:
+ * passing the argument to `returnTied` releases the buffer, which invalidates only that argument.
  */
 export class RespRequestReader {
   readonly #limits: RespRequestLimits;
@@ -84,18 +87,20 @@ export class RespRequestReader {
   #pendingArgumentLength = 0;
   #assembledArgument: Uint8Array | undefined;
   /** Whether the current command began at the start of `#bytes`. */
-  #startsChunk = false;
+  #commandStartsChunk = false;
   /** The current command's large argument within `#bytes`, if any. */
   #largeArgument: Uint8Array | undefined;
   /** Whether the next line is incomplete. */
   #isAwaitingLineEnd = false;
-  /** The current command's arguments so far. `#missingArguments` counts the rest, and is -1 between commands. */
+  /** The current command's arguments so far. */
   #arguments = noArguments;
   #argumentCount = 0;
+  /** The number of arguments that have not been read yet, or -1 between commands. */
   #missingArguments = -1;
   #argumentBytes = 0;
-  /** Number of bytes to skip for an argument, and the length of the longest skipped argument of this command. */
+  /** The remaining bytes of an oversized argument that is being skipped. */
   #bytesToSkip = 0;
+  /** The length of the current command's longest skipped argument, or 0 if none was skipped. */
   #longestSkippedBytes = 0;
   #hasTooManyArguments = false;
 
@@ -127,37 +132,40 @@ export class RespRequestReader {
     this.#pendingBytes += chunk.length;
     if (unreadBytes + this.#pendingBytes < this.#neededBytes) return;
     if (this.#pendingArgumentLength > maxEagerBytes) return this.#joinLargeArgument(unreadBytes);
+    // Do not join the chunks of a line until it is complete or too long, because each join copies all of them.
     if (this.#isAwaitingLineEnd && unreadBytes + this.#pendingBytes <= maxLineBytes && !chunk.includes(lineFeed))
       return;
     this.#setInput(concatBytes([this.#bytes.subarray(this.#at), ...this.#pendingChunks]));
-    for (const chunk of this.#pendingChunks) returnBuffer(chunk);
+    for (const copiedChunk of this.#pendingChunks) returnBuffer(copiedChunk);
     this.#pendingChunks = [];
     this.#pendingBytes = 0;
   }
 
   /** Assembles a large argument from its chunks, then continues with the rest of the last chunk. */
   #joinLargeArgument(unreadBytes: number): void {
-    const assembledBytes = lendBuffer(this.#neededBytes);
-    assembledBytes.set(this.#bytes.subarray(this.#at));
-    if (this.#startsChunk && this.#at <= maxCopiedBytes) {
+    const joined = lendBuffer(this.#neededBytes);
+    joined.set(this.#bytes.subarray(this.#at));
+    // No earlier command uses the first chunk, so it can be released once the preceding arguments have been copied.
+    if (this.#commandStartsChunk && this.#at <= maxCopiedBytes) {
       for (let i = 0; i < this.#argumentCount; i++) this.#arguments[i] = this.#arguments[i]!.slice();
       returnBuffer(this.#bytes);
     }
     const last = this.#pendingChunks.pop()!;
     let at = unreadBytes;
     for (const chunk of this.#pendingChunks) {
-      assembledBytes.set(chunk, at);
+      joined.set(chunk, at);
       at += chunk.length;
       returnBuffer(chunk);
     }
-    const usedBytes = assembledBytes.length - at;
-    assembledBytes.set(last.subarray(0, usedBytes), at);
+    const usedBytes = joined.length - at;
+    joined.set(last.subarray(0, usedBytes), at);
+    // `joined` holds the length line, the argument and its CRLF.
     this.#assembledArgument = new Uint8Array(
-      assembledBytes.buffer,
-      assembledBytes.length - 2 - this.#pendingArgumentLength,
+      joined.buffer,
+      joined.length - crlfBytes - this.#pendingArgumentLength,
       this.#pendingArgumentLength,
     );
-    tie(this.#assembledArgument, assembledBytes);
+    tie(this.#assembledArgument, joined);
     this.#pendingChunks = [];
     this.#pendingBytes = 0;
     const keepsLastChunk = last.length - usedBytes > maxCopiedBytes;
@@ -170,7 +178,7 @@ export class RespRequestReader {
     this.#buffer = bytes.buffer;
     this.#offset = bytes.byteOffset;
     this.#at = 0;
-    this.#startsChunk = false;
+    this.#commandStartsChunk = false;
     this.#largeArgument = undefined;
     this.#neededBytes = 0;
     this.#pendingArgumentLength = 0;
@@ -189,7 +197,7 @@ export class RespRequestReader {
         if (inline === undefined || inline.length > 0) return inline;
         continue;
       }
-      this.#startsChunk = this.#at === 0;
+      this.#commandStartsChunk = this.#at === 0;
       const count = this.#readNumber('too big mbulk count string', 'invalid multibulk length');
       if (count === undefined) return undefined;
       if (count > maxArguments) throw new RespProtocolError('invalid multibulk length');
@@ -207,9 +215,14 @@ export class RespRequestReader {
       if (!this.#hasTooManyArguments) this.#arguments[this.#argumentCount++] = argument;
       this.#missingArguments--;
     }
+    return this.#finishCommand();
+  }
+
+  /** Resets the state for the next command. Returns the arguments, or throws if the command exceeded a limit. */
+  #finishCommand(): readonly Uint8Array[] {
     const args = this.#arguments;
-    if (this.#largeArgument && this.#startsChunk && this.#at === this.#bytes.length)
-      this.#tieToChunk(this.#largeArgument);
+    const fillsChunk = this.#commandStartsChunk && this.#at === this.#bytes.length;
+    if (this.#largeArgument && fillsChunk) this.#tieToChunk(this.#largeArgument);
     this.#largeArgument = undefined;
     this.#arguments = noArguments;
     this.#argumentCount = 0;
@@ -222,8 +235,8 @@ export class RespRequestReader {
   }
 
   /**
-   * Ties a single-command chunk to its large argument. Copies the other arguments, because keys outlive the value in
-   * plans and metrics.
+   * Lets the large argument own a chunk that holds only its command. Copies the other arguments, because a key may
+   * still be in use after the value, and with it the chunk, has been released.
    */
   #tieToChunk(largeArgument: Uint8Array): void {
     if (this.#bytes.length - largeArgument.length > maxCopiedBytes) return;
@@ -235,11 +248,11 @@ export class RespRequestReader {
   /** Reads the next bulk string, or skips it if it is oversized. Returns undefined if more input is needed. */
   #readArgument(): Uint8Array | undefined {
     const start = this.#at;
-    const assembledBytes = this.#assembledArgument;
-    if (assembledBytes) {
+    const assembled = this.#assembledArgument;
+    if (assembled) {
       this.#assembledArgument = undefined;
-      this.#argumentBytes += assembledBytes.length;
-      return assembledBytes;
+      this.#argumentBytes += assembled.length;
+      return assembled;
     }
     if (start >= this.#bytes.length) return undefined;
     if (this.#bytes[start] !== dollar)
@@ -251,24 +264,24 @@ export class RespRequestReader {
     if (this.isStranger && length > maxUnauthenticatedBytes) throw new RespProtocolError('unauthenticated bulk length');
     if (length > maxArgumentBytes || this.#argumentBytes + length > maxCommandBytes) return this.#skip(length);
     const end = this.#at + length;
-    if (end + 2 > this.#bytes.length) {
-      this.#neededBytes = end + 2 - start;
+    if (end + crlfBytes > this.#bytes.length) {
+      this.#neededBytes = end + crlfBytes - start;
       this.#pendingArgumentLength = length;
       this.#at = start;
       return undefined;
     }
     const argument = new Uint8Array(this.#buffer, this.#offset + this.#at, length);
     if (length > maxEagerBytes) this.#largeArgument = argument;
-    this.#at = end + 2;
+    this.#at = end + crlfBytes;
     this.#argumentBytes += length;
     return argument;
   }
 
   /** Skips an oversized argument and returns an empty placeholder. */
   #skip(length: number): Uint8Array {
-    const available = Math.min(length + 2, this.#bytes.length - this.#at);
+    const available = Math.min(length + crlfBytes, this.#bytes.length - this.#at);
     this.#at += available;
-    this.#bytesToSkip = length + 2 - available;
+    this.#bytesToSkip = length + crlfBytes - available;
     this.#longestSkippedBytes = Math.max(this.#longestSkippedBytes, length);
     return new Uint8Array();
   }
@@ -283,7 +296,7 @@ export class RespRequestReader {
     }
     const value = toNumber(this.#bytes, this.#at + 1, end);
     if (value === undefined) throw new RespProtocolError(invalidMessage);
-    this.#at = end + 2;
+    this.#at = end + crlfBytes;
     return value;
   }
 
@@ -314,13 +327,13 @@ function lineEndIn(bytes: Uint8Array, from: number): number {
 
 /** Parses a canonical decimal integer, with at most 15 digits and an optional minus sign. */
 function toNumber(bytes: Uint8Array, from: number, to: number): number | undefined {
-  const isNegative = bytes[from] === 0x2d;
+  const isNegative = bytes[from] === minusSign;
   const start = isNegative ? from + 1 : from;
   if (start === to || to - start > 15) return undefined;
-  if (bytes[start] === 0x30 && (to - start > 1 || isNegative)) return undefined;
+  if (bytes[start] === digitZero && (to - start > 1 || isNegative)) return undefined;
   let value = 0;
   for (let at = start; at < to; at++) {
-    const digit = bytes[at]! - 0x30;
+    const digit = bytes[at]! - digitZero;
     if (digit < 0 || digit > 9) return undefined;
     value = value * 10 + digit;
   }
