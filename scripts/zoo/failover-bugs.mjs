@@ -109,7 +109,7 @@ export const failoverBugs = [
     episode: 'disk faults',
     case: { size: '3', fault: 'hung', extent: 'majority', role: 'leader' },
     file: 'raft/dist/driver.js',
-    edits: [['!isOvertaken', 'false']],
+    edits: [['!othersAreCommitting', 'false']],
   },
   {
     name: 'counts-a-broken-link',
@@ -345,7 +345,7 @@ export const failoverBugs = [
     episode: 'one fault',
     case: { size: '2', role: 'leader', fault: 'isolation', sequel: 'none', work: 'large value' },
     file: 'raft/dist/loop/busy.js',
-    edits: [['(!isStart && sequence === 0)', '!isStart']],
+    edits: [['(isStart || sequence !== 0)', 'isStart']],
   },
   {
     name: 'counts-a-change-twice',

@@ -195,8 +195,8 @@ export const raftBugs = [
     file: 'raft/dist/core/replication.js',
     edits: [
       [
-        'state.acknowledge(state.id, first + own.length - 1);',
-        'state.tracker.get(state.id)?.acknowledge(first + own.length - 1); state.acknowledge(state.id, first + own.length - 1);',
+        'state.acknowledge(state.id, first + positioned.length - 1);',
+        'state.tracker.get(state.id)?.acknowledge(first + positioned.length - 1); state.acknowledge(state.id, first + positioned.length - 1);',
       ],
     ],
   },

@@ -9,7 +9,7 @@ export const syncBugs = [
     name: 'never-syncs-a-frame',
     story: 'a write is acknowledged when it is in the page cache',
     file: 'raft/dist/disk/file-system.js',
-    edits: [['#writeChecked(bytes, position, true)', '#writeChecked(bytes, position, false)']],
+    edits: [['/* shouldSync */ true', 'false']],
   },
   {
     name: 'never-syncs-a-directory',

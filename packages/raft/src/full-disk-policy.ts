@@ -41,6 +41,12 @@ const witnessWaitTimeouts = 8;
 const Suitability = { none: 0, lagging: 1, upToDate: 2 } as const;
 type Suitability = (typeof Suitability)[keyof typeof Suitability];
 
+/**
+ * `open`: the leader accepts writes. `transferring`: writes should be retried soon, because a leadership transfer,
+ * a witness's vote or the voters' disk reports are pending. `closed`: writes are rejected because disks are full.
+ */
+type WriteState = 'open' | 'transferring' | 'closed';
+
 function suitabilityOf({ hasRoom, isSilent, matchIndex }: PeerStatus, { lastIndex }: Status): Suitability {
   if (hasRoom !== true || isSilent) return Suitability.none;
   return matchIndex === lastIndex ? Suitability.upToDate : Suitability.lagging;
@@ -62,12 +68,9 @@ function suitabilityOf({ hasRoom, isSilent, matchIndex }: PeerStatus, { lastInde
  */
 export class FullDiskPolicy {
   readonly #options: FullDiskPolicyOptions;
+  /** Whether the disk was full at the last `poll`. */
   #isFull = false;
-  /**
-   * `open`: the leader accepts writes. `transferring`: another node is about to become leader and will accept them.
-   * `closed`: no node can accept writes.
-   */
-  #writeState: 'open' | 'transferring' | 'closed' = 'open';
+  #writeState: WriteState = 'open';
   #hasLoggedRejection = false;
   /**
    * The voters that were tried since the last pause, with their suitability at that time. They are tried again only
@@ -75,7 +78,7 @@ export class FullDiskPolicy {
    */
   readonly #triedVoters = new Map<NodeId, Suitability>();
   /** Number of pauses since this leader's disk became full. */
-  #pauses = 0;
+  #pauseCount = 0;
   #pausedUntilMs: number | undefined;
   #awaitsWitnessSinceMs: number | undefined;
 
@@ -85,7 +88,7 @@ export class FullDiskPolicy {
 
   /**
    * Returns the error to reject writes with, or undefined if the leader accepts them. This runs for every write, so it
-   * is cheap while the disk has space.
+   * calls `poll`, which may start a leadership transfer, only if the disk is full or was at the last poll.
    */
   checkWritable(): RaftError | undefined {
     if (this.#isFull || this.#options.storage.isFull) this.poll();
@@ -108,21 +111,22 @@ export class FullDiskPolicy {
     core.setFull(this.#isFull);
     const isLeader = core.role === Role.leader;
     if (isLeader && this.#isFull) {
-      this.#retryImprovedVoters(this.#status(core));
+      this.#readmitImprovedVoters(this.#status(core));
     } else {
       this.#triedVoters.clear();
-      this.#pauses = 0;
+      this.#pauseCount = 0;
       this.#pausedUntilMs = undefined;
     }
-    this.#writeState = isLeader ? this.#evaluate(core) : 'open';
+    this.#writeState = isLeader ? this.#applyPolicy(core) : 'open';
     this.#logTransition(core);
   }
 
   /** Computes the leader's `#writeState` from the rules in the class comment. May start a leadership transfer. */
-  #evaluate(core: RawNode): 'open' | 'transferring' | 'closed' {
+  #applyPolicy(core: RawNode): WriteState {
     // 'won' if a quorum has free disk space, 'lost' if it does not, and 'pending' if too few voters have reported.
     const { room: spaceQuorum } = core;
     const { hasWitness, clock, electionTimeoutMs } = this.#options;
+    // `partner` is the other voter of a two-voter cluster.
     if (spaceQuorum === 'lost' && hasWitness && core.partner !== undefined) {
       if (this.#isFull) return this.#offerLeadership(core) ? 'transferring' : 'closed';
       this.#awaitsWitnessSinceMs ??= clock.monotonicMs();
@@ -142,7 +146,7 @@ export class FullDiskPolicy {
    * Voters whose transfer failed are tried again when they have become more suitable: they respond again, have free
    * space again, or have received the complete log.
    */
-  #retryImprovedVoters(status: Status): void {
+  #readmitImprovedVoters(status: Status): void {
     for (const peer of status.peers) {
       const oldSuitability = this.#triedVoters.get(peer.id);
       if (oldSuitability === undefined) continue;
@@ -173,12 +177,15 @@ export class FullDiskPolicy {
     const canLead = (peer: PeerStatus): boolean => suitabilityOf(peer, status) !== Suitability.none;
     const to = bestSuccessor(status, (peer) => canLead(peer) && !this.#triedVoters.has(peer.id));
     if (to === undefined) {
-      this.#pausedUntilMs ??=
-        nowMs + Math.min(initialPauseTimeouts * 2 ** this.#pauses++, maxPauseTimeouts) * electionTimeoutMs;
+      if (this.#pausedUntilMs === undefined) {
+        const pauseTimeouts = Math.min(initialPauseTimeouts * 2 ** this.#pauseCount, maxPauseTimeouts);
+        this.#pausedUntilMs = nowMs + pauseTimeouts * electionTimeoutMs;
+        this.#pauseCount++;
+      }
       return false;
     }
     this.#triedVoters.set(to, suitabilityOf(status.peers.find(({ id }) => id === to)!, status));
-    const level = this.#pauses === 0 ? 'warn' : 'debug';
+    const level = this.#pauseCount === 0 ? 'warn' : 'debug';
     logger[level]({ to }, 'this disk is full; transferring leadership to a node with free space');
     transfer(to);
     return true;

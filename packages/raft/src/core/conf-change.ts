@@ -131,7 +131,7 @@ function decodeV1(reader: ByteReader): ConfChangeV1 | undefined {
 }
 
 function decodeV2(reader: ByteReader): ConfChangeV2 | undefined {
-  let transition = 0;
+  let transition: number = Transition.auto;
   const changes: ConfChangeSingle[] = [];
   let context = noBytes;
   while (reader.remaining > 0) {

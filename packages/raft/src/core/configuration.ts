@@ -42,7 +42,7 @@ export function applySimpleChange(from: ConfState, changes: readonly ConfChangeS
   draft.apply(changes);
   if (countDifference(from.voters, draft.voters) > 1)
     throw new ConfChangeError('more than one voter changed without entering joint config');
-  return draft.finish(false);
+  return draft.finish(/* autoLeave */ false);
 }
 
 /**
@@ -69,7 +69,7 @@ export function leaveJoint(from: ConfState): ChangedConfiguration {
   for (const id of draft.learnersNext) draft.learners.add(id);
   draft.learnersNext.clear();
   draft.outgoing.clear();
-  return draft.finish(false);
+  return draft.finish(/* autoLeave */ false);
 }
 
 /** Sorts and validates a configuration from a snapshot or from storage. */
@@ -148,11 +148,13 @@ class Draft {
   #makeLearner(id: NodeId): void {
     if (this.learners.has(id)) return;
     this.voters.delete(id);
-    (this.outgoing.has(id) ? this.learnersNext : this.learners).add(id);
+    if (this.outgoing.has(id)) this.learnersNext.add(id);
+    else this.learners.add(id);
   }
 
   #remove(id: NodeId): void {
-    const wasMember = this.voters.delete(id) || this.learners.has(id);
+    const wasMember = this.voters.has(id) || this.learners.has(id);
+    this.voters.delete(id);
     this.learners.delete(id);
     this.learnersNext.delete(id);
     if (wasMember && !this.outgoing.has(id)) this.left.add(id);

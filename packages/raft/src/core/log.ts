@@ -6,7 +6,7 @@ import type { Trace } from './trace.js';
 import { Unstable } from './unstable.js';
 
 /**
- * The complete log: the stored part, followed by the unstable one. (Raft §5.3)
+ * The complete log: the stored part, followed by the unstable part, which is not yet durable. (Raft §5.3)
  *
  * Invariant: applied <= applying <= committed <= lastIndex. `committed` never decreases.
  */
@@ -157,6 +157,7 @@ export class RaftLog {
     if (remainingBytes <= 0) return storedEntries;
     const unstable = this.unstable.peek();
     const count = countWithin(unstable, 0, hi - offset, remainingBytes);
+    // `countWithin` always includes one entry, but only the first entry of the result may exceed the limit.
     if (count === 1 && entriesSize(unstable.slice(0, 1)) > remainingBytes) return storedEntries;
     return storedEntries.concat(this.unstable.slice(offset, offset + count));
   }
@@ -196,6 +197,7 @@ export class RaftLog {
     this.#isApplyingPaused = this.#applyingBytes >= this.#maxApplyingBytes || index < this.#maxAppliable(allowUnstable);
   }
 
+  /** Marks the entries up to `index` as applied, and releases their `bytes` from the limit on entries being applied. */
   appliedTo(index: number, bytes: number): void {
     if (index < this.applied || index > this.committed)
       invariantViolated(`applied ${index} is not between ${this.applied} and the commit index ${this.committed}`);

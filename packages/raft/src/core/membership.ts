@@ -71,7 +71,9 @@ function switchTo(state: RaftState, next: ChangedConfiguration): void {
   // A smaller quorum may commit more entries. Also, new members get their first append now instead of after a
   // heartbeat.
   if (tryCommit(state)) broadcastAppend(state);
-  else for (const member of tracker.members) if (member.id !== state.id) sendAppend(state, member, false);
+  else
+    for (const member of tracker.members)
+      if (member.id !== state.id) sendAppend(state, member, /* evenIfEmpty */ false);
   if (!isVoter(configuration, state.leadTransferee)) state.leadTransferee = noNode;
   respondToConfirmed(state);
 }
@@ -87,6 +89,7 @@ export function restoreSnapshot(state: RaftState, snapshot: Snapshot): boolean {
   const { log } = state;
   const { index, term, confState } = snapshot.metadata;
   if (index <= log.committed) return false;
+  // Defensive, as in etcd: a node becomes a follower before it handles a snapshot.
   if (state.role !== Role.follower) {
     state.trace?.({ kind: 'snapshot-refused', reason: 'not-follower', confState });
     state.becomeFollower(state.term + 1, noNode);
@@ -151,8 +154,10 @@ export function excludeLostVoters(
 export function pendingConfigurations(state: RaftState): readonly ConfState[] {
   const { log } = state;
   const configurations: ConfState[] = [];
+  // The current configuration already includes all changes up to this index, whether applied or from a snapshot.
   const includedIndex = Math.max(log.applied, state.appliedChangeIndex, state.restoredIndex);
-  for (const { type, data, index } of log.slice(includedIndex + 1, log.lastIndex + 1, Number.POSITIVE_INFINITY) ?? []) {
+  const laterEntries = log.slice(includedIndex + 1, log.lastIndex + 1, Number.POSITIVE_INFINITY) ?? [];
+  for (const { type, data, index } of laterEntries) {
     if (type === EntryType.normal) continue;
     const change = decodeConfChange(type, data);
     assertReadable(change, index);
@@ -161,7 +166,7 @@ export function pendingConfigurations(state: RaftState): readonly ConfState[] {
   return configurations;
 }
 
-/** Fails if a committed change cannot be decoded. The leader checked that before it appended the entry. */
+/** Fails if a change in the log cannot be decoded. The leader checked that before it appended the entry. */
 export function assertReadable(change: ConfChange | undefined, index: number): asserts change is ConfChange {
   assert(change !== undefined, `entry ${index} is committed as a configuration change but cannot be read as one`);
 }

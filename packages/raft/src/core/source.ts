@@ -11,8 +11,7 @@ import type { RaftState } from './state.js';
  * 2. The source returns the subsequent committed entries, in the same form as the leader would. This is safe because a
  *    term's leader has all committed entries and could have sent the same message.
  * 3. The learner acknowledges them to the leader a few times per second, with `fromSourceContext` set. While the
- * learner makes
- *    progress, the leader sends it only heartbeats. Otherwise the leader resumes sending entries.
+ *    learner makes progress, the leader sends it only heartbeats. Otherwise the leader resumes sending entries.
  */
 
 /** The `context` of acknowledgements from a learner that has a source. Leaders without this feature ignore it. */
@@ -76,7 +75,7 @@ export function checkSources(state: RaftState): void {
     member.idleHeartbeats = hasProgress ? 0 : member.idleHeartbeats + 1;
     if (member.idleHeartbeats < maxIdleHeartbeats) continue;
     member.hasSource = false;
-    sendAppend(state, member, true);
+    sendAppend(state, member, /* evenIfEmpty */ true);
   }
 }
 
@@ -89,6 +88,7 @@ export function sendRecentEntries(state: RaftState, to: NodeId): void {
   if (!member?.hasSource || state.log.lastIndex - member.nextIndex >= maxRecentEntries) return;
   // `sendAppend` skips members that have a source, so clear the flag for this call.
   member.hasSource = false;
-  sendAppend(state, member, true);
+  sendAppend(state, member, /* evenIfEmpty */ true);
+  // Restore the flag, unless `sendAppend` had to start a snapshot.
   member.hasSource = member.state === ProgressState.replicate;
 }

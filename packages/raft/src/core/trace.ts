@@ -45,6 +45,7 @@ type ElectionEvent =
   | { readonly kind: 'timeout-now-ignored'; from: NodeId; term: number; role: Role };
 
 type ReplicationEvent =
+  /** On the leader: a member rejected an append. The member itself reports `append-rejected`. */
   | { readonly kind: 'append-refused'; from: NodeId; index: number; hintIndex: number; hintTerm: number }
   | { readonly kind: 'progress-decreased'; progress: Progress }
   | { readonly kind: 'progress-unknown'; from: NodeId }
@@ -73,8 +74,8 @@ type FollowerEvent =
     }
   | { readonly kind: 'snapshot-refused'; reason: 'not-follower' | 'not-member'; confState: ConfState }
   | ({
-      /** The first two outcomes describe the effect on the log. The last two describe the response to the leader. */
       readonly kind: 'snapshot-received';
+      /** The first two outcomes describe the effect on the log. The last two describe the response to the leader. */
       outcome: 'restored' | 'fast-forwarded' | 'accepted' | 'ignored';
       commit: number;
       index: number;

@@ -54,11 +54,11 @@ function mayBeSelfAddressed(type: MessageType): boolean {
  * Whether the entries follow (`index`, `term`) without a gap, and their terms do not decrease or exceed the leader's.
  */
 function areContiguous(entries: readonly Entry[], index: number, term: number, leaderTerm: number): boolean {
-  let last = term;
+  let previousTerm = term;
   for (let i = 0; i < entries.length; i++) {
     const entry = entries[i]!;
-    if (entry.index !== index + 1 + i || entry.term < last || entry.term > leaderTerm) return false;
-    last = entry.term;
+    if (entry.index !== index + 1 + i || entry.term < previousTerm || entry.term > leaderTerm) return false;
+    previousTerm = entry.term;
   }
   return true;
 }

@@ -10,7 +10,7 @@ import { listenIn, removeSocket } from './lock-socket.js';
 
 /** Interval between checks for a lost lock, in milliseconds. Each write is checked anyway. */
 const checkIntervalMs = 3_000;
-/** How often to try to take the lock while other processes compete for it. */
+/** How many times to try to take the lock while other processes compete for it. */
 const maxLockAttempts = 8;
 
 /** The locks that this thread holds, keyed by absolute directory path. */
@@ -41,9 +41,10 @@ export async function lockDirectory(
   let staleOwner = await findStaleOwner(directory, path);
   const token = randomBytes(8).toString('hex');
   const stopListening = await listenIn(directory, token);
+  const hasSocket = stopListening !== undefined;
   const candidatePath = `${path}.${token}`;
   try {
-    await createFile(candidatePath, `${JSON.stringify(currentProcessOwner(token, stopListening !== undefined))}\n`);
+    await createFile(candidatePath, `${JSON.stringify(currentProcessOwner(token, hasSocket))}\n`);
     for (let attempt = 0; attempt < maxLockAttempts; attempt++) {
       if (staleOwner) await removeStale(directory, path, staleOwner, candidatePath);
       if (await tryLink(candidatePath, path)) return monitorLock(directory, path, onLost, stopListening);
@@ -82,6 +83,7 @@ function monitorLock(
   stopListening: (() => Promise<void>) | undefined,
 ): () => Promise<void> {
   const key = resolve(directory);
+  // Keep the file open, so that a replacement cannot reuse its inode number and pass for our lock.
   const fd = openSync(path, 'r');
   const heldLock: HeldLock = { path, file: fileIdOf(fstatSync(fd, { bigint: true })) };
   heldLocks.set(key, heldLock);

@@ -1,7 +1,7 @@
 import { type Clock, type Logger, type Random, silentLogger, systemClock, systemRandom } from '@dcache/base';
 import type { InitialState } from '../core/log-reader.js';
 import type { ConfState, Entry, HardState, NodeId, Snapshot, SnapshotMetadata } from '../core/message.js';
-import { EntryType, noBytes } from '../core/message.js';
+import { EntryType, noBytes, noNode } from '../core/message.js';
 import { RaftError } from '../errors.js';
 import {
   emptyConfState,
@@ -21,6 +21,7 @@ import { StoredEntries } from './stored-entries.js';
 
 /** Default size of a log file. */
 export const defaultSegmentBytes: number = 16 * 1024 * 1024;
+const defaultCacheBytes = 32 * 1024 * 1024;
 
 export type FsyncPolicy = 'always' | 'everysec';
 
@@ -78,6 +79,7 @@ export class DiskStorage implements LogStorage {
   #confState: ConfState = emptyConfState;
   /** The index of the last membership change that was appended. */
   #membershipChangeIndex = 0;
+  /** Numbers the temporary snapshot files. */
   #temporaryCount = 0;
   /** Resolves when all earlier `#adoptSnapshot` calls have finished. */
   #lastAdoption: Promise<void> = Promise.resolve();
@@ -98,7 +100,7 @@ export class DiskStorage implements LogStorage {
     this.#logger = options.logger ?? silentLogger;
     this.#configuredFsync = options.fsync ?? 'always';
     this.#fsync = this.#configuredFsync;
-    this.#entries = new StoredEntries(segments, options.cacheBytes ?? 32 * 1024 * 1024);
+    this.#entries = new StoredEntries(segments, options.cacheBytes ?? defaultCacheBytes);
     this.#writer = new LogWriter(segments, options.clock ?? systemClock, (written, segment, position) =>
       this.#entries.recordWritten(written, segment, position, this.#writer.firstUnwrittenIndex),
     );
@@ -201,6 +203,7 @@ export class DiskStorage implements LogStorage {
     return this.#segments.isFull;
   }
 
+  /** The preallocated space that is left in the current log file. */
   get reservedBytes(): number {
     return this.#segments.availableBytes;
   }
@@ -346,6 +349,7 @@ export class DiskStorage implements LogStorage {
     this.#snapshotBytes = fileBytes;
   }
 
+  /** Empties the log, so that it continues after the snapshot. */
   async #reset(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void> {
     this.#entries.reset(metadata.index, metadata.term);
     this.#confState = metadata.confState;
@@ -355,6 +359,7 @@ export class DiskStorage implements LogStorage {
 
   // ------------------------------------------------------------------------------------------------------- recovery
 
+  /** Replays the log files, then reconciles them with the newest snapshot. */
   async #recover(): Promise<void> {
     await this.#segments.recover((segment, payload, position) => {
       readRecords(payload, `${segment.path} at offset ${position}`, (record) => {
@@ -385,17 +390,22 @@ export class DiskStorage implements LogStorage {
       if (/^snapshot-\d+\.tmp$/.test(name) || (snapshots.includes(name) && name !== newest))
         await this.#fileSystem.remove(`${this.#directory}/${name}`);
     if (newest === undefined) {
-      await this.#segments.removeLeftovers(false);
+      await this.#segments.removeLeftovers(/* areObsolete */ false);
       if (this.firstIndex() === 1) return;
       throw new RaftError(
         'corrupt',
         `${this.#directory}: the log begins at ${this.firstIndex()}, but there is no snapshot`,
       );
     }
-    const { metadata, fileBytes } = await openSnapshotFile(this.#fileSystem, `${this.#directory}/${newest}`, true);
+    const { metadata, fileBytes } = await openSnapshotFile(
+      this.#fileSystem,
+      `${this.#directory}/${newest}`,
+      /* shouldSync */ true,
+    );
     this.#snapshotBytes = fileBytes;
-    await this.#segments.removeLeftovers(metadata.index >= this.firstIndex() - 1);
-    if (metadata.index < this.firstIndex() - 1) {
+    const snapshotReachesLog = metadata.index >= this.firstIndex() - 1;
+    await this.#segments.removeLeftovers(snapshotReachesLog);
+    if (!snapshotReachesLog) {
       const reason = `the log begins at ${this.firstIndex()}, after the snapshot at index ${metadata.index}`;
       throw new RaftError('corrupt', `${this.#directory}: ${reason}`);
     }
@@ -405,7 +415,7 @@ export class DiskStorage implements LogStorage {
     // The snapshot proves that its index is committed. If its term is new to this node, the node has not voted in it.
     this.#hardState = {
       term: Math.max(term, metadata.term),
-      vote: term >= metadata.term ? vote : 0,
+      vote: term >= metadata.term ? vote : noNode,
       commit: Math.max(commit, metadata.index),
     };
     // The process ended after a leader's snapshot was durable, but before the log recorded it. The old log is obsolete.

@@ -17,7 +17,8 @@ const unsyncableCodes = new Set(['EACCES', 'EPERM', 'ENOENT', 'EINVAL', 'ENOTSUP
  */
 export async function syncDirectories(fileSystem: FileSystem, directory: string): Promise<void> {
   await withPathInError(directory, () => fileSystem.syncDirectory(directory));
-  for (let ancestor = directory; dirname(ancestor) !== ancestor; ) {
+  let ancestor = directory;
+  while (dirname(ancestor) !== ancestor) {
     ancestor = dirname(ancestor);
     try {
       await fileSystem.syncDirectory(ancestor);

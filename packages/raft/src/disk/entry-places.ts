@@ -20,7 +20,7 @@ export interface EntryLocation {
  */
 export class EntryLocations extends LogWindow<number> {
   constructor() {
-    super(fieldCount, 0);
+    super(fieldCount, /* placeholder */ 0);
   }
 
   /** Returns an entry's location. `index` must be between `firstIndex` and `lastIndex`. */
@@ -33,6 +33,7 @@ export class EntryLocations extends LogWindow<number> {
   /** Adds an unwritten entry, replacing any entries at or after `index`. `index` must not leave a gap. */
   append(index: number, term: number, weight: number): void {
     this.truncateFrom(index);
+    // The segment, position and length are 0 until `setLocation` is called.
     this.items.push(term, 0, 0, 0, weight);
     this.addWeight(weight);
   }

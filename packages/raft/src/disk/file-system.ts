@@ -73,6 +73,7 @@ export interface DiskFile {
   close(): Promise<void>;
 }
 
+/** Spare file descriptors, so that the log can open files even if the process has reached its limit. */
 const descriptorReserve = new FileReserve();
 
 const isWindows = process.platform === 'win32';
@@ -182,6 +183,7 @@ async function makeDirectory(path: string): Promise<void> {
   await inheritOwnership(path);
 }
 
+/** A real file. Log writes use a dedicated worker thread, so that they never queue in Node's thread pool. */
 class NodeFile implements DiskFile {
   readonly #handle: FileHandle;
   readonly #lock: HeldLock | undefined;
@@ -209,12 +211,12 @@ class NodeFile implements DiskFile {
   }
 
   writeDurably(bytes: Uint8Array, position: number): Promise<void> {
-    return this.#writeChecked(bytes, position, true);
+    return this.#writeChecked(bytes, position, /* shouldSync */ true);
   }
 
   writeUnsynced(bytes: Uint8Array, position: number): Promise<void> {
     this.#defersSyncs = true;
-    return this.#writeChecked(bytes, position, false);
+    return this.#writeChecked(bytes, position, /* shouldSync */ false);
   }
 
   tryWrite(bytes: Uint8Array, position: number): boolean {
@@ -254,6 +256,7 @@ class NodeFile implements DiskFile {
     await this.write(bytes, position);
     if (shouldSync)
       await this.sync().catch((error: Error) => {
+        // Always report `EIO`. `ENOSPC` would invite a retry, which is unsafe after a failed sync.
         throw Object.assign(new Error(`sync: ${error.message}`), { code: 'EIO' });
       });
     assertLogOwned(this.#handle.fd, this.#lock);
@@ -282,7 +285,7 @@ class NodeFile implements DiskFile {
   async sync(): Promise<void> {
     this.#isSyncing = true;
     // Prefer the thread pool, which keeps the worker free for writes. Fall back to the worker if the application is
-    // saturating the pool.
+    // saturating the pool. An empty write makes the worker only sync.
     if (this.#defersSyncs && sharesDescriptors && !(await this.#isPoolFree()))
       await writeInWorker(this.#handle.fd, noBytes, 0, { syncs: true });
     else await syncFile(this.#handle, 'datasync');

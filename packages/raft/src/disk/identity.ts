@@ -16,8 +16,9 @@ const fileName = 'identity.json';
 const format = 1;
 
 /**
- * Returns the directory's identity. If it has none, stores `expected`. Rejects with `foreign` if it has another one,
- * or if it contains a log without an identity.
+ * Returns the directory's identity. If it has none, stores `expected`, with a random node ID by default. If it has no
+ * cluster ID yet, stores the expected one. Rejects with `foreign` if the directory has another identity, or if it
+ * contains a log without an identity.
  */
 export async function claimDirectory(
   fileSystem: FileSystem,

@@ -26,6 +26,8 @@ export interface Owner {
  * milliseconds.
  */
 const watchMs = 3_000;
+/** The position of `starttime` (field 22 in proc(5)) in the result of `statFields`. */
+const startTimeField = 19;
 
 export function currentProcessOwner(token: string, hasSocket: boolean): Owner {
   return { pid: process.pid, started: startTimeOf(process.pid), boot: bootId(), token, host: hostname(), hasSocket };
@@ -43,6 +45,7 @@ export async function readOwner(path: string): Promise<Owner | undefined> {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
   }
+  // `earlier` matches no real boot ID, so `isAlive` treats this owner as dead.
   if (text.replaceAll('\0', '') === '') return { pid: 0, started: '', boot: 'earlier', token: emptyToken(path) };
   try {
     const owner = JSON.parse(text) as Owner;
@@ -66,6 +69,7 @@ function emptyToken(path: string): string {
 export async function isAlive(directory: string, owner: Owner): Promise<boolean> {
   if (owner.hasSocket) return isListening(directory, owner.token);
   if (owner.boot !== bootId()) return false;
+  // Another container's process IDs are not visible here, so its writes are the only sign that it is alive.
   return isRunning(owner) || (isFromAnotherContainer(owner) && (await isBeingModified(directory)));
 }
 
@@ -73,6 +77,7 @@ export async function isAlive(directory: string, owner: Owner): Promise<boolean>
 function isRunning({ pid, started }: Owner): boolean {
   if (pid === process.pid) return started === startTimeOf(pid);
   try {
+    // Signal 0 only checks that the process exists.
     process.kill(pid, 0);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
@@ -114,10 +119,10 @@ function isZombie(pid: number): boolean {
   }
 }
 
-/** Start time of a process from `/proc`. Empty on systems without it. (proc(5): field 22 of `stat`) */
+/** Start time of a process from `/proc`. Empty on systems without it. */
 function startTimeOf(pid: number): string {
   try {
-    return statFields(`/proc/${pid}/stat`)[19] ?? '';
+    return statFields(`/proc/${pid}/stat`)[startTimeField] ?? '';
   } catch {
     return '';
   }
@@ -128,8 +133,8 @@ function startTimeOf(pid: number): string {
  * character.
  */
 function statFields(path: string): string[] {
-  const stat = readFileSync(path, 'utf8');
-  return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const text = readFileSync(path, 'utf8');
+  return text.slice(text.lastIndexOf(')') + 2).split(' ');
 }
 
 function bootId(): string {

@@ -20,6 +20,7 @@ export interface Segment {
   readonly path: string;
   readonly file: DiskFile;
   readonly size: number;
+  /** A random seed for the checksums of its frame headers. */
   readonly salt: number;
   /** The highest index that was written to it. */
   maxIndex: number;
@@ -63,9 +64,11 @@ const zeros = new Uint8Array(1024 * 1024);
 export class SegmentStore {
   readonly #options: SegmentStoreOptions;
   readonly #segments: Segment[] = [];
+  /** Records the newest sequence number on disk, so that recovery notices if that segment is lost. */
   readonly #newestMarker: NewestSegment;
   /** Sequence numbers of the segments that precede a gap in the numbering. See `removeLeftovers`. */
   #leftovers: readonly number[] = [];
+  /** The offset and number of the current segment's next frame. */
   #position = 0;
   #frameNumber = 1;
   #unsyncedFrames = 0;
@@ -85,7 +88,7 @@ export class SegmentStore {
     this.#newestMarker = new NewestSegment(options.fileSystem, options.directory);
   }
 
-  /** Whether there is no space for the next segment. */
+  /** Whether a write, usually of the next segment, is waiting for disk space or for a file descriptor. */
   get isFull(): boolean {
     return this.#blockedWrites > 0;
   }
@@ -133,6 +136,7 @@ export class SegmentStore {
       throw this.#missingSegmentError(this.#newestMarker.sequence);
     if (sequences.length === 0 && names.some((name) => name.endsWith('.snap')))
       throw this.#missingSegmentError(undefined);
+    // Find the start of the last consecutive run of numbers. Without a gap, that is the first segment.
     const afterGap = sequences.findLastIndex((sequence, at) => sequences[at - 1] !== sequence - 1);
     this.#leftovers = sequences.splice(0, afterGap);
     let buffer = new Uint8Array(0);
@@ -145,7 +149,7 @@ export class SegmentStore {
     const [oldest] = this.#segments;
     // A segment is removed only when the next one has a frame.
     if (oldest && oldest.sequence > 1 && !oldest.hasFrame) throw this.#missingSegmentError(oldest.sequence - 1);
-    if (this.current === undefined) await this.roll(0);
+    if (this.current === undefined) await this.roll(/* payloadBytes */ 0);
     else await this.#newestMarker.advance(this.current.sequence);
     this.#mayWaitForSpace = true;
     this.#prepareSpare();
@@ -173,7 +177,7 @@ export class SegmentStore {
   /**
    * Writes a frame to the current segment. A normal write completes once it is durable. A deferred write completes once
    * the operating system accepts it, often synchronously. After a deferred write, call `sync` before writing a synced
-   * frame or switching segments.
+   * frame or switching segments. `maxIndex` is the highest entry index in the payload, or 0 if it has no entries.
    */
   write(payload: Uint8Array, maxIndex: number, isDeferred: boolean): PayloadLocation | Promise<PayloadLocation> {
     const segment = this.current;
@@ -183,13 +187,9 @@ export class SegmentStore {
     );
     assert(isDeferred || this.#unsyncedFrames === 0, 'a synced frame must not follow frames that are not yet durable');
     const position = this.#position;
-    const frame = encodeCommitFrame(
-      payload,
-      this.#frameNumber,
-      segment.salt,
-      position,
-      isDeferred ? this.#unsyncedFrames + 1 : 0,
-    );
+    // A deferred frame records how many frames are not yet durable, including itself.
+    const unsynced = isDeferred ? this.#unsyncedFrames + 1 : 0;
+    const frame = encodeCommitFrame(payload, this.#frameNumber, segment.salt, position, unsynced);
     const complete = (): PayloadLocation => this.#advance(segment, frame.length, maxIndex, isDeferred);
     if (!isDeferred) return this.#retryUntilSpace(() => segment.file.writeDurably(frame, position)).then(complete);
     if (segment.file.tryWrite(frame, position)) return complete();
@@ -301,6 +301,7 @@ export class SegmentStore {
       const end = scanFrames(bytes, header.salt, isLast, path, (payload, position) =>
         onFrame(segment, payload, position),
       );
+      // Frames are numbered from 1, and `end.number` is the next number.
       segment.hasFrame = end.number > 1;
       this.#position = end.position;
       this.#frameNumber = end.number;
@@ -359,12 +360,14 @@ export class SegmentStore {
       for (;;) {
         try {
           const result = await write();
+          // Log the recovery only once, when the last blocked write succeeds.
           if (isBlocked && this.#blockedWrites === 1) logger.info({ directory }, 'the log is writable again');
           return result;
         } catch (error) {
           const { code } = error as { code?: string };
           const isOutOfDescriptors = isFileLimitError(error);
-          if ((code !== 'ENOSPC' && code !== 'EDQUOT' && !isOutOfDescriptors) || !this.#mayWaitForSpace) throw error;
+          const isRetryable = code === 'ENOSPC' || code === 'EDQUOT' || isOutOfDescriptors;
+          if (!isRetryable || !this.#mayWaitForSpace) throw error;
           if (this.#blockedWrites === 0)
             logger.error(
               { directory },

@@ -36,6 +36,9 @@ export const segmentHeaderBytes = 512;
 /** A frame's header and its trailer byte. */
 export const frameOverheadBytes = 33;
 
+/** Byte offsets of the fields in a segment's header. Each checksum covers all the bytes before it. */
+const HeaderField = { version: 8, salt: 12, sequence: 16, crc: 24, size: 28, sizeCrc: 36, end: 40 } as const;
+
 /** Byte offsets of the fields in a frame's header. The payload length is at offset 0. */
 const FrameField = {
   payloadCrc: 4,
@@ -51,6 +54,7 @@ const sectorBytes = 512;
 const frameAlignment = 32;
 const frameHeaderBytes = 32;
 const trailer = 0xdc;
+const trailerBytes = 1;
 const magic = new TextEncoder().encode('DCRAFTWL');
 const version = 1;
 const frameAllocator = new Copies();
@@ -69,15 +73,13 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   const bytes = new Uint8Array(segmentHeaderBytes);
   const view = new DataView(bytes.buffer);
   bytes.set(magic);
-  view.setUint32(8, version);
-  view.setUint32(12, header.salt);
-  view.setUint32(16, Math.floor(header.sequence / 0x1_0000_0000));
-  view.setUint32(20, header.sequence >>> 0);
-  view.setUint32(24, crc32(bytes.subarray(0, 24)));
+  view.setUint32(HeaderField.version, version);
+  view.setUint32(HeaderField.salt, header.salt);
+  setUint64(view, HeaderField.sequence, header.sequence);
+  view.setUint32(HeaderField.crc, crc32(bytes.subarray(0, HeaderField.crc)));
   if (header.size === undefined) return bytes;
-  view.setUint32(28, Math.floor(header.size / 0x1_0000_0000));
-  view.setUint32(32, header.size >>> 0);
-  view.setUint32(36, crc32(bytes.subarray(0, 36)));
+  setUint64(view, HeaderField.size, header.size);
+  view.setUint32(HeaderField.sizeCrc, crc32(bytes.subarray(0, HeaderField.sizeCrc)));
   return bytes;
 }
 
@@ -94,20 +96,30 @@ export function decodeSegmentHeader(bytes: Uint8Array, path: string): SegmentHea
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (!magic.every((byte, at) => bytes[at] === byte))
     throw new RaftError('corrupt', `${path} at offset 0: not a log segment`);
-  if (crc32(bytes.subarray(0, 24)) !== view.getUint32(24))
+  if (crc32(bytes.subarray(0, HeaderField.crc)) !== view.getUint32(HeaderField.crc))
     throw new RaftError('corrupt', `${path} at offset 24: checksum mismatch in the segment header`);
-  if (view.getUint32(8) !== version) throw unknownFormatError(path, view.getUint32(8), version);
-  const size = isZero(bytes, 28, 40) ? undefined : view.getUint32(28) * 0x1_0000_0000 + view.getUint32(32);
-  if (size !== undefined && crc32(bytes.subarray(0, 36)) !== view.getUint32(36))
+  if (view.getUint32(HeaderField.version) !== version)
+    throw unknownFormatError(path, view.getUint32(HeaderField.version), version);
+  const size = isZero(bytes, HeaderField.size, HeaderField.end) ? undefined : getUint64(view, HeaderField.size);
+  if (size !== undefined && crc32(bytes.subarray(0, HeaderField.sizeCrc)) !== view.getUint32(HeaderField.sizeCrc))
     throw new RaftError('corrupt', `${path} at offset 36: checksum mismatch in the segment header`);
   if (size !== undefined && bytes.length < size)
     throw new RaftError('corrupt', `${path} at offset ${bytes.length}: the file is truncated; expected ${size} bytes`);
-  return { salt: view.getUint32(12), sequence: view.getUint32(16) * 0x1_0000_0000 + view.getUint32(20), size };
+  return { salt: view.getUint32(HeaderField.salt), sequence: getUint64(view, HeaderField.sequence), size };
+}
+
+function setUint64(view: DataView, at: number, value: number): void {
+  view.setUint32(at, Math.floor(value / 0x1_0000_0000));
+  view.setUint32(at + 4, value >>> 0);
+}
+
+function getUint64(view: DataView, at: number): number {
+  return view.getUint32(at) * 0x1_0000_0000 + view.getUint32(at + 4);
 }
 
 /** Size of a frame in its segment, in bytes. */
 export function frameBytes(payloadBytes: number): number {
-  return Math.ceil((frameHeaderBytes + payloadBytes + 1) / frameAlignment) * frameAlignment;
+  return Math.ceil((frameHeaderBytes + payloadBytes + trailerBytes) / frameAlignment) * frameAlignment;
 }
 
 /** Encodes a frame to be written at `position`, which must be a multiple of 32. Pads the frame to a multiple of 32. */
@@ -125,7 +137,10 @@ export function encodeCommitFrame(
   view.setUint32(0, payload.length);
   view.setUint32(FrameField.payloadCrc, crc32(payload));
   view.setUint32(FrameField.number, number);
-  view.setUint32(FrameField.zeroSectors, countZeroSectors(bytes, 0, position, frameHeaderBytes + payload.length + 1));
+  view.setUint32(
+    FrameField.zeroSectors,
+    countZeroSectors(bytes, 0, position, frameHeaderBytes + payload.length + trailerBytes),
+  );
   view.setUint32(FrameField.headerCrc, headerCrc(bytes, 0, salt));
   if (unsynced > 0) {
     view.setUint32(FrameField.unsynced, unsynced);
@@ -166,6 +181,8 @@ export function scanFrames(
     if (unsynced !== undefined) isDeferred = unsynced > 0;
     if (damage !== undefined) {
       const laterFrameOffset = findLaterFrame(bytes, view, position + frameAlignment, number, salt);
+      // Only a torn write is tolerated: it is in the last segment, was never proven durable, and either looks torn or
+      // was deferred.
       if (!isLast || laterFrameOffset !== undefined || !(damage.mayBeTorn || isDeferred)) {
         const detail =
           laterFrameOffset === undefined
@@ -211,11 +228,11 @@ function damageAt(
   if (actualNumber !== number)
     return { description: `expected frame ${number}, got frame ${actualNumber}`, mayBeTorn: false };
   const length = view.getUint32(position);
-  const end = position + frameHeaderBytes + length + 1;
+  const end = position + frameHeaderBytes + length + trailerBytes;
   if (end > bytes.length)
     return { description: `frame ${number} of ${length} bytes extends past the end of the file`, mayBeTorn: false };
-  const payload = bytes.subarray(position + frameHeaderBytes, end - 1);
-  if (crc32(payload) === view.getUint32(position + FrameField.payloadCrc) && bytes[end - 1] === trailer)
+  const payload = bytes.subarray(position + frameHeaderBytes, end - trailerBytes);
+  if (crc32(payload) === view.getUint32(position + FrameField.payloadCrc) && bytes[end - trailerBytes] === trailer)
     return undefined;
   const zeroSectors = countZeroSectors(bytes, position, position, end - position);
   return {
@@ -235,6 +252,7 @@ function findLaterFrame(
   for (let at = from; at + frameHeaderBytes <= bytes.length; at += frameAlignment) {
     if (view.getUint32(at + FrameField.headerCrc) === 0 || view.getUint32(at + FrameField.number) <= number) continue;
     const unsynced = unsyncedAt(bytes, view, at, salt);
+    // When this frame was written, all frames but the last `unsynced` were durable.
     if (unsynced !== undefined && view.getUint32(at + FrameField.number) - unsynced >= number) return at;
   }
   return undefined;

@@ -81,7 +81,7 @@ export class SimulatedDisk {
     if (mode === 'create') {
       if (inode !== undefined) throw systemError('EEXIST', path);
       inode = { bytes: new Uint8Array(0), durable: new Uint8Array(0), dirty: new Set() };
-      this.#change(directory, name, inode);
+      this.#setName(directory, name, inode);
     }
     if (inode === undefined) throw systemError('ENOENT', path);
     return new SimulatedFile(this, inode, path);
@@ -104,7 +104,7 @@ export class SimulatedDisk {
   remove(path: string): void {
     const [directory, name] = this.#split(path);
     if (!directory.names.has(name)) throw systemError('ENOENT', path);
-    this.#change(directory, name, undefined);
+    this.#setName(directory, name, undefined);
   }
 
   syncDirectory(path: string): void {
@@ -133,7 +133,7 @@ export class SimulatedDisk {
     return used;
   }
 
-  /** Simulates a power failure, and ends the processes. See above. */
+  /** Simulates a power failure: ends the processes, and randomly keeps or loses whatever was not synced. */
   crash(): void {
     this.endProcess();
     for (const [path, { isNameDurable }] of [...this.#directories]) {
@@ -142,8 +142,8 @@ export class SimulatedDisk {
         if (child === path || child.startsWith(`${path}/`)) this.#directories.delete(child);
     }
     for (const directory of this.#directories.values()) {
-      for (const change of directory.changes.slice(0, this.#random.below(directory.changes.length + 1)))
-        change(directory.durable);
+      const survivingCount = this.#random.below(directory.changes.length + 1);
+      for (const change of directory.changes.slice(0, survivingCount)) change(directory.durable);
       directory.changes = [];
       directory.names = new Map(directory.durable);
       for (const inode of directory.names.values()) this.#tear(inode);
@@ -200,12 +200,12 @@ export class SimulatedDisk {
     inode.durable = inode.bytes.slice();
   }
 
-  /** @internal */
+  /** @internal Lets an open file detect that its process has ended. */
   get generation(): number {
     return this.#generation;
   }
 
-  /** @internal */
+  /** @internal Extends a file to at least `size` bytes. Throws `ENOSPC` if they do not fit. */
   grow(inode: Inode, size: number, path: string): void {
     const extraBytes = size - inode.bytes.length;
     if (extraBytes <= 0) return;
@@ -215,7 +215,7 @@ export class SimulatedDisk {
     inode.bytes = bytes;
   }
 
-  /** @internal */
+  /** @internal Makes a file's dirty sectors durable, subject to `holdSyncs` and `failNextSync`. */
   async sync(inode: Inode, path: string): Promise<void> {
     // A sync promises nothing about the writes that arrive while it runs.
     const bytesAtStart = this.holdSyncs ? inode.bytes.slice() : inode.bytes;
@@ -232,11 +232,10 @@ export class SimulatedDisk {
     }
     for (const sector of inode.dirty) {
       copySector(bytesAtStart, inode.durable, sector);
-      if (
+      const isUnchanged =
         bytesAtStart === inode.bytes ||
-        Buffer.compare(sectorOf(bytesAtStart, sector), sectorOf(inode.bytes, sector)) === 0
-      )
-        inode.dirty.delete(sector);
+        Buffer.compare(sectorOf(bytesAtStart, sector), sectorOf(inode.bytes, sector)) === 0;
+      if (isUnchanged) inode.dirty.delete(sector);
     }
     this.syncs++;
   }
@@ -256,7 +255,8 @@ export class SimulatedDisk {
     inode.dirty = new Set();
   }
 
-  #change(directory: Directory, name: string, inode: Inode | undefined): void {
+  /** Binds `name` to `inode`, or removes it if `inode` is undefined. This is durable only after `syncDirectory`. */
+  #setName(directory: Directory, name: string, inode: Inode | undefined): void {
     const change = (names: Map<string, Inode>): void => {
       if (inode === undefined) names.delete(name);
       else names.set(name, inode);

@@ -105,6 +105,7 @@ export class StoredEntries {
     const firstCachedIndex = this.#cache.firstIndex;
     if (lo >= firstCachedIndex) return this.#cache.slice(lo, hi, maxBytes);
     const entries = this.#readEntries(lo, Math.min(hi, firstCachedIndex), maxBytes);
+    // Continue into the cache only if the range extends there and `maxBytes` did not cut the disk read short.
     if (hi <= firstCachedIndex || entries.length < firstCachedIndex - lo) return entries;
     const remainingBytes = maxBytes - entriesSize(entries);
     if (entrySize(this.#cache.at(firstCachedIndex)!) > remainingBytes) return entries;
@@ -134,6 +135,7 @@ export class StoredEntries {
       case 'entry':
         segment.maxIndex = Math.max(segment.maxIndex, record.entry.index);
         this.#replayEntry(record.entry, location);
+        // If `#replayEntry` reset the log, the log now starts after this entry.
         if (record.entry.index >= this.firstIndex)
           this.#locations.setLocation(record.entry.index, segment.sequence, position + record.offset, record.length);
         return;
@@ -208,15 +210,15 @@ export class StoredEntries {
   }
 
   /**
-   * Evicts written entries to shrink the cache. Entries at or after `firstWritten` are about to be applied, so they are
-   * kept as long as they fit in `#cacheBytes`.
+   * Evicts entries to shrink the cache to its target size. Entries from `firstUnwritten` on are always kept. Entries
+   * from `firstJustWritten` on are about to be applied, so they are kept as long as they fit in `#cacheBytes`.
    */
-  #evict(firstUnwritten: number, firstWritten = firstUnwritten): void {
+  #evict(firstUnwritten: number, firstJustWritten = firstUnwritten): void {
     this.#cache.archive(firstUnwritten - 1);
-    const usefulBytes = Math.min(this.#cacheBytes, this.isAlone ? singleNodeCacheBytes : followerCacheBytes);
-    if (this.#cache.sizeBytes <= usefulBytes) return;
-    const firstUseful = Math.min(this.#cache.firstIndexWithin(usefulBytes), firstWritten);
-    const firstKept = Math.max(firstUseful, this.#cache.firstIndexWithin(this.#cacheBytes));
+    const targetBytes = Math.min(this.#cacheBytes, this.isAlone ? singleNodeCacheBytes : followerCacheBytes);
+    if (this.#cache.sizeBytes <= targetBytes) return;
+    const firstWanted = Math.min(this.#cache.firstIndexWithin(targetBytes), firstJustWritten);
+    const firstKept = Math.max(firstWanted, this.#cache.firstIndexWithin(this.#cacheBytes));
     this.#cache.compact(Math.min(firstKept, firstUnwritten) - 1);
   }
 }

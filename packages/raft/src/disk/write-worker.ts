@@ -30,6 +30,7 @@ const Field = {
   requested: 0,
   done: 1,
   fd: 2,
+  /** The number of bytes used in `Mailbox.bytes`. */
   length: 3,
   /** Position in the file, in two parts: multiples of 2^31, and the rest. */
   positionHigh: 4,
@@ -44,6 +45,8 @@ const Field = {
   isLockFresh: 9,
 } as const;
 const fieldCount = 10;
+/** File positions are split at this value, so that both parts fit in an `Int32Array`. */
+const positionBase = 2 ** 31;
 const sameLock = -1;
 const Outcome = { ok: 0, writeFailed: 1, syncFailed: 2 } as const;
 const mailboxBytes = 1024 * 1024;
@@ -115,10 +118,7 @@ async function drainQueue(): Promise<void> {
   let referencedWriter: Writer | undefined;
   for (let queuedWrite = queue.shift(); queuedWrite !== undefined; queuedWrite = queue.shift()) {
     try {
-      if (writer === undefined) {
-        writer = startWriter();
-        referencedWriter = undefined;
-      }
+      writer ??= startWriter();
       // The process must not exit during a write.
       if (referencedWriter !== writer) writer.worker.ref();
       referencedWriter = writer;
@@ -135,14 +135,18 @@ async function drainQueue(): Promise<void> {
 async function write(target: Writer, { fd, bytes, position, options }: QueuedWrite): Promise<void> {
   const { lock, syncs, isLockFresh } = options;
   const { fields } = target.mailbox;
-  fields[Field.lockLength] =
-    lock === target.lock ? sameLock : Buffer.from(target.mailbox.lock.buffer).write(lock ? JSON.stringify(lock) : '');
+  if (lock === target.lock) fields[Field.lockLength] = sameLock;
+  else {
+    const lockJson = lock ? JSON.stringify(lock) : '';
+    fields[Field.lockLength] = Buffer.from(target.mailbox.lock.buffer).write(lockJson);
+  }
   target.lock = lock;
   fields[Field.isLockFresh] = isLockFresh ? 1 : 0;
   // Send at least one request, because an empty write is used to request a sync.
   for (let at = 0; at === 0 || at < bytes.length; at += mailboxBytes) {
     const part = bytes.subarray(at, at + mailboxBytes);
-    const failure = await sendRequest(target, fd, part, position + at, syncs && at + part.length === bytes.length);
+    const isLastPart = at + part.length === bytes.length;
+    const failure = await sendRequest(target, fd, part, position + at, syncs && isLastPart);
     if (failure !== undefined) throw failure;
   }
 }
@@ -159,8 +163,8 @@ async function sendRequest(
   bytes.set(part);
   fields[Field.fd] = fd;
   fields[Field.length] = part.length;
-  fields[Field.positionHigh] = Math.floor(position / 2 ** 31);
-  fields[Field.positionLow] = position % 2 ** 31;
+  fields[Field.positionHigh] = Math.floor(position / positionBase);
+  fields[Field.positionLow] = position % positionBase;
   fields[Field.syncs] = syncs ? 1 : 0;
   const previousSequence = Atomics.load(fields, Field.done);
   Atomics.add(fields, Field.requested, 1);
@@ -186,7 +190,7 @@ async function sendRequest(
 
 function startWriter(): Writer {
   const mailbox: Mailbox = {
-    fields: new Int32Array(new SharedArrayBuffer(4 * fieldCount)),
+    fields: new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT * fieldCount)),
     bytes: new Uint8Array(new SharedArrayBuffer(mailboxBytes)),
     lock: new Uint8Array(new SharedArrayBuffer(lockBytes)),
   };
@@ -215,7 +219,8 @@ function systemError(code: string, message: string): Error {
 function serve(mailbox: Mailbox): never {
   const { fields } = mailbox;
   let heldLock: HeldLock | undefined;
-  for (let handledSequence = 0; ; ) {
+  let handledSequence = 0;
+  for (;;) {
     Atomics.wait(fields, Field.requested, handledSequence);
     const requestedSequence = Atomics.load(fields, Field.requested);
     if (requestedSequence === handledSequence) continue;
@@ -236,7 +241,7 @@ function readHeldLock({ fields, lock }: Mailbox): HeldLock | undefined {
 function handleRequest({ fields, bytes }: Mailbox, heldLock: HeldLock | undefined): number {
   const fd = fields[Field.fd]!;
   const length = fields[Field.length]!;
-  const position = fields[Field.positionHigh]! * 2 ** 31 + fields[Field.positionLow]!;
+  const position = fields[Field.positionHigh]! * positionBase + fields[Field.positionLow]!;
   let failureOutcome: number = Outcome.writeFailed;
   try {
     // Check the lock before writing, to avoid corrupting a new owner's log.
@@ -259,7 +264,8 @@ function handleRequest({ fields, bytes }: Mailbox, heldLock: HeldLock | undefine
 
 /** A POSIX write may write fewer bytes than requested. This repeats it until all are written. */
 export function writeAll(fd: number, bytes: Uint8Array, position: number): void {
-  for (let at = 0; at < bytes.length; ) at += writeSync(fd, bytes, at, bytes.length - at, position + at);
+  let at = 0;
+  while (at < bytes.length) at += writeSync(fd, bytes, at, bytes.length - at, position + at);
 }
 
 /** Verifies that this process still owns the log. Throws if the lock was lost or the file was deleted. */

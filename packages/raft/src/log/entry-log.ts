@@ -15,7 +15,7 @@ export function entryWeight(entry: Entry): number {
 /** Maximum total weight of the newest entries, which are not archived because they are still being sent and applied. */
 const maxRecentBytes = 524_288;
 
-/** Consecutive entries of a log in memory. */
+/** Consecutive entries of a log in memory. The data of older entries is copied into reusable blocks, the archive. */
 export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
   readonly #archive = new EntryArchive();
   /** The last archived index, and the total weight of the entries after it. */
@@ -23,7 +23,7 @@ export class EntryLog extends LogWindow<Entry | ArchivedEntry | undefined> {
   #recentBytes = 0;
 
   constructor() {
-    super(1, undefined);
+    super(/* stride */ 1, /* placeholder */ undefined);
   }
 
   /** The entry at `index`, or undefined if it is not here. */

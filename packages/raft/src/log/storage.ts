@@ -49,7 +49,10 @@ export interface LogStorage extends LogReader {
    * durable. `append` can be called before that.
    */
   applySnapshot(metadata: SnapshotMetadata, hardState: HardState | undefined): Promise<void>;
-  /** Removes the entries up to `index`, but keeps the term of `index`. Missing entries are not an error. */
+  /**
+   * Removes the entries up to `index`, but keeps the term of `index`. Missing entries are not an error. The buffers of
+   * removed entries within `unused` may be returned to the buffer pool.
+   */
   compact(index: number, unused?: IndexRange): void;
   /**
    * Creates a file for the state of a snapshot. Returns undefined if the storage keeps no snapshots. A file that is not

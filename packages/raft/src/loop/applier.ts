@@ -117,19 +117,20 @@ export class Applier<Reply> {
   }
 
   #apply(entry: Entry): void {
-    const isNew = entry.index > this.#index;
+    if (entry.index <= this.#index) {
+      // The state machine has this entry from a snapshot, but the core must still apply a membership change.
+      if (entry.type !== EntryType.normal) this.#options.applyConfEntry(entry);
+      return;
+    }
     let reply: Reply | ConfState | undefined;
     if (entry.type !== EntryType.normal) {
-      // The core must apply the change even if the state machine already contains it.
       const confState = this.#options.applyConfEntry(entry);
-      if (!isNew) return;
       this.#confState = confState;
       this.#applyMembership(entry, confState);
       reply = confState;
-    } else if (isNew && entry.data.length > 0) {
+    } else if (entry.data.length > 0) {
       reply = entry.data.length < timedEntryBytes ? this.#applyData(entry) : this.#applyTimed(entry);
     }
-    if (!isNew) return;
     this.#index = entry.index;
     this.#term = entry.term;
     this.#appliedEntries++;

@@ -55,7 +55,8 @@ export class LeaderWork {
 
   /** Records the start or end of announced work. Call it for every message from the current leader. */
   onMessage({ type, reject: isStart, rejectHint: sequence, term }: Message): void {
-    if (type !== MessageType.heartbeat || (!isStart && sequence === 0)) return;
+    const isAnnouncement = type === MessageType.heartbeat && (isStart || sequence !== 0);
+    if (!isAnnouncement) return;
     const nowMs = this.#clock.monotonicMs();
     if (term !== this.#term || sequence > this.#sequence) {
       this.#term = term;
@@ -63,6 +64,7 @@ export class LeaderWork {
       this.#hasEnded = false;
       this.#startMs = nowMs;
     }
+    // Ignore messages about earlier work, and a start that arrives after its own end.
     if (sequence < this.#sequence || this.#hasEnded) return;
     this.#hasEnded = !isStart;
     const timeoutMs = this.#electionTimeoutMs;

@@ -12,16 +12,19 @@ import { type Entry, type Message, MessageType } from '../core/message.js';
 export function coalesce(messages: readonly Message[], maxBytes: number): readonly Message[] {
   if (messages.length < 2) return messages;
   const joined: Message[] = [];
-  for (let at = 0; at < messages.length; ) {
+  let at = 0;
+  while (at < messages.length) {
     const message = messages[at]!;
     let end = at + 1;
     if (isAcknowledgement(message)) {
       while (end < messages.length && isLaterAcknowledgement(messages[end - 1]!, messages[end]!)) end++;
       joined.push(messages[end - 1]!);
     } else if (message.type === MessageType.append) {
-      for (let bytes = entriesSize(message.entries); end < messages.length; end++) {
+      let bytes = entriesSize(message.entries);
+      while (end < messages.length) {
         bytes += entriesSize(messages[end]!.entries);
         if (bytes > maxBytes || !follows(messages[end - 1]!, messages[end]!)) break;
+        end++;
       }
       joined.push(end === at + 1 ? message : joinAppends(messages.slice(at, end)));
     } else {

@@ -56,8 +56,9 @@ export class Outbox {
   #areLearnersDue = false;
   /** The highest acknowledgement of an append so far, with its receiver and term. */
   #highestAck: Pick<Message, 'to' | 'term' | 'index'> = { to: 0, term: 0, index: 0 };
-  /** A delayed acknowledgement without new information. */
+  /** The latest acknowledgement that can wait, because it is redundant or its entries came from a follower. */
   #delayedAck: Message | undefined;
+  /** Until this time, this learner counts as replicating from a follower (its source) instead of the leader. */
   #hasSourceUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: OutboxOptions) {
@@ -75,10 +76,12 @@ export class Outbox {
         this.#delayedAck = { ...message, context: fromSourceContext };
         return;
       }
-      if (this.#trackAck(message)) {
+      if (this.#isRedundantAck(message)) {
         this.#delayedAck = message;
         return;
       }
+      this.#highestAck = { to: message.to, term: message.term, index: message.index };
+      this.#delayedAck = undefined;
     }
     const messages = this.#messages.get(message.to);
     if (messages === undefined) this.#messages.set(message.to, [message]);
@@ -87,12 +90,12 @@ export class Outbox {
 
   /** Queues the delayed acknowledgement, if there is one. Call on every tick. */
   tick(): void {
-    this.#enqueueDelayedAck(true);
+    this.#enqueueDelayedAck(/* isDue */ true);
   }
 
   /** Sends the messages that cannot wait. Call it at the end of each turn. */
   flush(): void {
-    this.#enqueueDelayedAck(false);
+    this.#enqueueDelayedAck(/* isDue */ false);
     for (const [to, messages] of this.#messages) {
       if (messages.length === 0) continue;
       if (this.#mayDelayForLearner(to, messages)) {
@@ -124,17 +127,13 @@ export class Outbox {
   }
 
   /**
-   * Tracks the highest acknowledgement so far. Returns true if this one is redundant, such as the response to an append
-   * that only carries a commit index. A redundant acknowledgement is still sent, in case the earlier one was lost, but
-   * only with the next message to the leader or at the next tick. If writes arrive one at a time, this saves a third of
-   * all messages.
+   * Whether an earlier acknowledgement covers this one, as with the response to an append that only carries a commit
+   * index. A redundant acknowledgement is still sent, in case the earlier one was lost, but only with the next message
+   * to the leader or at the next tick. If writes arrive one at a time, this saves a third of all messages.
    */
-  #trackAck({ to, term, index }: Message): boolean {
-    const last = this.#highestAck;
-    if (to === last.to && term === last.term && index <= last.index) return true;
-    this.#highestAck = { to, term, index };
-    this.#delayedAck = undefined;
-    return false;
+  #isRedundantAck({ to, term, index }: Message): boolean {
+    const highest = this.#highestAck;
+    return to === highest.to && term === highest.term && index <= highest.index;
   }
 
   /** Queues the delayed acknowledgement if other messages are queued for the same node, or if `isDue` is set. */
@@ -159,7 +158,7 @@ export class Outbox {
     const sentBefore = this.sentCount;
     this.#options.clock.after(commitDelayMs, () => {
       this.#hasCommitTimer = false;
-      // A newer commit index is now pending, so restart the delay.
+      // Messages were sent meanwhile, so a commit index that is waiting now may be newer. Restart the delay.
       if (this.sentCount !== sentBefore) return this.#delayCommit();
       this.#isCommitDue = true;
       this.#options.schedule();
