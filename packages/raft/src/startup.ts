@@ -35,7 +35,7 @@ export async function bootstrapCluster(storage: LogStorage, id: NodeId, context:
 
 /**
  * Bootstraps a single-node cluster from the state machine's current contents if the log is empty. The log starts with a
- * snapshot instead of a first entry. Returns the snapshot's metadata.
+ * snapshot instead of a first entry. Returns the snapshot's metadata, or undefined if the storage was already in use.
  */
 export async function bootstrapWithState(
   storage: LogStorage,

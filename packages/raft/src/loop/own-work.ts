@@ -11,7 +11,10 @@ interface Work {
   blockedSinceMs: number | undefined;
   /** The time of the last announcement. */
   readonly announcedAtMs: number;
-  /** The last log index in the turn after the latest announcement. The work lasts until it has been applied. */
+  /**
+   * The last log index at the end of the turn after the latest announcement, or 0 until then. The work lasts until this
+   * entry has been applied.
+   */
   lastIndex: number;
 }
 
@@ -21,11 +24,12 @@ export class BusyAnnouncer {
   readonly #electionTimeoutMs: number;
   readonly #core: RawNode;
   readonly #send: (message: Message) => void;
+  /** Identifies the latest announcement. Extending an announcement keeps its number. */
   #sequence = 0;
   #work: Work | undefined;
-  /** The term of the latest work, and the time until which unresponsive followers are tolerated. */
-  #term = 0;
-  #excusedUntilMs = 0;
+  /** The term of the latest announced work, even if that work has ended. */
+  #workTerm = 0;
+  #tolerateSilenceUntilMs = 0;
   /** The number of `hold` calls that have not been released yet. */
   #holdCount = 0;
 
@@ -45,7 +49,10 @@ export class BusyAnnouncer {
    * still be applying a large entry. Merely waiting for a commit does not qualify, because a follower may have failed.
    */
   get shouldTolerateSilence(): boolean {
-    return this.#isLeader && (this.#isBlockedUnderAnnouncement || this.#clock.monotonicMs() < this.#excusedUntilMs);
+    return (
+      this.#isLeaderOfWorkTerm &&
+      (this.#isBlockedUnderAnnouncement || this.#clock.monotonicMs() < this.#tolerateSilenceUntilMs)
+    );
   }
 
   /**
@@ -58,8 +65,8 @@ export class BusyAnnouncer {
     return this.#clock.monotonicMs() - work.announcedAtMs < announcementLifetimeTimeouts * this.#electionTimeoutMs;
   }
 
-  get #isLeader(): boolean {
-    return this.#core.role === Role.leader && this.#core.term === this.#term;
+  get #isLeaderOfWorkTerm(): boolean {
+    return this.#core.role === Role.leader && this.#core.term === this.#workTerm;
   }
 
   /** Begins or extends the announcement. Call it only on the leader. */
@@ -67,11 +74,11 @@ export class BusyAnnouncer {
     const { term } = this.#core;
     const currentWork = this.#work?.term === term ? this.#work : undefined;
     if (currentWork === undefined) this.#sequence++;
-    if (this.#term !== term) this.#excusedUntilMs = 0;
-    this.#term = term;
+    if (this.#workTerm !== term) this.#tolerateSilenceUntilMs = 0;
+    this.#workTerm = term;
     const announcedAtMs = this.#clock.monotonicMs();
     this.#work = { term, announcedAtMs, blockedSinceMs: currentWork?.blockedSinceMs ?? announcedAtMs, lastIndex: 0 };
-    this.#broadcast(true);
+    this.#broadcast('running');
   }
 
   /** Keeps the announcement running until the returned function is called. */
@@ -88,7 +95,7 @@ export class BusyAnnouncer {
    * Gives followers time to apply an entry that took this leader `durationMs`. They are only now starting to apply it.
    */
   onLongEntry(durationMs: number): void {
-    this.#excuseFor(
+    this.#tolerateSilenceFor(
       Math.min(
         this.#electionTimeoutMs + followerSlowdownFactor * durationMs,
         announcementLifetimeTimeouts * this.#electionTimeoutMs,
@@ -107,13 +114,13 @@ export class BusyAnnouncer {
       // Responses that arrived while the event loop was blocked have not been read yet.
       const blockedMs = this.#clock.monotonicMs() - work.blockedSinceMs;
       if (this.#isBlockedUnderAnnouncement)
-        this.#excuseFor(this.#electionTimeoutMs + gracePeriodMs(blockedMs, this.#electionTimeoutMs));
+        this.#tolerateSilenceFor(this.#electionTimeoutMs + gracePeriodMs(blockedMs, this.#electionTimeoutMs));
       work.blockedSinceMs = undefined;
       work.lastIndex = this.#core.basicStatus().lastIndex;
     }
-    if (this.#isLeader && (this.#holdCount > 0 || appliedIndex < work.lastIndex)) return;
+    if (this.#isLeaderOfWorkTerm && (this.#holdCount > 0 || appliedIndex < work.lastIndex)) return;
     this.#work = undefined;
-    if (this.#isLeader) this.#broadcast(false);
+    if (this.#isLeaderOfWorkTerm) this.#broadcast('ended');
   }
 
   /**
@@ -122,17 +129,18 @@ export class BusyAnnouncer {
    */
   tick(): void {
     if (this.#holdCount > 0 && this.#core.role === Role.leader) this.announce();
-    else if (this.#work === undefined && this.shouldTolerateSilence) this.#broadcast(false);
+    else if (this.#work === undefined && this.shouldTolerateSilence) this.#broadcast('ended');
   }
 
-  #excuseFor(durationMs: number): void {
-    this.#excusedUntilMs = Math.max(this.#excusedUntilMs, this.#clock.monotonicMs() + durationMs);
+  #tolerateSilenceFor(durationMs: number): void {
+    this.#tolerateSilenceUntilMs = Math.max(this.#tolerateSilenceUntilMs, this.#clock.monotonicMs() + durationMs);
   }
 
-  #broadcast(isRunning: boolean): void {
+  #broadcast(workState: 'running' | 'ended'): void {
     const { id: from, term } = this.#core;
     const { voters, votersOutgoing, learners } = this.#core.status().confState;
-    const fields = { from, term, reject: isRunning, rejectHint: this.#sequence };
+    // An announcement is a heartbeat that carries its state in the otherwise unused rejection fields.
+    const fields = { from, term, reject: workState === 'running', rejectHint: this.#sequence };
     for (const to of new Set([...voters, ...votersOutgoing, ...learners]))
       if (to !== from) this.#send(makeMessage(MessageType.heartbeat, to, fields));
   }

@@ -10,21 +10,21 @@
 
 /** Number of ticks without activity after which a node is quiet. */
 export const quietAfterTicks = 20;
-/** Number of further idle wake-ups after which the node slows down to `restingFraction`. */
+/** Number of further idle wake-ups after which the node slows down to `restingIntervalTimeouts`. */
 const restingAfterWakeUps = 20;
 /** This and the next two constants are wake-up intervals, in election timeouts. */
-const quietFraction = 0.4;
+const quietIntervalTimeouts = 0.4;
 /**
  * Must be less than one election timeout, because a leader has to hear from a quorum within that time. Connected
  * followers wait for two timeouts.
  */
-const restingFraction = 0.8;
-const aloneFraction = 2;
+const restingIntervalTimeouts = 0.8;
+const aloneIntervalTimeouts = 2;
 /** A follower resumes normal ticking if its leader has been silent for this fraction of an election timeout. */
 export const overdueFraction = 0.9;
 /** While the leader is connected, a follower ignores silence between these two points, in election timeouts. */
-const graceFrom = 0.5;
-const graceUntil = 1.5;
+const graceFromTimeouts = 0.5;
+const graceUntilTimeouts = 1.5;
 
 export interface IdleState {
   readonly electionTicks: number;
@@ -39,9 +39,9 @@ export interface IdleState {
 /** The number of ticks until a quiet node wakes up again. */
 export function ticksUntilWakeUp({ electionTicks, quietCalls, isAlone, isMissingResponse }: IdleState): number {
   const isResting = quietCalls >= quietAfterTicks + restingAfterWakeUps && !isMissingResponse;
-  const clusterFraction = isResting ? restingFraction : quietFraction;
-  const fraction = isAlone ? aloneFraction : clusterFraction;
-  return Math.max(1, Math.floor(fraction * electionTicks));
+  const clusterIntervalTimeouts = isResting ? restingIntervalTimeouts : quietIntervalTimeouts;
+  const intervalTimeouts = isAlone ? aloneIntervalTimeouts : clusterIntervalTimeouts;
+  return Math.max(1, Math.floor(intervalTimeouts * electionTicks));
 }
 
 /**
@@ -50,8 +50,8 @@ export function ticksUntilWakeUp({ electionTicks, quietCalls, isAlone, isMissing
  * one extra timeout. Counting pauses halfway through the first timeout, before any follower can campaign.
  */
 export function countedTicks(ticks: number, silentTicks: number, electionTicks: number): number {
-  const from = graceFrom * electionTicks;
-  const until = graceUntil * electionTicks;
+  const from = graceFromTimeouts * electionTicks;
+  const until = graceUntilTimeouts * electionTicks;
   if (ticks <= 1) return silentTicks > from && silentTicks <= until ? 0 : ticks;
   // An idle node handles several ticks at once. Count only those that lie outside the grace period.
   const countedAfter = (silent: number): number => Math.min(silent, from) + Math.max(0, silent - until);

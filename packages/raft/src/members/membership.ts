@@ -27,9 +27,9 @@ const changeTypes = {
 } as const;
 
 /**
- * Whether the change results in exactly two voters. The old quorum can still commit some later entries, which one of
- * the two may be missing. With a witness, such a change therefore needs a joint configuration, which ends after all of
- * those entries.
+ * Whether the change results in exactly two voters. Such a change needs a joint configuration if the cluster has a
+ * witness, an external tiebreaker that lets one of two voters continue alone. The reason is that the old quorum can
+ * still commit some later entries, which one of the two may be missing. The joint configuration ends after those.
  */
 export function resultsInTwoVoters({ type, id }: MembershipChange, { voters }: ConfState): boolean {
   if (type === 'promote') return voters.length === 1;
@@ -62,7 +62,10 @@ export function isNoOp(change: MembershipChange, { voters, learners }: ConfState
   }
 }
 
-/** Returns the error to reject the change with, or undefined if the leader can accept it now. */
+/**
+ * Returns the error to reject the change with, or undefined if the leader can accept it now. `maxLag` is the number of
+ * entries by which a learner may trail the leader and still be promoted.
+ */
 export function validateChange(change: MembershipChange, status: Status, maxLag: number): RaftError | undefined {
   const { voters, learners } = status.confState;
   const { id } = change;
@@ -121,12 +124,12 @@ export function bestSuccessor(
   let best: PeerStatus | undefined;
   for (const peer of peers) {
     if (peer.id === id || peer.isLearner || !isEligible(peer)) continue;
-    if (best === undefined || isBetter(peer, best)) best = peer;
+    if (best === undefined || isBetterSuccessor(peer, best)) best = peer;
   }
   return best?.id;
 }
 
-function isBetter(peer: PeerStatus, best: PeerStatus): boolean {
+function isBetterSuccessor(peer: PeerStatus, best: PeerStatus): boolean {
   if (peer.isSilent !== best.isSilent) return best.isSilent;
   const isFull = peer.hasRoom === false;
   const isBestFull = best.hasRoom === false;

@@ -31,12 +31,14 @@ export interface MemoryNetworkOptions {
  * ```
  */
 export class MemoryNetwork {
+  /** Probability that a message gets lost, from 0 to 1. */
   loss: number;
   /** Called before each delivery. Return false to drop the message. */
-  filter: ((from: NodeId, to: NodeId, what: Message | SnapshotPiece | SnapshotAck) => boolean) | undefined;
+  filter: ((from: NodeId, to: NodeId, message: Message | SnapshotPiece | SnapshotAck) => boolean) | undefined;
   readonly #random: Random;
   readonly #defer: (run: () => void) => void;
   readonly #handlers = new Map<NodeId, TransportHandler>();
+  /** The directions in which messages are dropped, as `from>to`. */
   readonly #cuts = new Set<string>();
 
   constructor(options: MemoryNetworkOptions = {}) {
@@ -51,7 +53,7 @@ export class MemoryNetwork {
       start: (handler) => {
         assert(!this.#handlers.has(id), `node ${id} is already on the network`);
         this.#handlers.set(id, handler);
-        for (const other of this.#handlers.keys()) if (other !== id) this.#connect(id, other);
+        for (const other of this.#handlers.keys()) if (other !== id) this.#reportConnected(id, other);
       },
       send: (to, messages) => this.#sendMessages(id, to, messages),
       sendAtOnce: (message) => this.#sendMessages(id, message.to, [message]),
@@ -67,7 +69,7 @@ export class MemoryNetwork {
         }),
       stop: async () => {
         this.#handlers.delete(id);
-        for (const other of this.#handlers.keys()) this.#disconnect(id, other);
+        for (const other of this.#handlers.keys()) this.#reportDisconnected(id, other);
       },
     };
   }
@@ -76,7 +78,7 @@ export class MemoryNetwork {
   cut(a: NodeId, b: NodeId): void {
     this.cutOneWay(a, b);
     this.cutOneWay(b, a);
-    this.#disconnect(a, b);
+    this.#reportDisconnected(a, b);
   }
 
   /** Drops all messages from `from` to `to`. */
@@ -92,17 +94,18 @@ export class MemoryNetwork {
   /** Restores all links. */
   heal(): void {
     this.#cuts.clear();
-    for (const a of this.#handlers.keys()) for (const b of this.#handlers.keys()) if (a < b) this.#connect(a, b);
+    for (const a of this.#handlers.keys())
+      for (const b of this.#handlers.keys()) if (a < b) this.#reportConnected(a, b);
   }
 
-  #connect(a: NodeId, b: NodeId): void {
+  #reportConnected(a: NodeId, b: NodeId): void {
     this.#defer(() => {
       this.#handlers.get(a)?.onConnect(b);
       this.#handlers.get(b)?.onConnect(a);
     });
   }
 
-  #disconnect(a: NodeId, b: NodeId): void {
+  #reportDisconnected(a: NodeId, b: NodeId): void {
     this.#defer(() => {
       this.#handlers.get(a)?.onUnreachable(b);
       this.#handlers.get(b)?.onUnreachable(a);

@@ -16,6 +16,7 @@ const lagMemoryMs = 2 * maxBackoffMs;
 export interface LeaseGrantsOptions {
   readonly clock: Clock;
   readonly core: RawNode;
+  /** Keeps this node from voting while a lease that it granted is valid. */
   readonly promise: VotePromise;
   /** The longest lease that this node grants, in milliseconds. */
   readonly maxMs: number;
@@ -26,7 +27,7 @@ export interface LeaseGrantsOptions {
 /** A voter that has asked for a lease recently. */
 interface Requester {
   /** When the requested lease expires, whether or not it was granted. */
-  untilMs: number;
+  requestedUntilMs: number;
   /** Commits wait for the voter until this time. */
   heldUntilMs: number;
   /** The voter has all entries that a quorum had at this time. */
@@ -38,6 +39,7 @@ interface Requester {
    * which counts as a single lag until it catches up.
    */
   state: 'current' | 'behind' | 'lagging';
+  /** Cancels the next call of `#updateExpiry`. */
   cancelTimer: () => void;
 }
 
@@ -69,17 +71,18 @@ export class LeaseGrants {
   /** Grants or denies the lease requested in a ReadIndex message. Returns the message to pass to the core. */
   handleRequest(request: Message): Message {
     const { clock, core, promise, maxMs } = this.#options;
+    // A lease request reuses two fields: `logTerm` is the requester's term, and `index` is the length of the lease.
     const { from, logTerm: term, index: requestedMs } = request;
     const requestWithoutLease = { ...request, index: 0 };
     if (core.role !== Role.leader || term !== core.term || term === this.#renouncedTerm) return requestWithoutLease;
     if (requestedMs > maxMs || core.voterMatch(from) === undefined) return requestWithoutLease;
     const nowMs = clock.monotonicMs();
     const requester = this.#requesters.get(from) ?? this.#addRequester(from, nowMs);
-    requester.untilMs = nowMs + leaseMargin * requestedMs;
+    requester.requestedUntilMs = nowMs + leaseMargin * requestedMs;
     this.#trackProgress(from, requester, nowMs);
     const isGranted = nowMs - requester.upToDateAtMs <= maxLagMs && !this.#isBackingOff(from, nowMs);
     if (isGranted) {
-      requester.heldUntilMs = Math.max(requester.heldUntilMs, requester.untilMs);
+      requester.heldUntilMs = Math.max(requester.heldUntilMs, requester.requestedUntilMs);
       core.holdCommits(from, true);
       promise.lend(leaseMargin * requestedMs);
     }
@@ -108,7 +111,7 @@ export class LeaseGrants {
     const neverMs = Number.NEGATIVE_INFINITY;
     const goal = { index: this.#options.core.quorumIndex, atMs: nowMs };
     const requester: Requester = {
-      untilMs: nowMs,
+      requestedUntilMs: nowMs,
       heldUntilMs: neverMs,
       upToDateAtMs: neverMs,
       goal,
@@ -122,6 +125,7 @@ export class LeaseGrants {
   /** Records a lag if the voter is late in reaching its goal, and sets the next goal once it has reached it. */
   #trackProgress(id: NodeId, requester: Requester, nowMs: number): void {
     const { core } = this.#options;
+    // A node that is no longer a voter reaches no goal.
     const matchIndex = core.voterMatch(id) ?? -1;
     if (requester.state === 'behind' && nowMs - requester.goal.atMs > maxLagMs) {
       requester.state = 'lagging';
@@ -156,8 +160,11 @@ export class LeaseGrants {
     requester.cancelTimer();
     const isHeld = nowMs < requester.heldUntilMs;
     if (!isHeld) core.holdCommits(id, false);
-    if (!isHeld && nowMs >= requester.untilMs) return void this.#requesters.delete(id);
-    const nextCheckAtMs = isHeld ? requester.heldUntilMs : requester.untilMs;
+    if (!isHeld && nowMs >= requester.requestedUntilMs) {
+      this.#requesters.delete(id);
+      return;
+    }
+    const nextCheckAtMs = isHeld ? requester.heldUntilMs : requester.requestedUntilMs;
     requester.cancelTimer = callAt(clock, Math.ceil(nextCheckAtMs), () => run(() => this.#updateExpiry(id, requester)));
   }
 }

@@ -98,9 +98,9 @@ export class VotePromise {
     this.#lastHeardAtMs = this.#clock.monotonicMs();
   }
 
-  /** Records that others rely on this node being the only leader for `ms` from now. */
-  lend(ms: number): void {
-    this.#lentUntilMs = Math.max(this.#lentUntilMs, this.#clock.monotonicMs() + ms);
+  /** Records that others rely on this node being the only leader for `durationMs` from now. */
+  lend(durationMs: number): void {
+    this.#lentUntilMs = Math.max(this.#lentUntilMs, this.#clock.monotonicMs() + durationMs);
   }
 
   /** How much longer other nodes may rely on this node being the only leader, in milliseconds. */

@@ -40,6 +40,7 @@ export interface ReadLeaseOptions {
 
 /** A ReadIndex round that requested a lease. */
 interface Request {
+  /** The number that identifies the round. */
   readonly context: number;
   readonly until: LeaseMoment;
   readonly renewAtMs: number;
@@ -105,8 +106,8 @@ export class ReadLease {
   renew(): void {
     const { clock, core, members, startRound } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (this.#isRenewalPending || nowMs - this.#lastRequestAtMs < retryMs || (nowMs < this.#renewAtMs && this.isOpen))
-      return;
+    if (this.#isRenewalPending || nowMs - this.#lastRequestAtMs < retryMs) return;
+    if (nowMs < this.#renewAtMs && this.isOpen) return;
     if (!isVoter(members(), core().id) || core().term === this.#renouncedTerm) return;
     this.#isRenewalPending = true;
     startRound();
@@ -129,7 +130,7 @@ export class ReadLease {
     return configuredLeaseMs;
   }
 
-  /** Handles a confirmed round. A follower also needs the leader's grant to get a lease. */
+  /** Handles a confirmed round. A follower also needs the leader's grant, which `leaseIndex` indicates. */
   onReadState({ context, index, leaseIndex }: ReadState): void {
     const request = this.#requests.find((pending) => pending.context === context);
     if (!request || (leaseIndex === undefined && this.#options.core().role !== Role.leader)) return;
@@ -142,6 +143,7 @@ export class ReadLease {
   onEntries(entries: readonly Entry[]): void {
     const { clock, leaseReader } = this.#options;
     const countedEntries = this.#countedEntries;
+    // Stop counting the entries that the new entries replace.
     while (countedEntries.length > 0 && countedEntries.at(-1)!.index >= entries[0]!.index) countedEntries.pop()!.end();
     // A membership change alters the quorums that the lease relies on.
     if (entries.some(({ type }) => type !== EntryType.normal)) return this.close();
@@ -159,9 +161,11 @@ export class ReadLease {
     if (this.#requests.length === 0) return;
     // The log may have been truncated since `#lastUncountedIndex` was set.
     if (applied < Math.min(this.#lastUncountedIndex, this.#options.core().lastIndex)) return;
-    const at = this.#requests.findLastIndex(({ index }) => index !== undefined && index <= applied);
-    if (at < 0) return;
-    const { until, renewAtMs } = this.#requests.splice(0, at + 1)[at]!;
+    const newestReady = this.#requests.findLastIndex(({ index }) => index !== undefined && index <= applied);
+    if (newestReady < 0) return;
+    const { until, renewAtMs } = this.#requests[newestReady]!;
+    // This request supersedes all older requests.
+    this.#requests.splice(0, newestReady + 1);
     this.#until = until;
     this.#renewAtMs = renewAtMs;
     this.#options.leaseReader.open(until, renewAtMs);

@@ -38,6 +38,8 @@ export interface ReadBarriersOptions {
 
 /** Maximum number of rounds in progress. Further reads wait for the next round. */
 const maxRounds = 64;
+/** A round is identified by its "context", a number from 1 to this value. */
+const maxContext = 2 ** 52;
 
 /**
  * Linearizable reads without a log entry. (Thesis §6.4) All reads of one turn of the event loop share one round. A read
@@ -46,13 +48,16 @@ const maxRounds = 64;
  */
 export class ReadBarriers {
   readonly #options: ReadBarriersOptions;
+  /** Reads that are waiting for a round to start. */
   #queuedWaiters: Waiter[] = [];
   /** The reads of the current turn, if there are any. */
   #currentWaiter: Waiter | undefined;
+  /** Whether the next `flush` starts a round even without reads. */
   #wantsRound = false;
+  /** The rounds in progress, by context. */
   readonly #rounds = new Map<number, Round>();
   /** Reads that are waiting for their index to be applied. */
-  #applying: { readonly index: number; waiters: Waiter[] }[] = [];
+  #awaitingApply: { readonly index: number; waiters: Waiter[] }[] = [];
   #pendingReadCount = 0;
   #nextContext: number;
   #roundCount = 0;
@@ -60,7 +65,7 @@ export class ReadBarriers {
   constructor(options: ReadBarriersOptions) {
     this.#options = options;
     // A random start, so that two nodes that forward reads to one leader use different numbers.
-    this.#nextContext = 1 + options.random.below(2 ** 52);
+    this.#nextContext = 1 + options.random.below(maxContext);
   }
 
   /** Number of pending reads. */
@@ -96,7 +101,7 @@ export class ReadBarriers {
     if (refusal !== undefined) return Promise.reject(refusal);
     this.#pendingReadCount++;
     const waiter = this.#createWaiter();
-    this.#applying.push({ index, waiters: [waiter] });
+    this.#awaitingApply.push({ index, waiters: [waiter] });
     return waiter.promise;
   }
 
@@ -119,7 +124,7 @@ export class ReadBarriers {
     this.#queuedWaiters = [];
     this.#wantsRound = false;
     const context = this.#nextContext;
-    this.#nextContext = context >= 2 ** 52 ? 1 : context + 1;
+    this.#nextContext = context >= maxContext ? 1 : context + 1;
     // Read the clock before sending anything, because the lease is measured from that moment.
     const round = { waiters, ...this.#options.now() };
     this.#rounds.set(context, round);
@@ -140,16 +145,16 @@ export class ReadBarriers {
     if (round === undefined) return;
     this.#rounds.delete(context);
     this.#options.onConfirmed(round.term, round.sent);
-    if (round.waiters.length > 0) this.#applying.push({ index, waiters: round.waiters });
+    if (round.waiters.length > 0) this.#awaitingApply.push({ index, waiters: round.waiters });
     if (this.#queuedWaiters.length > 0) this.#options.schedule();
   }
 
   /** Resolves the reads that were waiting for entries up to `index` to be applied. */
   onApplied(index: number): void {
-    if (this.#applying.length === 0) return;
-    const ready = this.#applying.filter((group) => group.index <= index);
+    if (this.#awaitingApply.length === 0) return;
+    const ready = this.#awaitingApply.filter((group) => group.index <= index);
     if (ready.length === 0) return;
-    this.#applying = this.#applying.filter((group) => group.index > index);
+    this.#awaitingApply = this.#awaitingApply.filter((group) => group.index > index);
     for (const { index: readIndex, waiters } of ready) {
       for (const waiter of waiters) {
         this.#pendingReadCount -= waiter.readCount;
@@ -167,11 +172,11 @@ export class ReadBarriers {
       this.#rounds.delete(context);
       this.#queuedWaiters = this.#queuedWaiters.concat(round.waiters);
     }
-    this.#queuedWaiters = this.#expire(this.#queuedWaiters, nowMs);
-    for (const group of this.#applying) {
-      group.waiters = this.#expire(group.waiters, nowMs);
+    this.#queuedWaiters = this.#rejectExpired(this.#queuedWaiters, nowMs);
+    for (const group of this.#awaitingApply) {
+      group.waiters = this.#rejectExpired(group.waiters, nowMs);
     }
-    this.#applying = this.#applying.filter((group) => group.waiters.length > 0);
+    this.#awaitingApply = this.#awaitingApply.filter((group) => group.waiters.length > 0);
     if (this.#queuedWaiters.length > 0) this.#options.schedule();
   }
 
@@ -181,8 +186,8 @@ export class ReadBarriers {
     this.#rounds.clear();
     this.#reject(this.#queuedWaiters, error);
     this.#queuedWaiters = [];
-    for (const group of this.#applying) this.#reject(group.waiters, error);
-    this.#applying = [];
+    for (const group of this.#awaitingApply) this.#reject(group.waiters, error);
+    this.#awaitingApply = [];
   }
 
   #overloadError(): RaftError | undefined {
@@ -203,7 +208,7 @@ export class ReadBarriers {
   }
 
   /** Rejects expired reads, and returns the others. */
-  #expire(waiters: Waiter[], nowMs: number): Waiter[] {
+  #rejectExpired(waiters: Waiter[], nowMs: number): Waiter[] {
     const expiredWaiters = waiters.filter((waiter) => waiter.deadlineMs <= nowMs);
     if (expiredWaiters.length === 0) return waiters;
     const message = `the read timed out after ${this.#options.timeoutMs} ms: no quorum confirmed it, or its index was not applied`;

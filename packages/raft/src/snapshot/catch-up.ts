@@ -56,6 +56,7 @@ export class CatchUp {
    */
   #totalBytes = 0;
   #marks: { readonly index: number; readonly bytes: number }[] = [];
+  /** During a transfer, writes are throttled until this time. */
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: CatchUpOptions) {
@@ -77,8 +78,8 @@ export class CatchUp {
   isThrottled(nowMs: number): boolean {
     for (const { mayThrottle, lastHeardAtMs, throttleAboveBytes } of this.#followers.values()) {
       if (!mayThrottle || nowMs - lastHeardAtMs > this.#options.silenceMs) continue;
-      if (throttleAboveBytes === undefined ? nowMs < this.#pausedUntilMs : this.#totalBytes > throttleAboveBytes)
-        return true;
+      const isTransferring = throttleAboveBytes === undefined;
+      if (isTransferring ? nowMs < this.#pausedUntilMs : this.#totalBytes > throttleAboveBytes) return true;
     }
     return false;
   }
@@ -121,6 +122,7 @@ export class CatchUp {
     const budgetBytes = this.#options.budgetBytes();
     for (const [id, { totalBytesAtIndex, throttleAboveBytes }] of this.#followers) {
       const remainingBytes = budgetBytes - (this.#totalBytes - totalBytesAtIndex);
+      // Give up at twice the budget. In a transfer, each write beyond half of it adds a pause (see `horizonMs`).
       if (remainingBytes < -budgetBytes) this.#giveUp(id, nowMs);
       else if (throttleAboveBytes === undefined && remainingBytes < budgetBytes / 2)
         this.#pausedUntilMs = Math.max(this.#pausedUntilMs, nowMs) + (horizonMs * bytes) / Math.max(1, remainingBytes);
@@ -144,6 +146,7 @@ export class CatchUp {
         follower.totalBytesAtIndex += receivedBytes;
         follower.throttleAboveBytes += receivedBytes / 2;
       }
+      // The marks can overstate the backlog by `markBytes`.
       const isClose = this.#totalBytes - follower.totalBytesAtIndex <= markBytes + budgetBytes() * caughtUpFraction;
       const hasCaughtUp = isClose && matchIndex === follower.index;
       if (matchIndex === undefined || hasCaughtUp) this.#followers.delete(id);
@@ -153,6 +156,7 @@ export class CatchUp {
     this.#marks = this.#marks.filter(({ index }) => index > keptAfter);
   }
 
+  /** Stops retaining entries and throttling writes for the follower, and logs why. */
   #giveUp(id: NodeId, nowMs: number): void {
     const { lastHeardAtMs, totalBytesAtIndex } = this.#followers.get(id)!;
     this.#followers.delete(id);

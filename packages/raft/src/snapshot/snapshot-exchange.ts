@@ -24,7 +24,9 @@ export interface SnapshotExchangeOptions {
   readonly chunkBytes: number;
   /** Maximum number of unacknowledged pieces per transfer. */
   readonly window: number;
+  /** Time without progress after which a transfer is cancelled. */
   readonly timeoutMs: number;
+  /** Time after which unacknowledged pieces, refused snapshots and requests for a snapshot are sent again. */
   readonly resendMs: number;
   /** Whether a snapshot of the state machine is open elsewhere. */
   readonly isOtherSnapshotOpen: () => boolean;
@@ -66,7 +68,7 @@ export class SnapshotExchange {
   readonly #refusedAtMs = new Map<NodeId, number>();
   #nextTransferId: number;
   /** Invariant: while this is not `intact`, no entries are applied and no data is read. */
-  #state: 'intact' | 'restoring' | 'lost' = 'intact';
+  #integrity: 'intact' | 'restoring' | 'lost' = 'intact';
   #lostAtMs = 0;
   #lossCause: unknown;
   #requestedAtMs = Number.NEGATIVE_INFINITY;
@@ -80,14 +82,14 @@ export class SnapshotExchange {
       silenceMs: 2 * options.resendMs,
       clock: options.clock,
       ack: (to, ack) => void options.transport.sendSnapshotAck(to, ack),
-      decide: (from, begin) => this.#decide(from, begin),
+      decide: (from, begin) => this.#handleOffer(from, begin),
       install: (from, begin, chunks) => this.#install(from, begin, chunks),
     });
   }
 
   /** Whether the state machine is complete, so that it can be read and changed. */
   get isStateIntact(): boolean {
-    return this.#state === 'intact';
+    return this.#integrity === 'intact';
   }
 
   /** Number of transfers to other nodes. */
@@ -117,13 +119,13 @@ export class SnapshotExchange {
     if (activeSender !== undefined) {
       // Neither node's core is told about a transfer that the receiver requested. Report a failure, so that this node's
       // core tries again later.
-      if (!requested && activeSender.requested) this.#options.reportToCore(to, false);
+      if (!requested && activeSender.requested) this.#options.reportToCore(to, /* ok */ false);
       return;
     }
     const refusedAtMs = this.#refusedAtMs.get(to) ?? Number.NEGATIVE_INFINITY;
     const hasRefused = !requested && this.#options.clock.monotonicMs() - refusedAtMs < this.#options.resendMs;
     if (!this.canSend || this.#isStopped || hasRefused) {
-      this.#options.reportToCore(to, false);
+      this.#options.reportToCore(to, /* ok */ false);
       return;
     }
     const { clock, defer, chunkBytes, window, timeoutMs, resendMs, transport, catchUp } = this.#options;
@@ -163,7 +165,8 @@ export class SnapshotExchange {
 
   onAck(from: NodeId, ack: SnapshotAck): void {
     if (ack.status === 'wanted') {
-      if (this.canSend) this.send(from, true);
+      // The peer has lost its state.
+      if (this.canSend) this.send(from, /* requested */ true);
       return;
     }
     if (ack.status === 'refused') this.#refusedAtMs.set(from, this.#options.clock.monotonicMs());
@@ -178,7 +181,7 @@ export class SnapshotExchange {
   tick(): void {
     for (const sender of this.#senders.values()) sender.tick();
     this.#receiver.tick();
-    if (this.#state === 'lost') this.#requestSnapshot();
+    if (this.#integrity === 'lost') this.#requestSnapshotOrGiveUp();
   }
 
   /** Cancels all transfers to other nodes. */
@@ -197,11 +200,11 @@ export class SnapshotExchange {
    * that this node requested is needed only while the state is lost. A redundant snapshot is still reported to the
    * core, so that the leader gets its acknowledgement.
    */
-  #decide(from: NodeId, begin: Begin): 'accept' | 'redundant' | 'refuse' {
+  #handleOffer(from: NodeId, begin: Begin): 'accept' | 'redundant' | 'refuse' {
     const { term, metadata, requested } = begin;
     if (this.#isStopped || term < this.#options.term()) return 'refuse';
     const index = this.#options.state().index;
-    if (this.#state === 'lost') return metadata.index >= index ? 'accept' : 'refuse';
+    if (this.#integrity === 'lost') return metadata.index >= index ? 'accept' : 'refuse';
     if (requested) return 'refuse';
     if (metadata.index > index) return 'accept';
     this.#options.step(from, term, metadata);
@@ -211,10 +214,11 @@ export class SnapshotExchange {
   async #install(from: NodeId, begin: Begin, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const { metadata, term, requested } = begin;
     try {
+      // In-memory storage returns no file.
       const file = this.#options.storage.writeSnapshot(metadata);
       const storedSnapshot = file === undefined ? undefined : await this.#saveToDisk(await file, chunks);
       // While the file was being received, the log may have advanced the state beyond the snapshot.
-      if (this.#state === 'lost' || this.#options.state().index < metadata.index) {
+      if (this.#integrity === 'lost' || this.#options.state().index < metadata.index) {
         // A failed installation can leave a newer snapshot on the disk. It is committed, so the sender will reach it.
         if (storedSnapshot !== undefined && storedSnapshot.metadata.index !== metadata.index)
           throw new RaftError(
@@ -245,25 +249,26 @@ export class SnapshotExchange {
   }
 
   async #restore(source: AsyncIterable<Uint8Array>, metadata: SnapshotMetadata): Promise<void> {
-    this.#state = 'restoring';
+    this.#integrity = 'restoring';
     try {
       this.abortSending();
       await this.#options.closeOtherSnapshot();
       const { clock, defer, stateMachine } = this.#options;
       await stateMachine.restore(inSlices(source, clock, defer), metadata);
-      this.#state = 'intact';
+      this.#integrity = 'intact';
     } catch (error) {
-      this.#state = 'lost';
+      this.#integrity = 'lost';
       this.#lostAtMs = this.#options.clock.monotonicMs();
       this.#lossCause = error;
       throw error;
     }
   }
 
-  #requestSnapshot(): void {
+  #requestSnapshotOrGiveUp(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs - this.#lostAtMs > 2 * this.#options.timeoutMs) {
-      const message = `the state was lost while installing a snapshot (${messageOf(this.#lossCause)}), and no new snapshot arrived within ${2 * this.#options.timeoutMs} ms`;
+    const recoveryTimeoutMs = 2 * this.#options.timeoutMs;
+    if (nowMs - this.#lostAtMs > recoveryTimeoutMs) {
+      const message = `the state was lost while installing a snapshot (${messageOf(this.#lossCause)}), and no new snapshot arrived within ${recoveryTimeoutMs} ms`;
       this.#options.onUnrecoverable(
         new RaftError('state-machine', message, { cause: this.#lossCause, reason: 'state-lost' }),
       );
@@ -272,6 +277,7 @@ export class SnapshotExchange {
     const leader = this.#options.leader();
     if (leader === undefined || nowMs - this.#requestedAtMs < this.#options.resendMs) return;
     this.#requestedAtMs = nowMs;
+    // The request is an acknowledgement that belongs to no transfer.
     this.#options.transport.sendSnapshotAck(leader, { transfer: 0, next: 0, status: 'wanted' });
   }
 }

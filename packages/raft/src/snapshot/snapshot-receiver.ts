@@ -6,6 +6,7 @@ import type { SnapshotAck, SnapshotPiece } from '../wire/snapshot-frame.js';
 type Begin = Extract<SnapshotPiece, { type: 'begin' }>;
 
 export interface SnapshotReceiverOptions {
+  /** A transfer is cancelled if no piece arrives for this many milliseconds. */
   readonly timeoutMs: number;
   /** If no piece arrives for this many milliseconds, another sender may take over. Must exceed the resend interval. */
   readonly silenceMs: number;
@@ -19,6 +20,9 @@ export interface SnapshotReceiverOptions {
 
 /** Maximum number of pieces waiting for the state machine. A sender's window never exceeds it. */
 const maxQueuedPieces = 1024;
+/** The sequence numbers of a transfer's `begin` piece and of the piece after it. */
+const beginSequence = 0;
+const firstDataSequence = 1;
 
 /**
  * Receives one snapshot at a time. A piece is acknowledged when `install` has processed it, so a slow state machine
@@ -30,7 +34,7 @@ export class SnapshotReceiver {
   #incoming: IncomingTransfer | undefined;
   /** Kept to reply to a sender that did not receive the last acknowledgement. */
   #lastResult: { readonly from: NodeId; readonly ack: SnapshotAck } | undefined;
-  /** Sender and time of the last installed snapshot. */
+  /** Sender and time of the last installed snapshot that this node did not request itself. */
   #lastInstall: { readonly from: NodeId; readonly atMs: number } | undefined;
 
   constructor(options: SnapshotReceiverOptions) {
@@ -47,12 +51,13 @@ export class SnapshotReceiver {
   onPiece(from: NodeId, piece: SnapshotPiece): void {
     const incoming = this.#incoming;
     if (incoming !== undefined && incoming.from === from && incoming.begin.transfer === piece.transfer) {
+      // If the piece cannot be queued, for example because it is a duplicate, repeat the current position.
       if (!incoming.enqueue(piece)) this.#ack(from, piece.transfer, incoming.nextUnprocessed, 'progress');
       return;
     }
     if (this.#lastResult?.from === from && this.#lastResult.ack.transfer === piece.transfer)
       this.#options.ack(from, this.#lastResult.ack);
-    else if (piece.type !== 'begin') this.#ack(from, piece.transfer, 0, 'unknown');
+    else if (piece.type !== 'begin') this.#ack(from, piece.transfer, beginSequence, 'unknown');
     else this.#onBegin(from, piece);
   }
 
@@ -60,16 +65,16 @@ export class SnapshotReceiver {
     const incoming = this.#incoming;
     const decision = this.#options.decide(from, piece);
     if (decision !== 'accept') {
-      this.#ack(from, piece.transfer, 0, decision === 'redundant' ? 'done' : 'refused');
+      this.#ack(from, piece.transfer, beginSequence, decision === 'redundant' ? 'done' : 'refused');
     } else if (incoming === undefined) {
-      if (this.#mayBeOutdated(from)) this.#ack(from, piece.transfer, 0, 'refused');
-      else this.#begin(from, piece);
+      if (this.#mayBeOutdated(from)) this.#ack(from, piece.transfer, beginSequence, 'refused');
+      else this.#startInstall(from, piece);
     } else if (from !== incoming.from && this.#silentMs(incoming) < this.#options.silenceMs) {
-      this.#ack(from, piece.transfer, 0, 'refused');
+      this.#ack(from, piece.transfer, beginSequence, 'refused');
     } else {
       // Only one snapshot can be installed at a time. The sender starts again after the old transfer has ended.
       incoming.fail(new RaftError('aborted', 'the snapshot was superseded by another snapshot'));
-      this.#ack(from, piece.transfer, 0, 'unknown');
+      this.#ack(from, piece.transfer, beginSequence, 'unknown');
     }
   }
 
@@ -97,7 +102,7 @@ export class SnapshotReceiver {
     this.#incoming?.fail(new RaftError('stopped', 'the node is stopping'));
   }
 
-  #begin(from: NodeId, begin: Begin): void {
+  #startInstall(from: NodeId, begin: Begin): void {
     const incoming = new IncomingTransfer(from, begin, this.#options.clock, (nextUnprocessed) =>
       this.#ack(from, begin.transfer, nextUnprocessed, 'progress'),
     );
@@ -107,7 +112,7 @@ export class SnapshotReceiver {
       () => this.#finish(incoming, 'done'),
       () => this.#finish(incoming, 'refused'),
     );
-    this.#ack(from, begin.transfer, 1, 'progress');
+    this.#ack(from, begin.transfer, firstDataSequence, 'progress');
   }
 
   #finish(incoming: IncomingTransfer, status: 'done' | 'refused'): void {
@@ -119,6 +124,7 @@ export class SnapshotReceiver {
     this.#options.ack(incoming.from, ack);
   }
 
+  /** `next` is the sequence number of the first piece that has not been processed. */
   #ack(to: NodeId, transfer: number, next: number, status: SnapshotAck['status']): void {
     this.#options.ack(to, { transfer, next, status });
   }
@@ -129,13 +135,13 @@ class IncomingTransfer implements AsyncIterable<Uint8Array> {
   readonly from: NodeId;
   readonly begin: Begin;
   /** The first sequence number that is not processed yet. */
-  nextUnprocessed = 1;
+  nextUnprocessed = firstDataSequence;
   /** When the last piece arrived, on the monotonic clock. */
   lastPieceAtMs: number;
   readonly #clock: Clock;
   readonly #onProcessed: (nextUnprocessed: number) => void;
   readonly #queue: SnapshotPiece[] = [];
-  #expectedSequence = 1;
+  #expectedSequence = firstDataSequence;
   #stateBytes = 0;
   #error: RaftError | undefined;
   #wake: (() => void) | undefined;

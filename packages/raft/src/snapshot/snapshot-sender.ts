@@ -16,11 +16,13 @@ export interface SnapshotSenderOptions {
   readonly chunkBytes: number;
   /** Maximum number of unacknowledged pieces. */
   readonly window: number;
+  /** The transfer is cancelled if no acknowledgement arrives for this many milliseconds. */
   readonly timeoutMs: number;
   /** Unacknowledged pieces are sent again after this time, in milliseconds. */
   readonly resendMs: number;
   readonly clock: Clock;
   readonly defer: (run: () => void) => void;
+  /** Returns false if the transport cannot take the piece now. */
   readonly send: (piece: SnapshotPiece) => boolean;
   /** Called once. `ok` is true if the receiver has restored the state. */
   readonly onEnd: (ok: boolean, stateBytes: number) => void;
@@ -44,14 +46,15 @@ export class SnapshotSender {
   /** Invariant: `#unacked[i].sequence === #baseSequence + i`. At most `window` pieces. */
   readonly #unacked: SnapshotPiece[] = [];
   #baseSequence = 0;
-  /** Number of pieces in `#unacked` that were sent on the current connection. */
+  /** Number of pieces in `#unacked` that have been sent. Resetting it to 0 resends them all. */
   #sentCount = 0;
   #stateBytes = 0;
   #isFullyProduced = false;
   #hasEnded = false;
   #isScheduled = false;
   #lastAckAtMs: number;
-  #lastSentAtMs: number;
+  /** When a piece was last sent or newly acknowledged. */
+  #resendTimerStartMs: number;
 
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
@@ -59,7 +62,7 @@ export class SnapshotSender {
     this.metadata = options.metadata;
     this.#chunks = options.snapshot.chunks()[Symbol.iterator]();
     this.#lastAckAtMs = options.clock.monotonicMs();
-    this.#lastSentAtMs = this.#lastAckAtMs;
+    this.#resendTimerStartMs = this.#lastAckAtMs;
     const { transfer, term, requested, metadata } = options;
     this.#unacked.push({ type: 'begin', transfer, sequence: 0, term, requested, metadata });
     this.#schedule();
@@ -80,21 +83,21 @@ export class SnapshotSender {
     this.#lastAckAtMs = this.#options.clock.monotonicMs();
     switch (ack.status) {
       case 'done':
-        this.#end(true);
+        this.#end('installed');
         return;
       case 'refused':
       case 'unknown':
-        this.#end(false);
+        this.#end('failed');
         return;
       default: {
         // The last piece is sent again until the receiver reports the result.
-        const max = this.#unacked.length - (this.#isFullyProduced ? 1 : 0);
-        const ackedCount = Math.min(ack.next - this.#baseSequence, max);
+        const maxAckedCount = this.#unacked.length - (this.#isFullyProduced ? 1 : 0);
+        const ackedCount = Math.min(ack.next - this.#baseSequence, maxAckedCount);
         if (ackedCount <= 0) return;
         this.#unacked.splice(0, ackedCount);
         this.#baseSequence += ackedCount;
         this.#sentCount = Math.max(0, this.#sentCount - ackedCount);
-        this.#lastSentAtMs = this.#lastAckAtMs;
+        this.#resendTimerStartMs = this.#lastAckAtMs;
         this.#schedule();
       }
     }
@@ -109,14 +112,14 @@ export class SnapshotSender {
   /** Sends unacknowledged pieces again, and cancels the transfer after the timeout. */
   tick(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs - this.#lastAckAtMs >= this.#options.timeoutMs) this.#end(false);
-    if (nowMs - this.#lastSentAtMs >= this.#options.resendMs) this.#sentCount = 0;
+    if (nowMs - this.#lastAckAtMs >= this.#options.timeoutMs) this.#end('failed');
+    if (nowMs - this.#resendTimerStartMs >= this.#options.resendMs) this.#sentCount = 0;
     this.#schedule();
   }
 
   /** Cancels the transfer. */
   abort(): void {
-    this.#end(false);
+    this.#end('failed');
   }
 
   /**
@@ -136,13 +139,14 @@ export class SnapshotSender {
     const { clock, window, send } = this.#options;
     const startMs = clock.monotonicMs();
     const deadlineMs = startMs + sliceMs;
-    while (
-      this.#sentCount < this.#unacked.length ||
-      (this.#unacked.length < window && this.#producePiece(deadlineMs))
-    ) {
+    for (;;) {
+      if (this.#sentCount >= this.#unacked.length) {
+        if (this.#unacked.length >= window) return;
+        if (!this.#producePiece(deadlineMs)) return;
+      }
       if (!send(this.#unacked[this.#sentCount]!)) return;
       this.#sentCount++;
-      this.#lastSentAtMs = startMs;
+      this.#resendTimerStartMs = startMs;
       if (clock.monotonicMs() >= deadlineMs) {
         this.#schedule();
         return;
@@ -155,7 +159,8 @@ export class SnapshotSender {
    * not accepted the transfer yet, or if no pieces remain.
    */
   #producePiece(deadlineMs: number): boolean {
-    if (this.#isFullyProduced || this.#baseSequence === 0) return false;
+    const isBeginUnacked = this.#baseSequence === 0;
+    if (this.#isFullyProduced || isBeginUnacked) return false;
     const { transfer, chunkBytes, clock } = this.#options;
     const sequence = this.#baseSequence + this.#unacked.length;
     const parts: Uint8Array[] = [];
@@ -190,10 +195,10 @@ export class SnapshotSender {
     return chunk;
   }
 
-  #end(ok: boolean): void {
+  #end(outcome: 'installed' | 'failed'): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#options.snapshot.close();
-    this.#options.onEnd(ok, this.#stateBytes);
+    this.#options.onEnd(outcome === 'installed', this.#stateBytes);
   }
 }

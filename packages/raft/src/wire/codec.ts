@@ -38,6 +38,7 @@ const maxItems = 1 << 18;
 /** The smallest possible encoded sizes, which the decoder uses to validate counts. */
 const minMessageBytes = 5;
 const minEntryBytes = 4;
+const minIdBytes = 1;
 /** Estimated sizes of a message and of an entry, excluding their data. */
 const messageOverheadBytes = 64;
 const entryOverheadBytes = 16;
@@ -81,12 +82,13 @@ export function writeMessages(writer: ByteWriter, messages: readonly Message[]):
   for (const message of messages) writeMessage(writer, message);
 }
 
-/** This buffer is reused for all small batches. */
-const scratchWriter = new ByteWriter(1_024);
+/** Batches up to this size are encoded in `scratchWriter`, which is reused. */
+const scratchBytes = 1_024;
+const scratchWriter = new ByteWriter(scratchBytes);
 
 export function encodeMessages(messages: readonly Message[]): Uint8Array {
   const bytes = messages.reduce((sum, message) => sum + messageSize(message), 0);
-  const writer = bytes > 1_024 ? new ByteWriter(bytes) : scratchWriter;
+  const writer = bytes > scratchBytes ? new ByteWriter(bytes) : scratchWriter;
   writer.reset();
   writeMessages(writer, messages);
   return writer.copy();
@@ -266,7 +268,7 @@ function readSnapshot(reader: ByteReader): Snapshot {
 }
 
 function readIds(reader: ByteReader): NodeId[] {
-  const count = readCount(reader, 1, 'ids');
+  const count = readCount(reader, minIdBytes, 'ids');
   const ids: NodeId[] = [];
   for (let i = 0; i < count; i++) ids.push(readNodeId(reader));
   return ids;
@@ -278,9 +280,9 @@ function readNodeId(reader: ByteReader): NodeId {
   return id;
 }
 
-function readCount(reader: ByteReader, bytesEach: number, what: string): number {
+function readCount(reader: ByteReader, minItemBytes: number, what: string): number {
   const count = reader.varint();
-  if (count > maxItems || count * bytesEach > reader.remaining)
+  if (count > maxItems || count * minItemBytes > reader.remaining)
     throw new BytesError(
       `${count} ${what} cannot fit in the remaining ${reader.remaining} bytes at offset ${reader.offset}`,
     );

@@ -28,6 +28,7 @@ export interface PendingProposal<Reply> {
  * its leadership ends, the remaining ones move to a map by index. They stay there until they are applied or expire.
  */
 export class PendingProposals<Reply> {
+  /** The proposals of the current leadership, starting at `#head`. Earlier slots are empty. */
   #queue: (PendingProposal<Reply> | undefined)[] = [];
   #head = 0;
   /** Proposals from earlier terms in which this node was leader. Several can have the same index. */
@@ -127,10 +128,14 @@ export class PendingProposals<Reply> {
       for (const pending of orphans) if (matches(pending)) fail(pending, createError(index));
     }
     // Indexes and expiry times both increase in the queue, so matching proposals are at its start.
-    for (let head = this.#queue[this.#head]; head !== undefined && matches(head); head = this.#queue[this.#head])
-      fail(this.#shift(), createError(head.index));
+    for (;;) {
+      const oldest = this.#queue[this.#head];
+      if (oldest === undefined || !matches(oldest)) return;
+      fail(this.#shift(), createError(oldest.index));
+    }
   }
 
+  /** Like `onApplied`, for `#orphans` only. */
   #settleOrphans(index: number, term: number, reply: Reply): number | undefined {
     const orphans = this.#orphans.get(index);
     if (orphans === undefined) return undefined;

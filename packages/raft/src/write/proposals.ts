@@ -49,7 +49,7 @@ export class Proposals<Reply> {
   /** Resolves with the result of the entry at (`index`, `term`) in this leader's log. */
   waitForResult(index: number, term: number, signal?: AbortSignal): Promise<Reply | ConfState | undefined> {
     const nowMs = this.#options.clock.monotonicMs();
-    // The node can lose and regain leadership between two turns.
+    // The node can lose and regain leadership between two event loop turns, before `onLeadershipEnded` is called.
     if (term !== this.#term) this.onLeadershipEnded();
     this.#term = term;
     const expiresAtMs = nowMs + this.#options.proposalTimeoutMs;
@@ -105,6 +105,7 @@ export class Proposals<Reply> {
   onLeadershipEnded(handedOverTerm?: number): void {
     const { clock, outcomeTimeoutMs } = this.#options;
     const wasTransferred = handedOverTerm === this.#term;
+    // Infinity leaves the expiry times unchanged.
     this.#pending.onLeadershipEnded(wasTransferred ? Number.POSITIVE_INFINITY : clock.monotonicMs() + outcomeTimeoutMs);
   }
 

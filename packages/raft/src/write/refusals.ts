@@ -62,7 +62,7 @@ export function validateConfChange(core: RawNode, change: ConfChange): RaftError
 /** The index and term of a proposal. Throws the matching `RaftError` if the core dropped it. */
 export function requireAppended(core: RawNode, result: ProposeResult): Extract<ProposeResult, { status: 'appended' }> {
   if (result.status === 'appended') return result;
-  const reason = result.status === 'dropped' ? result.reason : 'not-forwarding';
+  const reason = result.status === 'dropped' ? result.reason : undefined;
   if (reason === 'transferring') throw handingOverError();
   if (reason === 'too-much-uncommitted') throw new RaftError('busy', 'there are too many uncommitted bytes');
   throw notLeaderError(core);
