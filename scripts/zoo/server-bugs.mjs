@@ -67,8 +67,8 @@ export const serverBugs = [
     simulation: 'calm',
     edits: [
       [
-        "this.#fallBackToReceipts(request, this.#settleResults(request, payload) ? 'ended' : 'uncertain');",
-        "if (this.#settleResults(request, payload)) this.#fallBackToReceipts(request, 'ended');",
+        "this.#fallBackToReceipts(request, hasEnded ? 'ended' : 'uncertain');",
+        "if (hasEnded) this.#fallBackToReceipts(request, 'ended');",
       ],
     ],
   },
@@ -85,8 +85,8 @@ export const serverBugs = [
     file: 'raft/dist/read/reads.js',
     edits: [
       [
-        'this.#applying.push({ index, waiters: round.waiters });',
-        'this.#applying.push({ index: 0, waiters: round.waiters });',
+        'this.#awaitingApply.push({ index, waiters: round.waiters });',
+        'this.#awaitingApply.push({ index: 0, waiters: round.waiters });',
       ],
     ],
   },

@@ -13,7 +13,9 @@ type Table = ReadonlyMap<string, RespCommand>;
 /** The user name reported for every client. Permissions depend on the client's token, not on a user. */
 const onlyUser = 'default';
 /** Maximum length of a generated password, in bits. */
-const maxBits = 4_096;
+const maxPasswordBits = 4_096;
+const defaultPasswordBits = 256n;
+const bitsPerHexDigit = 4;
 
 const usersNotSupported = (): RespError =>
   new RespError(
@@ -27,6 +29,7 @@ const usersNotSupported = (): RespError =>
 /** Lists the commands that need write permission. Subcommands are written as `command|subcommand`. */
 function commandsNeedingWrite(table: Table): readonly string[] {
   return [...table.values()].flatMap((command) => {
+    // If the permission depends on the arguments, test each subcommand. Otherwise, test once with an empty argument.
     const names = typeof command.permission === 'function' ? [...(command.subcommands?.keys() ?? [])] : [''];
     return names
       .map((name) => [command.name, name].map((part) => Buffer.from(part)))
@@ -41,9 +44,13 @@ function rulesOf({ access }: RespClient, table: Table): string {
   return ['+@all', ...commandsNeedingWrite(table).map((name) => `-${name}`)].join(' ');
 }
 
+function userFlags({ server }: RespClient): string[] {
+  return server.authorize ? ['on'] : ['on', 'nopass'];
+}
+
 function describeUser(client: RespClient, table: Table): RespReply {
   return new RespMap([
-    ['flags', new RespSet(['on', ...(client.server.authorize ? [] : ['nopass'])])],
+    ['flags', new RespSet(userFlags(client))],
     // A client cannot read tokens, not even its own.
     ['passwords', []],
     ['commands', rulesOf(client, table)],
@@ -66,12 +73,12 @@ function dryRun([, , name, requested, ...rest]: Arguments, { access }: RespClien
 }
 
 function generatePassword(bits: Uint8Array | undefined): string {
-  const count = bits ? requireInteger(bits) : 256n;
-  if (count <= 0n || count > maxBits)
+  const bitCount = bits ? requireInteger(bits) : defaultPasswordBits;
+  if (bitCount <= 0n || bitCount > maxPasswordBits)
     throw new RespError(
-      `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${maxBits}`,
+      `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${maxPasswordBits}`,
     );
-  const digits = Math.ceil(Number(count) / 4);
+  const digits = Math.ceil(Number(bitCount) / bitsPerHexDigit);
   return randomBytes(Math.ceil(digits / 2))
     .toString('hex')
     .slice(0, digits);
@@ -98,27 +105,23 @@ export function aclCommand(table: () => Table): Definition {
     summary: 'Returns the permissions of the client.',
     permission: readOnlySubcommands('CAT', 'DRYRUN', 'GENPASS', 'GETUSER', 'HELP', 'LIST', 'LOG', 'USERS', 'WHOAMI'),
     session: (args, client) => {
-      const [, subcommand, first] = args;
+      const [, subcommand, argument] = args;
       switch (keywordOf(subcommand)) {
         case 'WHOAMI':
           return onlyUser;
         case 'USERS':
           return [onlyUser];
         case 'LIST':
-          return [
-            ['user', onlyUser, 'on', ...(client.server.authorize ? [] : ['nopass']), '~*', '&*']
-              .concat(rulesOf(client, table()))
-              .join(' '),
-          ];
+          return [['user', onlyUser, ...userFlags(client), '~*', '&*', rulesOf(client, table())].join(' ')];
         case 'GETUSER':
-          return textOf(first!) === onlyUser ? describeUser(client, table()) : undefined;
+          return textOf(argument!) === onlyUser ? describeUser(client, table()) : undefined;
         case 'DRYRUN':
           return dryRun(args, client, table());
         case 'GENPASS':
-          return generatePassword(first);
+          return generatePassword(argument);
         case 'CAT': {
-          if (!first) return categories.map((category) => category.slice(1));
-          const requested = textOf(first);
+          if (!argument) return categories.map((category) => category.slice(1));
+          const requested = textOf(argument);
           if (!categories.includes(`@${requested.toLowerCase()}`))
             throw new RespError(`ERR Unknown category '${requested}'`);
           return commandsIn(requested, table());

@@ -41,7 +41,8 @@ export function parseClientName(bytes: Uint8Array): string {
 function pause(args: Arguments, { server }: RespClient): RespReply {
   const mode = args.length === 4 ? keywordOf(args[3]) : 'ALL';
   if (mode !== 'WRITE' && mode !== 'ALL') throw new RespError('ERR CLIENT PAUSE mode must be WRITE or ALL');
-  server.pause.begin(Math.min(parseTimeoutMs(args[2]), maxPauseMs), mode === 'ALL');
+  const durationMs = Math.min(parseTimeoutMs(args[2]), maxPauseMs);
+  server.pause.begin(durationMs, mode === 'ALL');
   return ok;
 }
 
@@ -71,6 +72,7 @@ export function runClientCommand(args: Arguments, client: RespClient): RespReply
     case 'NO-EVICT':
     case 'NO-TOUCH':
       if (!['ON', 'OFF'].includes(keywordOf(value))) throw syntaxError();
+      // NO-EVICT is accepted, but has no effect.
       if (keywordOf(args[1]) === 'NO-TOUCH') client.isNoTouch = keywordOf(value) === 'ON';
       return ok;
     case 'REPLY':
@@ -99,12 +101,17 @@ export function runClientCommand(args: Arguments, client: RespClient): RespReply
 }
 
 function setReplyMode(client: RespClient, mode: string): RespReply {
-  if (mode === 'ON') {
-    client.replyMode = 'on';
-    return ok;
+  switch (mode) {
+    case 'ON':
+      client.replyMode = 'on';
+      return ok;
+    case 'OFF':
+      client.replyMode = 'off';
+      return noReply;
+    case 'SKIP':
+      if (client.replyMode !== 'off') client.replyMode = 'skip-next';
+      return noReply;
+    default:
+      throw syntaxError();
   }
-  if (mode === 'OFF') client.replyMode = 'off';
-  else if (mode !== 'SKIP') throw syntaxError();
-  else if (client.replyMode !== 'off') client.replyMode = 'skip-next';
-  return noReply;
 }

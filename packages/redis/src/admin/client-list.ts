@@ -15,6 +15,7 @@ import type { Arguments, RespClient, RespServer } from '../command/command.js';
 import { keywordOf, requireInteger, syntaxError, textOf } from '../syntax/arguments.js';
 
 type Node = Pick<NodeStatus, 'id' | 'rpcAddr'>;
+type ClientFilter = (client: RespClient) => boolean;
 
 /** The `waits-for` field shows at most this many keys, each truncated to `maxShownBytes`. */
 const maxShownKeys = 8;
@@ -107,7 +108,7 @@ export function describeClient(client: RespClient, node: Node): string {
 }
 
 /** Returns a predicate for a client type. Throws a `RespError` for an unknown type. */
-function typeFilter(type: Uint8Array): (client: RespClient) => boolean {
+function typeFilter(type: Uint8Array): ClientFilter {
   switch (keywordOf(type)) {
     case 'NORMAL':
       return (client) => !client.isSubscribed;
@@ -167,7 +168,8 @@ export function listClients(args: Arguments, server: RespServer): RespReply | Pr
 async function listRemoteClients(args: Arguments, server: RespServer): Promise<string> {
   const pages: string[] = [];
   // A position is the last client ID of a page. The empty position requests every node's first page.
-  for (const positions = ['']; positions.length > 0; )
+  const positions = [''];
+  while (positions.length > 0)
     for (const [page, last] of await queryPeers(args, server, positions.pop())) {
       if (page) pages.push(textOf(page));
       if (last) positions.push(textOf(last));
@@ -175,7 +177,10 @@ async function listRemoteClients(args: Arguments, server: RespServer): Promise<s
   return pages.join('');
 }
 
-/** Returns the page of clients whose IDs exceed `after`, followed by its last ID if more pages may follow. */
+/**
+ * Returns the page of clients whose IDs exceed `after` (0 for the first page), followed by its last ID if more pages
+ * may follow.
+ */
 function pageOf(args: Arguments, server: RespServer, after: number): Arguments {
   // Each node owns a range of 2^32 client IDs. Ignore a continuation that belongs to another node.
   if (after !== 0 && (after < server.firstClientId || after >= server.firstClientId + 2 ** 32)) return [];
@@ -189,7 +194,7 @@ function pageOf(args: Arguments, server: RespServer, after: number): Arguments {
 }
 
 /** Returns a predicate for an option of CLIENT KILL. */
-function killFilter(option: string, value: Uint8Array, server: RespServer): (client: RespClient) => boolean {
+function killFilter(option: string, value: Uint8Array, server: RespServer): ClientFilter {
   const text = textOf(value);
   switch (option) {
     case 'ID': {
@@ -218,18 +223,28 @@ function killFilter(option: string, value: Uint8Array, server: RespServer): (cli
   }
 }
 
-/** Disconnects the local clients that match a CLIENT KILL command, and returns how many there were. */
-function killLocal(args: Arguments, server: RespServer, caller?: RespClient): number {
-  const isOldForm = args.length === 3;
-  let skipsCaller = !isOldForm;
-  const filters = isOldForm ? [killFilter('ADDR', args[2]!, server)] : [];
-  for (let at = 2; at < args.length && !isOldForm; at += 2) {
+/** Whether this is `CLIENT KILL address`, the older form without named filters. */
+function isLegacyKill(args: Arguments): boolean {
+  return args.length === 3;
+}
+
+function parseKillOptions(args: Arguments, server: RespServer): { filters: ClientFilter[]; skipsCaller: boolean } {
+  if (isLegacyKill(args)) return { filters: [killFilter('ADDR', args[2]!, server)], skipsCaller: false };
+  let skipsCaller = true;
+  const filters: ClientFilter[] = [];
+  for (let at = 2; at < args.length; at += 2) {
     const option = keywordOf(args[at]);
     const value = args[at + 1];
     if (!value) throw syntaxError();
     if (option === 'SKIPME' && /^(yes|no)$/i.test(textOf(value))) skipsCaller = keywordOf(value) === 'YES';
     else filters.push(killFilter(option, value, server));
   }
+  return { filters, skipsCaller };
+}
+
+/** Disconnects the local clients that match a CLIENT KILL command, and returns how many there were. */
+function killLocal(args: Arguments, server: RespServer, caller?: RespClient): number {
+  const { filters, skipsCaller } = parseKillOptions(args, server);
   const victims = [...server.clients.values()].filter(
     (client) => filters.every((matches) => matches(client)) && !(skipsCaller && client === caller),
   );
@@ -242,17 +257,19 @@ function killLocal(args: Arguments, server: RespServer, caller?: RespClient): nu
  * nodes. Without such a filter, it affects only this node.
  */
 export function killClients(args: Arguments, caller: RespClient): RespReply | Promise<RespReply> {
-  const isOldForm = args.length === 3;
+  const isLegacy = isLegacyKill(args);
   const toReply = (count: number): RespReply => {
-    if (isOldForm && count === 0) throw new RespError('ERR No such client');
-    return isOldForm ? ok : count;
+    if (isLegacy && count === 0) throw new RespError('ERR No such client');
+    return isLegacy ? ok : count;
   };
   const count = killLocal(args, caller.server, caller);
+  // Filter names are at the even positions.
   const targetsConnection =
-    isOldForm || args.some((arg, at) => at % 2 === 0 && ['ID', 'ADDR', 'LADDR'].includes(keywordOf(arg)));
+    isLegacy || args.some((arg, at) => at % 2 === 0 && ['ID', 'ADDR', 'LADDR'].includes(keywordOf(arg)));
   return count > 0 || !targetsConnection ? toReply(count) : sumPeerCounts(args, caller.server).then(toReply);
 }
 
+/** Returns the number of clients that were unblocked: 0 or 1. */
 function unblockLocal(args: Arguments, { clients }: RespServer): number {
   const waiting = clients.get(Number(requireInteger(args[2])))?.waiting;
   const isError = keywordOf(args[3]) === 'ERROR';

@@ -13,7 +13,7 @@ const automaticMembershipMessage = 'ERR cluster membership is managed automatica
 /** Implements CLUSTER. One shard owns all slots, and only a draining node redirects clients. */
 function runCluster(args: Arguments, caller: Caller): RespReply {
   const { server } = caller;
-  // Check the role here too, because scripts bypass admission.
+  // Check that this port offers CLUSTER, because calls from scripts bypass the connection's check.
   checkRole(roleOf(caller), { name: 'cluster', group: 'cluster' }, args);
   const [master, ...replicas] = endpointsOf(server, roleOf(caller));
   const subcommand = keywordOf(args[1]);
@@ -55,8 +55,8 @@ function runCluster(args: Arguments, caller: Caller): RespReply {
 /** Adds CLUSTER FAILOVER TAKEOVER, the only supported failover. It is a last resort, and unavailable to scripts. */
 function runClusterOrFailover(args: Arguments, caller: Caller): RespReply | Promise<RespReply> {
   const { forceQuorum } = caller.server;
-  if (!isFailover(args) || keywordOf(args[2]) !== 'TAKEOVER' || args.length !== 3 || !forceQuorum)
-    return runCluster(args, caller);
+  const isTakeover = isFailover(args) && keywordOf(args[2]) === 'TAKEOVER' && args.length === 3;
+  if (!isTakeover || !forceQuorum) return runCluster(args, caller);
   return forceQuorum().then(() => ok);
 }
 
@@ -78,18 +78,20 @@ function shardNode({ id, host, port }: Endpoint, isMaster: boolean): RespMap {
 function nodeLine({ id, host, port, isSelf }: Endpoint, master: Endpoint): string {
   const isMaster = id === master.id;
   const flags = `${isSelf ? 'myself,' : ''}${isMaster ? 'master' : 'slave'}`;
-  return `${id} ${host}:${port}@${port} ${flags} ${isMaster ? '-' : master.id} 0 0 1 connected${isMaster ? ` 0-${lastSlot}` : ''}\n`;
+  const masterId = isMaster ? '-' : master.id;
+  const slots = isMaster ? ` 0-${lastSlot}` : '';
+  return `${id} ${host}:${port}@${port} ${flags} ${masterId} 0 0 1 connected${slots}\n`;
 }
 
-function infoText(nodes: number, isIsolated: boolean): string {
+function infoText(nodeCount: number, isFailing: boolean): string {
   const fields = {
     cluster_enabled: 1,
-    cluster_state: isIsolated ? 'fail' : 'ok',
+    cluster_state: isFailing ? 'fail' : 'ok',
     cluster_slots_assigned: slotCount,
     cluster_slots_ok: slotCount,
     cluster_slots_pfail: 0,
     cluster_slots_fail: 0,
-    cluster_known_nodes: nodes,
+    cluster_known_nodes: nodeCount,
     cluster_size: 1,
     cluster_current_epoch: 1,
     cluster_my_epoch: 1,
@@ -108,7 +110,7 @@ const noOpCommand = {
   runInScript: () => ok,
 } as const;
 
-function replicaReadsHandler(isOn: boolean) {
+function replicaReadsHandler({ isOn }: { isOn: boolean }) {
   return (_: Arguments, client: RespClient): RespReply => {
     client.readsFromReplica = isOn;
     return ok;
@@ -140,8 +142,8 @@ export const clusterCommands: readonly RespCommand[] = define('cluster', [
   {
     syntax: 'readonly',
     ...noOpCommand,
-    session: replicaReadsHandler(true),
+    session: replicaReadsHandler({ isOn: true }),
     summary: 'Keeps reads on this node while it drains.',
   },
-  { syntax: 'readwrite', ...noOpCommand, session: replicaReadsHandler(false), summary: 'Reverts READONLY.' },
+  { syntax: 'readwrite', ...noOpCommand, session: replicaReadsHandler({ isOn: false }), summary: 'Reverts READONLY.' },
 ]);

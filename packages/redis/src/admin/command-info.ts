@@ -45,10 +45,12 @@ const categoryByGroup: Readonly<Partial<Record<Group, string>>> = {
 
 type Categorized = Pick<RespCommand, 'group' | 'flags' | 'categories'>;
 
+/** Derives a command's ACL categories from its group and flags, and adds those that it declares. */
 function categoriesOf({ group, flags, categories: extraCategories = [] }: Categorized): readonly string[] {
   const flagNames = new Set(flags.split(' '));
   const found = new Set([...extraCategories, flagNames.has('fast') ? '@fast' : '@slow']);
-  if (flags !== '' && (group !== 'pubsub' || flagNames.has('pubsub'))) found.add(categoryByGroup[group] ?? `@${group}`);
+  const hasGroupCategory = flags !== '' && (group !== 'pubsub' || flagNames.has('pubsub'));
+  if (hasGroupCategory) found.add(categoryByGroup[group] ?? `@${group}`);
   if (flagNames.has('admin')) found.add('@admin').add('@dangerous');
   if (flagNames.has('write')) found.add('@write');
   if (flagNames.has('blocking')) found.add('@blocking');
@@ -67,30 +69,40 @@ interface CommandDescription
 
 function describe(command: RespCommand): CommandDescription {
   const { name, group, summary, keys } = command;
-  const categories = categoriesOf(command);
-  if (!command.subcommands) return { ...command, categories, subcommands: [] };
+  const ownCategories = categoriesOf(command);
+  if (!command.subcommands) return { ...command, categories: ownCategories, subcommands: [] };
   const subcommands = [...command.subcommands].map(([subcommandName, { arity, syntax }]): CommandDescription => {
     const id = `${name}|${subcommandName}`;
     const details = { name: id, arity, syntax, summary, group, flags: subcommandFlags(name, subcommandName) };
     // COMMAND's subcommands inherit its categories.
-    const extraCategories = (name === 'command' && command.categories) || [];
+    const extraCategories = name === 'command' ? (command.categories ?? []) : [];
     const found = categoriesOf({ ...details, categories: extraCategories });
     return { ...details, categories: found, keys: hasKeys(id) ? keys : undefined, subcommands: [] };
   });
   // Only the subcommands describe the arguments and keys.
-  return { ...command, categories, syntax: '', keys: undefined, subcommands };
+  return { ...command, categories: ownCategories, syntax: '', keys: undefined, subcommands };
 }
 
+/** One entry of COMMAND INFO. `keys` holds the positions of the first and last key, and the step between keys. */
 function infoReply({
   name,
   arity,
   flags,
   keys = [0, 0, 0],
-  categories: all,
+  categories: ownCategories,
   subcommands,
 }: CommandDescription): readonly RespReply[] {
-  const rows = new RespSet(subcommands.map(infoReply));
-  return [name, arity, flagSet(flags), ...keys, flagSet(all.join(' ')), new RespSet([]), keySpecsOf(name), rows];
+  const tips = new RespSet([]);
+  return [
+    name,
+    arity,
+    flagSet(flags),
+    ...keys,
+    flagSet(ownCategories.join(' ')),
+    tips,
+    keySpecsOf(name),
+    new RespSet(subcommands.map(infoReply)),
+  ];
 }
 
 function docsReply({ name, summary, group, syntax, subcommands }: CommandDescription): readonly [RespReply, RespReply] {
@@ -135,8 +147,9 @@ function listCommands(args: Arguments, all: readonly CommandDescription[]): Resp
 }
 
 /** Extracts the keys and their access flags from a full command line. Throws Redis-compatible errors. */
-function keysOf(args: Arguments, all: Table): NonNullable<ReturnType<typeof keyUses>> {
-  const command = args[0] && all.get(textOf(args[0]).toLowerCase());
+function extractKeys(args: Arguments, table: Table): NonNullable<ReturnType<typeof keyUses>> {
+  const command = args[0] && table.get(textOf(args[0]).toLowerCase());
+  // Without a second argument, look up the command's own name, which matches no subcommand.
   const subcommand = command?.subcommands?.get(textOf(args[1] ?? args[0]!).toLowerCase());
   if (!command || (command.subcommands && !subcommand)) throw new RespError('ERR Invalid command specified');
   const name = subcommand ? `${command.name}|${textOf(args[1]!).toLowerCase()}` : command.name;
@@ -204,6 +217,7 @@ export function defineCommandInfo(table: () => Table): Definition {
         return unmetered(commands.length);
       case 'LIST':
         return unmetered(listCommands(rest, all));
+      // COMMAND without a subcommand.
       case '':
       case 'INFO':
         return joinReplies<RespReply>(
@@ -215,9 +229,9 @@ export function defineCommandInfo(table: () => Table): Definition {
         return joinReplies(knownCommands.map(cachedDocsReply), (pairs) => new RespMap(pairs));
       }
       case 'GETKEYS':
-        return unmetered(keysOf(rest, table()).map(([key]) => key));
+        return unmetered(extractKeys(rest, table()).map(([key]) => key));
       case 'GETKEYSANDFLAGS':
-        return unmetered(keysOf(rest, table()).map(([key, flags]) => [key, flagSet(flags)]));
+        return unmetered(extractKeys(rest, table()).map(([key, flags]) => [key, flagSet(flags)]));
       default:
         throw new RespError(`ERR unknown subcommand '${textOf(subcommand!)}'. Try COMMAND HELP.`);
     }
@@ -240,6 +254,7 @@ export function defineCommandInfo(table: () => Table): Definition {
     session: (args, client) => {
       const { reply, bytes } = buildReply(args, client.role);
       if (bytes === 0) return reply;
+      // Reserve memory for the reply before it is encoded.
       return client.openReplyMemory().read(async (admit) => {
         new Allowance(admit).spend(bytes);
         return reply;

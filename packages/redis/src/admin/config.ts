@@ -96,8 +96,8 @@ async function writeCacheLimits(server: RespServer, change: Partial<Omit<Configu
 }
 
 /**
- * Returns a function that restores the current settings, and turns key frequency tracking off. It leaves the cache
- * limits alone, because they are replicated state.
+ * Returns a function that restores the current settings and turns key frequency tracking off. That function leaves the
+ * cache limits alone, because they are replicated state.
  */
 export function captureSettings(server: RespServer): () => void {
   const { notifications, tracking, metrics, encodingLimits } = server;
@@ -123,17 +123,8 @@ export function runConfig(args: Arguments, client: RespClient): RespReply | Prom
       `ERR the CONFIG arguments total more than ${maxArgumentsBytes} bytes; use fewer or shorter arguments`,
     );
   switch (keywordOf(args[1])) {
-    case 'GET': {
-      const patterns = args.slice(2).map((arg) => Buffer.from(textOf(arg).toLowerCase()));
-      const matchesAnyPattern = (name: Uint8Array): boolean => patterns.some((pattern) => matches(pattern, name));
-      const { server } = client;
-      const reply = (): RespReply =>
-        new RespMap(Object.entries(currentSettings(server)).filter(([name]) => matchesAnyPattern(Buffer.from(name))));
-      const barrier = server.relay.links?.others().length ? catchUp(server) : undefined;
-      return barrier
-        ? inTime(server.clock, catchUpTimeoutMs, barrier, () => new Error('late')).then(reply, reply)
-        : reply();
-    }
+    case 'GET':
+      return getConfig(args.slice(2), client);
     case 'RESETSTAT':
       client.server.commands = 0;
       client.server.accounting.reset();
@@ -143,7 +134,19 @@ export function runConfig(args: Arguments, client: RespClient): RespReply | Prom
   }
 }
 
-/** Implements CONFIG SET. Either all of the settings are changed, or none are. */
+/** Implements CONFIG GET. Waits briefly for changes made through other nodes, but replies even if that fails. */
+function getConfig(args: Arguments, { server }: RespClient): RespReply | Promise<RespReply> {
+  const patterns = args.map((arg) => Buffer.from(textOf(arg).toLowerCase()));
+  const matchesAnyPattern = (name: Uint8Array): boolean => patterns.some((pattern) => matches(pattern, name));
+  const reply = (): RespReply =>
+    new RespMap(Object.entries(currentSettings(server)).filter(([name]) => matchesAnyPattern(Buffer.from(name))));
+  const hasPeers = Boolean(server.relay.links?.others().length);
+  const barrier = hasPeers ? catchUp(server) : undefined;
+  if (!barrier) return reply();
+  return inTime(server.clock, catchUpTimeoutMs, barrier, () => new Error('late')).then(reply, reply);
+}
+
+/** Implements CONFIG SET. If any setting is invalid, none is changed. */
 async function setConfig(args: Arguments, { server }: RespClient): Promise<RespReply> {
   if (args.length % 2 !== 0) throw syntaxError();
   const pairs = Array.from({ length: args.length / 2 }, (_, at) => ({
@@ -163,7 +166,7 @@ async function setConfig(args: Arguments, { server }: RespClient): Promise<RespR
       seen.add(name);
       // Skip unchanged values, which applications often send.
       if (text === currentValues[name] && (server.engine || !settingsWithFlags.has(name))) return {};
-      // The slow request log belongs to the node, not the engine.
+      // With an engine (an external Valkey or Redis that holds the data), only the slow log belongs to this node.
       if (server.engine && name !== 'latency-monitor-threshold')
         throw new RespError('this node uses an engine; change the setting there');
       return parseChange(name, text, server);
@@ -184,6 +187,7 @@ async function setConfig(args: Arguments, { server }: RespClient): Promise<RespR
 function encodingSettings({ encodingLimits }: RespServer): Readonly<Record<string, string>> {
   const entries = Object.entries(encodingLimits).flatMap(([name, limit]) => [
     [name, String(limit)],
+    // Sets never had a ziplist encoding.
     [name.startsWith('set-') ? name : name.replace('listpack', 'ziplist'), String(limit)],
   ]);
   return Object.fromEntries(entries);

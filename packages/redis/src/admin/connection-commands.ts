@@ -34,6 +34,7 @@ function login(client: RespClient, password: Uint8Array, user?: Uint8Array): voi
     // As in Redis, the client keeps its previous permissions.
     throw new RespError('WRONGPASS invalid username-password pair or user is disabled.');
   }
+  // The token is valid. Grant the highest permission that it has.
   try {
     authorize(authorization, 'write');
     client.grant('write', authorization);
@@ -96,6 +97,7 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     permission: 'read',
     session: (args, client) => {
       const reply = pong(args);
+      // A RESP2 subscriber expects every reply in the form of a pub/sub message.
       return client.isSubscribed && client.writer.version === 2 ? ['pong', args[1] ?? ''] : reply;
     },
     runInScript: pong,
@@ -131,6 +133,7 @@ export const connectionCommands: readonly RespCommand[] = define('connection', [
     isImmediate: true,
     session: (_, client) => {
       client.reset();
+      // If the server requires a token, the client must authenticate again.
       client.grant(client.server.authorize ? undefined : 'write');
       return new RespSimple('RESET');
     },

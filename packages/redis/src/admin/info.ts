@@ -71,7 +71,7 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
   const status = server.status();
   const { liveBytes, allocatedBytes, maxBytes, evictions, expirations, expiredFields } = data.usage.stats();
   const libraries = scripts.libraries(server.hasCache ? server.cache.store.get(librariesKey)?.value : undefined);
-  const uptime = Math.floor((clock.monotonicMs() - server.startedAtMs) / 1_000);
+  const uptimeSeconds = Math.floor((clock.monotonicMs() - server.startedAtMs) / 1_000);
   const cpu = process.cpuUsage();
   const clients = [...server.clients.values()];
   const bufferSizes = clients.map((client) => client.buffered());
@@ -88,8 +88,8 @@ function sectionsOf(caller: Caller): Readonly<Record<string, () => Fields>> {
       run_id: runIdOf(status.id),
       tcp_port: endpointsOf(server, role).find(({ isSelf }) => isSelf)!.port,
       server_time_usec: clock.wallMs() * 1_000,
-      uptime_in_seconds: uptime,
-      uptime_in_days: Math.floor(uptime / 86_400),
+      uptime_in_seconds: uptimeSeconds,
+      uptime_in_days: Math.floor(uptimeSeconds / 86_400),
     }),
     Clients: () => ({
       connected_clients: server.clients.size,
@@ -193,13 +193,13 @@ export function info(args: Arguments, caller: Caller): RespVerbatim {
   const sectionNames = args.slice(1).map((arg) => textOf(arg).toLowerCase());
   const requestedSections = new Set(sectionNames.length === 0 ? ['default'] : sectionNames);
   const hasAll = requestedSections.has('all') || requestedSections.has('everything');
-  const exists = (name: string): boolean =>
+  const existsForRole = (name: string): boolean =>
     roleOf(caller) === 'sentinel' ? sentinelSections.has(name) : name !== 'Sentinel';
   const isRequested = (name: string): boolean =>
     hasAll || requestedSections.has(name) || (requestedSections.has('default') && !optionalSections.has(name));
   return new RespVerbatim(
     Object.entries(sectionsOf(caller))
-      .filter(([name]) => exists(name) && isRequested(name.toLowerCase()))
+      .filter(([name]) => existsForRole(name) && isRequested(name.toLowerCase()))
       .map(([name, fields]) => {
         const lines = Object.entries({ ...absentFields[name], ...fields() }).map(
           ([field, value]) => `${field}:${value}\r\n`,

@@ -9,8 +9,10 @@ const slowRequestEvent = 'command';
 
 /** Returns the worst latency for each second with slow requests in the last ten minutes, oldest first. */
 function history({ metrics: { slow } }: RespServer): readonly (readonly [second: number, ms: number])[] {
+  // A threshold of 0 disables latency monitoring.
+  if (slow.thresholdMs === 0) return [];
   const slowest = new Map<number, number>();
-  for (const { atMs, ms } of slow.thresholdMs === 0 ? [] : slow.slowest()) {
+  for (const { atMs, ms } of slow.slowest()) {
     const second = Math.floor(atMs / 1_000);
     if (ms >= slow.thresholdMs) slowest.set(second, Math.max(slowest.get(second) ?? 0, Math.round(ms)));
   }
@@ -62,13 +64,14 @@ export function percentiles({ accounting }: Pick<RespServer, 'accounting'>): Rea
   );
 }
 
-function doctorReport({ metrics: { slow } }: RespServer, count: number): string {
+function doctorReport({ metrics: { slow } }: RespServer, sampleCount: number): string {
   if (slow.thresholdMs === 0) return 'Slow requests are not recorded: start the node with --slow-request=100ms.\n';
   const condition = `in the last ten minutes took at least ${slow.thresholdMs} ms`;
   const [slowest] = slow.slowest();
-  if (!slowest || count === 0) return `No request ${condition}.\n`;
+  if (!slowest || sampleCount === 0) return `No request ${condition}.\n`;
   const { verb, key, ms } = slowest;
-  return `Some requests ${condition}. The slowest was ${`${verb.toUpperCase()} ${key}`.trim()} at ${Math.round(ms)} ms. Use SLOWLOG GET to see the others.\n`;
+  const request = `${verb.toUpperCase()} ${key}`.trim();
+  return `Some requests ${condition}. The slowest was ${request} at ${Math.round(ms)} ms. Use SLOWLOG GET to see the others.\n`;
 }
 
 function runLatency(args: Arguments, { server }: RespClient): RespReply {
@@ -77,9 +80,9 @@ function runLatency(args: Arguments, { server }: RespClient): RespReply {
   switch (keywordOf(args[1])) {
     case 'LATEST': {
       const [second, ms] = samples.at(-1) ?? [];
-      return ms === undefined
-        ? []
-        : [[slowRequestEvent, second, ms, Math.max(...samples.map(([, sampleMs]) => sampleMs))]];
+      if (ms === undefined) return [];
+      const maxMs = Math.max(...samples.map(([, sampleMs]) => sampleMs));
+      return [[slowRequestEvent, second, ms, maxMs]];
     }
     case 'HISTORY':
       return event === slowRequestEvent ? samples : [];

@@ -10,8 +10,9 @@ export function memoryStats(server: RespServer): RespReply {
   const usedBytes = numberOf('used_memory');
   const percentOf = (totalBytes: number): RespReply =>
     new RespDouble(totalBytes === 0 ? 100 : (100 * usedBytes) / totalBytes);
+  // Function libraries are stored in a hidden entry, which does not count as a key.
   const hasLibraries = server.hasCache && server.cache.store.get(librariesKey) !== undefined;
-  const entries = server.data.usage.stats().entries - Number(hasLibraries);
+  const keyCount = server.data.usage.stats().entries - Number(hasLibraries);
   const noOverhead = new RespMap([
     ['overhead.hashtable.main', 0],
     ['overhead.hashtable.expires', 0],
@@ -30,9 +31,10 @@ export function memoryStats(server: RespServer): RespReply {
     'functions.caches': 0,
     ...Object.fromEntries(databases.map((name) => [name.replace('db', 'db.'), noOverhead])),
     'overhead.total': numberOf('mem_clients_normal') + numberOf('used_memory_scripts'),
-    'keys.count': entries,
-    'keys.bytes-per-key': entries === 0 ? 0 : Math.floor(usedBytes / entries),
+    'keys.count': keyCount,
+    'keys.bytes-per-key': keyCount === 0 ? 0 : Math.floor(usedBytes / keyCount),
     'dataset.bytes': numberOf('used_memory_dataset'),
+    // Always 100, because `used_memory` counts only the data set.
     'dataset.percentage': percentOf(usedBytes),
     'peak.percentage': percentOf(numberOf('used_memory_peak')),
     'allocator.allocated': numberOf('allocator_allocated'),

@@ -14,10 +14,10 @@ import { subcommandUsageError } from '../syntax/subcommands.js';
 type SubscriptionSource = Pick<RespServer, 'subscriptions'> & Partial<Pick<RespServer, 'remoteSubscribers'>>;
 
 const latin1Bytes = (name: string): Uint8Array => Buffer.from(name, 'latin1');
-const switchBytes = latin1Bytes(switchChannel);
+const switchMasterChannel = latin1Bytes(switchChannel);
 /** The prefix of a query that asks the leader for all nodes' subscriptions. */
 const allNodes = latin1Bytes('all-nodes');
-/** The number of confirmations to build per step. */
+/** The number of UNSUBSCRIBE replies to build per step. */
 const repliesPerStep = 5_000;
 /** The number of bytes of channel names that PUBSUB processes per step. */
 const stepBytes = 524_288;
@@ -27,12 +27,12 @@ function subscriptionCount({ subscriptions }: RespClient, kind: SubscriptionKind
   return kind === 'shard' ? subscriptions.shard.size : subscriptions.channel.size + subscriptions.pattern.size;
 }
 
-const nameOfKind = { channel: 'channel', pattern: 'pattern', shard: 'shardchannel' } as const;
+const argumentNameByKind = { channel: 'channel', pattern: 'pattern', shard: 'shardchannel' } as const;
 
 function defineSubscribe(name: string, kind: SubscriptionKind): Definition {
   const label = latin1Bytes(name);
   return {
-    syntax: `${name} ${nameOfKind[kind]} ...`,
+    syntax: `${name} ${argumentNameByKind[kind]} ...`,
     flags: 'pubsub noscript loading stale',
     summary: 'Subscribes to messages.',
     isForSubscribers: true,
@@ -41,6 +41,10 @@ function defineSubscribe(name: string, kind: SubscriptionKind): Definition {
   };
 }
 
+/**
+ * Subscribes to `names`, and replies once the cluster has registered the subscriptions. `label` is the command's name,
+ * with which each reply starts.
+ */
 function* subscribe(
   label: Uint8Array,
   kind: SubscriptionKind,
@@ -51,25 +55,29 @@ function* subscribe(
   const checkName = kind === 'pattern' ? checkPattern : checkChannel;
   for (const name of names) checkName(name);
   // Sentinel clients subscribe in order to learn of a new master, so start watching for leader changes.
-  if (client.role === 'sentinel' || (client.role === 'mixed' && names.some((name) => equalBytes(name, switchBytes))))
+  if (
+    client.role === 'sentinel' ||
+    (client.role === 'mixed' && names.some((name) => equalBytes(name, switchMasterChannel)))
+  )
     masters.start();
   const replies: RespPush[] = [];
   const newNames: Uint8Array[] = [];
-  const confirmations: Promise<void>[] = [];
+  const registrations: Promise<void>[] = [];
   const countBefore = subscriptionCount(client, kind);
-  yield* subscriptions.subscribeInSteps(kind, names, client, (name, confirmation) => {
+  yield* subscriptions.subscribeInSteps(kind, names, client, (name, registration) => {
     const count = subscriptionCount(client, kind);
-    if (count > countBefore + newNames.length) newNames.push(name);
+    const isNewSubscription = count > countBefore + newNames.length;
+    if (isNewSubscription) newNames.push(name);
     replies.push(new RespPush([label, name, count]));
-    if (!confirmation) return;
+    if (!registration) return;
     // Avoid an unhandled rejection if this fails before the last step.
-    confirmation.catch(() => {});
-    confirmations.push(confirmation);
+    registration.catch(() => {});
+    registrations.push(registration);
   });
   const reply = new RespReplies(replies);
   client.hasChangedSubscriptions = true;
-  if (confirmations.length === 0) return reply;
-  return Promise.all(confirmations).then(
+  if (registrations.length === 0) return reply;
+  return Promise.all(registrations).then(
     () => reply,
     (error: Error) => {
       // A client that receives an error must keep the subscriptions that it had before.
@@ -82,7 +90,7 @@ function* subscribe(
 function defineUnsubscribe(name: string, kind: SubscriptionKind): Definition {
   const label = latin1Bytes(name);
   return {
-    syntax: `${name} [${nameOfKind[kind]} ...]`,
+    syntax: `${name} [${argumentNameByKind[kind]} ...]`,
     flags: 'pubsub noscript loading stale',
     summary: 'Cancels subscriptions.',
     isForSubscribers: true,
@@ -135,7 +143,7 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
     return { kind, revision, channel: args[1]!, payload: args[2]! };
   };
   return {
-    syntax: `${name} ${nameOfKind[kind]} message`,
+    syntax: `${name} ${argumentNameByKind[kind]} message`,
     flags: 'pubsub loading stale fast',
     summary: 'Sends a message to the subscribers on all nodes.',
     outlivesClient: true,
@@ -149,7 +157,7 @@ function definePublish(name: string, kind: 'channel' | 'shard'): Definition {
         client.hasPublished = true;
         return publisher.publishDirectly(message);
       };
-      // Count before sending, because a subscriber may unsubscribe as soon as it receives the message.
+      // Update the subscriber counts first, because a subscriber may unsubscribe as soon as it receives the message.
       return remoteSubscribers?.update()?.then(send) ?? send();
     },
     // A script may be retried, so its messages are sent only after the final run.
@@ -206,8 +214,10 @@ function* namesIn(replies: readonly Arguments[], isMatch: (name: Uint8Array) => 
   const names: Uint8Array[] = [];
   let bytes = 0;
   for (const name of replies.flat()) {
-    const { size } = seen;
-    if (seen.add(nameOf(name)).size > size && isMatch(name)) names.push(name);
+    const sizeBefore = seen.size;
+    seen.add(nameOf(name));
+    const isFirstOccurrence = seen.size > sizeBefore;
+    if (isFirstOccurrence && isMatch(name)) names.push(name);
     bytes += name.length + replyOverheadBytes;
     if (bytes < stepBytes) continue;
     bytes = 0;
@@ -233,11 +243,13 @@ function parseQuery(args: Arguments): PubsubQuery {
       const countAt = (replies: readonly Arguments[], at: number): number =>
         replies.reduce((sum, reply) => sum + (reply[at] ? new ByteReader(reply[at]).varint() : 0), 0);
       return {
+        // A kind without names would request all names, so send an empty query instead.
         query: names.length === 0 ? [] : [kind, ...names],
         toReply: (replies) => atOnce(() => names.flatMap((name, at) => [name, countAt(replies, at)])),
       };
     }
     default:
+      // NUMPAT is the only remaining subcommand.
       return {
         query: [latin1Bytes('pattern')],
         *toReply(replies) {
@@ -257,10 +269,9 @@ async function runPubsub(args: Arguments, client: RespClient): Promise<RespReply
   const leader = relay.stream!.remoteLeader;
   const clusterQuery = [allNodes, ...query];
   const leaderReply = leader === undefined ? undefined : await relay.links!.query(leader, clusterQuery);
-  return runAcrossTurns(
-    toReply([leaderReply?.length ? leaderReply.slice(1) : subscriptionsOf(server, query, 'cluster')]),
-    client,
-  );
+  // The leader's reply starts with the echoed `allNodes`.
+  const subscriptions = leaderReply?.length ? leaderReply.slice(1) : subscriptionsOf(server, query, 'cluster');
+  return runAcrossTurns(toReply([subscriptions]), client);
 }
 
 export const pubsubCommands: readonly RespCommand[] = define('pubsub', [

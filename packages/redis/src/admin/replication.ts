@@ -7,6 +7,7 @@ import { type Endpoint, endpointsOf } from '../shared/topology.js';
 /** A client or a script. A script has no connection, so it uses the server's default role. */
 export type Caller = Pick<RespClient, 'server'> & Partial<Pick<RespClient, 'role' | 'database'>>;
 
+/** What the caller's port acts as: standalone Redis, Sentinel, Redis Cluster, or all three (`mixed`). */
 export function roleOf({ role, server }: Caller): RespRole {
   return role ?? server.role;
 }
@@ -16,15 +17,15 @@ type Replication =
   | { readonly isMaster: false; readonly master: Endpoint; readonly isConnected: boolean };
 
 /** An isolated node reports itself as a disconnected replica, so that health checks that expect a master fail. */
-function replicationOf(caller: Caller, isAlwaysMaster: boolean): Replication {
+function replicationOf(caller: Caller, { isAlwaysMaster = false } = {}): Replication {
   const { server } = caller;
   const role = roleOf(caller);
   const endpoints = endpointsOf(server, role);
-  if (server.isolation.isIsolatedOrStuck) return { isMaster: false, master: endpoints[0], isConnected: false };
+  const [master] = endpoints;
+  if (server.isolation.isIsolatedOrStuck) return { isMaster: false, master, isConnected: false };
   if (role === 'standalone') return { isMaster: true, replicas: [] };
-  if (isAlwaysMaster || endpoints[0].isSelf)
-    return { isMaster: true, replicas: endpoints.filter(({ isSelf }) => !isSelf) };
-  return { isMaster: false, master: endpoints[0], isConnected: true };
+  if (isAlwaysMaster || master.isSelf) return { isMaster: true, replicas: endpoints.filter(({ isSelf }) => !isSelf) };
+  return { isMaster: false, master, isConnected: true };
 }
 
 /**
@@ -33,7 +34,8 @@ function replicationOf(caller: Caller, isAlwaysMaster: boolean): Replication {
  */
 export function roleReply(caller: Caller): RespReply {
   if (roleOf(caller) === 'sentinel') return ['sentinel', [...caller.server.masters.names]];
-  const state = replicationOf(caller, false);
+  const state = replicationOf(caller);
+  // There are no replication offsets, so report 0, or -1 for a disconnected replica.
   if (state.isMaster) return ['master', 0, state.replicas.map(({ host, port }) => [host, String(port), '0'])];
   const { master, isConnected } = state;
   return ['slave', master.host, master.port, isConnected ? 'connected' : 'connect', isConnected ? 0 : -1];
@@ -44,7 +46,7 @@ export function roleReply(caller: Caller): RespReply {
  * single-address clients will not write to a replica.
  */
 export function replicationFields(caller: Caller): Readonly<Record<string, string | number>> {
-  const state = replicationOf(caller, roleOf(caller) === 'mixed');
+  const state = replicationOf(caller, { isAlwaysMaster: roleOf(caller) === 'mixed' });
   if (state.isMaster)
     return {
       role: 'master',
@@ -71,7 +73,6 @@ export function replicationFields(caller: Caller): Readonly<Record<string, strin
 /** Returns HELLO's `role`. Pools send HELLO on every connection, so only the cluster port consults the topology. */
 export function helloRole(caller: Caller): string {
   const isReplica =
-    caller.server.isolation.isIsolatedOrStuck ||
-    (roleOf(caller) === 'cluster' && !replicationOf(caller, false).isMaster);
+    caller.server.isolation.isIsolatedOrStuck || (roleOf(caller) === 'cluster' && !replicationOf(caller).isMaster);
   return isReplica ? 'replica' : 'master';
 }

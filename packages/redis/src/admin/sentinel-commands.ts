@@ -19,6 +19,7 @@ function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 
   const [master, ...replicas] = sentinelEndpoints(server, role);
   const [, subcommand, nameArgument] = args;
   const name = nameArgument ? textOf(nameArgument) : defaultMasterName;
+  // Any master name is accepted, and is remembered for MASTERS. RESET takes a pattern instead of a name.
   if (nameArgument && keywordOf(subcommand) !== 'RESET') server.masters.addAndShareName(name);
   const masterState = (masterName: string): RespMap =>
     stateOf({ ...master, name: masterName }, isDown(server) ? 's_down,o_down,master,disconnected' : 'master', {
@@ -73,7 +74,8 @@ function runSentinel(args: Arguments, caller: Caller & Partial<Pick<RespClient, 
 export function sentinelFields(server: RespServer): Readonly<Record<string, string | number>> {
   const { names } = server.masters;
   const [{ host, port }] = sentinelEndpoints(server, 'sentinel');
-  const state = `status=${isDown(server) ? 'odown' : 'ok'},address=${host}:${port},slaves=0,sentinels=${endpointsOf(server, 'sentinel').length}`;
+  const sentinelCount = endpointsOf(server, 'sentinel').length;
+  const state = `status=${isDown(server) ? 'odown' : 'ok'},address=${host}:${port},slaves=0,sentinels=${sentinelCount}`;
   return {
     sentinel_masters: names.length,
     sentinel_tilt: 0,
@@ -86,6 +88,7 @@ export function sentinelFields(server: RespServer): Readonly<Record<string, stri
   };
 }
 
+/** Describes a master, replica or Sentinel. `flags` is a comma-separated list that includes that role. */
 function stateOf(
   { name, host, port, id }: Endpoint,
   flags: string,

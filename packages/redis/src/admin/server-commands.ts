@@ -15,23 +15,27 @@ import { memoryStats } from './memory-stats.js';
 const unknownClient = '?:0';
 /** The memory that MEMORY USAGE adds to the size of a key and its value. */
 const entryOverheadBytes = 40;
+const defaultSlowLogCount = 10;
 
 /** Implements SLOWLOG, which reports the slowest requests of the last ten minutes across all protocols. */
 function slowLog(args: Arguments, { server }: Pick<RespClient, 'server'>): RespReply {
   const slowest = server.metrics.slow.slowest();
   switch (keywordOf(args[1])) {
     case 'GET': {
-      const requestedCount = args[2] ? parseCount(args[2]) : 10;
+      const requestedCount = args[2] ? parseCount(args[2]) : defaultSlowLogCount;
       if (requestedCount < -1) throw new RespError('ERR count should be greater than or equal to -1');
       return slowest.slice(0, requestedCount === -1 ? undefined : requestedCount).map(({ atMs, ms, verb, key }, at) => {
         const command = key === '' ? [verb] : [verb, key];
-        return [slowest.length - 1 - at, Math.floor(atMs / 1_000), Math.round(ms * 1_000), command, unknownClient, ''];
+        const id = slowest.length - 1 - at;
+        const clientName = '';
+        return [id, Math.floor(atMs / 1_000), Math.round(ms * 1_000), command, unknownClient, clientName];
       });
     }
     case 'RESET':
       server.metrics.slow.clear();
       return ok;
     default:
+      // LEN is the only remaining subcommand.
       return slowest.length;
   }
 }
@@ -42,16 +46,21 @@ function countReplicas([, requestedCount, timeout]: Arguments, client: Pick<Resp
   // The requested number of replicas is validated, but otherwise ignored.
   parseCount(requestedCount);
   if (client.server.engine) return client.server.engine.replicas;
-  return Math.floor(client.server.status().servers.filter((node) => node.voteStatus === 'Voter').length / 2);
+  const voterCount = client.server.status().servers.filter((node) => node.voteStatus === 'Voter').length;
+  // A majority, less the node that counts as the master.
+  return Math.floor(voterCount / 2);
 }
 
 /** Implements WAITAOF. Only a single node with `everysec` has to wait, and it starts a sync immediately. */
 function waitForDisks(args: Arguments, client: RespClient): RespReply | Promise<RespReply> {
+  const [, localCount, , timeout] = args;
   const currentCounts = countDisks(args, client);
   const disk = client.server.disk?.();
-  if (disk?.fsync !== 'everysec' || disk.isSynced || requireInteger(args[1]) === 0n) return currentCounts;
-  const timeoutMs = Number(requireInteger(args[3])) || Number.POSITIVE_INFINITY;
+  if (disk?.fsync !== 'everysec' || disk.isSynced || requireInteger(localCount) === 0n) return currentCounts;
+  // A timeout of 0 means no limit.
+  const timeoutMs = Number(requireInteger(timeout)) || Number.POSITIVE_INFINITY;
   return inTime(client.server.clock, timeoutMs, disk.sync(), () => new Error('the disk sync timed out')).then(
+    // The local disk, and no replicas.
     () => [1, 0],
     () => currentCounts,
   );
@@ -168,6 +177,7 @@ export const serverCommands: readonly RespCommand[] = define('server', [
     keys: [2, 2, 1],
     read: (args, { find, server }) => {
       if (keywordOf(args[1]) === 'STATS') return memoryStats(server);
+      // SAMPLES is validated but ignored, because a collection knows its size.
       for (let at = 3; at < args.length; at += 2)
         if (keywordOf(args[at]) !== 'SAMPLES' || !args[at + 1] || requireInteger(args[at + 1]) < 0n)
           throw syntaxError();

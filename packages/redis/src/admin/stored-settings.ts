@@ -24,18 +24,19 @@ export function prepareSetting(name: string, text: string, server: RespServer): 
   const { notifications, tracking, metrics, encodingLimits } = server;
   switch (name) {
     case 'notify-keyspace-events':
+      // Called only to validate the flags.
       parseFlags(text);
       return setter(notifications, 'flags', text);
     case 'tracking-table-max-keys':
-      return setter(tracking, 'maxKeys', parseWholeNumber(text));
+      return setter(tracking, 'maxKeys', parseIntegerSetting(text));
     case 'latency-monitor-threshold':
-      return setter(metrics.slow, 'thresholdMs', parseWholeNumber(text));
+      return setter(metrics.slow, 'thresholdMs', parseIntegerSetting(text));
     case frequencySetting:
       if (!/^(yes|no)$/i.test(text)) throw new RespError("argument must be 'yes' or 'no'");
       return () => setFrequencyTracking(/yes/i.test(text), server);
     default: {
       const limit = limitName(name);
-      return limit && setter(encodingLimits, limit, parseWholeNumber(text, /^-?\d+$/));
+      return limit && setter(encodingLimits, limit, parseIntegerSetting(text, { allowsNegative: true }));
     }
   }
 }
@@ -46,7 +47,8 @@ function setter<Target, Key extends keyof Target>(target: Target, key: Key, valu
   };
 }
 
-function parseWholeNumber(text: string, pattern = /^\d+$/): number {
+function parseIntegerSetting(text: string, { allowsNegative = false } = {}): number {
+  const pattern = allowsNegative ? /^-?\d+$/ : /^\d+$/;
   const number = Number(text);
   if (pattern.test(text) && Number.isSafeInteger(number)) return number;
   throw new RespError("argument couldn't be parsed into an integer");
@@ -65,6 +67,7 @@ export function followSettings(server: RespServer): void {
       server.logger.warn({ err: error }, 'failed to apply the settings stored by CONFIG SET; set them again');
     }
   };
+  // The settings share a hidden entry with the function libraries.
   server.cache.listenToLibraries?.(apply);
   apply(server.cache.store.get(librariesKey)?.value);
 }
@@ -75,12 +78,12 @@ export function followSettings(server: RespServer): void {
  */
 export async function storeSettings(settings: Settings, server: RespServer): Promise<void> {
   if (settings.length === 0) return;
-  if (server.hasCache) await write(settings, server);
+  if (server.hasCache) await writeToLog(settings, server);
   else for (const [name, text] of settings) prepareSetting(name, text, server)!();
 }
 
 /** Merges settings into the entry that they share with the function libraries, retrying on a conflict. */
-async function write(settings: Settings, { cache }: RespServer): Promise<void> {
+async function writeToLog(settings: Settings, { cache }: RespServer): Promise<void> {
   const read = () => cache.readStore({ level: 'linearizable' }, () => cache.store.get(librariesKey));
   for (let attempt = 0; attempt < maxAttempts; attempt++) {
     const found = await read();

@@ -8,18 +8,24 @@ import { keywordOf, parseCount, syntaxError } from '../syntax/arguments.js';
 const maxPrefixes = 1_000;
 const maxPrefixesBytes = 131_072;
 
-/** `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]` */
-export function setTracking(args: Arguments, client: RespClient): RespReply {
-  const { tracking, server } = client;
+interface TrackingArguments {
+  /** The options without a value, in uppercase. */
+  readonly flags: ReadonlySet<string>;
+  readonly prefixes: string[];
+  /** The ID of the client that receives the invalidations, or 0 for this client. */
+  readonly redirect: number;
+}
+
+/** Parses the options after `ON` or `OFF`, and checks that the client may use the redirect target. */
+function parseTrackingArguments(args: Arguments, client: RespClient): TrackingArguments {
   const flags = new Set<string>();
   const prefixes: string[] = [];
-  // The ID of the client that receives the invalidations, or 0 for this client.
   let redirect = 0;
   for (let at = 3; at < args.length; at++) {
     const option = keywordOf(args[at]);
     if (option === 'REDIRECT' && at + 1 < args.length) {
       redirect = parseCount(args[++at]);
-      const target = server.clients.get(redirect);
+      const target = client.server.clients.get(redirect);
       if (!target) throw new RespError('ERR The client ID you want redirect to does not exist');
       if (!mayRedirect(client, target))
         throw new RespError(
@@ -29,6 +35,13 @@ export function setTracking(args: Arguments, client: RespClient): RespReply {
     else if (['BCAST', 'OPTIN', 'OPTOUT', 'NOLOOP'].includes(option)) flags.add(option);
     else throw syntaxError();
   }
+  return { flags, prefixes, redirect };
+}
+
+/** `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]` */
+export function setTracking(args: Arguments, client: RespClient): RespReply {
+  const { tracking, server } = client;
+  const { flags, prefixes, redirect } = parseTrackingArguments(args, client);
   if (keywordOf(args[2]) === 'OFF') {
     server.tracking.stop(client);
     return ok;
@@ -52,6 +65,7 @@ export function setTracking(args: Arguments, client: RespClient): RespReply {
       "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.",
     );
   const existingPrefixes = tracking?.prefixes ?? [];
+  // The empty prefix matches all keys.
   if (isBroadcast && prefixes.length === 0) prefixes.push('');
   checkPrefixes(prefixes, existingPrefixes);
   const options: TrackingOptions = {
@@ -77,8 +91,8 @@ function checkPrefixes(prefixes: readonly string[], existingPrefixes: readonly s
     );
   };
   for (const [at, prefix] of prefixes.entries()) {
-    const old = existingPrefixes.find((candidate) => candidate !== prefix && overlap(candidate, prefix));
-    if (old !== undefined) throwOverlap(prefix, 'an existing', old);
+    const existing = existingPrefixes.find((candidate) => candidate !== prefix && overlap(candidate, prefix));
+    if (existing !== undefined) throwOverlap(prefix, 'an existing', existing);
     const other = prefixes.slice(at + 1).find((candidate) => overlap(candidate, prefix));
     if (other !== undefined) throwOverlap(prefix, 'another provided', other);
   }
@@ -101,8 +115,9 @@ export function setCaching(args: Arguments, { tracking }: RespClient): RespReply
   return ok;
 }
 
+/** `CLIENT TRACKINGINFO`. As in Redis, `redirect` is 0 without a redirect, and -1 if tracking is off. */
 export function trackingInfo({ tracking, server }: RespClient): RespReply {
-  const isBroken = tracking && tracking.redirect !== 0 && !server.clients.has(tracking.redirect);
+  const isRedirectBroken = tracking && tracking.redirect !== 0 && !server.clients.has(tracking.redirect);
   const flags = tracking
     ? [
         'on',
@@ -110,7 +125,7 @@ export function trackingInfo({ tracking, server }: RespClient): RespReply {
         ...(tracking.reads === 'all' ? [] : [tracking.reads]),
         ...(tracking.caching ? [`caching-${tracking.caching}`] : []),
         ...(tracking.isNoLoop ? ['noloop'] : []),
-        ...(isBroken ? ['broken_redirect'] : []),
+        ...(isRedirectBroken ? ['broken_redirect'] : []),
       ]
     : ['off'];
   return new RespMap([

@@ -8,8 +8,8 @@ export interface BlockedCommand {
   /** The awaited keys, including their database prefix. */
   readonly keys?: readonly Uint8Array[] | undefined;
   /**
-   * True until a blocking read has first read its keys, or the engine has received the command. The client does not
-   * count as blocked yet, because `$` would still skip a newly added entry.
+   * True until a blocking read has first read its keys, or an external engine has received the command. The client does
+   * not count as blocked yet, because XREAD with the ID `$` would still miss an entry that is added now.
    */
   isStarting?: boolean;
   /** Ends the wait as if it had timed out, or with an error. */
@@ -46,7 +46,10 @@ export class ClientState {
   isPaused = false;
   /** The cache revision after this client's last write. */
   revision = 0;
-  /** Whether the client has published outside the leader's stream. If so, its next write waits for the other nodes. */
+  /**
+   * Whether the client has sent a pub/sub message directly to other nodes, instead of through the leader. If so, its
+   * next write waits until they have received it.
+   */
   hasPublished = false;
   /** Whether subscriptions have changed since the last replies. If so, the next replies wait until other nodes know. */
   hasChangedSubscriptions = false;
@@ -54,9 +57,7 @@ export class ClientState {
   isNoTouch = false;
   /** Whether the connection represents a single HTTP request, which never moves to another node. */
   isHttpRequest = false;
-  /**
-   * Set by `CLIENT REPLY`. SKIP sets `skip-next`, which becomes `skip` for one command.
-   */
+  /** Set by `CLIENT REPLY`. SKIP sets `skip-next`, which becomes `skip` for one command. */
   replyMode: 'on' | 'off' | 'skip' | 'skip-next' = 'on';
 
   get isBlocked(): boolean {

@@ -14,6 +14,7 @@ import type {
   WriteCommand,
 } from './command.js';
 
+/** The fields of a command that `define` fills in. */
 type DerivedField =
   | 'name'
   | 'kind'
@@ -29,6 +30,7 @@ type DerivedField =
   | 'runsScript'
   | 'canBlock'
   | 'subcommands';
+/** The fields that a definition declares itself. It may also override some derived fields. */
 type Declared<Command extends CommandSpec> = Omit<Command, DerivedField> &
   Partial<Pick<CommandSpec, 'arity' | 'keys' | 'keysAt' | 'group' | 'flags'>> & {
     /** The lowercase command name, followed by its arguments. See `CommandSpec.syntax`. */
@@ -114,7 +116,7 @@ function withUniformShape(command: RespCommand): RespCommand {
 }
 
 /** Derives a command's kind, handler and defaults from its definition. */
-function kindOf(definition: Definition): Pick<RespCommand, 'kind' | 'permission' | 'flags'> & {
+function kindDefaultsOf(definition: Definition): Pick<RespCommand, 'kind' | 'permission' | 'flags'> & {
   readonly run?: unknown;
   readonly toReply?: WriteCommand['toReply'];
 } {
@@ -132,7 +134,7 @@ function completeDefinition(group: CommandSpec['group'], definition: Definition)
   const parts = parseSyntax(syntax);
   const command = {
     group,
-    ...kindOf(definition),
+    ...kindDefaultsOf(definition),
     // Subcommands have their own flags.
     ...(subcommands && { flags: '' }),
     arity: arityOf(parts),
@@ -149,7 +151,8 @@ function completeDefinition(group: CommandSpec['group'], definition: Definition)
 /** Adds the subcommands and HELP, which lists them. */
 function withHelp(command: RespCommand, syntaxByName: Readonly<Record<string, string>>): RespCommand {
   const subcommands = new Map<string, Subcommand>();
-  for (const [name, syntax] of Object.entries({ ...syntaxByName, help: '' }).sort(([a], [b]) => (a < b ? -1 : 1))) {
+  const sortedByName = Object.entries({ ...syntaxByName, help: '' }).sort(([a], [b]) => (a < b ? -1 : 1));
+  for (const [name, syntax] of sortedByName) {
     const arity = arityOf(parseSyntax(syntax));
     // Count the subcommand's name too. A negative arity is a minimum, so it grows downwards.
     subcommands.set(name, { syntax, arity: arity < 0 ? arity - 1 : arity + 1 });

@@ -16,6 +16,19 @@ import { checkRedirect } from './redirects.js';
  * turn (docs/design/commands.md#large-commands).
  */
 const maxCount = 200_000;
+/** The error for an unknown command quotes at most this many characters of its name, and of its arguments. */
+const maxQuotedLength = 128;
+/** Each quoted argument takes at least three characters. */
+const maxQuotedArguments = Math.floor(maxQuotedLength / 3);
+
+/** Quotes the arguments of an unknown command. As in Redis, each argument ends at its first NUL byte. */
+function quoteFirstArguments(args: Arguments): string {
+  return args
+    .slice(1, 1 + maxQuotedArguments)
+    .map((arg) => `'${textOf(arg.subarray(0, maxQuotedLength)).split('\0', 1)[0]}' `)
+    .join('')
+    .slice(0, maxQuotedLength);
+}
 
 /** Throws a `RespError` if a command exceeds `maxCount`. Writes, scripts and incremental reads are exempt. */
 function checkCount(command: RespCommand, args: Arguments): void {
@@ -48,7 +61,9 @@ export const isPublish = ({ name }: RespCommand): boolean => name === 'publish' 
  * wait for a leader or read at the `local` consistency level.
  */
 function checkAvailable(command: RespCommand, { server, transaction }: RespClient): void {
+  // On an embedded standby node, `dispatch` replies that the message had no receivers.
   if (isPublish(command) && !transaction && isEmbeddedStandby(server)) return;
+  // `reason` is undefined if the node is merely leaderless or stuck.
   const { reason } = server.isolation.availability;
   if (command.name === 'ping')
     throw reason === undefined ? isolatedError(server.isolation.whyStuck()) : new RespError(`CLUSTERDOWN ${reason}`);
@@ -64,17 +79,15 @@ function checkAvailable(command: RespCommand, { server, transaction }: RespClien
 export function admitCommand(command: RespCommand | undefined, args: Arguments, client: RespClient): RespCommand {
   const { access } = client;
   if (!command || !hasCommand(client.role, command.name)) {
-    const name = textOf(args[0]!).slice(0, 128);
+    const name = textOf(args[0]!).slice(0, maxQuotedLength);
     // A web page can make a browser send an HTTP request to this port. Its headers and body must not run as commands.
     if (/^(post|host:)$/i.test(name)) {
       client.end();
       throw new RespError(`ERR this server does not accept HTTP; start it with ${settingName('http')}`);
     }
     client.server.unknownCommands.add(name);
-    // Truncate each argument at its first NUL byte, as C does. At most 42 arguments fit in 128 characters.
-    const firstArguments = args.slice(1, 43).map((arg) => `'${textOf(arg.subarray(0, 128)).split('\0', 1)[0]}' `);
     throw new UnknownCommandError(
-      `ERR unknown command '${name}', with args beginning with: ${firstArguments.join('').slice(0, 128)}`,
+      `ERR unknown command '${name}', with args beginning with: ${quoteFirstArguments(args)}`,
     );
   }
   if (!hasArity(command.arity, args))

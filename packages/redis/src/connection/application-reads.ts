@@ -58,6 +58,7 @@ export class ApplicationRead {
 
   /** Runs the read. Command errors are thrown. */
   run(args: Arguments, database: number, find: Find, inspector: Inspector): RespReply {
+    // The cast is safe because `supportedCommands` need nothing else from `Entries`.
     return runRead({ command: this.#command, args, database }, { find, inspector } as Entries, readWhole);
   }
 }

@@ -62,12 +62,12 @@ export class CommandStarter {
   readonly #owner: StepOwner;
   /** The clock reading shared by commands that are admitted together. */
   #clockReading: ClockReading | undefined;
-  /** When the current group of steps finished, or 0. Engine steps are timed individually. */
+  /** When the current group of steps finished, or 0 until then. Each step on an external engine updates it. */
   #groupEndedAtMs = 0;
   /** When the previous group finished. */
   #previousGroupEndedAtMs = 0;
   /** Set while database prefixes are being added to a large command's keys. */
-  #prefixes: KeyPrefixer | undefined;
+  #keyPrefixer: KeyPrefixer | undefined;
   /** The reply slot of the command that is running outside the step queue. */
   #runningSlot: Slot | undefined;
 
@@ -89,7 +89,7 @@ export class CommandStarter {
   /** Starts a command. Returns false if it must wait, and the caller must then retry with the same command. */
   admit(args: Arguments): boolean {
     const hasStarted = this.#start(args);
-    if (hasStarted) this.#prefixes = undefined;
+    if (hasStarted) this.#keyPrefixer = undefined;
     return hasStarted;
   }
 
@@ -136,6 +136,7 @@ export class CommandStarter {
     client.lastCommand = requested ? fullName(requested, args) : '';
     if (!this.#clockReading || !this.#host.steps.first) this.#clockReading = new ClockReading(server);
     client.lastActiveAtMs = this.#clockReading.monotonicMs;
+    // Reserve the reply's position before the command runs. A step is its own slot, and replaces the placeholder.
     const placeholder = this.#host.replies.reserveSlot();
     const slot = this.#run(requested, command, args, placeholder);
     if (slot !== placeholder) this.#host.replies.replace(placeholder, slot);
@@ -155,11 +156,11 @@ export class CommandStarter {
     const { transaction, server } = this.#host.client;
     const database = transaction?.database ?? this.#host.client.database;
     if (database === 0) return true;
-    if (!this.#prefixes) {
-      this.#prefixes = new KeyPrefixer(command, args, database, () => server.resources.slices.next());
-      this.#prefixes.done.then(this.#host.schedule, this.#host.destroy);
+    if (!this.#keyPrefixer) {
+      this.#keyPrefixer = new KeyPrefixer(command, args, database, () => server.resources.slices.next());
+      this.#keyPrefixer.done.then(this.#host.schedule, this.#host.destroy);
     }
-    return this.#prefixes.isDone;
+    return this.#keyPrefixer.isDone;
   }
 
   /**
@@ -182,7 +183,7 @@ export class CommandStarter {
               (owner) => dispatch(requested, args, owner, refusal),
               this.#host.destroy,
             )
-          : dispatch(requested, args, this.#owner, refusal, this.#prefixes?.prefixedArgs);
+          : dispatch(requested, args, this.#owner, refusal, this.#keyPrefixer?.prefixedArgs);
     } catch (error) {
       accounting.countRejection(error);
       if (command && isWriteRejectedWhileLoading(command, args, this.#host.client)) this.#host.failPipeline();
@@ -191,8 +192,10 @@ export class CommandStarter {
     }
     if (reply instanceof Promise) {
       const end = (result: RespReply, error?: unknown): void => {
+        // A blocking command is recorded with no duration, because waiting does not reflect server latency.
         if (command) accounting.recordCommand(command, args, command.canBlock ? performance.now() : startMs, error);
         if (isUnavailable(error) && (command?.name === 'exec' || command?.name === 'watch')) this.#host.failPipeline();
+        // If a blocking command ends without a reply, the commands after it must not run.
         if (result === noReply && command?.canBlock) this.#host.client.end();
         slot.reply = result;
         slot.isDone = true;
@@ -208,9 +211,10 @@ export class CommandStarter {
       if (!reply.isDone) this.#host.steps.add(reply);
       return reply;
     }
-    // Adding a command to a transaction takes less time than reading the clock.
+    // Record no duration for adding a command to a transaction, which takes less time than reading the clock.
+    const endMs = reply === queued ? startMs : undefined;
     if (command && !(reply instanceof RespError))
-      accounting.recordCommand(command, args, startMs, undefined, reply === queued ? startMs : undefined);
+      accounting.recordCommand(command, args, startMs, /* error */ undefined, endMs);
     if (command?.name === 'multi' && reply === ok) slot.opensTransaction = true;
     slot.reply = reply;
     slot.isDone = true;

@@ -20,13 +20,13 @@ const stalledError = withoutStack(
  */
 export class ConnectionMemory {
   readonly #resources: Resources;
-  readonly #requests: Share;
-  readonly #replies: Share;
+  readonly #requestShare: Share;
+  readonly #replyShare: Share;
   readonly #onMemoryAvailable: () => void;
   readonly unreadReplies: UnreadReplies;
   /** Memory that is reserved for the rest of an incomplete command, in bytes. */
   #reservedBytes = 0;
-  #waitsForReplyMemory = false;
+  #isWaitingForReplyMemory = false;
   /** Whether reading is paused until memory for more input becomes available. */
   isWaitingForRequestMemory = false;
 
@@ -38,19 +38,19 @@ export class ConnectionMemory {
     onMemoryAvailable: () => void,
   ) {
     this.#resources = resources;
-    this.#requests = resources.requests.open(() => onStalled(stalledError));
-    this.#replies = resources.responseShareOf(socket);
+    this.#requestShare = resources.requests.open(() => onStalled(stalledError));
+    this.#replyShare = resources.responseShareOf(socket);
     this.#onMemoryAvailable = onMemoryAvailable;
     this.unreadReplies = new UnreadReplies(socket, resources);
   }
 
   /** Call when data arrives, so that the connection is not considered stalled. */
   noteProgress(): void {
-    this.#requests.moved();
+    this.#requestShare.moved();
   }
 
   close(): void {
-    this.#requests.close();
+    this.#requestShare.close();
   }
 
   /**
@@ -60,35 +60,38 @@ export class ConnectionMemory {
    */
   updateRequestCharge(heldBytes: number, queuedBytes: number, missingBytes: number, isEnding: boolean): void {
     if (heldBytes === 0) this.#reservedBytes = 0;
-    const change = Math.max(heldBytes + queuedBytes, this.#reservedBytes) - this.#requests.bytes;
-    if (change > 0) this.#requests.hold(change);
-    else if (change < 0) this.#requests.give(-change);
-    if (this.isWaitingForRequestMemory || isEnding || heldBytes <= this.#reservedBytes || this.#requests.fits(0))
-      return;
+    const deltaBytes = Math.max(heldBytes + queuedBytes, this.#reservedBytes) - this.#requestShare.bytes;
+    if (deltaBytes > 0) this.#requestShare.hold(deltaBytes);
+    else if (deltaBytes < 0) this.#requestShare.give(-deltaBytes);
+    if (this.isWaitingForRequestMemory || isEnding) return;
+    // Everything is charged by now, so check whether the share fits with no additional bytes.
+    const isWithinLimit = heldBytes <= this.#reservedBytes || this.#requestShare.fits(0);
+    if (isWithinLimit) return;
     this.isWaitingForRequestMemory = true;
-    void this.#requests.wait(Math.max(missingBytes, minReservationBytes)).then((isReserved) => {
+    void this.#requestShare.wait(Math.max(missingBytes, minReservationBytes)).then((isReserved) => {
       this.isWaitingForRequestMemory = false;
       if (!isReserved) return;
-      this.#reservedBytes = this.#requests.bytes;
+      this.#reservedBytes = this.#requestShare.bytes;
       this.#onMemoryAvailable();
     });
   }
 
   /** Whether there is memory for another reply of this size. If not, `onMemoryAvailable` will be called. */
   requestReplyCapacity(bytes: number): boolean {
-    if (this.#waitsForReplyMemory) return false;
+    if (this.#isWaitingForReplyMemory) return false;
     if (this.unreadReplies.fits(bytes)) return true;
-    this.#waitsForReplyMemory = true;
-    void this.#replies.wait(bytes).then((isReserved) => {
-      this.#waitsForReplyMemory = false;
+    this.#isWaitingForReplyMemory = true;
+    void this.#replyShare.wait(bytes).then((isReserved) => {
+      this.#isWaitingForReplyMemory = false;
       if (!isReserved) return;
-      this.#replies.give(bytes);
+      // Release the reservation that `wait` made. The reply is charged once it exists.
+      this.#replyShare.give(bytes);
       this.#onMemoryAvailable();
     });
     return false;
   }
 
   openReplyMemory(): ReplyReservation {
-    return this.#resources.createReservation(this.#replies);
+    return this.#resources.createReservation(this.#replyShare);
   }
 }

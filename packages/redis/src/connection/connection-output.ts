@@ -30,6 +30,7 @@ export class ConnectionOutput {
     mayResend: (unanswered: readonly Slot[]) => boolean,
   ) {
     this.replies = new ReplyQueue(this.writer, (error, unanswered) => {
+      // Returning false closes the connection instead of sending the error, so that the client resends its commands.
       if (isTransientError(error, server) && mayResend(unanswered())) return false;
       server.accounting.countErrorReply(error);
       return true;
@@ -85,7 +86,8 @@ export class ConnectionOutput {
 
   /** Closes the socket once no reply is pending. Drains further input, because a TCP reset would lose replies. */
   end(hasInputEnded: boolean): void {
-    if ((this.replies.length > 0 && !this.replies.isAbandoned) || this.#socket.writableEnded) return;
+    const hasPendingReplies = this.replies.length > 0 && !this.replies.isAbandoned;
+    if (hasPendingReplies || this.#socket.writableEnded) return;
     this.sender.flush(Number.POSITIVE_INFINITY);
     if (hasInputEnded) this.#socket.end();
     else endWith(this.#socket, '', maxDroppedBytes);

@@ -24,7 +24,7 @@ export function mayFollow(command: RespCommand | undefined, client: RespClient):
 }
 
 function messageStep(command: SessionCommand, args: Arguments, owner: StepOwner): Step {
-  const step = new Step(owner, command, args, 0);
+  const step = new Step(owner, command, args, /* database */ 0);
   step.kind = 'message';
   step.message = command.toMessage!(args, owner.client.revision);
   step.bytes = sizeOfMessage(step.message);
@@ -70,6 +70,7 @@ export function dispatch(
     addToTransaction(transaction, { command: definition, args: storedArgs, rawArgs: args, database }, server);
     return queued;
   }
+  // EXEC notifies the monitors itself.
   if (definition.name !== 'exec') notifyMonitors(definition, args, client);
   else if (canQueueExec(client)) return transactionStep(definition, owner);
   const { engine } = server;

@@ -26,7 +26,7 @@ export type Refusal = 'none' | 'writes' | 'all';
  */
 export class FailedPipeline {
   readonly #input: () => PipelineInput;
-  readonly #onEnd: () => void;
+  readonly #onWaitEnd: () => void;
   /** Commands that end at or before this input position are rejected. Infinite while the pipeline is open. */
   #endOffset = 0;
   /** Reads that end at or before this position may run. Invariant: at most `#endOffset`. */
@@ -36,10 +36,10 @@ export class FailedPipeline {
   /** Whether replies are held back while `poll` checks for more input. */
   isWaiting = false;
 
-  /** `onEnd` is called when replies no longer need to be held back. */
-  constructor(input: () => PipelineInput, onEnd: () => void) {
+  /** `onWaitEnd` is called when replies no longer need to be held back. */
+  constructor(input: () => PipelineInput, onWaitEnd: () => void) {
     this.#input = input;
-    this.#onEnd = onEnd;
+    this.#onWaitEnd = onWaitEnd;
   }
 
   /** Whether the end of the pipeline is not known yet. */
@@ -59,7 +59,10 @@ export class FailedPipeline {
     this.#mayBeBuffered = true;
   }
 
-  /** Call when input arrives. `isBuffering` is true if the operating system has not yet accepted all replies. */
+  /**
+   * Call when input arrives. `isBuffering` is true if the operating system has not yet accepted all replies. The client
+   * may then have sent this input without seeing the errors, so the pipeline reopens.
+   */
   receive(isBuffering: boolean): void {
     if (this.isOpen || !this.#mayBeBuffered) return;
     if (isBuffering) this.extend();
@@ -87,11 +90,12 @@ export class FailedPipeline {
       setImmediate(() => {
         const { receivedBytes, isPaused, hasHeldError } = this.#input();
         this.isWaiting = false;
-        if (!isPaused && !hasHeldError && receivedBytes - before.receivedBytes < minStreamingBytes) {
+        const hasInputStopped = !isPaused && receivedBytes - before.receivedBytes < minStreamingBytes;
+        if (hasInputStopped && !hasHeldError) {
           this.#endOffset = receivedBytes;
           this.#readsEndOffset = Math.min(this.#readsEndOffset, receivedBytes);
         }
-        this.#onEnd();
+        this.#onWaitEnd();
       }),
     );
   }

@@ -28,6 +28,7 @@ export function isTransientError(error: RespError, { outage, isolation }: RespSe
 
 /** Whether the client can resend these commands without applying a write twice. The first command has failed. */
 export function mayBeRepeated(unanswered: readonly Slot[], hasRunningSteps: boolean): boolean {
+  // A slot that is not a step does not record its command. If the outage rejected it, assume that it was a write.
   const isWrite = (slot: Slot): boolean => (slot instanceof Step ? mayWrite(slot) : slot.reply instanceof OutageError);
   // If the failed command is a write, later writes cannot run, because they must not overtake it.
   const mayStillRun = hasRunningSteps && !isWrite(unanswered[0]!);
@@ -56,6 +57,7 @@ export function isEmbeddedStandby({ outage, isolation }: RespServer): boolean {
 export function dismissWaitingClients(server: RespServer): void {
   const { availability } = server.isolation;
   for (const client of server.clients.values()) {
+    // The application connects over loopback. The pattern removes the port.
     const staysConnected = isEmbeddedStandby(server) && isLoopback(client.address.replace(/:\d+$/, ''));
     const missesMessages = client.isSubscribed && !staysConnected;
     if (missesMessages) server.metrics.disconnectedSubscribers.gap++;

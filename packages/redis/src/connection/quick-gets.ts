@@ -63,28 +63,35 @@ export class QuickGets {
     const { client } = this.#connection;
     if (!client.server.hasCache) return 0;
     const views = client.server.cache.views();
-    if (!(views instanceof Promise))
-      return views && !this.isAwaitingBarrier ? this.#replyToGets(chunk, views, performance.now()) : 0;
+    if (!(views instanceof Promise)) {
+      // No barrier is needed, but these GETs must not overtake queued chunks.
+      if (!views || this.isAwaitingBarrier) return 0;
+      return this.#replyToGets(chunk, views, performance.now());
+    }
     // Leave larger input to the general path, which accounts for its memory and reports barrier failures.
     if (this.#pendingBytes + chunk.length > maxReadAheadBytes) {
+      // Avoid an unhandled rejection.
       views.catch(() => {});
       return 0;
     }
     this.#pendingChunks.push(chunk);
     this.#pendingBytes += chunk.length;
     const startedAtMs = performance.now();
-    const end = (find?: FindView): void =>
+    const onBarrierSettled = (find?: FindView): void =>
       client.server.guard.run(
         'client',
         () => this.#replyToPending(chunk, find, startedAtMs),
         () => client.end(),
       );
     // If the barrier fails, the general path waits for a leader or reports the error.
-    views.then(end, () => end());
+    views.then(onBarrierSettled, () => onBarrierSettled());
     return chunk.length;
   }
 
-  /** Replies to the held chunks up to `last`, whose barrier also covers the earlier chunks. */
+  /**
+   * Replies to the queued chunks up to `last`, whose barrier also covers the earlier chunks. `find` is undefined if the
+   * barrier failed. Does nothing if `last` has already left the queue.
+   */
   #replyToPending(last: Uint8Array, find: FindView | undefined, startedAtMs: number): void {
     const { cache } = this.#connection.client.server;
     for (let count = this.#pendingChunks.indexOf(last) + 1; count > 0; count--) {
@@ -97,6 +104,7 @@ export class QuickGets {
     }
   }
 
+  /** Replies to the GETs at the start of `chunk`, and returns the number of bytes consumed. */
   #replyToGets(chunk: Uint8Array, find: FindView, startedAtMs: number): number {
     const { client } = this.#connection;
     const { server, writer } = client;

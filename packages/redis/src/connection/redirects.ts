@@ -8,7 +8,10 @@ import type { Arguments, RespClient, RespCommand, RespServer } from '../command/
 import { endpointsOf } from '../shared/topology.js';
 import { firstKey } from '../syntax/key-places.js';
 
-/** Updates the redirect target. Call periodically while draining. Without another leader, this node keeps serving. */
+/**
+ * Updates the redirect target, and redirects blocked clients to it. Call periodically while draining. Without another
+ * leader, this node keeps serving.
+ */
 export function updateSuccessor(server: RespServer): void {
   const [{ isSelf, host, port }] = endpointsOf(server, 'cluster');
   server.successor = isSelf ? undefined : `${host}:${port}`;
@@ -26,7 +29,10 @@ export function updateRedirect(client: RespClient): void {
   if (!client.transaction) client.redirect = redirectTargetOf(client);
 }
 
-/** Throws `MOVED` if the client must send this command to another node. */
+/**
+ * Throws `MOVED` if the client must send this command to another node. Also records what a later redirect needs:
+ * whether the client has sent INFO, and the slot of a blocking command.
+ */
 export function checkRedirect(command: RespCommand, args: Arguments, client: RespClient): void {
   const { redirect } = client;
   if (command.name === 'info') client.hasSentInfo = true;

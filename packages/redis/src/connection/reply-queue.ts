@@ -25,7 +25,7 @@ export interface Slot {
   replyMemory?: ReplyReservation | undefined;
 }
 
-/** `unanswered` returns the error's slot and all later slots. */
+/** Returns whether the error may be written. `unanswered` returns the error's slot and all later slots. */
 type OnError = (error: RespError, unanswered: () => readonly Slot[]) => boolean;
 
 /** The initial estimate of the reply size, used until a reply has been measured. */
@@ -88,6 +88,7 @@ export class ReplyQueue {
     this.#slots[at] = slot;
   }
 
+  /** Adds a finished reply to a command. For messages, use `push`. */
   add(reply: RespReply, isSilent = false): void {
     this.#slots.push({ reply, isDone: true, isSilent });
   }
@@ -115,6 +116,7 @@ export class ReplyQueue {
       this.pushedBytes -= pushedBytes;
       replyMemory?.release();
       if (this.isAbandoned || (isSilent && !isMessage(reply)) || reply === noReply) continue;
+      // Withhold the reply to one MULTI, and the QUEUED replies that directly follow it.
       const shouldWithhold = opensTransaction ? this.withheldCount === 0 : this.withheldCount > 0 && reply === queued;
       if (shouldWithhold) this.withheldCount++;
       else if (reply instanceof RespError && !this.#reportError(reply, count - 1)) this.isAbandoned = true;
@@ -124,7 +126,7 @@ export class ReplyQueue {
       }
     }
     // Unlike setting `length` to 0, `pop` keeps the array's capacity.
-    if (count === this.#slots.length) while (count-- > 0) this.#slots.pop();
+    if (count === this.#slots.length) while (this.#slots.length > 0) this.#slots.pop();
     else if (count > 0) this.#slots.splice(0, count);
   }
 

@@ -7,6 +7,7 @@ import { hasArity } from '../syntax/subcommands.js';
 /** Whether a command should run even if its client has disconnected, because other clients can see its effects. */
 export function runsAfterDisconnect(command: RespCommand, { transaction }: RespClient): boolean {
   if (command.kind === 'session') return command.outlivesClient ?? false;
+  // A read in a transaction is only queued, and the transaction may also contain writes.
   return transaction !== undefined || command.kind !== 'read';
 }
 
@@ -43,8 +44,8 @@ export function hasVisibleEffects(command: RespCommand, args: Arguments, { serve
 }
 
 /**
- * Whether a write is rejected with `LOADING`. This must fail the pipeline, because the node may be ready for the next
- * write, and can publish a message without any data.
+ * Whether a write is rejected with `LOADING`. The caller must then reject the rest of the pipeline. Otherwise, later
+ * commands could overtake the write: the node may become ready in between, and PUBLISH works even while it is loading.
  */
 export function isWriteRejectedWhileLoading(command: RespCommand, args: Arguments, client: RespClient): boolean {
   const { isLoading, isolation } = client.server;

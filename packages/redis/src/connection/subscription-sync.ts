@@ -21,14 +21,17 @@ export interface SyncedConnection {
  */
 export class SubscriptionSync {
   readonly #connection: SyncedConnection;
-  /** Input up to this position is covered by a completed barrier. */
+  /** Input up to this position is covered by a completed barrier: the wait for all messages published before it. */
   #syncedOffset = 0;
-  #isCatchingUp = false;
+  #isAwaitingBarrier = false;
   /** All commands up to this input position have run. */
   #executedOffset = 0;
-  /** Each hold delays new messages until the input up to position `bytes` has run. */
-  readonly #holds: { readonly bytes: number; readonly release: () => void }[] = [];
-  /** While true, nothing is sent or admitted. Otherwise new subscriptions could delay the replies forever. */
+  /** Each hold delays new messages until the input up to `offset` has run. */
+  readonly #holds: { readonly offset: number; readonly release: () => void }[] = [];
+  /**
+   * Whether other nodes are being told of a subscription change. Meanwhile, the connection sends no replies and admits
+   * no commands, because new subscriptions could otherwise delay the replies forever.
+   */
   isAnnouncing = false;
 
   constructor(connection: SyncedConnection) {
@@ -47,17 +50,18 @@ export class SubscriptionSync {
     // Sentinel clients must be able to subscribe during an election, to learn its result.
     if (args.length === 2 && textOf(args[1]!) === switchChannel) return true;
     const { receivedBytes, heldBytes } = input();
-    if (receivedBytes - heldBytes <= this.#syncedOffset) {
-      this.#executedOffset = receivedBytes - heldBytes;
+    const commandEndOffset = receivedBytes - heldBytes;
+    if (commandEndOffset <= this.#syncedOffset) {
+      this.#executedOffset = commandEndOffset;
       return true;
     }
-    if (this.#isCatchingUp) return false;
-    this.#isCatchingUp = true;
+    if (this.#isAwaitingBarrier) return false;
+    this.#isAwaitingBarrier = true;
     this.noteInput();
     publisher
       .barrier()
       .then(() => {
-        this.#isCatchingUp = false;
+        this.#isAwaitingBarrier = false;
         this.#syncedOffset = receivedBytes;
         resume();
       })
@@ -65,20 +69,23 @@ export class SubscriptionSync {
     return false;
   }
 
-  /** Call when input arrives. During a wait it is not parsed yet, so it may contain further subscriptions. */
+  /**
+   * Call when input arrives. During a wait, this holds back new messages, because the input has not been parsed yet and
+   * may contain further subscriptions.
+   */
   noteInput(): void {
-    if (!this.#isCatchingUp && !this.isAnnouncing) return;
+    if (!this.#isAwaitingBarrier && !this.isAnnouncing) return;
     const { client, input } = this.#connection;
-    this.#holds.push({ bytes: input().receivedBytes, release: client.server.publisher.holdMessages() });
+    this.#holds.push({ offset: input().receivedBytes, release: client.server.publisher.holdMessages() });
   }
 
   /**
-   * Releases held messages. Call after running all possible commands: only a barrier or an announcement may delay other
-   * clients.
+   * Releases held messages. Call after running all possible commands. A hold delays other clients too, so it stays only
+   * while a barrier or an announcement keeps its input from running.
    */
   releaseMessages(isDisconnected: boolean): void {
-    const isWaiting = !isDisconnected && (this.#isCatchingUp || this.isAnnouncing);
-    while (this.#holds[0] && (!isWaiting || this.#holds[0].bytes <= this.#executedOffset))
+    const isWaiting = !isDisconnected && (this.#isAwaitingBarrier || this.isAnnouncing);
+    while (this.#holds[0] && (!isWaiting || this.#holds[0].offset <= this.#executedOffset))
       this.#holds.shift()!.release();
   }
 

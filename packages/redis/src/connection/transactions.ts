@@ -46,7 +46,7 @@ const replyDroppedError = withoutStack(
 function sessionRunner(client: RespClient): (command: SessionCommand, args: Arguments) => Promise<RespReply> {
   const { slices } = client.server.resources;
   const memory = client.openReplyMemory();
-  let reservedBytes = 0;
+  let largeReplyBytes = 0;
   return async (command, args) => {
     let reply: RespReply;
     try {
@@ -57,10 +57,11 @@ function sessionRunner(client: RespClient): (command: SessionCommand, args: Argu
     }
     const bytes = replyMemoryBytes(reply);
     if (bytes <= maxUnchargedReplyBytes) return reply;
-    if (reservedBytes > smallBytes && !slices.checkTimeLeft()) await slices.next();
-    if (reservedBytes + bytes > maxReadBytes || (reservedBytes > 0 && !memory.tryReserve(reservedBytes + bytes)))
-      return replyDroppedError;
-    reservedBytes += bytes;
+    if (largeReplyBytes > smallBytes && !slices.checkTimeLeft()) await slices.next();
+    if (largeReplyBytes + bytes > maxReadBytes) return replyDroppedError;
+    // The first large reply needs no reservation.
+    if (largeReplyBytes > 0 && !memory.tryReserve(largeReplyBytes + bytes)) return replyDroppedError;
+    largeReplyBytes += bytes;
     return reply;
   };
 }
@@ -90,12 +91,13 @@ function takeTransaction(client: RespClient): [queue: readonly QueuedCommand[], 
 }
 
 /** Runs a transaction's data commands as one step, followed by its session commands. */
-async function exec(args: Arguments, client: RespClient): Promise<RespReply> {
+async function exec(execArgs: Arguments, client: RespClient): Promise<RespReply> {
   const { server } = client;
   if (server.engine) return execOnEngine(server.engine, ...takeTransaction(client), client);
   const queue = client.transaction?.queue ?? [];
   for (const { command, args } of queue) if (command.kind === 'session') command.beforeExec?.(args, client);
-  const results = await runStep(client, (owner) => transactionStep(server.commandNamed(args[0]!)!, owner));
+  const results = await runStep(client, (owner) => transactionStep(server.commandNamed(execArgs[0]!)!, owner));
+  // The transaction did not run, for example because a watched key changed.
   if (!Array.isArray(results)) return results;
   const runSession = sessionRunner(client);
   const replies: RespReply[] = [];
@@ -106,6 +108,7 @@ async function exec(args: Arguments, client: RespClient): Promise<RespReply> {
   return replies;
 }
 
+/** Like `exec`, for a node whose data is in an external Valkey or Redis. */
 async function execOnEngine(
   engine: RespEngine,
   queue: readonly QueuedCommand[],
@@ -193,6 +196,7 @@ export const transactionCommands: readonly RespCommand[] = define('transactions'
       if (client.watched.size + keys.length > maxWatchedKeys)
         throw new RespError(`ERR a client can watch at most ${maxWatchedKeys} keys`);
       const { server } = client;
+      // A missing key has revision 0.
       const revisions = server.engine
         ? await server.engine.revisionsOf(keys)
         : await server.cache.readStore({}, (find) =>

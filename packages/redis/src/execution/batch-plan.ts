@@ -67,28 +67,34 @@ export class BatchPlan {
   }
 
   #tryAdd(step: Step): boolean {
-    const { kind, members } = step;
+    const { kind } = step;
     if (kind === 'alone' || kind === 'engine' || kind === 'message' || this.#isClosed) return false;
     if (this.#stepCount > 0 && this.#argumentBytes + step.bytes > maxGroupBytes) return false;
     if (kind === 'read' && !this.#tryAddRead(step)) return false;
     if (kind === 'task') this.#isTask = true;
-    if (kind === 'write') {
-      if (members ? members.some(needsPreparation) : needsPreparation(step)) {
-        if (this.#stepCount > 0) return false;
-        this.#isClosed = true;
-      }
-      if (members) {
-        for (const member of members) this.#accountForWrite(member, 'transaction');
-        for (const member of members) this.#recordFilledKey(member);
-      } else {
-        this.#accountForWrite(step, 'pipeline');
-        this.#recordFilledKey(step);
-      }
-      this.#needsOwnBatch ||= members ? !canAlwaysEvict(step) : mayNeedTask(step);
-      this.#isClosed ||= this.#resultBytes > maxStoredReplyBytes;
-    }
+    if (kind === 'write' && !this.#tryAddWrite(step)) return false;
     this.#argumentBytes += step.bytes;
     this.#stepCount++;
+    return true;
+  }
+
+  /** Accepts a write, or a transaction of `members`. A write that needs preparation must be the plan's only step. */
+  #tryAddWrite(step: Step): boolean {
+    const { members } = step;
+    if (members ? members.some(needsPreparation) : needsPreparation(step)) {
+      if (this.#stepCount > 0) return false;
+      this.#isClosed = true;
+    }
+    if (members) {
+      // Record the filled keys afterwards, because blocked clients are not served in the middle of a transaction.
+      for (const member of members) this.#accountForWrite(member, 'transaction');
+      for (const member of members) this.#recordFilledKey(member);
+    } else {
+      this.#accountForWrite(step, 'pipeline');
+      this.#recordFilledKey(step);
+    }
+    this.#needsOwnBatch ||= members ? !canAlwaysEvict(step) : mayNeedTask(step);
+    this.#isClosed ||= this.#resultBytes > maxStoredReplyBytes;
     return true;
   }
 
@@ -112,6 +118,7 @@ export class BatchPlan {
     else if (write.type === CommandType.setMany || write.type === CommandType.transaction) {
       const isConditional =
         write.type === CommandType.setMany ? write.sets.some(({ condition }) => condition) : write.checks.length > 0;
+      // A multi-key write that may fail must do so as a whole, without affecting other steps.
       const mayFail =
         isConditional || (write.type === CommandType.setMany && (!canAlwaysEvict(step) || step.bytes > maxGroupBytes));
       this.#needsOwnBatch ||= mayFail;
@@ -161,7 +168,9 @@ function addsItems(write: Command): boolean {
 function expiresLater(write: Command, nowMs: number): boolean {
   if (write.type !== CommandType.update || write.update.type !== UpdateType.expire) return false;
   const { type, ms } = write.update.expiry;
-  return type === ExpiryType.after ? ms >= minTtlMs : type !== ExpiryType.at || ms - nowMs >= minTtlMs;
+  if (type === ExpiryType.after) return ms >= minTtlMs;
+  if (type === ExpiryType.at) return ms - nowMs >= minTtlMs;
+  return true;
 }
 
 /** Whether the leader prepares this write in advance. Earlier writes in the same batch would invalidate that work. */

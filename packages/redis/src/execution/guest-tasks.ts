@@ -18,6 +18,7 @@ import { unreservedBytes } from './run-task.js';
  */
 const maxCancelledIds = 10_000;
 
+/** For each task: its position in the request, its result, and its client's RESP version. */
 type Results = JobResults<2 | 3>['results'];
 /** Sends a request's results. `isEnd`, true by default, promises that nothing more will be appended for it. */
 type FinishRequest = (results: Results, isEnd?: boolean) => ReturnType<SendResults>;
@@ -25,9 +26,9 @@ type FinishRequest = (results: Results, isEnd?: boolean) => ReturnType<SendResul
 interface Request {
   /** The ID of the sending node. */
   readonly from: number;
-  readonly stops: readonly StopSignal[];
+  readonly stopSignals: readonly StopSignal[];
   /** Sends results on the connection that the sender used last, because earlier connections may be closed. */
-  end: FinishRequest;
+  finish: FinishRequest;
 }
 
 /** Runs on the leader and receives guest tasks, which other nodes have forwarded through `SentTasks`. */
@@ -47,52 +48,61 @@ export class GuestTasks {
     // Copy the payload, because the frame's buffer is reused.
     const { jobs: tasks, nonce, number, term } = decodeJobRequest(new Uint8Array(payload));
     const id = `${nonce}:${number}`;
-    const end: FinishRequest = (results, isEnd = true) =>
+    const finish: FinishRequest = (results, isEnd = true) =>
       sendResults(encodeJobResults({ nonce, number, isEnd, results }));
-    if (tasks.length === 0) return this.#cancel(id, end);
+    if (tasks.length === 0) return this.#cancel(id, finish);
     if (this.#cancelledIds.has(id)) return;
     // Results without outcomes tell the sender that nothing ran, so it can route the tasks again.
-    if (this.#link.leader !== 'self' || this.#link.term !== term)
-      return void end(tasks.map(({ version }, at) => [at, { outcomes: [] }, version]));
+    if (this.#link.leader !== 'self' || this.#link.term !== term) {
+      void finish(tasks.map(({ version }, at) => [at, { outcomes: [] }, version]));
+      return;
+    }
     const request = { nonce, number, term };
-    const stops = tasks.map(() => new StopSignal());
+    const stopSignals = tasks.map(() => new StopSignal());
     const taskResults = tasks.map((task, at) =>
-      this.#run({ ...task, tryReserve: (bytes) => bytes <= task.maxBytes, stop: stops[at], guest: { request, at } }),
+      this.#run({
+        ...task,
+        tryReserve: (bytes) => bytes <= task.maxBytes,
+        stop: stopSignals[at],
+        guest: { request, at },
+      }),
     );
     // Omit tasks with an unknown outcome. Their sender then finds the real outcome from the receipts in the log.
     const finalResults = Promise.all(taskResults).then((results) =>
       results.flatMap((result, at): Results => {
         const code = result instanceof DcacheError ? result.code : undefined;
-        return code === 'unknown-outcome'
-          ? []
-          : [[at, code === 'stopping' ? { outcomes: [] } : result, tasks[at]!.version]];
+        if (code === 'unknown-outcome') return [];
+        const reportedResult = code === 'stopping' ? { outcomes: [] } : result;
+        return [[at, reportedResult, tasks[at]!.version]];
       }),
     );
-    const activeRequest: Request = { from, stops, end };
+    const activeRequest: Request = { from, stopSignals, finish };
     this.#requests.set(id, activeRequest);
     void finalResults.then(async (results) => {
       // Keep the request until its results are sent, or the reply to a cancellation could overtake them.
-      await activeRequest.end(results, results.length === tasks.length);
+      const isEnd = results.length === tasks.length;
+      await activeRequest.finish(results, isEnd);
       this.#requests.delete(id);
     });
   }
 
   /** Stops a disconnected node's tasks, so that no items are popped for clients that can no longer receive them. */
-  stopTasksFrom(id: number): void {
-    for (const { from, stops } of this.#requests.values()) if (from === id) for (const signal of stops) signal.stop();
+  stopTasksFrom(nodeId: number): void {
+    for (const { from, stopSignals } of this.#requests.values())
+      if (from === nodeId) for (const signal of stopSignals) signal.stop();
   }
 
-  #cancel(id: string, end: FinishRequest): void {
+  #cancel(id: string, finish: FinishRequest): void {
     const activeRequest = this.#requests.get(id);
     if (activeRequest) {
-      for (const signal of activeRequest.stops) signal.stop();
-      activeRequest.end = end;
+      for (const signal of activeRequest.stopSignals) signal.stop();
+      activeRequest.finish = finish;
       return;
     }
     this.#cancelledIds.add(id);
     for (const oldest of this.#cancelledIds)
       if (this.#cancelledIds.size > maxCancelledIds) this.#cancelledIds.delete(oldest);
-    void end([]);
+    void finish([]);
   }
 }
 
@@ -125,6 +135,7 @@ export function receiptsOf(completedTasks: readonly CompletedTask[], server: Res
       const { kind, commands } = steps[at]!;
       const isRead = kind === 'single' && server.commandNamed(commands[0]!.args[0]!)?.kind === 'read';
       if (isRead && bytes > maxReadReceiptBytes) return lostReadError;
+      // Primitive replies, such as counts, are always kept.
       return bytes > unreservedBytes && typeof outcome === 'object' ? lostReplyError : outcome;
     });
     const results = requests.get(guest.request) ?? [];

@@ -90,7 +90,9 @@ export class ParkedTasks {
   }
 
   #onChange({ kind, key }: Change): void {
+    // Changing a key's TTL cannot unblock a task.
+    if (kind === 'expire') return;
     // A change without a key affects a whole database, so every waiting task must be retried.
-    if (kind !== 'expire') this.markReady(key.length === 0 ? this.#tasksByKey.keys() : [nameOf(key)]);
+    this.markReady(key.length === 0 ? this.#tasksByKey.keys() : [nameOf(key)]);
   }
 }

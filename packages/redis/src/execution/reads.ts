@@ -31,12 +31,14 @@ const maxGroupReplyBytes = 524_288;
 /** Returned for a read that cannot be grouped, because it must run incrementally or needs too much time or memory. */
 const mustRunAlone: unique symbol = Symbol('the command runs alone');
 
-function isLong({ isLong = false, group }: ReadCommand): boolean {
-  return isLong || group === 'scripting';
+/** Whether a read can take milliseconds. */
+function isLong(command: ReadCommand): boolean {
+  return command.isLong || command.group === 'scripting';
 }
 
 function mustRunIncrementally({ command, args, owner }: Step): boolean {
   if (command.kind !== 'read' || !command.runInSteps) return false;
+  // A command without key arguments, such as KEYS, scans the whole cache.
   return command.keys
     ? args.length > maxGroupedArguments
     : owner.client.server.cache.usage.stats().entries > maxEntriesPerTurn;
@@ -88,11 +90,8 @@ function readWithinLimits(steps: readonly Step[], find: Find): readonly (RespRep
   const results: (RespReply | FailedRead)[] = [];
   let totalBytes = 0;
   for (const step of steps) {
-    if (
-      totalBytes > maxGroupReplyBytes ||
-      (isLong(step.command as ReadCommand) && !server.resources.slices.checkTimeLeft())
-    )
-      break;
+    if (totalBytes > maxGroupReplyBytes) break;
+    if (isLong(step.command as ReadCommand) && !server.resources.slices.checkTimeLeft()) break;
     try {
       const reply = readNow(step, entries);
       if (reply === mustRunAlone) break;
@@ -118,19 +117,20 @@ export function readTogether(steps: readonly Step[]): Promise<void> | undefined 
       if (result instanceof FailedRead) steps[at]!.fail(result.error);
       else steps[at]!.end(result);
     }
+    // If not even the first read was within the limits, run it alone.
     return results.length > 0 ? undefined : endWith(first, readAlone(first));
   };
   const fail = (error: unknown): undefined => {
     for (const step of steps) step.fail(error);
   };
-  // Given no results, `end` runs the first read alone.
-  if (first.args.length > maxInlineArguments || mustRunIncrementally(first)) return end([]);
+  if (first.args.length > maxInlineArguments || mustRunIncrementally(first)) return endWith(first, readAlone(first));
   let find: Find | undefined;
   try {
     find = cache.findNow();
   } catch (error) {
     return fail(error);
   }
+  // `find` is defined if no barrier is needed.
   if (find) return end(readWithinLimits(steps, find));
   const options = {
     barrier: first.earlyBarrier?.barrier,
@@ -188,10 +188,11 @@ export async function readAlone(step: Step): Promise<RespReply> {
   if (command.list || command.combine) return readCollections(step);
   if (mustRunIncrementally(step)) return readInSteps(step);
   const memory = step.openReplyMemory();
-  // A script must not be interrupted.
+  // `admit` aborts a read that lacks memory, to retry it later. A script or transaction must not be aborted midway.
   const isUninterruptible = members !== undefined || command.runsScript;
   return memory.read((admit) =>
     server.cache.readStore(isUninterruptible ? {} : { admit }, (find) => {
+      // `begin` defers the read if this turn's time slice is used up.
       if (isLong(command)) memory.begin();
       const entries = createEntries(server, find);
       // The members are reads, so none of them needs `apply`.
@@ -228,7 +229,7 @@ function readCollections(step: Step): Promise<RespReply> {
   const { version } = writer;
   const memory = step.openReplyMemory();
   const nextTurn = (): Promise<void> => memory.nextTurn();
-  const begin = (find: Find, admit: (bytes: number) => void): RespReply | DeferredRead => {
+  const startRead = (find: Find, admit: (bytes: number) => void): RespReply | DeferredRead => {
     const allowance = Allowance.current;
     const result = runRead(step, createEntries(server, find), deferringStrategies[version]);
     if (!(result instanceof LargeRead)) {
@@ -248,20 +249,20 @@ function readCollections(step: Step): Promise<RespReply> {
     );
   };
   return memory.read(async (admit) => {
-    let work: DeferredRead | undefined;
+    let deferredRead: DeferredRead | undefined;
     try {
       const found = await server.cache.readStore({ admit, keys: () => keysOf([step]) }, (find) => {
         // If the read is being retried, release the previous attempt's snapshots.
-        work?.release();
-        const outcome = begin(find, admit);
-        if (outcome instanceof DeferredRead) work = outcome;
+        deferredRead?.release();
+        const outcome = startRead(find, admit);
+        if (outcome instanceof DeferredRead) deferredRead = outcome;
         return outcome;
       });
       const reply = found instanceof DeferredRead ? await found.run(found.snapshots) : found;
       memory.hold(replyMemoryBytes(reply));
       return reply;
     } finally {
-      work?.release();
+      deferredRead?.release();
     }
   });
 }
@@ -286,14 +287,14 @@ function readInSteps(step: Step): Promise<RespReply> {
       server,
       step.isNoTouch ? (key) => server.cache.store.withoutTouches(() => find(key)) : find,
     );
-    const steps = runRead(step, entries, incrementalStrategy, allowance);
+    const generator = runRead(step, entries, incrementalStrategy, allowance);
     let next: IteratorResult<undefined, RespReply> | undefined;
     const runOneTurn = (): IteratorResult<undefined, RespReply> => {
       // The final read may also be retried, but a generator returns its result only once.
       if (next?.done) return next;
       const deadlineMs = performance.now() + turnBudgetMs;
       for (let count = 1; ; count++) {
-        next = steps.next();
+        next = generator.next();
         if (next.done || count === maxStepsPerTurn || performance.now() >= deadlineMs) return next;
       }
     };

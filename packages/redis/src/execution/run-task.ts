@@ -11,6 +11,8 @@ export const unreservedBytes = 65_536;
 
 /** The upper limit for `TaskHints.replyBytes`. */
 const maxHintBytes = 2 ** 26;
+/** A retry reserves extra memory. With the exact size, a task that reads a growing key could be retried forever. */
+const retryHeadroomFactor = 1.25;
 
 /** Estimates based on a connection's recent tasks. */
 export interface TaskHints {
@@ -25,13 +27,12 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
   const { server } = client;
   // Whether to send script sources instead of digests. Set once the leader reports an unknown digest.
   let hasTexts = false;
-  let maxBytes =
-    hints.replyBytes > unreservedBytes && first.openReplyMemory().tryReserve(hints.replyBytes)
-      ? hints.replyBytes
-      : unreservedBytes;
+  const hasReservedHint = hints.replyBytes > unreservedBytes && first.openReplyMemory().tryReserve(hints.replyBytes);
+  let maxBytes = hasReservedHint ? hints.replyBytes : unreservedBytes;
   // Halve the estimate for each task, so that one large reply stops affecting later reservations.
   hints.replyBytes >>= 1;
   while (!first.isDone) {
+    // Defined for a client that tracks keys with NOLOOP. Its task runs alone, so that its changes can be identified.
     const endTracking = server.tracking.beginWrite(client);
     const task: LeaderTask = {
       steps: steps.map((step) => toTaskStep(step, hasTexts)),
@@ -45,21 +46,8 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
     try {
       result = await server.tasks.run(task);
       client.revision = Math.max(client.revision, result.revision ?? 0);
-      const { outcomes } = result;
-      let totalReplyBytes = 0;
-      for (let at = 0; at < outcomes.length; at++) {
-        const outcome = outcomes[at];
-        const round = roundResultOf(task.steps[at]!, outcome);
-        if (round) {
-          // Accumulate the count across rounds. An unfinished command is always the last one that ran.
-          const step = steps[at]!;
-          step.reply = Number(step.reply ?? 0) + round.count;
-          if (round.isFinished) step.end(step.reply);
-        } else {
-          if (!(outcome instanceof DcacheError)) totalReplyBytes += replyMemoryBytes(outcome);
-          endWithOutcome(steps[at]!, outcome);
-        }
-      }
+      const totalReplyBytes = applyOutcomes(steps, task, result);
+      // Let the next task reserve twice as much as this task needed.
       if (totalReplyBytes > unreservedBytes / 2)
         hints.replyBytes = Math.max(hints.replyBytes, Math.min(2 * totalReplyBytes, maxHintBytes));
     } finally {
@@ -67,10 +55,29 @@ export async function runTask(steps: readonly Step[], hints: TaskHints): Promise
     }
     hasTexts ||= result.lacksScript === true;
     if (first.isDone || !result.neededBytes) continue;
-    // Reserve extra memory. With the exact size, a task that reads a growing key could be retried forever.
-    maxBytes = Math.max(Math.ceil(1.25 * result.neededBytes), 2 * maxBytes);
+    // The replies did not fit. Wait for a larger reservation, then retry.
+    maxBytes = Math.max(Math.ceil(retryHeadroomFactor * result.neededBytes), 2 * maxBytes);
     await first.openReplyMemory().read(async (admit) => admit(maxBytes));
   }
+}
+
+/** Passes each outcome to its step, and returns the total size of the replies. */
+function applyOutcomes(steps: readonly Step[], task: LeaderTask, { outcomes }: JobResult): number {
+  let totalReplyBytes = 0;
+  for (let at = 0; at < outcomes.length; at++) {
+    const outcome = outcomes[at];
+    const round = roundResultOf(task.steps[at]!, outcome);
+    if (round) {
+      // Accumulate the count across rounds. An unfinished command is always the last one that ran.
+      const step = steps[at]!;
+      step.reply = Number(step.reply ?? 0) + round.count;
+      if (round.isFinished) step.end(step.reply);
+    } else {
+      if (!(outcome instanceof DcacheError)) totalReplyBytes += replyMemoryBytes(outcome);
+      endWithOutcome(steps[at]!, outcome);
+    }
+  }
+  return totalReplyBytes;
 }
 
 export function endWithOutcome(step: Step, outcome: StepOutcome): void {
@@ -92,8 +99,8 @@ function toTaskStep(
   });
   if (members) return { kind: 'transaction', commands: members.map(toTaskCommand), watched, trackKeys };
   // A `part` step runs one round of a command that removes many items.
-  const kind =
-    requested.kind === 'change' && requested.runRound && (requested.hasRounds?.(args) ?? true) ? 'part' : 'single';
+  const runsInRounds = requested.kind === 'change' && requested.runRound && (requested.hasRounds?.(args) ?? true);
+  const kind = runsInRounds ? 'part' : 'single';
   return { kind, commands: [toTaskCommand({ requested, args, database })], watched, trackKeys };
 }
 

@@ -8,6 +8,9 @@ import { textOf } from '../syntax/arguments.js';
 
 type Node = Pick<RespServer, 'scripts' | 'relay'>;
 
+/** An owner ID consists of this many hex digits of the token's hash. */
+const ownerIdLength = 8;
+
 /** Caches the owner ID of each client's read-only token, because hashing takes longer than a short script. */
 const ownerCache = new WeakMap<object, { readonly authorization: string; readonly owner: Owner }>();
 
@@ -20,7 +23,7 @@ export function ownerOf(client: Pick<RespClient, 'access' | 'authorization'>): O
   if (access !== 'read') return writersOwner;
   let state = ownerCache.get(client);
   if (state?.authorization !== authorization) {
-    state = { authorization, owner: sha1(Buffer.from(authorization)).slice(0, 8) };
+    state = { authorization, owner: sha1(Buffer.from(authorization)).slice(0, ownerIdLength) };
     ownerCache.set(client, state);
   }
   return state.owner;
@@ -35,15 +38,23 @@ export function storeScript(text: Uint8Array, owner: Owner, node: Node): Script 
 export function shareScript(script: Script, owner: Owner, { scripts, relay }: Node): Script {
   if (!scripts.cache.store(script, owner)) return script;
   relay.send(messageOf(script, owner));
-  ensureConfirmationState(scripts).sent++;
+  ensureConfirmationState(scripts).sentCount++;
   return script;
 }
 
-/** Per node: the number of scripts sent, the latest confirmation request, and how many scripts that covers. */
-const confirmations = new WeakMap<Scripts, { sent: number; confirmed: number; confirmation: Promise<unknown> }>();
+/** Tracks whether the other nodes have received a node's scripts. */
+interface ConfirmationState {
+  sentCount: number;
+  /** The latest confirmation request, which may still be pending. */
+  confirmation: Promise<unknown>;
+  /** The value of `sentCount` when that request was made. */
+  coveredCount: number;
+}
 
-function ensureConfirmationState(scripts: Scripts): NonNullable<ReturnType<typeof confirmations.get>> {
-  const state = confirmations.get(scripts) ?? { sent: 0, confirmed: 0, confirmation: Promise.resolve() };
+const confirmations = new WeakMap<Scripts, ConfirmationState>();
+
+function ensureConfirmationState(scripts: Scripts): ConfirmationState {
+  const state = confirmations.get(scripts) ?? { sentCount: 0, coveredCount: 0, confirmation: Promise.resolve() };
   confirmations.set(scripts, state);
   return state;
 }
@@ -51,8 +62,8 @@ function ensureConfirmationState(scripts: Scripts): NonNullable<ReturnType<typeo
 /** Resolves once all responsive nodes have this node's scripts. An empty query suffices, as delivery is ordered. */
 export function waitUntilShared({ scripts, relay }: Node): Promise<unknown> {
   const state = ensureConfirmationState(scripts);
-  if (state.confirmed < state.sent) state.confirmation = relay.queryAll([]);
-  state.confirmed = state.sent;
+  if (state.coveredCount < state.sentCount) state.confirmation = relay.queryAll([]);
+  state.coveredCount = state.sentCount;
   return state.confirmation;
 }
 

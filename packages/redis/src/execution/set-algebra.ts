@@ -65,8 +65,8 @@ const unite: Combine = function* (operands, _, aggregate) {
     yield* forEach(operand, (current) => {
       const name = nameOf(current.member);
       const score = weightedScore(operand, current);
-      const old = found.get(name);
-      found.set(name, item(current.member, undefined, old ? aggregate(old.score, score) : score));
+      const existing = found.get(name);
+      found.set(name, item(current.member, undefined, existing ? aggregate(existing.score, score) : score));
       return true;
     });
   return [...found.values()];
@@ -83,7 +83,8 @@ const intersect: Combine = function* (operands, maxCount, aggregate) {
       if (!match) return true;
       score = aggregate(score, weightedScore(other, match));
     }
-    return found.push(item(candidate.member, undefined, score)) < maxCount;
+    found.push(item(candidate.member, undefined, score));
+    return found.length < maxCount;
   });
   return found;
 };
@@ -158,9 +159,11 @@ export function countIntersection(
   from: number,
   collections: () => Combination['collections'],
 ): Combination {
+  // A limit of 0 means no limit.
   let maxCount = 0;
   for (let at = from; at < args.length; at += 2) {
     if (keywordOf(args[at]) !== 'LIMIT' || at + 1 >= args.length) throw syntaxError();
+    // A limit that is not an integer gets the same error as a negative limit.
     maxCount = Number(parseInteger(args[at + 1]!) ?? -1n);
     if (maxCount < 0) throw new RespError("ERR LIMIT can't be negative");
   }
@@ -174,7 +177,8 @@ export function countIntersection(
 
 /** Whether combining the collections in one turn would delay other clients. */
 export function isLargeCombination({ collections, size }: Combination): boolean {
-  return (size ?? collections.reduce((sum, collection) => sum + (collection?.size ?? 0), 0)) > itemsPerStep;
+  const itemCount = size ?? collections.reduce((sum, collection) => sum + (collection?.size ?? 0), 0);
+  return itemCount > itemsPerStep;
 }
 
 /** Combines collections in steps, then releases them. `nextTurn` rejects if the client has disconnected. */
@@ -186,7 +190,8 @@ export async function combineInSteps(
   allowance: Allowance = new Allowance(),
 ): Promise<RespReply> {
   try {
-    for (const steps = toSteps(collections, version); ; ) {
+    const steps = toSteps(collections, version);
+    for (;;) {
       const { done, value } = allowance.run(() => steps.next());
       if (done) return value;
       await nextTurn();

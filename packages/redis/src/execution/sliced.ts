@@ -17,26 +17,29 @@ export async function runInSlices(step: Step, { from, to, isCounted, check }: Di
   const { slices: timeSlices } = owner.client.server.resources;
   const sliceAt = (at: number): Arguments => args.slice(at, Math.min(to, at + maxGroupedArguments));
   // Validate everything first, so that an invalid argument rejects the whole command.
-  for (let at = from; check && at < to; at += maxGroupedArguments) {
-    for (const arg of sliceAt(at)) check(arg);
-    await timeSlices.next();
-  }
+  if (check)
+    for (let at = from; at < to; at += maxGroupedArguments) {
+      for (const arg of sliceAt(at)) check(arg);
+      await timeSlices.next();
+    }
   const replies: RespReply[] = [];
-  let bytes = 0;
+  let totalReplyBytes = 0;
   for (let at = from; at < to; at += maxGroupedArguments) {
     const list = sliceAt(at);
+    // If a count precedes the list, replace it with the length of this slice.
     const head = isCounted ? [...args.slice(0, from - 1), Buffer.from(`${list.length}`)] : args.slice(0, from);
     try {
-      if (bytes > maxReadBytes) throw readLimitError();
+      if (totalReplyBytes > maxReadBytes) throw readLimitError();
       replies.push(await runSlice(step, [...head, ...list, ...args.slice(to)]));
     } catch (error) {
       const isRefusal = error instanceof DcacheError || error instanceof RespError;
       throw at > from && isRefusal ? partialFailureError(at - from, error) : error;
     }
-    bytes += replyMemoryBytes(replies.at(-1));
-    step.openReplyMemory().hold(bytes);
+    totalReplyBytes += replyMemoryBytes(replies.at(-1));
+    step.openReplyMemory().hold(totalReplyBytes);
     await timeSlices.next();
   }
+  // The slices reply either with counts, which are added, or with arrays, which are joined.
   if (!Array.isArray(replies[0])) return replies.reduce((sum: number, reply) => sum + Number(reply), 0);
   return encodeIfLarge(replies.flat(), owner.client.writer.version, () => step.openReplyMemory().nextTurn());
 }
@@ -57,6 +60,7 @@ async function runSlice({ owner, requested, database, trackKeys }: Step, args: A
 /** The error for a command that failed after its first `count` keys or items were applied. */
 function partialFailureError(count: number, cause: DcacheError | RespError): DcacheError {
   const message = `the command was applied to the first ${count} keys or items, and then failed: ${cause.message}`;
+  // Whether the message already says that the outcome is unknown.
   const statesOutcome =
     cause instanceof DcacheError ? isUnknownOutcome(cause.code) : cause.message.startsWith('UNKNOWN ');
   return new DcacheError('unknown-outcome', message, { cause, statesOutcome });

@@ -24,6 +24,7 @@ const busyThresholdBytes = 2_097_152;
 
 /** Clock values shared by commands that arrive together, since reading clocks costs as much as a simple command. */
 export class ClockReading {
+  /** The start time for latency metrics. Unlike `monotonicMs`, it does not come from the injected clock. */
   readonly startMs: number = performance.now();
   readonly monotonicMs: number;
   readonly #server: RespServer;
@@ -40,6 +41,7 @@ export class ClockReading {
     return this.#nowMs;
   }
 
+  /** With `nowMs`, this lets a reading be passed to `WriteCommand.toCommand` without allocating another object. */
   get maxValueBytes(): number {
     return this.#server.limits.maxValueBytes;
   }
@@ -136,6 +138,7 @@ export class Step {
     this.owner.onStepEnd(this);
   }
 
+  /** Ends the step with an error reply. A transaction that ran out of memory is reported as EXECABORT. */
   fail(error: unknown): void {
     const isAborted = this.members && error instanceof RespError && error.message.startsWith('OOM');
     this.error = isAborted ? new RespError(`EXECABORT Transaction discarded because of: ${error.message}`) : error;
@@ -156,15 +159,19 @@ export function prepareStep(step: Step): Step {
   const command = requested.kind === 'change' ? plainForm(requested, args) : requested;
   step.command = command;
   step.division = args.length > maxGroupedArguments ? divisionOf(command, args) : undefined;
-  if (step.division || (step.bytes > largeChangeBytes && command !== requested && command.kind === 'write'))
-    return step;
-  if (command.kind === 'session' || (command.kind !== 'write' && command.toPlan?.(args))) return step;
+  const isLargeConvertedWrite = step.bytes > largeChangeBytes && command !== requested && command.kind === 'write';
+  if (step.division || isLargeConvertedWrite) return step;
+  if (command.kind === 'session') return step;
+  const mayBlock = command.kind !== 'write' && command.toPlan?.(args) !== undefined;
+  if (mayBlock) return step;
   if (command.kind !== 'write' || command.fallbackFor?.(args)) {
     step.kind = command.kind === 'read' ? 'read' : 'task';
     return step;
   }
+  if (args.length > maxGroupedArguments) return step;
   // A count of three or more digits may remove so many items that the reply must be built incrementally.
-  if (args.length > maxGroupedArguments || (command.removal?.(args) && (args[2]?.length ?? 0) > 2)) return step;
+  const mayRemoveMany = command.removal?.(args) && (args[2]?.length ?? 0) >= 3;
+  if (mayRemoveMany) return step;
   // Validation happens later, for the whole batch. If any write is invalid, the writes are retried individually.
   const write = command.toCommand(args, owner.clockReading(), database);
   step.write = write;
@@ -212,7 +219,10 @@ export function prepareTransaction(step: Step, queue: readonly QueuedCommand[], 
     try {
       if (isMarkedForLeader(member.requested, member.args)) member.kind = 'task';
       else if (member.requested.kind === 'session') member.end(undefined);
-      else if (prepareStep(member).write) checkWrite(member.write!, limits);
+      else {
+        prepareStep(member);
+        if (member.write) checkWrite(member.write, limits);
+      }
     } catch (error) {
       member.end(toErrorOrRethrow(error));
     }

@@ -103,11 +103,12 @@ export class TaskQueue {
     this.#isBatchRequested = true;
     const server = this.#server();
     let batch: TaskBatch | undefined;
+    // The cache may compute the same batch more than once.
     const compute: Transact = (find, nowMs) => {
       batch ??= this.#takeNextBatch();
-      const taken = batch.takenTasks;
+      const previouslyTaken = batch.takenTasks;
       const write = batch.compute(find, nowMs);
-      this.#requeueUnreached(batch, taken);
+      this.#requeueUnreached(batch, previouslyTaken);
       return write;
     };
     server.cache
@@ -154,10 +155,11 @@ export class TaskQueue {
     if (this.#tasks.length > 0) this.#requestBatch();
   }
 
+  /** Runs the batch's side effects and settles its tasks. `reply` is undefined if the batch needed no log entry. */
   #onApplied(batch: TaskBatch, reply: Reply | undefined): void {
     const rejections = new TextMap<Reply>();
     const results = reply?.results ?? [];
-    if (reply && reply.type !== ReplyType.ok) return this.#onChecksFailed(batch, reply);
+    if (reply && reply.type !== ReplyType.ok) return this.#onUnsuccessfulReply(batch, reply);
     for (let at = 0; at < results.length; at++) {
       const write = batch.writes[at]!;
       if (isRefused(results[at]!) && 'key' in write) rejections.set(nameOf(write.key), results[at]!);
@@ -186,13 +188,17 @@ export class TaskQueue {
     }
   }
 
-  #onChecksFailed(batch: TaskBatch, reply: Reply): void {
+  /** Retries a batch whose checks failed, up to `maxFailures` times. Any other reply leaves the outcome unknown. */
+  #onUnsuccessfulReply(batch: TaskBatch, reply: Reply): void {
     if (reply.type !== ReplyType.preconditionFailed)
       return this.#onFailed(batch, new DcacheError('unknown-outcome', 'the response was lost'));
-    if (batch.takenTasks.every(({ queued: queuedTask }) => ++queuedTask.failures < maxFailures))
-      return this.#requeue(batch);
-    const message = `the command conflicted with other clients' writes ${maxFailures} times; nothing was done`;
-    this.#onFailed(batch, new DcacheError('busy', message));
+    for (const { queued: queuedTask } of batch.takenTasks) {
+      queuedTask.failures++;
+      if (queuedTask.failures < maxFailures) continue;
+      const message = `the command conflicted with other clients' writes ${maxFailures} times; nothing was done`;
+      return this.#onFailed(batch, new DcacheError('busy', message));
+    }
+    this.#requeue(batch);
   }
 
   /**

@@ -72,7 +72,8 @@ export class TaskRouter {
       if (leader === 'other') result = await this.#send(task);
       else if (leader === 'self') result = await this.#queue.run(task);
       if (result instanceof DcacheError) throw result;
-      // A result without a revision is from a receipt in the log. The leader may not have numbered its messages yet.
+      // A result without a revision was read from a receipt in the log, not from the leader's reply. The pub/sub
+      // messages that the task published may still be undelivered, so wait for them.
       if (result.outcomes.length > 0 && !result.revision) await this.#server().relay.stream?.committedDelivered();
       if (wasHandled(result)) return result;
       if (mayPark && clock.monotonicMs() - attemptStartedAtMs > parkedThresholdMs)
@@ -83,11 +84,13 @@ export class TaskRouter {
 
   /** Sends a task to the leader. The leader cannot track keys for our clients, so track all keys that it may read. */
   #send(task: LeaderTask): Promise<JobResult | DcacheError> {
-    for (const { commands, trackKeys } of task.steps)
-      for (const { args } of trackKeys ? commands : []) {
+    for (const { commands, trackKeys } of task.steps) {
+      if (!trackKeys) continue;
+      for (const { args } of commands) {
         const command = requireCommand(args, this.#server());
-        if (command.kind === 'read' || command.runsScript) trackKeys!(keyNamesOf(command, args));
+        if (command.kind === 'read' || command.runsScript) trackKeys(keyNamesOf(command, args));
       }
+    }
     return this.#cluster!.sent.run(task);
   }
 }

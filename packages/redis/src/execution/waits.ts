@@ -23,23 +23,24 @@ export async function runBlocking(step: Step, plan: WaitPlan): Promise<RespReply
   let emptyReply = nullArray as RespReply;
   /** Set once the client can no longer receive items. Any items in flight are then put back. */
   let isClientGone = false;
-  const finish = (reply: RespReply): void => {
+  const endWait = (reply: RespReply): void => {
+    // The first reason to stop decides the reply, except that a closing connection always suppresses it.
     if (!stop.isStopped || reply === noReply) emptyReply = reply;
     stop.stop();
   };
   client.waiting = {
     keys: plan.keys,
     isStarting: step.command.kind === 'read',
-    unblock: (error) => finish(error ?? nullArray),
+    unblock: (error) => endWait(error ?? nullArray),
     leave: (reason) => {
       // If items are available, Redis replies before it notices the end of input.
       const canReceiveReply =
         reason === 'closing' || (reason === 'end-of-input' && clock.monotonicMs() - startedAtMs < halfCloseGraceMs);
       isClientGone ||= !canReceiveReply;
-      finish(noReply);
+      endWait(noReply);
     },
   };
-  const cancelTimeout = plan.timeoutMs > 0 ? clock.after(plan.timeoutMs, () => finish(nullArray)) : undefined;
+  const cancelTimeout = plan.timeoutMs > 0 ? clock.after(plan.timeoutMs, () => endWait(nullArray)) : undefined;
   try {
     const reply = await awaitItems(step, plan, stop, () => isClientGone);
     if (reply === nullArray) return emptyReply;
@@ -101,7 +102,7 @@ async function awaitItems(
     const [outcome] = outcomes;
     owner.client.revision = Math.max(owner.client.revision, revision);
     if (outcome instanceof DcacheError || outcome instanceof RespError) throw outcome;
-    // The leader also ends a wait when its connection to this node breaks.
+    // Retry an empty result that this node did not ask for. The leader also ends a wait when its link to us breaks.
     if (outcomes.length > 0 && (outcome !== nullArray || stop.isStopped)) return outcome;
   }
   return nullArray;

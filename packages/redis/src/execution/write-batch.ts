@@ -73,7 +73,7 @@ export class WriteBatch implements WriteReceiver {
     this.#onEnd = onEnd;
     this.#isSingleWrite = steps.length === 1 && !first.members;
     this.#command = this.#isSingleWrite ? first.write! : this.#buildTransaction();
-    this.observe = this.#reads.length > 0 ? (...at) => this.#runDueReads(...at) : undefined;
+    this.observe = this.#reads.length > 0 ? (...progress) => this.#runDueReads(...progress) : undefined;
   }
 
   start(): void {
@@ -94,14 +94,16 @@ export class WriteBatch implements WriteReceiver {
       if (step.members) for (const member of step.members) add(member);
       else if (!write) this.#reads.push(step);
       else if (write.type === CommandType.transaction) for (const nested of write.writes) writes.push(nested);
-      else if (write.type !== CommandType.setMany) writes.push(write as TransactionWrite);
-      else for (const set of write.sets) writes.push({ type: CommandType.set, ...set });
+      else if (write.type === CommandType.setMany)
+        for (const set of write.sets) writes.push({ type: CommandType.set, ...set });
+      else writes.push(write as TransactionWrite);
     };
     this.#steps.forEach(add);
     return {
       type: CommandType.transaction,
       checks: [],
       writes,
+      // A single step here is a MULTI transaction. Pipelined writes are independent of each other.
       atomic: this.#steps.length === 1 ? atomically : undefined,
     };
   }
@@ -110,26 +112,24 @@ export class WriteBatch implements WriteReceiver {
    * Runs the reads due after `appliedCount` writes. Their results are held so that all replies are sent together.
    */
   #runDueReads(...[appliedCount, find, stampMs]: Parameters<WriteObserver>): void {
-    for (
-      let step = this.#reads[this.#finishedReadCount];
-      step && step.writeIndex <= appliedCount;
-      step = this.#reads[++this.#finishedReadCount]
-    ) {
+    while (this.#finishedReadCount < this.#reads.length) {
+      const step = this.#reads[this.#finishedReadCount]!;
+      if (step.writeIndex > appliedCount) return;
       this.#entries ??= createEntries(step.owner.client.server, metered(find), stampMs);
       try {
         const reply = runRead(step, this.#entries, readWhole, new Allowance());
         const bytes = replyMemoryBytes(reply);
         this.#readBytes += bytes;
         // The replies exceed the planned size only if other clients have enlarged the values in the meantime.
-        if (
+        const hasMemory =
           this.#readBytes <= maxBatchReadBytes + smallBytes ||
-          this.#steps.at(-1)!.openReplyMemory().tryReserve(this.#readBytes)
-        )
-          step.reply = reply;
+          this.#steps.at(-1)!.openReplyMemory().tryReserve(this.#readBytes);
+        if (hasMemory) step.reply = reply;
         else step.error = missedReadError();
       } catch (error) {
         step.error = error;
       }
+      this.#finishedReadCount++;
     }
   }
 
@@ -146,6 +146,7 @@ export class WriteBatch implements WriteReceiver {
         throwIfRejected(reply);
         // A batch has no checks, so it succeeds unless it is rejected outright.
         assert(reply.type === ReplyType.ok, 'unexpected reply to a write batch');
+        // If a full cache rejected every write of a MULTI transaction, fail EXEC as a whole.
         if (this.#steps.length === 1 && !canAlwaysEvict(first) && results.every(isCapacityError))
           throwIfRejected(results[0]!);
       } catch (error) {
@@ -160,6 +161,7 @@ export class WriteBatch implements WriteReceiver {
     this.#onEnd(reply);
   }
 
+  /** Fails the steps, or leaves them unfinished if a retry is safe and may succeed. */
   reject(error: unknown): void {
     const willRetry = error instanceof NotAppendedError || (this.#steps.length > 1 && isCausedByContent(error));
     if (!willRetry) for (const step of this.#steps) step.fail(error);

@@ -7,6 +7,8 @@ import { replyMemoryBytes, replyOverheadBytes } from './reply-bytes.js';
 
 /** A request may copy this multiple of its memory limit in total, which bounds its running time. */
 const maxCopyFactor = 16;
+/** A collection raises the limit by twice its size: once for the items, and once for the result built from them. */
+const collectionLimitFactor = 2;
 /** `noteCollection` ignores collections below this size. */
 const largeCollectionBytes = 65_536;
 /** The number of bytes charged between heap checks. Small requests never pay for a check. */
@@ -37,6 +39,7 @@ export class Allowance implements Meter {
    * limit separately from the copies.
    */
   keptBytes = 0;
+  /** The bytes charged since the last heap check. */
   #uncheckedBytes = 0;
 
   /** `reserve` is called as the request's memory grows. It throws if the shared client memory is exhausted. */
@@ -80,7 +83,7 @@ export class Allowance implements Meter {
 
   /** Raises the limit for a small collection, which `noteCollection` ignores. Call at most once per key. */
   found(bytes: number): void {
-    if (bytes < largeCollectionBytes) this.#maxBytes += 2 * bytes;
+    if (bytes < largeCollectionBytes) this.#maxBytes += collectionLimitFactor * bytes;
   }
 
   /** Raises the limit for all collections used so far, and returns the total increase. */
@@ -123,8 +126,7 @@ export class Allowance implements Meter {
     this.#countedKeys ??= new TextSet();
     for (const [key, bytes] of this.#uncountedCollections?.splice(0) ?? []) {
       const name = nameOf(key);
-      // Allow twice the size: once for the items, and once for the result built from them.
-      if (!this.#countedKeys.has(name)) this.#maxBytes += 2 * bytes;
+      if (!this.#countedKeys.has(name)) this.#maxBytes += collectionLimitFactor * bytes;
       this.#countedKeys.add(name);
     }
   }

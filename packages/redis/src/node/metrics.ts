@@ -29,7 +29,7 @@ export interface Metrics {
     about: { id?: number | undefined; key?: Uint8Array | undefined; error?: DcacheError | undefined; turnMs?: number },
     endMs?: number,
   ): void;
-  /** Records `count` successful requests that ran as a group. */
+  /** Records `count` successful requests that ran as a group. `key` represents the group in the slow log. */
   recordBatch(series: Series, startMs: number, count: number, key: Uint8Array): void;
   /** Counts a failed request by its error code. */
   failed(protocol: string, code: ErrorCode | 'unknown-command'): void;
@@ -58,6 +58,7 @@ export interface SlowRequests {
     readonly protocol: string;
     readonly verb: string;
     readonly key: string;
+    /** The request's duration. */
     readonly ms: number;
     readonly atMs: number;
   }[];

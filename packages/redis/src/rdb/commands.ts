@@ -73,7 +73,7 @@ function restore(args: Arguments, entries: Entries): RespReply {
   const exists = entries.find(key!) !== undefined;
   if (exists && !replaces) throw busyKeyError();
   const dump = parsePayload(payload!);
-  if (!hasExpired(expiresAtMs, entries.nowMs)) write(entries, key!, dump, expiresAtMs);
+  if (!hasExpired(expiresAtMs, entries.nowMs)) writeDump(entries, key!, dump, expiresAtMs);
   else if (exists) entries.apply({ type: CommandType.delete, key: key! });
   return ok;
 }
@@ -90,7 +90,7 @@ function parsePayload(payload: Uint8Array): Dumped {
 }
 
 /** Replaces the key without deleting it first, because Redis does not emit a `del` event here. */
-function write(entries: Entries, key: Uint8Array, dump: Dumped, expiresAtMs: number): void {
+function writeDump(entries: Entries, key: Uint8Array, dump: Dumped, expiresAtMs: number): void {
   if ('value' in dump) {
     const expiry = expiresAtMs === 0 ? defaultExpiry(entries, key) : atTime(expiresAtMs);
     const update = { type: UpdateType.replace, value: dump.value, flags: 0, expiry, event: 'restore' } as const;
@@ -122,21 +122,23 @@ function expiryCommand(key: Uint8Array, expiry: Expiry): UpdateCommand {
 function asWrite(args: Arguments): Pick<WriteCommand, 'toCommand' | 'toReply'> | undefined {
   const [, key, , payload] = args as [Uint8Array, Uint8Array, Uint8Array, Uint8Array];
   if (payload.length <= largeChangeBytes || payload[0] === stringType) return undefined;
-  const read = (): UpdateCommand | undefined => {
+  const buildItemsCommand = (): UpdateCommand | undefined => {
     const dump = parsePayload(payload);
     return 'value' in dump ? undefined : restoreItemsCommand(key, dump);
   };
   const options = ifValid(() => parseOptions(args));
-  const restoreItems = options && ifValid(() => new Allowance().run(read));
+  const restoreItems = options && ifValid(() => new Allowance().run(buildItemsCommand));
   if (!restoreItems) return undefined;
-  const { replaces, ttlMs: ms, isAbsolute } = options;
-  const expiryWrites = ms === 0 ? [] : [expiryCommand(key, isAbsolute ? atTime(ms) : { type: ExpiryType.after, ms })];
+  const { replaces, ttlMs, isAbsolute } = options;
+  const expiryWrites: UpdateCommand[] = [];
+  if (ttlMs !== 0)
+    expiryWrites.push(expiryCommand(key, isAbsolute ? atTime(ttlMs) : { type: ExpiryType.after, ms: ttlMs }));
   return {
     toCommand: (_, { nowMs }) => ({
       type: CommandType.transaction,
       checks: replaces ? [] : [{ key, condition: ifAbsent }],
       writes:
-        isAbsolute && hasExpired(ms, nowMs) ? [{ type: CommandType.delete, key }] : [restoreItems, ...expiryWrites],
+        isAbsolute && hasExpired(ttlMs, nowMs) ? [{ type: CommandType.delete, key }] : [restoreItems, ...expiryWrites],
       atomic: atomically,
     }),
     toReply: (reply) => {
@@ -159,10 +161,11 @@ export const dumpCommands: readonly RespCommand[] = define('generic', [
     summary: 'Serializes a value in the Redis DUMP format.',
     read: ([, key], { find, server }) => {
       const found = find(key!);
-      return found?.collection
-        ? finish(dumpCollection(found.collection, hasShortBacklen(server.encodingLimits)))
-        : found && dumpString(found.value);
+      if (!found) return undefined;
+      if (!found.collection) return dumpString(found.value);
+      return finish(dumpCollection(found.collection, hasShortBacklen(server.encodingLimits)));
     },
+    // Lets a large collection be dumped over several event loop turns.
     combine: ([, key], { find, server }) => {
       const found = find(key!)?.collection;
       if (!found) return undefined;

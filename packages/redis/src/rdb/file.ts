@@ -25,6 +25,8 @@ import { collectionParts, defaultRdbVersion, fieldExpiryRdbVersion, typeByte } f
 /** A chunk ends once it reaches either of these limits. */
 const maxChunkBytes = 65_536;
 const maxChunkParts = 4_096;
+/** A step that produced no bytes still took time, so it counts as this many parts. */
+const emptyStepParts = maxChunkParts / 16;
 
 export interface FileContent {
   /** The source code of each function library. */
@@ -41,40 +43,40 @@ export function* fileChunks(content: FileContent): Generator<Uint8Array, void> {
   let checksum = 0n;
   let parts: Uint8Array[] = [];
   let bytes = 0;
-  let work = 0;
+  let countedParts = 0;
   const finishChunk = (): Uint8Array => {
     const chunk = concatBytes(parts);
     checksum = crc64(chunk, checksum);
     parts = [];
     bytes = 0;
-    work = 0;
+    countedParts = 0;
     return chunk;
   };
   for (const step of stepsOf(content)) {
-    // A step that produced no bytes still took time, so end the chunk after at most 16 of them.
-    if (step.length === 0) work += maxChunkParts / 16;
+    if (step.length === 0) countedParts += emptyStepParts;
     for (const buffer of step)
       for (let at = 0; at < buffer.length; at += maxChunkBytes) {
         const part = buffer.length <= maxChunkBytes ? buffer : buffer.subarray(at, at + maxChunkBytes);
         parts.push(part);
         bytes += part.length;
-        if (bytes >= maxChunkBytes || ++work >= maxChunkParts) yield finishChunk();
+        countedParts++;
+        if (bytes >= maxChunkBytes || countedParts >= maxChunkParts) yield finishChunk();
       }
-    if (work >= maxChunkParts) yield finishChunk();
+    if (countedParts >= maxChunkParts) yield finishChunk();
   }
   yield finishChunk();
   yield littleEndian(checksum);
 }
 
+/** Yields the file's content, without the checksum, a few buffers at a time. A skipped entry yields no buffers. */
 function* stepsOf({
   libraries,
   entries,
   nowMs,
   hasShortBacklen = false,
 }: FileContent): Generator<readonly Uint8Array[], void> {
-  yield [
-    utf8(`REDIS${String(entries.hasExpiringFields ? fieldExpiryRdbVersion : defaultRdbVersion).padStart(4, '0')}`),
-  ];
+  const version = entries.hasExpiringFields ? fieldExpiryRdbVersion : defaultRdbVersion;
+  yield [utf8(`REDIS${String(version).padStart(4, '0')}`)];
   yield [Uint8Array.of(FileMark.about), ...stringParts(utf8('redis-ver')), ...stringParts(utf8(redisVersion))];
   for (const code of libraries) yield [Uint8Array.of(FileMark.library), ...stringParts(code)];
   let currentDatabase: number | undefined;

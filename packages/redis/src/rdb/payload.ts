@@ -40,7 +40,10 @@ export function dumpString(value: Uint8Array): Uint8Array {
   return sealed([typeByte(undefined), ...stringParts(value)]);
 }
 
-/** Encodes a collection as a DUMP payload, yielding so that other clients can be served. */
+/**
+ * Encodes a collection as a DUMP payload, yielding so that other clients can be served. `hasShortBacklen` selects the
+ * listpack variant that Redis 8.8 and Valkey 9.1 use for streams.
+ */
 export function* dumpCollection(collection: Collection, hasShortBacklen = false): Generator<undefined, Uint8Array> {
   const all: Uint8Array[] = [typeByte(collection)];
   for (const parts of collectionParts(collection, hasShortBacklen)) {
@@ -58,34 +61,36 @@ export function dumpLibraries({ all }: FunctionLibraries): Uint8Array {
 }
 
 /** Per-step limits on the number of items, and on their total size as estimated from the average item. */
-const stepItems = 1_000;
-const stepBytes = 262_144;
+const maxStepItems = 1_000;
+const maxStepBytes = 262_144;
 
 /** Encodes a collection's body, which follows its type byte, in steps. A step may be empty. */
 export function* collectionParts(
   collection: Collection,
   hasShortBacklen: boolean,
 ): Generator<readonly Uint8Array[], void> {
-  const { type, size, expiring, firstExpiryMs: firstMs } = collection;
+  const { type, size, expiring, firstExpiryMs } = collection;
   if (type === CollectionType.stream) {
     const steps = dumpStream(new Stream(collection), hasShortBacklen);
-    for (let step = steps.next(); ; step = steps.next()) {
+    // `dumpStream` yields nothing, and returns all parts at the end.
+    for (;;) {
+      const step = steps.next();
       yield step.value ?? [];
       if (step.done) return;
     }
   }
-  const count = Math.ceil(Math.min(stepItems, (stepBytes * size) / collection.bytes));
-  for (let at = 0; at < size; at += count) {
+  const itemsPerStep = Math.ceil(Math.min(maxStepItems, (maxStepBytes * size) / collection.bytes));
+  for (let at = 0; at < size; at += itemsPerStep) {
     const parts: Uint8Array[] = [];
     if (at === 0) {
-      if (expiring > 0) parts.push(timeBytes(firstMs));
+      if (expiring > 0) parts.push(timeBytes(firstExpiryMs));
       parts.push(lengthBytes(size));
     }
-    for (const { member, value, score } of collection.range(at, count)) {
+    for (const { member, value, score } of collection.range(at, itemsPerStep)) {
       if (expiring > 0) {
         const atMs = collection.expiryOf(member);
         // A field's expiry is stored relative to the earliest expiry, plus one. 0 means no expiry.
-        parts.push(lengthBytes(atMs === 0 ? 0 : atMs - firstMs + 1));
+        parts.push(lengthBytes(atMs === 0 ? 0 : atMs - firstExpiryMs + 1));
       }
       if (type !== CollectionType.list) parts.push(...stringParts(member));
       if (type === CollectionType.list || type === CollectionType.hash) parts.push(...stringParts(value));

@@ -39,15 +39,15 @@ function rawId(id: StreamId): Uint8Array {
  * format (see `encodeListpack`).
  */
 export function* dumpStream(stream: Stream, hasShortBacklen: boolean): Generator<undefined, readonly Uint8Array[]> {
-  const nodes: Uint8Array[] = [];
+  const nodeParts: Uint8Array[] = [];
   const readPage = (from: StreamId): readonly StreamEntry[] =>
     withTemporaryMemory(() => stream.entries(from, maxStreamId, { maxCount: maxNodeEntries }));
-  for (let read = readPage(0n); read.length > 0; read = nextPage(read, readPage))
-    for (let at = 0; at < read.length; ) {
-      const entries = leadingEntries(read.slice(at), maxNodeBytes);
+  for (let page = readPage(0n); page.length > 0; page = nextPage(page, readPage))
+    for (let at = 0; at < page.length; ) {
+      const entries = leadingEntries(page.slice(at), maxNodeBytes);
       const node = encodeNode(entries, hasShortBacklen);
       spend(node.length);
-      nodes.push(...stringParts(rawId(entries[0]!.id)), ...stringParts(node));
+      nodeParts.push(...stringParts(rawId(entries[0]!.id)), ...stringParts(node));
       at += entries.length;
       yield;
     }
@@ -55,7 +55,13 @@ export function* dumpStream(stream: Stream, hasShortBacklen: boolean): Generator
   const [first] = stream.entries(0n, maxStreamId, { maxCount: 1 });
   const ids = [metadata.lastId, first?.id ?? 0n, metadata.highestDeletedId].flatMap(idParts);
   // Each node has four parts: a length and the bytes, for both its first ID and its listpack.
-  const parts = [lengthBytes(nodes.length / 4), ...nodes, lengthBytes(length), ...ids, lengthBytes(metadata.added)];
+  const parts = [
+    lengthBytes(nodeParts.length / 4),
+    ...nodeParts,
+    lengthBytes(length),
+    ...ids,
+    lengthBytes(metadata.added),
+  ];
   const sections: (readonly Uint8Array[])[] = [parts, [lengthBytes(groups.length)]];
   for (const group of groups) sections.push(yield* groupParts(stream, group));
   return sections.flat();
@@ -85,28 +91,27 @@ function leadingEntries(entries: readonly StreamEntry[], maxBytes: number): read
  * terminating 0. Each entry has its flags, its ID relative to the first, its fields, and its element count.
  */
 function encodeNode(entries: readonly StreamEntry[], hasShortBacklen: boolean): Uint8Array {
-  const { id: first, fields: firstFields } = entries[0]!;
+  const { id: firstId, fields: firstFields } = entries[0]!;
   const names = firstFields.filter((_, at) => at % 2 === 0);
   const elements: (Uint8Array | bigint)[] = [BigInt(entries.length), 0n, BigInt(names.length), ...names, 0n];
   for (const { id, fields } of entries) {
     const hasSameFields =
       fields.length === firstFields.length && names.every((name, at) => Buffer.compare(name, fields[2 * at]!) === 0);
-    const difference = [msOf(id) - msOf(first), BigInt.asIntN(64, sequenceOf(id) - sequenceOf(first))];
+    const idDelta = [msOf(id) - msOf(firstId), BigInt.asIntN(64, sequenceOf(id) - sequenceOf(firstId))];
+    // `fields` alternates names and values. An entry with the same names as the first stores only its values.
     const entryElements = hasSameFields
       ? fields.filter((_, at) => at % 2 === 1)
       : [BigInt(fields.length / 2), ...fields];
-    for (const element of [
-      hasSameFields ? BigInt(sameFields) : 0n,
-      ...difference,
-      ...entryElements,
-      // The count includes the flags and the two parts of the ID.
-      BigInt(entryElements.length + 3),
-    ])
-      elements.push(element);
+    const flags = hasSameFields ? BigInt(sameFields) : 0n;
+    elements.push(flags, ...idDelta);
+    for (const element of entryElements) elements.push(element);
+    // The count includes the flags and the two parts of the ID.
+    elements.push(BigInt(entryElements.length + 3));
   }
   return encodeListpack(elements, hasShortBacklen);
 }
 
+/** Encodes a consumer group: its position, its pending entries, and each consumer with its pending IDs. */
 function* groupParts(stream: Stream, group: Group): Generator<undefined, readonly Uint8Array[]> {
   const consumers = stream.consumers(group);
   const idsByConsumer = new TextMap<Uint8Array[]>(consumers.map(({ name }) => [nameOf(name), []]));

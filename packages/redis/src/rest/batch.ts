@@ -23,15 +23,21 @@ const rejectionReasons: ReadonlyMap<string, string> = new Map([
   ...withReason('there is no such command', 'post host:'),
 ]);
 
-function lowerCase(word: string | undefined): string {
-  return word?.slice(0, 32).toLowerCase() ?? '';
+/** Longer than any command name or option. */
+const maxKeywordLength = 32;
+
+/** Lowercases a word for comparison. Truncates it first, because it may be a huge value. */
+function toKeyword(word: string | undefined): string {
+  return word?.slice(0, maxKeywordLength).toLowerCase() ?? '';
 }
 
 /** Whether the options of XREAD or XREADGROUP contain BLOCK. */
 function hasBlockOption(words: Words): boolean {
   for (let at = 1; at < words.length; at++) {
-    const option = lowerCase(words[at]);
-    if (option === 'block' || option === 'streams') return option === 'block';
+    const option = toKeyword(words[at]);
+    if (option === 'block') return true;
+    if (option === 'streams') return false;
+    // Skip the group and consumer names, which could look like options.
     if (option === 'group') at += 2;
   }
   return false;
@@ -40,10 +46,10 @@ function hasBlockOption(words: Words): boolean {
 /** Returns an error message if the command cannot run over HTTP. */
 function rejectionMessageFor(words: Words): string | undefined {
   if (words.length === 0) return 'ERR the command is empty';
-  const name = lowerCase(words[0]);
+  const name = toKeyword(words[0]);
   const formatRejection = (displayName: string, reason: string): string =>
     `ERR '${displayName}' does not work over HTTP: ${reason}`;
-  for (const fullName of [name, `${name}|${lowerCase(words[1])}`])
+  for (const fullName of [name, `${name}|${toKeyword(words[1])}`])
     if (rejectionReasons.has(fullName)) return formatRejection(fullName, rejectionReasons.get(fullName)!);
   if (!commands.get(name)?.canBlock) return undefined;
   if (!name.startsWith('xread'))

@@ -39,7 +39,7 @@ export class JsonFormat implements Format {
   readonly #isBatch: boolean;
   readonly #isBase64: boolean;
   readonly #decoder: StringDecoder;
-  /** The closing character for each open element, or an empty string if it needs none. */
+  /** The closing characters for each open element, or an empty string if it needs none. */
   readonly #closers: string[] = [];
   /** Whether the next element is the first in its array, and so needs no comma. */
   #isFirst = true;
@@ -76,11 +76,13 @@ export class JsonFormat implements Format {
 
   part(bytes: Buffer): void {
     const text = this.#decoder.write(bytes);
+    // Escape the text, but leave the surrounding quotes to `open` and `close`.
     this.text += this.#isBase64 ? text : JSON.stringify(text).slice(1, -1);
   }
 
   close(depth: number): void {
     const closer = this.#closers.pop()!;
+    // At the end of a string, flush the bytes that the decoder has buffered.
     this.text += closer[0] === '"' ? this.#decoder.end() + closer : closer;
     this.#isFirst = false;
     if (depth > 0) return;
@@ -105,7 +107,7 @@ export class JsonFormat implements Format {
     for (; rejections.has(this.#resultCount); this.#resultCount++) {
       if (!this.#isFirst) this.text += ',';
       this.#isFirst = false;
-      this.#addError(rejections.get(this.#resultCount)!, 0);
+      this.#addError(rejections.get(this.#resultCount)!, /* depth */ 0);
     }
     this.isDone = this.#resultCount === count;
     if (this.isDone) this.text += this.#isBatch ? ']\n' : '\n';
@@ -131,10 +133,16 @@ export class TransactionFormat extends JsonFormat {
 
   override close(depth: number): void {
     if (depth > 0) super.close(depth - 1);
-    else if (this.#repliesToSkip-- === 0 && !this.isDone) {
-      this.error = this.#cause ?? 'EXECABORT the transaction was discarded';
-      this.isDone = true;
-    }
+    else this.#onReplyEnd();
+  }
+
+  /** Fails the request if the reply to EXEC has ended without providing the results. */
+  #onReplyEnd(): void {
+    const isExecReply = this.#repliesToSkip === 0;
+    this.#repliesToSkip--;
+    if (!isExecReply || this.isDone) return;
+    this.error = this.#cause ?? 'EXECABORT the transaction was discarded';
+    this.isDone = true;
   }
 }
 
@@ -215,9 +223,10 @@ export class EventFormat implements Format {
       this.text += bytes.toString('latin1');
       return;
     }
+    // In the worst case, every byte is a line break.
     const lines = Buffer.allocUnsafe(continuationPrefix.length * bytes.length);
     let end = 0;
-    for (let at = 0; at < bytes.length; last = bytes[at++]!) {
+    for (let at = 0; at < bytes.length; at++) {
       const byte = bytes[at]!;
       // Double a line's leading space, which browsers strip. CR, LF and CRLF each start one continuation line.
       if (!isBreak(byte)) {
@@ -225,6 +234,7 @@ export class EventFormat implements Format {
         lines[end++] = byte;
       } else if (byte === carriageReturn || last !== carriageReturn)
         for (let i = 0; i < continuationPrefix.length; i++) lines[end++] = continuationPrefix[i]!;
+      last = byte;
     }
     this.text += lines.toString('latin1', 0, end);
   }

@@ -8,6 +8,8 @@ import { CopyAbortedError } from './copy-output.js';
 
 /** Maximum number of concurrent SYNC copies per node. Each can keep an old version of every entry in memory. */
 const maxCopies = 2;
+/** Error messages quote at most this many characters of an argument. */
+const maxQuotedLength = 128;
 
 const requestedOptions = new WeakMap<RespClient, CopyOptions>();
 const activeCopies = new WeakMap<RespServer, Map<RespClient, SyncCopy>>();
@@ -23,7 +25,8 @@ export function isBehindWithCopy(client: RespClient): boolean {
   return activeCopies.get(client.server)?.has(client) === true && client.buffered().replies > 0;
 }
 
-function configure(args: Arguments, client: RespClient): RespReply {
+/** Stores the options for a later SYNC, or handles the replica's ACK. Options that describe the replica are ignored. */
+function runReplconf(args: Arguments, client: RespClient): RespReply {
   if (args.length % 2 === 0) throw syntaxError();
   const options = requestedOptions.get(client) ?? {};
   requestedOptions.set(client, options);
@@ -38,14 +41,16 @@ function configure(args: Arguments, client: RespClient): RespReply {
     else if (name === 'RDB-FILTER-ONLY') {
       const filter = keywordOf(value);
       if (filter !== '' && filter !== 'FUNCTIONS')
-        throw new RespError(`ERR Unsupported rdb-filter-only option: ${textOf(value).slice(0, 128)}`);
-      Object.assign(options, { omitsEntries: true, omitsFunctions: filter === '' });
+        throw new RespError(`ERR Unsupported rdb-filter-only option: ${textOf(value).slice(0, maxQuotedLength)}`);
+      options.omitsEntries = true;
+      options.omitsFunctions = filter === '';
     } else if (name !== 'CAPA' && name !== 'LISTENING-PORT' && name !== 'IP-ADDRESS')
-      throw new RespError(`ERR Unrecognized REPLCONF option: ${textOf(args[at]!).slice(0, 128)}`);
+      throw new RespError(`ERR Unrecognized REPLCONF option: ${textOf(args[at]!).slice(0, maxQuotedLength)}`);
   }
   return ok;
 }
 
+/** Starts sending a copy of the data in the background, and closes the connection when that ends. */
 function sync(_: Arguments, client: RespClient): RespReply {
   const { server } = client;
   const options = requestedOptions.get(client);
@@ -63,9 +68,10 @@ function sync(_: Arguments, client: RespClient): RespReply {
   void copy
     .send()
     .catch((error: unknown) => {
-      // Any other error comes from waiting for a leader. Nothing has been sent yet, so an error reply is safe.
+      // Unless the copy was aborted, the wait for a leader failed. Nothing has been sent, so an error reply is safe.
       if (!(error instanceof CopyAbortedError)) client.push(toError(error));
       const reason = (error as Error).message;
+      // An empty message means that the client disconnected.
       if (reason !== '')
         server.logger.warn(
           { client: client.id, address: client.address, reason },
@@ -96,6 +102,6 @@ export const syncCommands: readonly RespCommand[] = define('server', [
     categories: ['@admin', '@dangerous'],
     summary: 'Configures what SYNC sends.',
     permission: 'write',
-    session: configure,
+    session: runReplconf,
   },
 ]);

@@ -4,6 +4,7 @@ import type { RespClient } from '../../command/command.js';
 
 /** Sending pauses while the client has more unread output than this. */
 const maxUnreadBytes = 262_144;
+const maxPieceBytes = 262_144;
 /** How often to poll a slow client, and how long it may stall before its copy is aborted. */
 const pollIntervalMs = 5;
 const maxStalledMs = 60_000;
@@ -25,10 +26,11 @@ export class CopyOutput {
   /** Sends the bytes in pieces, waiting for the client to read them. May reject with a `CopyAbortedError`. */
   async send(bytes: Uint8Array): Promise<void> {
     let at = 0;
+    // Push even if `bytes` is empty, so that callers can detect a disconnect that way.
     do {
       await this.#waitForDrain();
-      this.#push([bytes.subarray(at, at + maxUnreadBytes)]);
-      at += maxUnreadBytes;
+      this.#push([bytes.subarray(at, at + maxPieceBytes)]);
+      at += maxPieceBytes;
     } while (at < bytes.length);
   }
 

@@ -11,6 +11,8 @@ import { CopyOutput } from './copy-output.js';
 
 /** PING interval while idle, because a replica treats silence as a failure. */
 const pingIntervalMs = 1_000;
+/** The length of the end-of-file marker in Redis's replication protocol, in characters. */
+const endMarkerLength = 40;
 
 /** The options that a client has requested with REPLCONF. */
 export interface CopyOptions {
@@ -58,10 +60,11 @@ export class SyncCopy {
       };
       // The file's length is not known in advance, so a random marker ends it. `redis-cli --cluster backup` accepts
       // this, even though it does not advertise support with `REPLCONF capa eof`.
-      const endMarker = randomBytes(20).toString('hex');
+      const endMarker = randomBytes(endMarkerLength / 2).toString('hex');
       await this.#output.send(utf8(`$EOF:${endMarker}\r\n`));
       for (const chunk of fileChunks(content)) await this.#output.send(chunk);
       await this.#output.send(utf8(endMarker));
+      // Release the old entries now, because streaming can last indefinitely.
       snapshot?.close();
       if (!isFileOnly) await this.#streamChanges();
     } finally {
@@ -82,8 +85,11 @@ export class SyncCopy {
   }
 
   async #streamChanges(): Promise<never> {
-    // An empty send detects whether the client has disconnected.
-    for (; !this.#isAcknowledged; await this.#waitForChange()) await this.#output.send(noBytes);
+    while (!this.#isAcknowledged) {
+      // An empty send detects whether the client has disconnected.
+      await this.#output.send(noBytes);
+      await this.#waitForChange();
+    }
     for (;;) {
       const key = this.#changedKeys.take();
       if (key) await this.#sendKey(key);
@@ -123,7 +129,8 @@ export class SyncCopy {
     const { slices } = this.#server.resources;
     const snapshot = collection.keep();
     try {
-      for (const steps = dumpCollection(snapshot, hasShortBacklen(this.#server.encodingLimits)); ; ) {
+      const steps = dumpCollection(snapshot, hasShortBacklen(this.#server.encodingLimits));
+      for (;;) {
         const { done, value } = steps.next();
         if (done) return value;
         if (!slices.checkTimeLeft()) await slices.next();
@@ -134,6 +141,6 @@ export class SyncCopy {
   }
 
   #sendCommand(...words: readonly (string | Uint8Array)[]): Promise<void> {
-    return this.#output.send(encodeRespReply(words, 2));
+    return this.#output.send(encodeRespReply(words, /* version */ 2));
   }
 }
