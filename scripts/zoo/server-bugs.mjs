@@ -287,7 +287,7 @@ export const serverBugs = [
     story: 'a script that only publishes runs again on the next leader',
     file: 'redis/dist/execution/task-batch.js',
     simulation: 'pipelines',
-    edits: [[' || this.effects.length > effects', '']],
+    edits: [[' || this.effects.length > effectsBefore', '']],
   },
   {
     name: 'numbers-a-message-twice',

@@ -170,8 +170,16 @@ function misfits() {
   );
   return all.filter(([, file, from]) => {
     const path = join(packages, file);
-    return !existsSync(path) || readFileSync(path, 'utf8').split(from).length !== 2;
+    return !existsSync(path) || !isQuotedOnce(readFileSync(path, 'utf8'), from);
   });
+}
+
+/** A quotation must not start or end inside an identifier, because replacing it would leave an undefined name. */
+function isQuotedOnce(code, quotation) {
+  const parts = code.split(quotation);
+  if (parts.length !== 2) return false;
+  const edges = [parts[0].slice(-1) + quotation[0], quotation.slice(-1) + parts[1].slice(0, 1)];
+  return !edges.some((pair) => /\w\w/.test(pair));
 }
 
 const controls = new Map();
@@ -191,6 +199,10 @@ async function hunt(bug, { seeds, quick: isQuick }, folder) {
   for (let from = 1; from <= seeds; ) {
     const found = await search(file, bug, from, seeds - from + 1);
     if (found === undefined) return undefined;
+    if (/\w is not (defined|a function)|SyntaxError/.test(found.message)) {
+      console.error(`the edits of ${bug.name} produce invalid code; update them: ${found.message}`);
+      return undefined;
+    }
     from = found.seed + 1;
     // Some bugs must be found by a certain check.
     if (found.check !== (bug.check ?? found.check)) continue;
@@ -212,7 +224,7 @@ try {
   options = readOptions();
   if (!existsSync(entry)) throw new Error('not built: run npm run build');
   const faults = [
-    ...misfits().map(([name, file, from]) => `${name}: ${file} must contain this text once: ${from}`),
+    ...misfits().map(([name, file, from]) => `${name}: ${file} must contain this text once, as whole words: ${from}`),
     ...missingTests(),
   ];
   if (faults.length > 0) throw new Error(faults.join('\n'));
