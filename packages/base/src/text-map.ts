@@ -46,6 +46,7 @@ export class TextMap<Value> {
 
   set(text: string, value: Value): this {
     let key = this.#keyOf(text);
+    // A long string that is not in the map yet gets an object as its key, which V8 hashes by identity.
     if (text.length > maxHashedLength && typeof key === 'string') {
       key = { text };
       this.#longKeysByHash ??= new Map();

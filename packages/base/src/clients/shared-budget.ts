@@ -18,6 +18,7 @@ interface PendingReservation {
   readonly settle: (isGranted: boolean) => void;
 }
 
+const defaultStallMs = 5_000;
 const tickMs = 1_000;
 /**
  * A client that holds less than 1/`minEvictionDivisor` of the budget is not evicted, because that would free too little
@@ -55,7 +56,7 @@ export class SharedBudget {
   constructor(options: SharedBudgetOptions) {
     this.#maxBytes = options.maxBytes;
     this.pausesWaiting = options.pausesWaiting ?? false;
-    this.#stallTicks = Math.max(1, Math.round((options.stallMs ?? 5_000) / tickMs));
+    this.#stallTicks = Math.max(1, Math.round((options.stallMs ?? defaultStallMs) / tickMs));
     this.#clock = options.clock;
   }
 
@@ -117,8 +118,8 @@ export class SharedBudget {
     this.#cancelAdmission?.();
     this.#cancelAdmission = undefined;
     if (this.#usedBytes <= this.#maxBytes) this.#overLimit.clear();
-    // Check this here rather than whenever a share becomes empty, because a client releases the memory reserved for a
-    // reply and immediately holds it again as unread output.
+    // An empty share loses its permission to exceed the limit. Check this here rather than whenever a share becomes
+    // empty, because a client releases the memory reserved for a reply and immediately holds it again as unread output.
     for (const share of this.#overLimit) if (share.bytes === 0) this.#overLimit.delete(share);
     for (const share of this.#waiting) {
       if (this.#usedBytes >= this.#maxBytes) break;
@@ -126,18 +127,20 @@ export class SharedBudget {
       if (!share.next) this.#waiting.delete(share);
     }
     // A request of unknown size needs room several times, and frees nothing until it is complete.
-    for (const share of this.pausesWaiting ? this.#overLimit : []) {
-      share.admit();
-      if (!share.next) this.#waiting.delete(share);
-    }
+    if (this.pausesWaiting) for (const share of this.#overLimit) this.#grantNext(share);
     if (this.#waiting.size === 0 || this.#overLimit.size >= maxOverLimitShares) return;
     const eligible = [...this.#waiting].filter((share) => !this.#overLimit.has(share) && this.#isMakingProgress(share));
     for (const share of new Set([eligible[0], eligible.at(-1)])) {
       if (!share || this.#overLimit.size >= maxOverLimitShares) continue;
       this.#overLimit.add(share);
-      share.admit();
-      if (!share.next) this.#waiting.delete(share);
+      this.#grantNext(share);
     }
+  }
+
+  /** Grants a share's oldest pending reservation regardless of the limit, and dequeues the share if it has no other. */
+  #grantNext(share: Share): void {
+    share.admit();
+    if (!share.next) this.#waiting.delete(share);
   }
 
   /** Whether a client is active enough to exceed the limit. A stalled client must not be granted more memory. */
@@ -158,12 +161,19 @@ export class SharedBudget {
     }
   }
 
+  #isEvictable(share: Share): boolean {
+    const isStalled = this.ticks - share.movedAt >= this.#stallTicks;
+    const isPausedByServer = share.isPaused || (this.pausesWaiting && share.next !== undefined);
+    const isWorthEvicting = share.bytes * minEvictionDivisor >= this.#maxBytes;
+    return isStalled && !isPausedByServer && isWorthEvicting;
+  }
+
   /** Evicts stalled clients, longest stall first, until no share is waiting for memory. */
   #evictStalled(): void {
     const stalled = [...this.#holders]
-      .filter((share) => this.ticks - share.movedAt >= this.#stallTicks && !share.isPaused)
-      .filter((share) => !(this.pausesWaiting && share.next) && share.bytes * minEvictionDivisor >= this.#maxBytes)
+      .filter((share) => this.#isEvictable(share))
       .sort((a, b) => a.movedAt - b.movedAt);
+    // Retry the waiting shares before each eviction, because the previous eviction may have freed enough.
     for (const share of stalled) {
       this.#admit();
       if (this.#waiting.size === 0) return;

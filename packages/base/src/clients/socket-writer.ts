@@ -8,8 +8,8 @@ const maxBufferedBytes = 262_144;
 /** Writes a connection's output with backpressure, and releases borrowed buffers once they are written. */
 export class SocketWriter {
   readonly #socket: Socket;
-  #parts: Uint8Array[] = [];
-  #partsBytes = 0;
+  #queue: Uint8Array[] = [];
+  #queuedBytes = 0;
   #writtenBytes = 0;
 
   constructor(socket: Socket) {
@@ -18,7 +18,7 @@ export class SocketWriter {
 
   /** Bytes that the operating system has not accepted yet. */
   get waitingBytes(): number {
-    return this.#partsBytes + this.#socket.writableLength;
+    return this.#queuedBytes + this.#socket.writableLength;
   }
 
   /** Total bytes that the operating system has accepted. */
@@ -28,27 +28,30 @@ export class SocketWriter {
 
   /** Writes or queues the parts. Returns false if the caller should wait for the socket to drain. */
   write(parts: readonly Uint8Array[]): boolean {
-    if (parts.length === 1 && this.#parts.length === 0 && parts[0]!.length <= maxBufferedBytes)
+    if (parts.length === 1 && this.#queue.length === 0 && parts[0]!.length <= maxBufferedBytes)
       return this.#writePart(parts[0]!);
     for (const part of parts) {
-      if (part.length > maxBufferedBytes) this.#parts.push(...inParts(part, maxBufferedBytes));
-      else if (part.length > 0) this.#parts.push(part);
-      this.#partsBytes += part.length;
+      if (part.length > maxBufferedBytes) this.#queue.push(...inParts(part, maxBufferedBytes));
+      else if (part.length > 0) this.#queue.push(part);
+      this.#queuedBytes += part.length;
     }
     return this.flush();
   }
 
-  /** Writes queued parts, and returns whether the socket accepts more. Call this when the socket has drained. */
+  /**
+   * Writes queued parts until the socket buffers `maxBytes`, and returns whether it accepts more. Call this when the
+   * socket has drained.
+   */
   flush(maxBytes: number = maxBufferedBytes): boolean {
     let canWrite = !this.#socket.writableNeedDrain;
-    let at = 0;
+    let writtenCount = 0;
     this.#socket.cork();
-    for (; at < this.#parts.length && this.#socket.writableLength < maxBytes; at++)
-      canWrite = this.#writePart(this.#parts[at]!);
+    for (; writtenCount < this.#queue.length && this.#socket.writableLength < maxBytes; writtenCount++)
+      canWrite = this.#writePart(this.#queue[writtenCount]!);
     this.#socket.uncork();
-    for (let i = 0; i < at; i++) this.#partsBytes -= this.#parts[i]!.length;
-    this.#parts = at === this.#parts.length ? [] : this.#parts.slice(at);
-    return canWrite && this.#parts.length === 0;
+    for (let i = 0; i < writtenCount; i++) this.#queuedBytes -= this.#queue[i]!.length;
+    this.#queue = writtenCount === this.#queue.length ? [] : this.#queue.slice(writtenCount);
+    return canWrite && this.#queue.length === 0;
   }
 
   /** Closes the connection once all queued output has been written. */
@@ -73,5 +76,6 @@ export function writeAndReturn(stream: Duplex, bytes: Uint8Array): boolean {
  * instead.
  */
 export function copiesWrites(stream: Duplex): boolean {
+  // Only streams that are backed by the operating system have a native handle.
   return '_handle' in stream;
 }

@@ -35,10 +35,8 @@ function quote(text: string): string {
 
 /** Returns the flags of the program and all its commands, without duplicates. */
 function allFlags(program: CompletedCommand): readonly CompletedFlag[] {
-  const seen = new Set<string>();
-  return [...program.flags, ...program.commands.flatMap((command) => command.flags)].filter(
-    ({ name }) => !seen.has(name) && seen.add(name),
-  );
+  const flags = [...program.flags, ...program.commands.flatMap((command) => command.flags)];
+  return flags.filter((flag, index) => flags.findIndex(({ name }) => name === flag.name) === index);
 }
 
 /** Returns the choices for a command's positional argument. Only `completion` has any: the shell names. */
@@ -88,6 +86,7 @@ function zshScript(program: CompletedCommand): string {
   const spec = ({ name: flag, description, takesValue, choices }: CompletedFlag): string => {
     const valueSpec = choices.length > 0 ? `:value:(${choices.join(' ')})` : ':value:_files';
     const value = takesValue ? valueSpec : '';
+    // Escape the characters that are special in an `_arguments` specification: brackets, colons and backslashes.
     return `    ${quote(`${flag}[${description.replace(/[[\]:\\]/g, '\\$&')}]${value}`)}`;
   };
   const flagSpecs = allFlags(program).map((flag) => `${spec(flag)} \\`);

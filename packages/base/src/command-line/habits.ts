@@ -18,6 +18,7 @@ export const clientFlags: readonly string[] =
   `addr data-dir timeout db json token token-file tls tls-ca-file tls-cert-file tls-key-file
   tls-server-name get-servers key`.split(/\s+/);
 
+/** The flags of `dcache`. */
 export const serverFlags: readonly string[] =
   `serf-addr grpc http resp redis-port sentinel-port redis-cluster-port bootstrap
   bootstrap-expect first-start-file standalone id join rpc-port lost-majority drain stop-wait apply-max-bytes max-connections

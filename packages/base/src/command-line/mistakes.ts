@@ -29,6 +29,7 @@ const optionsOf = ({ options, commands }: ParsedCommand): ParsedCommand['options
  * errors are returned unchanged.
  */
 export function withFlagAdvice(error: string, program: ParsedCommand): string {
+  // Capture the error's first line, and the flag without any `=value`.
   const [errorLine, flag] = /^error: unknown option '(-[^'=]*)[^\n]*/.exec(error) ?? [];
   if (flag === undefined) return error;
   const name = flag.replace(/^--?/, '');
@@ -74,7 +75,8 @@ export function serverCommandAdvice(word: string): string | undefined {
   if (clientCommand) return `it is a client command: dcache-client ${clientCommand}`;
   if (lower === 'help' || lower === 'version') return `use --${lower}`;
   if (['start', 'serve', 'server'].includes(lower)) return 'to start a server, run dcache --bootstrap';
-  return /\.\w+$/.test(word) ? 'to load a configuration file, use --conf' : undefined;
+  const hasFileExtension = /\.\w+$/.test(word);
+  return hasFileExtension ? 'to load a configuration file, use --conf' : undefined;
 }
 
 /**
@@ -88,15 +90,18 @@ export function detectMisusedHelpFlag(
   commands: readonly string[] = [],
 ): string | undefined {
   const leadingArgs = args.includes('--') ? args.slice(0, args.indexOf('--')) : args;
+  // In `commander`, `required` means that the flag takes a value.
   const valueFlags = optionsOf(program).flatMap(({ long, required }) => (required ? long : []));
   // Skip the values of flags.
   const words = leadingArgs.filter((_, at) => !valueFlags.includes(leadingArgs[at - 1] ?? ''));
   const flag = words.find((word) => ['-h', '--help', '-V', '--version'].includes(word));
   const names = [...commands, ...program.commands.map((command) => command.name())];
+  // With nothing but flags and command names, the user really wants the help or the version.
   if (flag === undefined || words.every((word) => word.startsWith('-') || names.includes(word))) return undefined;
-  const address = equivalentsOf(flagHabits, 'h').find((equivalent) => valueFlags.includes(`--${equivalent}`));
+  const addressFlag = equivalentsOf(flagHabits, 'h').find((equivalent) => valueFlags.includes(`--${equivalent}`));
   const topic = /^-(h|-help)$/.test(flag) ? 'help' : 'version';
   const error = `error: ${flag} only shows the ${topic}, so nothing was done`;
-  if (flag === '-h' && address && leadingArgs.at(-1) !== flag) return `${error}; to set the address, use --${address}`;
+  if (flag === '-h' && addressFlag && leadingArgs.at(-1) !== flag)
+    return `${error}; to set the address, use --${addressFlag}`;
   return program.name() === 'dcache-client' ? `${error}; ${valueAdvice}` : error;
 }

@@ -57,18 +57,26 @@ export async function readOwnerFile(path: string): Promise<Owner | undefined> {
   }
 }
 
-/** Returns the process that most recently hosted the node, or undefined if it shut down cleanly. */
+/**
+ * Returns the process that most recently hosted the node, or undefined if it shut down cleanly. If that process is in
+ * another container, this opens local ports that forward to it, and returns those in place of the owner's own.
+ */
 export async function ownerOf(directory: string): Promise<Owner | undefined> {
   const found = await Promise.all(ownerFiles.map((name) => readOwnerFile(join(directory, name))));
   const owner = found.find(Boolean);
   if (!owner?.questions || !isInOtherContainer(owner)) return owner;
-  const [clients, port] = await Promise.all([importPort(directory, 'clients'), importPort(directory, 'questions')]);
-  return { ...owner, address: `127.0.0.1:${clients}`, questions: { ...owner.questions, port } };
+  const [clientPort, queryPort] = await Promise.all([
+    importPort(directory, 'clients'),
+    importPort(directory, 'questions'),
+  ]);
+  return { ...owner, address: `127.0.0.1:${clientPort}`, questions: { ...owner.questions, port: queryPort } };
 }
 
 /** Whether the owner is in another network namespace. If so, `ownerOf` returns local ports that forward to it. */
 export function isInOtherContainer({ network }: Owner): boolean {
-  return network !== undefined && network !== (networkId() ?? network);
+  if (network === undefined) return false;
+  const ownNetwork = networkId();
+  return ownNetwork !== undefined && network !== ownNetwork;
 }
 
 /** Lets other containers that mount this directory reach the owner, until the returned function is called. */
@@ -85,9 +93,11 @@ export async function shareWithContainers(directory: string, { address, question
   };
 }
 
-/** Sends a one-line query to the owner. Rejects if the owner has exited or does not reply within 5 seconds. */
+const queryTimeoutMs = 5_000;
+
+/** Sends a one-line query to the owner. Rejects if the owner has exited or does not reply in time. */
 export async function askAt({ port, key }: QuestionPort, query: string): Promise<string> {
-  const socket = connect(port, '127.0.0.1').setTimeout(5_000, () => socket.destroy());
+  const socket = connect(port, '127.0.0.1').setTimeout(queryTimeoutMs, () => socket.destroy());
   socket.write(`${key} ${query}\n`);
   // Replies are JSON, so that a truncated reply causes an error.
   return JSON.parse(await text(socket)) as string;

@@ -16,7 +16,7 @@ export interface LocalNodeEntry extends Required<Pick<Owner, 'pid' | 'address' |
   readonly proofs: readonly string[];
 }
 
-const prefix = 'dcache-nodes-';
+const directoryPrefix = 'dcache-nodes-';
 const maxEntryBytes = 65_536;
 /** Candidate temporary directories. The last is writable even in containers with a read-only file system. */
 const temporaryDirectories = (): string[] => [
@@ -35,7 +35,7 @@ export function proofOf(secret: string, { address, questions }: Pick<LocalNodeEn
 export async function registerNode(entry: LocalNodeEntry): Promise<string | undefined> {
   for (const parent of temporaryDirectories())
     try {
-      const directory = join(parent, `${prefix}${process.getuid?.() ?? 'user'}`);
+      const directory = join(parent, `${directoryPrefix}${process.getuid?.() ?? 'user'}`);
       await mkdir(directory, { mode: 0o700 }).catch(() => {});
       if (!(await isOwnDirectory(directory))) continue;
       // Remove the entries of processes that have exited. File names start with the process ID.
@@ -57,9 +57,9 @@ export async function registerNode(entry: LocalNodeEntry): Promise<string | unde
 export async function registeredNodes(secret: string | undefined): Promise<LocalNodeEntry[]> {
   const entries: LocalNodeEntry[] = [];
   for (const parent of temporaryDirectories())
-    for (const directory of await pathsIn(parent, prefix)) {
+    for (const directory of await pathsIn(parent, directoryPrefix)) {
       const isOwn = await isOwnDirectory(directory);
-      for (const path of await pathsIn(directory, '')) {
+      for (const path of await pathsIn(directory)) {
         const entry = await readEntry(path);
         if (entry && isProcessRunning(entry.pid) && (isOwn || provesSecret(entry, secret))) entries.push(entry);
       }
@@ -74,6 +74,7 @@ export function provesSecret(entry: LocalNodeEntry, secret: string | undefined):
 
 export function isProcessRunning(pid: number): boolean {
   try {
+    // Signal 0 only tests whether the process exists.
     return process.kill(pid, 0);
   } catch (error) {
     return (error as NodeJS.ErrnoException).code !== 'ESRCH';
@@ -89,11 +90,12 @@ async function readEntry(path: string): Promise<LocalNodeEntry | undefined> {
     : undefined;
 }
 
-async function pathsIn(directory: string, start: string): Promise<string[]> {
+async function pathsIn(directory: string, namePrefix = ''): Promise<string[]> {
   const names = await readdir(directory).catch(() => []);
-  return names.filter((name) => name.startsWith(start)).map((name) => join(directory, name));
+  return names.filter((name) => name.startsWith(namePrefix)).map((name) => join(directory, name));
 }
 
+/** Whether the path is a real directory that this user owns. Without user IDs (Windows), any directory counts. */
 async function isOwnDirectory(path: string): Promise<boolean> {
   const stats = await lstat(path).catch(() => undefined);
   return stats?.isDirectory() === true && stats.uid === (process.getuid?.() ?? stats.uid);

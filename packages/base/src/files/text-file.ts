@@ -19,11 +19,12 @@ export function readSmallFile(path: string, maxBytes = 1_048_576): Buffer {
   try {
     const chunk = Buffer.allocUnsafe(chunkBytes);
     const parts: Buffer[] = [];
-    for (let bytes = 0; bytes <= maxBytes; ) {
+    let totalBytes = 0;
+    while (totalBytes <= maxBytes) {
       const bytesRead = readSync(descriptor, chunk);
       if (bytesRead === 0) return Buffer.concat(parts);
       parts.push(Buffer.from(chunk.subarray(0, bytesRead)));
-      bytes += bytesRead;
+      totalBytes += bytesRead;
     }
     throw new Error(`the file exceeds the ${maxBytes}-byte limit for configuration files`);
   } finally {
@@ -34,6 +35,7 @@ export function readSmallFile(path: string, maxBytes = 1_048_576): Buffer {
 /** Decodes UTF-8, and UTF-16 with a byte order mark. Returns undefined for other encodings. */
 export function decodeText(bytes: Buffer): string | undefined {
   const isUtf16 = bytes.length % 2 === 0 && ['fffe', 'feff'].includes(bytes.toString('hex', 0, 2));
+  // `secretText` cannot fail for these encodings, so it needs no name for its error message.
   return isUtf16 || (isUtf8(bytes) && !bytes.includes(0)) ? withLineFeeds(secretText(bytes, '')) : undefined;
 }
 
@@ -88,19 +90,20 @@ export function wordLines(text: string): WordLine[] {
  */
 export function readSecretFile(path: string, name: string, warn: (text: string) => void): string[] {
   const lines = wordLines(readTextFile(path, name));
+  // Earlier versions accepted such a file and used its comments as secrets, so the user must be warned.
   const hasOnlySecrets = lines.every(({ words }) => words.every(isSecret));
-  const isSingle = hasOnlySecrets && lines.length === 1 && lines[0]!.words.length === 1;
+  const isOnlyWord = hasOnlySecrets && lines.length === 1 && lines[0]!.words.length === 1;
   const secrets = lines.flatMap(({ number, words }) => {
     const location = `${name} line ${number}`;
     // A comment starts at a word that begins with `#` or `;`, or that has no letter or digit, such as `//`.
     const commentIndex = words.findIndex((word) => /^[#;]|^[^a-z\d]+$/i.test(word));
-    if (commentIndex >= 0 && isSingle)
+    if (commentIndex >= 0 && isOnlyWord)
       warn(`${location} looks like a comment, but is used as the secret because the file contains nothing else`);
     else if (commentIndex >= 0 && hasOnlySecrets)
       warn(
         `${location} contains a comment, which is no longer accepted as a password; remove it, or move it to DCACHE_SECRET if it is a real secret`,
       );
-    const lineSecrets = commentIndex < 0 || isSingle ? words : words.slice(0, commentIndex);
+    const lineSecrets = commentIndex < 0 || isOnlyWord ? words : words.slice(0, commentIndex);
     for (const word of lineSecrets) {
       if (!isSecret(word))
         throw new ArgumentError(
@@ -117,4 +120,5 @@ export function readSecretFile(path: string, name: string, warn: (text: string) 
   return secrets;
 }
 
+/** Whether a word consists of at least 16 visible ASCII characters. */
 const isSecret = (word: string): boolean => /^[!-~]{16,}$/.test(word);

@@ -50,6 +50,7 @@ const importedPorts = new Map<string, Promise<number>>();
 export function importPort(directory: string, name: BridgeName): Promise<number> {
   const key = join(directory, name);
   if (!importedPorts.has(key)) {
+    // The descriptor stays open for the life of the process, because the path refers to it.
     const server = forwarderTo({ path: shortPath(openSync(directory, 'r'), name) });
     const listening = once(server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
     importedPorts.set(

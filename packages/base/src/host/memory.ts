@@ -49,7 +49,9 @@ function oldHeapBytes(): number {
   const flags = `${process.env['NODE_OPTIONS']} ${process.execArgv.join(' ')}`;
   // The greedy `.*` selects the flag's last occurrence, which is the one that takes effect.
   const configuredMib = Number(/.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1]) || Number.POSITIVE_INFINITY;
-  return Math.max(32 * mib, Math.min(configuredMib * mib, v8().getHeapStatistics().heap_size_limit - youngMib * mib));
+  const reportedBytes = v8().getHeapStatistics().heap_size_limit - youngMib * mib;
+  const minBytes = 32 * mib;
+  return Math.max(minBytes, Math.min(configuredMib * mib, reportedBytes));
 }
 
 /** @deprecated Add the size to `limitsFor`, whose test checks how the sizes relate. */

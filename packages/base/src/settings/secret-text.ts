@@ -19,7 +19,7 @@ export function secretText(bytes: Uint8Array, name: string): string {
 
 /** Matches the ways in which users might spell a token's permission. */
 const permission = '(?:read(?:er|[-_]?only)?|ro|write(?:r)?|read[-_]?write|rw)';
-/** Excludes the characters that random base64 and base64url tokens consist of, except for padding. */
+/** Punctuation between a permission and a token. Apart from `=` padding, none of it occurs in base64 or base64url. */
 const separator = '[:=,;|#@>()[\\]{}]';
 
 /** Common mistakes in a token file, such as `read:TOKEN`, `TOKEN:rw`, `"TOKEN"`, `<token>` or `token=TOKEN`. */
@@ -46,9 +46,13 @@ const exampleLogin = 'user:password@host';
  * logs.
  */
 export function withoutSecrets(message: string): string {
-  return message
-    .replace(/\b((?:redis|valkey|http)s?:\/+)(\S*)@(\w*)/gi, (url, scheme, login, host) =>
-      `${login}@${host}` === exampleLogin ? url : `${scheme}(secret)@${host}`,
-    )
-    .replace(/(unknown option '--[^=']*)=.*?'(?=\s|$)/s, "$1'");
+  return (
+    message
+      // `redis://LOGIN@host` becomes `redis://(secret)@host`.
+      .replace(/\b((?:redis|valkey|http)s?:\/+)(\S*)@(\w*)/gi, (url, scheme, login, host) =>
+        `${login}@${host}` === exampleLogin ? url : `${scheme}(secret)@${host}`,
+      )
+      // `unknown option '--flag=VALUE'` becomes `unknown option '--flag'`.
+      .replace(/(unknown option '--[^=']*)=.*?'(?=\s|$)/s, "$1'")
+  );
 }

@@ -58,7 +58,8 @@ export function fileRemedy(error: SystemError): string {
 export function fileError(summary: string, cause: SystemError): StartError {
   const knownCode = startErrorCodes.find((code) => code === cause.code);
   const message = `${summary}: ${cause.message}${knownCode ? '' : `; ${fileRemedy(cause)}`}`;
-  return new StartError(knownCode ?? (isDiskFull(cause) ? 'disk-full' : 'io'), message, { cause });
+  const fallbackCode = isDiskFull(cause) ? 'disk-full' : 'io';
+  return new StartError(knownCode ?? fallbackCode, message, { cause });
 }
 
 /** Ensures that a startup error has a code. Every entry point passes its startup errors through this function. */

@@ -12,7 +12,10 @@ const stepsMs = [1_000, 400, beatMs];
 /** Tolerance for timers that fire early, in milliseconds. */
 const earlyToleranceMs = 20;
 
-/** Shortens `delayMs` by less than one step, so that it ends at a multiple of one of `stepsMs`. */
+/**
+ * Adjusts `delayMs` by less than one step, so that it ends at a multiple of one of `stepsMs`. A delay that no step
+ * divides is returned unchanged.
+ */
 export function alignToBeat(nowMs: number, delayMs: number): number {
   const stepMs = stepsMs.find((step) => delayMs % step === 0);
   if (delayMs === 0 || stepMs === undefined) return delayMs;
@@ -29,7 +32,10 @@ class SharedBeat implements Beat {
   readonly #originMs: number;
   /** Callbacks by beat number. A beat remains until it is due, even if its callbacks were cancelled. */
   readonly #calls = new Map<number, Set<() => void>>();
-  /** The beat that the timer is set for. Negative infinity while callbacks are running, so they do not reset it. */
+  /**
+   * The beat that the timer is set for, or Infinity if there is none. It is negative infinity while callbacks are
+   * running, so that they do not set the timer.
+   */
   #nextBeat = Number.POSITIVE_INFINITY;
   #cancel: (() => void) | undefined;
 
@@ -47,7 +53,8 @@ class SharedBeat implements Beat {
     const calls = this.#calls.get(beat) ?? new Set();
     // Wrap the callback, because the same function may be scheduled twice.
     const call = (): void => run();
-    this.#calls.set(beat, calls.add(call));
+    calls.add(call);
+    this.#calls.set(beat, calls);
     if (beat < this.#nextBeat) this.#schedule(beat);
     return () => void calls.delete(call);
   }

@@ -45,13 +45,14 @@ export class BatchDelay {
   }
 
   /**
-   * Whether a batch of `count` requests should wait. If so, call again in the next turn. Otherwise, the batch is
-   * recorded as sent.
+   * Defers a batch of `count` requests if more are expected. If this returns true, call it again in the next turn.
+   * Otherwise, the batch is recorded as sent.
    */
-  expectsMore(count: number): boolean {
+  tryDefer(count: number): boolean {
     if (this.#batchSize.isMoreThan(count) && this.#turns < maxTurns) {
       const nowMs = this.#clock.monotonicMs();
-      if (this.#turns++ === 0) this.#waitStartedAtMs = nowMs;
+      if (this.#turns === 0) this.#waitStartedAtMs = nowMs;
+      this.#turns++;
       if (nowMs - this.#waitStartedAtMs < maxWaitMs) return true;
     }
     this.#turns = 0;

@@ -18,6 +18,7 @@ export interface PulseOptions {
  */
 export class Pulse {
   readonly #options: PulseOptions;
+  /** Cancels the next call. Undefined while stopped. */
   #cancel: (() => void) | undefined;
   #quietCalls = 0;
   #isSlow = false;

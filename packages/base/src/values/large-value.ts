@@ -6,8 +6,8 @@ import { spend } from '../clients/meter.js';
 export const maxEagerBytes = 8_192;
 
 /**
- * A value whose bytes are copied only when they are read. Each copy is charged to the current meter. It is valid until
- * its entry changes.
+ * A value whose bytes are copied only when they are read. Each copy counts toward the running request's memory
+ * allowance (`spend`). The object is valid until the store entry that it came from changes.
  */
 export abstract class LargeValue {
   readonly length: number;
