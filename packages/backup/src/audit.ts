@@ -22,13 +22,13 @@ export async function audit(archive: Archive, head: Head): Promise<Audit> {
     const { snapshot, cluster } = (await archive.read<Head>(name)).header;
     // Another cluster may have started a new chain after the location was emptied.
     if (!snapshot || ![head.cluster, ...head.predecessors].includes(cluster)) return { missing: 'a snapshot', records };
-    const parts = snapshot.parts.map((_, part) => partName(id, part));
-    const log = Array.from({ length: records + 1 }, (_, at) => recordName(sequence + at));
-    const [part, record] = await Promise.all([
-      firstMissing(archive, 'parts', id, parts),
-      firstMissing(archive, 'log', padNumber(sequence - 1), log),
+    const partNames = snapshot.parts.map((_, part) => partName(id, part));
+    const recordNames = Array.from({ length: records + 1 }, (_, at) => recordName(sequence + at));
+    const [missingPart, missingRecord] = await Promise.all([
+      firstMissing(archive, 'parts', id, partNames),
+      firstMissing(archive, 'log', padNumber(sequence - 1), recordNames),
     ]);
-    return { missing: part ?? record, records };
+    return { missing: missingPart ?? missingRecord, records };
   } catch (error) {
     // The snapshot's key has been removed. The uploader replaces such a snapshot itself.
     if (error instanceof UnknownKeyError) return { missing: undefined, records };
@@ -37,7 +37,7 @@ export async function audit(archive: Archive, head: Head): Promise<Audit> {
   }
 }
 
-/** Returns the first of `names` that is not in the directory. The names must be sorted. */
+/** Returns the first of `names` that is not in the directory. The names must be sorted, and follow `after`. */
 async function firstMissing(
   { storage }: Archive,
   directory: string,
@@ -45,7 +45,10 @@ async function firstMissing(
   names: readonly string[],
 ): Promise<string | undefined> {
   let foundCount = 0;
-  for await (const file of storage.list(directory, after))
-    if (`${directory}/${file}` === names[foundCount] && ++foundCount === names.length) break;
+  for await (const file of storage.list(directory, after)) {
+    if (`${directory}/${file}` !== names[foundCount]) continue;
+    foundCount++;
+    if (foundCount === names.length) break;
+  }
   return names[foundCount];
 }

@@ -6,11 +6,14 @@ export const defaultTakeoverMs = 10_000;
 /** Interval at which a new writer polls for the response, in milliseconds. */
 const pollMs = 100;
 /** Maximum silence counted per poll, because an object store that stalls this node may also stall the writer. */
-const maxStepMs = 1_000;
+const maxSilencePerPollMs = 1_000;
+/** The slower poll interval that applies while `mayReplace` forbids replacing an overdue writer. */
+const overduePollMs = 1_000;
 /** A writer that stays active without releasing the backup is replaced after this many failover timeouts. */
 const maxTakeoverPeriods = 30;
 
 export interface ClaimOptions {
+  /** The name of the cluster that wants to become the writer. */
   readonly cluster: string;
   /** The failover timeout: how long the current writer may be silent before it is replaced. */
   readonly takeoverMs: number;
@@ -56,13 +59,13 @@ export async function claim(archive: Archive, options: ClaimOptions): Promise<He
       request = { writer: head?.cluster, atMs: clock.monotonicMs() };
       if (head && !head.isReleased) onWait?.(head.cluster);
     }
-    const nowMs = clock.monotonicMs();
-    const isOverdue = silentMs >= takeoverMs || nowMs - request.atMs >= maxTakeoverPeriods * takeoverMs;
+    const pollStartedAtMs = clock.monotonicMs();
+    const isOverdue = silentMs >= takeoverMs || pollStartedAtMs - request.atMs >= maxTakeoverPeriods * takeoverMs;
     if (!head || head.isReleased || (isOverdue && options.mayReplace?.(head) !== false)) {
       const newHead = await appendFirst(archive, head, await begin(head));
       if (newHead) return newHead;
     } else {
-      await pause(clock, isOverdue ? maxStepMs : pollMs);
+      await pause(clock, isOverdue ? overduePollMs : pollMs);
       const reads = [
         archive.handoverRequester(),
         archive.readSignal('heartbeat'),
@@ -71,10 +74,12 @@ export async function claim(archive: Archive, options: ClaimOptions): Promise<He
       const [requester, latestHeartbeat, hasNext] = await Promise.all(reads);
       // Renew the request if the writer has deleted it as abandoned, or a resumed standby has overwritten it.
       if (!isPendingRequest(requester, head)) await archive.requestHandover(cluster);
-      silentMs = latestHeartbeat === heartbeat ? silentMs + Math.min(maxStepMs, clock.monotonicMs() - nowMs) : 0;
+      if (latestHeartbeat !== heartbeat) silentMs = 0;
+      else silentMs += Math.min(maxSilencePerPollMs, clock.monotonicMs() - pollStartedAtMs);
       heartbeat = latestHeartbeat;
       if (!hasNext) continue;
     }
+    // Another cluster has appended a record, so it is alive.
     head = await follow();
     silentMs = 0;
   }
@@ -107,8 +112,11 @@ export async function abandonClaim(archive: Archive, cluster: string): Promise<v
     if (requester === cluster) await archive.withdrawRequest();
     return;
   }
-  if (head.term > 0 || head.isReleased) return;
-  // After a crash, a release would hide the loss from the next instance.
+  // The record that claims the backup has Raft term 0. A higher term means that the cluster has uploaded since then.
+  const hasUploaded = head.term > 0;
+  if (hasUploaded || head.isReleased) return;
+  // If the previous writer did not release the backup, its last writes may be missing. Releasing the backup now would
+  // make the next writer believe that it is complete.
   if (head.sequence > 1 && !(await archive.record(head.sequence - 1)).header.isReleased) return;
   await archive.append(head, { ...head, snapshot: undefined, isReleased: true });
 }

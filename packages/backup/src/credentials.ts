@@ -3,9 +3,11 @@ import type { Credentials, CredentialsProvider } from './storage.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Credentials are renewed at this interval, or this long before they expire if that is sooner. In milliseconds. */
-const renewalWindowMs = 300_000;
-/** Timeout for the credentials provider, and the minimum interval between renewals. */
+/** Bounds for the time between background renewals. */
+const minRenewalIntervalMs = 10_000;
+const maxRenewalIntervalMs = 300_000;
+/** Credentials are renewed this long before they expire. */
+const expiryMarginMs = 300_000;
 const providerTimeoutMs = 10_000;
 
 /**
@@ -16,7 +18,7 @@ const providerTimeoutMs = 10_000;
 export function credentialsFromEnv(env: Environment): Credentials | undefined {
   // Secret files often end with a newline, which ends up in the variable.
   const read = (name: string): string | undefined => env[name]?.trim() || undefined;
-  const hasOwnKeys = read('DCACHE_BACKUP_ACCESS_KEY_ID') ?? read('DCACHE_BACKUP_SECRET_ACCESS_KEY');
+  const hasOwnKeys = Boolean(read('DCACHE_BACKUP_ACCESS_KEY_ID') ?? read('DCACHE_BACKUP_SECRET_ACCESS_KEY'));
   const prefix = hasOwnKeys ? 'DCACHE_BACKUP' : 'AWS';
   const accessKeyId = read(`${prefix}_ACCESS_KEY_ID`);
   const secretAccessKey = read(`${prefix}_SECRET_ACCESS_KEY`);
@@ -40,17 +42,15 @@ export function cachedCredentials(provide: CredentialsProvider, clock: Clock = s
   let renewAtMs = 0;
   let renewal: Promise<Credentials> | undefined;
   const renew = async (): Promise<Credentials> => {
-    renewAtMs = clock.wallMs() + providerTimeoutMs;
+    renewAtMs = clock.wallMs() + minRenewalIntervalMs;
     const timeoutError = (): Error =>
       new Error(`the credential provider did not respond within ${providerTimeoutMs} ms`);
     const credentials = await inTime(clock, providerTimeoutMs, (async () => provide())(), timeoutError);
     if (typeof credentials?.accessKeyId !== 'string' || typeof credentials.secretAccessKey !== 'string')
       throw new Error('the credentials function must return accessKeyId and secretAccessKey');
     cached = credentials;
-    renewAtMs = Math.max(
-      renewAtMs,
-      Math.min(clock.wallMs() + renewalWindowMs, expiryOf(credentials) - renewalWindowMs),
-    );
+    const dueAtMs = Math.min(clock.wallMs() + maxRenewalIntervalMs, expiryOf(credentials) - expiryMarginMs);
+    renewAtMs = Math.max(renewAtMs, dueAtMs);
     return credentials;
   };
   return (rejected) => {

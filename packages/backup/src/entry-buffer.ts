@@ -2,11 +2,9 @@ import { ByteWriter } from '@dcache/base';
 import { stampOfEntry } from '@dcache/protocol/commands';
 import { entriesIn, entryHeaderBytes, type Position } from './record.js';
 
-/**
- * The number of blocks in a full buffer, and of spare blocks to keep. Allocating a block costs far more than filling
- * it.
- */
+/** The number of blocks in a full buffer. */
 const blockCount = 32;
+/** The number of dropped blocks to keep for reuse. Allocating a block costs far more than filling it. */
 const maxSpareBlocks = 6;
 
 /** An applied entry, or a snapshot. Only a snapshot has a hash. */
@@ -59,13 +57,15 @@ export class EntryBuffer {
     return block ? { index: block.lastIndex, stampMs: block.lastStampMs } : this.#start;
   }
 
+  /** Copies an applied entry. `index` is its Raft index. */
   add(index: number, data: Uint8Array): void {
     const bytes = entryHeaderBytes + data.length;
     let block = this.#blocks.at(-1);
     if (!block || block.freeBytes < bytes) {
       const hasStandardSize = bytes <= this.#blockBytes;
       const freeBytes = hasStandardSize ? this.#blockBytes : bytes;
-      const writer = (hasStandardSize && this.#spareWriters.pop()) || new ByteWriter(freeBytes);
+      const spareWriter = hasStandardSize ? this.#spareWriters.pop() : undefined;
+      const writer = spareWriter ?? new ByteWriter(freeBytes);
       block = { writer, freeBytes, hasStandardSize, isLent: false, lastIndex: 0, lastStampMs: 0 };
       this.#blocks.push(block);
     }
@@ -86,12 +86,14 @@ export class EntryBuffer {
 
   /**
    * Returns the entries after a position, as views that remain valid until `dropThrough`. Returns undefined if any were
-   * dropped, or if the position is not in this node's history. A snapshot's index can be higher than its last entry's,
-   * because Raft adds internal entries.
+   * dropped, or if the position is not in this node's history.
    */
   borrowEntriesAfter(position: Position): Uint8Array[] | undefined {
     const start = this.#start;
+    // A snapshot's index can be higher than its last entry's, because Raft adds internal entries. An equal hash shows
+    // that nothing is missing in between.
     if (position.index < start.index && position.hash !== start.hash) return undefined;
+    // Find the log time of the entry at `position`. If it differs, the position belongs to another history.
     let { stampMs } = start;
     const chunks: Uint8Array[] = [];
     for (const block of this.#blocks) {
@@ -103,10 +105,12 @@ export class EntryBuffer {
       block.isLent = true;
       const bytes = writer.finish();
       let from = 0;
+      // The first block may begin with entries up to `position`, which are skipped.
       if (chunks.length === 0)
         for (const entry of entriesIn(bytes)) {
           if (entry.index > position.index) break;
-          ({ stampMs, end: from } = entry);
+          stampMs = entry.stampMs;
+          from = entry.end;
         }
       chunks.push(bytes.subarray(from));
     }

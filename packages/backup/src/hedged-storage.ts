@@ -6,10 +6,13 @@ import { isTestObject } from './test-objects.js';
 const bytesPerMs = 4_000;
 /** Transfers of at least this size are hedged only when urgent, because duplicates would compete for a slow link. */
 const bulkBytes = 262_144;
+const noBodyBytes = 0;
 const maxDuplicates = 6;
+const maxBulkDuplicates = 1;
 const backoffFactor = 1.3;
 /**
- * Extra delay for test objects. They rewrite one key, so a duplicate would compete with the retry after a rate limit.
+ * Extra delay for the objects that only test the object store. A test writes one key repeatedly, which may be rate
+ * limited, and a duplicate would then compete with the retry.
  */
 const testDelayMs = 1_000;
 
@@ -32,13 +35,15 @@ export function withHedging(
   storage: ObjectStorage,
   { clock, stalledMs, isUrgent, isRestoring }: HedgingOptions,
 ): ObjectStorage {
-  const hedge = <Result>(send: () => Promise<Result>, bytes = 0, delayMs = 0): Promise<Result> => {
+  const hedge = <Result>(send: () => Promise<Result>, bytes = 0, extraDelayMs = 0): Promise<Result> => {
     const isBulk = bytes >= bulkBytes;
     let cancel: (() => void) | undefined;
     return new Promise<Result>((resolve, reject) => {
       const scheduleDuplicate = (duplicateCount: number): void => {
-        if (duplicateCount >= (isBulk ? 1 : maxDuplicates)) return;
-        cancel = clock.after(stalledMs * backoffFactor ** duplicateCount + bytes / bytesPerMs + delayMs, () => {
+        if (duplicateCount >= (isBulk ? maxBulkDuplicates : maxDuplicates)) return;
+        const waitMs = stalledMs * backoffFactor ** duplicateCount + bytes / bytesPerMs + extraDelayMs;
+        cancel = clock.after(waitMs, () => {
+          // Check again later, because the transfer may become urgent.
           if (isBulk && !isUrgent()) return scheduleDuplicate(duplicateCount);
           // Ignore a duplicate's error, because the original request may still succeed.
           send().then(resolve, () => {});
@@ -49,14 +54,16 @@ export function withHedging(
       send().then(resolve, reject);
     }).finally(() => cancel?.());
   };
-  const delayOf = (name: string): number => (isTestObject(name) ? testDelayMs : 0);
-  const isDownload = (name: string): boolean => name.startsWith('parts/') || (name.startsWith('log/') && isRestoring());
+  const extraDelayOf = (name: string): number => (isTestObject(name) ? testDelayMs : 0);
+  // A download's size is not known in advance, so it is judged by the object's name.
+  const isBulkDownload = (name: string): boolean =>
+    name.startsWith('parts/') || (name.startsWith('log/') && isRestoring());
   return {
     url: storage.url,
-    get: (name) => hedge(() => storage.get(name), isDownload(name) ? bulkBytes : 0),
+    get: (name) => hedge(() => storage.get(name), isBulkDownload(name) ? bulkBytes : noBodyBytes),
     put: (name, content) => hedge(() => storage.put(name, content), sizeOf(content.chunks)),
-    create: (name, content) => hedge(() => storage.create(name, content), sizeOf(content.chunks), delayOf(name)),
-    delete: (name) => hedge(() => storage.delete(name), 0, delayOf(name)),
+    create: (name, content) => hedge(() => storage.create(name, content), sizeOf(content.chunks), extraDelayOf(name)),
+    delete: (name) => hedge(() => storage.delete(name), noBodyBytes, extraDelayOf(name)),
     // Hedge only the first page, which is nearly always the only page.
     async *list(directory, after) {
       const { files, first } = await hedge(async () => {

@@ -23,6 +23,7 @@ export interface RebuiltState {
   readonly machine: CacheStateMachine;
   /** The state includes all writes up to this time, and none after it. */
   readonly timeMs: number;
+  /** The number of keys. */
   readonly entries: number;
   /** Streams the state in the snapshot file format. */
   file(): AsyncIterable<Uint8Array>;
@@ -42,7 +43,7 @@ export async function rebuild(archive: Archive, options: ReplayOptions = {}): Pr
       view.close();
     }
   }
-  // A record can be uploaded long after its last write.
+  // A record can be uploaded long after its last write, and the state is valid until that upload.
   const uploadedAtMs = Math.min(replay.head.timeMs, options.untilMs ?? Number.POSITIVE_INFINITY);
   return { machine, timeMs: Math.max(uploadedAtMs, machine.stampMs), entries: machine.keyCount, file };
 }
@@ -88,14 +89,14 @@ export async function verifyObjects(
   const lastSequence = await archive.lastSequence();
   for (let sequence = checkpoints[0]?.sequence ?? 1; sequence <= lastSequence; sequence++)
     reads.push(() => archive.record(sequence));
-  let next = 0;
-  const work = async (): Promise<void> => {
-    while (next < reads.length) {
-      await tryRead(onUnreadable, reads[next++]!);
-      onProgress(`read ${next} of ${reads.length} objects`, next / reads.length);
+  let startedCount = 0;
+  const runReads = async (): Promise<void> => {
+    while (startedCount < reads.length) {
+      await tryRead(onUnreadable, reads[startedCount++]!);
+      onProgress(`read ${startedCount} of ${reads.length} objects`, startedCount / reads.length);
     }
   };
-  await Promise.all(Array.from({ length: concurrentReads }, work));
+  await Promise.all(Array.from({ length: concurrentReads }, runReads));
   return checkpoints.length + reads.length;
 }
 

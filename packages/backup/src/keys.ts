@@ -5,7 +5,8 @@ export const keyIdBytes = 8;
 
 /** Gossip tags are small, so they list only this many keys, each by a prefix of its ID. */
 const maxLabels = 5;
-const labelOf = (key: BackupKey | undefined): string => key?.id.slice(0, 6) ?? 'none';
+const labelLength = 6;
+const labelOf = (key: BackupKey | undefined): string => key?.id.slice(0, labelLength) ?? 'none';
 
 export interface BackupKey {
   /** The key's public ID in hexadecimal, which is stored in each encrypted object. */
@@ -22,7 +23,9 @@ export class BackupKeys {
   readonly encryptionKey: BackupKey | undefined;
   /** Whether unencrypted objects may be read, because the keys include `none`. */
   readonly acceptsUnencrypted: boolean;
+  /** The keys in configured order, with undefined for `none`. */
   readonly #keys: readonly (BackupKey | undefined)[];
+  /** The setting's name, for messages. */
   readonly #option: string;
 
   /**

@@ -26,7 +26,7 @@ const supportedUrlForms = 's3://bucket/prefix or file:///absolute/directory';
  * which may contain a secret by mistake.
  */
 export function openStorage(text: string, options: StorageOptions = {}): ObjectStorage {
-  const { name = 'the backup', env = process.env, credentials, signal } = options;
+  const { name = 'the backup', signal } = options;
   const invalidUrlError = (problem: string, advice: string): TypeError =>
     new ArgumentError(`${name} ${problem}; ${advice}`);
   const url = URL.canParse(text) ? new URL(text) : undefined;
@@ -45,7 +45,15 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
       throw invalidUrlError('has a host or a relative path', 'use three slashes: file:///absolute/directory');
     return new DirectoryStorage(fileURLToPath(url), signal);
   }
+  return openS3Storage(url, options, invalidUrlError);
+}
 
+/** Validates an `s3://` URL, completes it from the environment, and selects the credentials. */
+function openS3Storage(
+  url: URL,
+  { env = process.env, credentials, signal }: StorageOptions,
+  invalidUrlError: (problem: string, advice: string) => TypeError,
+): ObjectStorage {
   const bucket = url.host;
   if (!/^[\w][\w.-]*$/.test(bucket)) throw invalidUrlError('has an invalid bucket name', `use ${supportedUrlForms}`);
   const segments = url.pathname.split('/').filter((part) => part !== '');
@@ -63,6 +71,7 @@ export function openStorage(text: string, options: StorageOptions = {}): ObjectS
       'has an invalid endpoint',
       'use https://host or http://host:port, without credentials; style=virtual requires a DNS name',
     );
+  // The caller's provider has priority, followed by keys in the environment, and then by a role.
   const staticCredentials = credentialsFromEnv(env);
   const renewingProvider =
     credentials ?? (staticCredentials ? undefined : roleProviderFromEnv(env, awsEndpoint('sts', region), signal));

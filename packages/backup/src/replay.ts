@@ -15,6 +15,7 @@ export interface ReplayOptions {
 /** Records are read ahead up to this size and number. */
 const maxReadAheadBytes = 16 * 1_048_576;
 const maxReadAheadRecords = 32;
+const minReadAheadRecords = 2;
 /** Yield to the event loop after applying this many bytes. */
 const sliceBytes = 262_144;
 
@@ -84,7 +85,7 @@ export class Replay {
         damage ??= error;
         this.#options.onDamage?.(error);
       }
-    // The first record has a snapshot, too. Its writer may have exited before it could announce it.
+    // The first record has a snapshot, too. Its writer may have exited before it could publish the checkpoint.
     if (checkpoints.length === 0 || (await this.#archive.has(1))) {
       const first = await this.#archive.record(1);
       if (first.header.timeMs <= this.#untilMs) return this.#apply(first);
@@ -108,19 +109,19 @@ export class Replay {
   async #applyThrough(lastSequence: number): Promise<void> {
     const first = this.head!.sequence + 1;
     const prefetchedRecords: Promise<DecodedObject<RecordHeader>>[] = [];
-    let readAhead = 2;
+    let readAhead = minReadAheadRecords;
     for (let sequence = first; sequence <= lastSequence && !this.#hasReachedTargetTime; sequence++) {
       // Restoring to exactly this record's time must not require the next record, so that users can avoid a damaged
       // record.
-      const mayEnd = this.head!.timeMs >= this.#untilMs;
+      const isRecordOptional = this.head!.timeMs >= this.#untilMs;
       while (prefetchedRecords.length < readAhead && sequence + prefetchedRecords.length <= lastSequence)
         prefetchedRecords.push(deferRejection(this.#archive.record(sequence + prefetchedRecords.length)));
-      const record = await (mayEnd ? prefetchedRecords.shift()!.catch(undefinedIfDamaged) : prefetchedRecords.shift()!);
-      if (!record || (mayEnd && record.header.previous !== this.head!.hash)) return;
-      readAhead = Math.max(
-        2,
-        Math.min(readAhead + 1, maxReadAheadRecords, maxReadAheadBytes / (record.entries.length + 1)),
-      );
+      const download = prefetchedRecords.shift()!;
+      const record = await (isRecordOptional ? download.catch(undefinedIfDamaged) : download);
+      if (!record || (isRecordOptional && record.header.previous !== this.head!.hash)) return;
+      // Read one more record ahead each time, as long as records of this size fit in the byte limit.
+      const fittingRecords = maxReadAheadBytes / (record.entries.length + 1);
+      readAhead = Math.max(minReadAheadRecords, Math.min(readAhead + 1, maxReadAheadRecords, fittingRecords));
       await this.#apply(record);
       const appliedCount = sequence - first + 1;
       const totalCount = lastSequence - first + 1;
@@ -135,13 +136,13 @@ export class Replay {
     this.#hasReachedTargetTime = snapshot !== undefined && Math.max(timeMs, this.head?.timeMs ?? 0) > this.#untilMs;
     if (this.#hasReachedTargetTime) return;
     if (snapshot) await this.#restore(snapshot);
-    let yieldAt = sliceBytes;
+    let yieldOffset = sliceBytes;
     for (const { stampMs, data, end } of entriesIn(record.entries)) {
       this.#hasReachedTargetTime = stampMs > this.#untilMs;
       if (this.#hasReachedTargetTime) return;
       this.#machine.apply({ data });
-      if (end < yieldAt) continue;
-      yieldAt = end + sliceBytes;
+      if (end < yieldOffset) continue;
+      yieldOffset = end + sliceBytes;
       this.#machine.tidy();
       await nextTurn();
     }
@@ -169,9 +170,9 @@ export class Replay {
     const inMiB = (bytes: number): number => Math.ceil(bytes / 1_048_576);
     let next = this.#archive.part(snapshot, 0);
     let bytesRead = 0;
-    for (let part = 1; part <= snapshot.parts.length; part++) {
+    for (let part = 0; part < snapshot.parts.length; part++) {
       const bytes = await next;
-      if (part < snapshot.parts.length) next = deferRejection(this.#archive.part(snapshot, part));
+      if (part + 1 < snapshot.parts.length) next = deferRejection(this.#archive.part(snapshot, part + 1));
       for (let at = 0; at < bytes.length; at += sliceBytes) {
         yield bytes.subarray(at, at + sliceBytes);
         await nextTurn();

@@ -63,7 +63,9 @@ function ageOf({ sequence }: Moment, moments: readonly Moment[], { nowMs, uptime
   for (let at = moments.length - 1; at >= 0 && moments[at]!.sequence >= sequence; at--) {
     const { timeMs } = moments[at]!;
     sumMs += Math.max(0, laterMs - timeMs);
-    const gapMs = (laterMs > nowMs ? laterMs : Math.min(laterMs, nowMs - uptimeMs)) - timeMs;
+    // The caller has observed the time since it started. A gap that ends in the future is unproven as a whole.
+    const gapEndMs = laterMs > nowMs ? laterMs : Math.min(laterMs, nowMs - uptimeMs);
+    const gapMs = gapEndMs - timeMs;
     if (gapMs > longestGap.gapMs) longestGap = { gapMs, after: at };
     laterMs = timeMs;
   }
@@ -82,12 +84,16 @@ async function collectMoments(
 ): Promise<Moment[]> {
   const { nowMs, retentionMs } = retention;
   const moments: Moment[] = [...checkpoints, head].sort((a, b) => a.sequence - b.sequence);
+  // Skip the first snapshot, because its age does not allow any other snapshot to be deleted.
   const expiredCheckpoint = checkpoints.slice(1).findLast(({ timeMs }) => nowMs - timeMs >= retentionMs);
-  for (let samplesLeft = maxSamples; expiredCheckpoint && samplesLeft > 0; samplesLeft--) {
+  if (!expiredCheckpoint) return moments;
+  for (let samplesLeft = maxSamples; samplesLeft > 0; samplesLeft--) {
     const { provenMs, gapAfter } = ageOf(expiredCheckpoint, moments, retention);
     const [from, to] = moments.slice(gapAfter);
-    if (provenMs >= retentionMs || !from || !to || to.sequence - from.sequence < 2) break;
-    // Such a short delay is not worth a download.
+    if (provenMs >= retentionMs || !from || !to) break;
+    // There is no record inside the gap.
+    if (to.sequence - from.sequence < 2) break;
+    // A gap delays the deletion by its length. Less than an eighth of the retention period is not worth a download.
     if (to.timeMs - from.timeMs < retentionMs / 8) break;
     const middle = await archive.record(Math.floor((from.sequence + to.sequence) / 2)).catch(() => undefined);
     if (!middle) break;
@@ -104,7 +110,8 @@ async function checkSnapshot(archive: Archive, checkpoints: readonly Checkpoint[
   const snapshot = (await archive.read<Head>(checkpoints[at]!.name)).header.snapshot!;
   const dayOf = (index: number): number => Math.floor(checkpoints[index]!.timeMs / dayMs);
   const existingParts = new Set<string>();
-  if (at < checkpoints.length - 1 && dayOf(at) === dayOf(0))
+  const isListingEnough = at < checkpoints.length - 1 && dayOf(at) === dayOf(0);
+  if (isListingEnough)
     for await (const file of archive.storage.list('parts', snapshot.id)) {
       if (!file.startsWith(snapshot.id)) break;
       existingParts.add(`parts/${file}`);
@@ -132,7 +139,7 @@ async function deleteBefore(archive: Archive, checkpoints: readonly Checkpoint[]
   );
 }
 
-/** Deletes the matching objects whose names sort before `end`. Ignores files that are not part of the backup. */
+/** Deletes the matching objects whose names sort before `end`, if given. Ignores files that are not the backup's. */
 async function deleteIn(
   { storage }: Archive,
   directory: string,
@@ -146,7 +153,8 @@ async function deleteIn(
     if (!/^\d{16}(-\w+)*$/.test(file) || !matches(file)) continue;
     if (end !== undefined && file >= end) break;
     deletedCount++;
-    if (batch.push(`${directory}/${file}`) === concurrentDeletes) await flush();
+    batch.push(`${directory}/${file}`);
+    if (batch.length === concurrentDeletes) await flush();
   }
   await flush();
   return deletedCount;

@@ -10,9 +10,10 @@ import { createAgent, type HttpRequest, sendHttpRequest } from './http-exchange.
 import { xmlElementTexts } from './s3-client.js';
 import type { Credentials, CredentialsProvider } from './storage.js';
 
+const maxSummaryLength = 80;
 const ecsAgent = '169.254.170.2';
 /** The ECS and EKS agents run on the local machine, so a token may be sent to them without TLS. */
-const agents = [ecsAgent, '169.254.170.23', 'fd00:ec2::23'];
+const localAgentHosts = [ecsAgent, '169.254.170.23', 'fd00:ec2::23'];
 
 /**
  * Returns a provider for the role that the environment configures, or undefined if there is none. `sts` is the default
@@ -38,8 +39,9 @@ export function roleProviderFromEnv(
 
 function checkedUrl(text: string, variable: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
+  // Remove the brackets around an IPv6 address.
   const host = url?.hostname.replace(/^\[|\]$/g, '') ?? '';
-  if (url?.protocol === 'https:' || (url?.protocol === 'http:' && (isLoopback(host) || agents.includes(host))))
+  if (url?.protocol === 'https:' || (url?.protocol === 'http:' && (isLoopback(host) || localAgentHosts.includes(host))))
     return url;
   throw new ArgumentError(
     `${variable} must be an https:// URL, or an http:// URL for a loopback address or the ECS or EKS agent`,
@@ -98,6 +100,6 @@ async function requestCredentials(
   } catch {
     // Discard the parser's error, which would quote a response that may contain a secret.
   }
-  const summary = [status, ...xmlElementTexts(String(body), 'Code')].join(' ').slice(0, 80);
+  const summary = [status, ...xmlElementTexts(String(body), 'Code')].join(' ').slice(0, maxSummaryLength);
   throw new Error(`${url.origin} returned ${summary} without credentials; check the role and its trust policy`);
 }

@@ -32,6 +32,12 @@ export interface S3Request {
 const retryDelaysMs = [100, 400, 1_200, 2_400];
 /** Minimum delay after a 429. R2 allows one write per key per second, so an earlier retry would fail. */
 const throttleDelayMs = 1_000;
+/** How much of an error response is parsed, and how much of it is quoted in a message. */
+const maxErrorBodyBytes = 4_096;
+const maxSummaryLength = 200;
+const maxSigningKeys = 8;
+const notImplemented = 501;
+const insufficientStorage = 507;
 
 /** Signs, sends and retries requests to one bucket. */
 export class S3Client {
@@ -59,15 +65,11 @@ export class S3Client {
         const response = await this.#sendOnce({ ...request, headers }, usedCredentials);
         status = response.status;
         if (status >= 200 && status < 300) return response;
-        const text = response.body.toString('utf8', 0, 4_096);
+        const text = response.body.toString('utf8', 0, maxErrorBodyBytes);
         const [code] = xmlElementTexts(text, 'Code');
         if (request.accepts?.(status, code)) return response;
-        // Replace control characters and line breaks, so that the server's text fits on one log line.
-        const summary = [status, code, xmlElementTexts(text, 'Message')[0]].join(' ').replace(/[\p{C}\s]+/gu, ' ');
-        const region = response.headers['x-amz-bucket-region']?.toString() ?? xmlElementTexts(text, 'Region')[0];
-        const advice = adviceOf({ status, code, region }, request, this.#options);
-        problem = `${base.origin} returned ${summary.trim().slice(0, 200)}${advice ? `; ${advice}` : ''}`;
-        isFull = status === 507 || /QuotaExceeded/.test(code ?? '');
+        problem = this.#describeError(request, response, text, code);
+        isFull = status === insufficientStorage || /QuotaExceeded/.test(code ?? '');
         // If the credentials were rejected, retry once with fresh credentials.
         isRetryable = isTransient(status, code) || (isCredentialError(code) && !rejectedCredentials);
         if (isCredentialError(code)) rejectedCredentials = usedCredentials;
@@ -80,15 +82,31 @@ export class S3Client {
       const pauseMs = retryDelaysMs[attempt];
       if (!isRetryable || pauseMs === undefined || signal?.aborted)
         throw new BackupError(
-          status === 501 ? 'unsupported' : 'storage',
+          status === notImplemented ? 'unsupported' : 'storage',
           `${location}: cannot ${operation}: ${problem}`,
           {
             isFull,
           },
         );
       const minPauseMs = status === 429 ? throttleDelayMs : 0;
-      await sleep(minPauseMs + (pauseMs * (1 + Math.random())) / 2, undefined, { signal }).catch(() => {});
+      const jitteredPauseMs = (pauseMs * (1 + Math.random())) / 2;
+      // An abort only ends the pause. The next attempt reports it.
+      await sleep(minPauseMs + jitteredPauseMs, undefined, { signal }).catch(() => {});
     }
+  }
+
+  /** Describes an error response, with advice if there is any. `text` is the start of its XML body. */
+  #describeError(
+    request: S3Request,
+    { status, headers }: HttpResponse,
+    text: string,
+    code: string | undefined,
+  ): string {
+    // Replace control characters and line breaks, so that the server's text fits on one log line.
+    const summary = [status, code, xmlElementTexts(text, 'Message')[0]].join(' ').replace(/[\p{C}\s]+/gu, ' ');
+    const region = headers['x-amz-bucket-region']?.toString() ?? xmlElementTexts(text, 'Region')[0];
+    const advice = adviceOf({ status, code, region }, request, this.#options);
+    return `${this.#options.base.origin} returned ${summary.trim().slice(0, maxSummaryLength)}${advice ? `; ${advice}` : ''}`;
   }
 
   async #sendOnce({ method, path, headers, content }: S3Request, credentials: Credentials): Promise<HttpResponse> {
@@ -96,7 +114,7 @@ export class S3Client {
     const { accessKeyId, secretAccessKey, sessionToken } = credentials;
     signal?.throwIfAborted();
     // Bound the cache, which gains a signing key for each day and each secret.
-    if (this.#signingKeys.size > 8) this.#signingKeys.clear();
+    if (this.#signingKeys.size > maxSigningKeys) this.#signingKeys.clear();
     const url = `${base.href}${path}`;
     const signedRequest = await new AwsV4Signer({
       method,
@@ -123,7 +141,7 @@ export class S3Client {
  * Whether to retry. 409 means that two conditional writes conflicted and neither may have won; 429 and 503 throttle.
  */
 function isTransient(status: number, code: string | undefined): boolean {
-  return [408, 409, 429].includes(status) || (status >= 500 && status !== 501) || code === 'RequestTimeout';
+  return [408, 409, 429].includes(status) || (status >= 500 && status !== notImplemented) || code === 'RequestTimeout';
 }
 
 function isCredentialError(code: string | undefined): boolean {
@@ -139,23 +157,23 @@ function adviceOf(
   if (/^[\w-]{1,40}$/.test(region) && region !== options.region)
     return `the bucket is in ${region}, so add region=${region} to the URL`;
   if (status >= 300 && status < 400) return 'redirects are not followed, so check the region and the endpoint';
-  if (status === 501)
+  if (status === notImplemented)
     return 'backups require an object store that supports conditional writes with If-None-Match (docs/hosts.md)';
   if (isCredentialError(code))
     return 'the credentials are invalid or have expired; credentials from environment variables are never renewed';
   if (code === 'RequestTimeTooSkewed') return "correct this machine's clock";
-  const style =
+  const styleAdvice =
     options.base.pathname === '/'
       ? ''
       : '; an object store that expects the bucket in its host name needs style=virtual in the URL';
-  if (status === 400) return `check the region and the credentials${style}`;
-  if (status === 404) return `check the endpoint, and create the bucket${style}`;
+  if (status === 400) return `check the region and the credentials${styleAdvice}`;
+  if (status === 404) return `check the endpoint, and create the bucket${styleAdvice}`;
   if (status !== 403) return undefined;
   const isRead = method === 'GET' && !path.startsWith('?');
   const permissions = isRead
     ? 'get objects and list the whole bucket; otherwise, missing objects are reported as forbidden'
     : 'get, put, delete and list objects';
-  return `check the credentials: the backup needs permission to ${permissions}${style}`;
+  return `check the credentials: the backup needs permission to ${permissions}${styleAdvice}`;
 }
 
 /**
@@ -173,6 +191,7 @@ const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>',
 export function xmlElementTexts(xml: string, name: string): string[] {
   return [...xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'))].map(([, text]) =>
     text!.replace(/&(#x[\da-f]+|#\d+|\w+);/gi, (whole, entity: string) =>
+      // A leading 0 turns `x41` into a hexadecimal literal, and leaves a decimal number unchanged.
       entity.startsWith('#') ? String.fromCharCode(Number(`0${entity.slice(1)}`)) : (entities[entity] ?? whole),
     ),
   );

@@ -37,6 +37,7 @@ export class S3Storage implements ObjectStorage {
       path: this.#prefix + name,
       headers: { 'if-none-match': '*' },
       content,
+      // 412 Precondition Failed means that the object already exists.
       accepts: (status) => status === 412 || (content.mayBeThrottled === true && throttlingStatuses.includes(status)),
     });
     return status < 300;
@@ -53,7 +54,8 @@ export class S3Storage implements ObjectStorage {
       new BackupError('storage', `${this.url}: cannot list ${directory}: the response ${problem}; check the endpoint`);
     const firstPageParameters = after ? { 'start-after': prefix + after } : {};
     let lastKey = prefix + after;
-    for (let token: string | undefined; ; ) {
+    let token: string | undefined;
+    for (;;) {
       const pageParameters = token ? { 'continuation-token': token } : firstPageParameters;
       const query = Object.entries({ 'list-type': '2', prefix, ...pageParameters });
       const path = `?${query.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')}`;

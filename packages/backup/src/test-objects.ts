@@ -35,10 +35,11 @@ export async function sweepTestObjects(
  */
 export function withTestCleanup(storage: ObjectStorage): ObjectStorage & { endTests(): Promise<void> } {
   const existingNames = new Set<string>();
-  const writes = new Map<{ readonly name: string; isDeleted: boolean }, Promise<unknown>>();
+  /** The running writes, each with a promise that resolves once its outcome has been recorded. */
+  const pendingWrites = new Map<{ readonly name: string; isDeleted: boolean }, Promise<unknown>>();
   let hasEnded = false;
   const remove = (name: string): Promise<void> => {
-    for (const write of writes.keys()) write.isDeleted ||= write.name === name;
+    for (const write of pendingWrites.keys()) if (write.name === name) write.isDeleted = true;
     return storage.delete(name).finally(() => existingNames.delete(name));
   };
   const track = <Result>(name: string, send: () => Promise<Result>): Promise<Result> => {
@@ -47,9 +48,9 @@ export function withTestCleanup(storage: ObjectStorage): ObjectStorage & { endTe
     const write = { name, isDeleted: false };
     const sending = send();
     const bookkeeping = sending.then(async () => (write.isDeleted ? remove(name) : existingNames.add(name)));
-    writes.set(
+    pendingWrites.set(
       write,
-      bookkeeping.catch(() => {}).then(() => writes.delete(write)),
+      bookkeeping.catch(() => {}).then(() => pendingWrites.delete(write)),
     );
     return sending;
   };
@@ -62,7 +63,7 @@ export function withTestCleanup(storage: ObjectStorage): ObjectStorage & { endTe
     list: (directory, after) => storage.list(directory, after),
     async endTests() {
       hasEnded = true;
-      await Promise.all(writes.values());
+      await Promise.all(pendingWrites.values());
       await Promise.allSettled([...existingNames].map(remove));
     },
   };
