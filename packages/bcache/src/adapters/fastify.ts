@@ -24,7 +24,7 @@ export interface FastifyBcacheOptions extends CacheOptions {
   readonly cache?: Cache<unknown> | undefined;
   /** Name of the server property that holds the cache. Default `'cache'`. */
   readonly decorator?: string | undefined;
-  /** Fastify's standard `register` option. */
+  /** Fastify's standard `register` options, which this plugin ignores. */
   readonly prefix?: string | undefined;
   readonly logLevel?: string | undefined;
   readonly logSerializers?: object | undefined;
@@ -42,9 +42,8 @@ export interface FastifyBcacheOptions extends CacheOptions {
 export async function fastifyBcache(server: Instance, options: FastifyBcacheOptions): Promise<void> {
   // Fastify's own options are extracted only to keep them out of `cacheOptions`.
   const { cache: existingCache, decorator = 'cache', prefix, logLevel, logSerializers, ...cacheOptions } = options;
-  const [conflictingOption] =
-    existingCache === undefined ? [] : (Object.entries(cacheOptions).find(([, value]) => value !== undefined) ?? []);
-  if (conflictingOption !== undefined)
+  const conflictingOption = Object.entries(cacheOptions).find(([, value]) => value !== undefined)?.[0];
+  if (existingCache !== undefined && conflictingOption !== undefined)
     throw new ArgumentError(
       `fastifyBcache cannot combine cache with ${conflictingOption}; these options apply only to a new cache`,
     );

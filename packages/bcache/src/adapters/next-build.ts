@@ -16,6 +16,7 @@ export interface NextSetup {
 
 type FileCache = new (setup: object) => { get(key: string, context: object): Promise<unknown> };
 
+const idLength = 16;
 const fileCacheModule = 'next/dist/server/lib/incremental-cache/file-system-cache.js';
 
 /** The output of `next build` that this server runs. */
@@ -36,9 +37,10 @@ export class NextBuild {
     if (buildId === undefined) return;
     // With a deployment ID, all builds have the same BUILD_ID.
     const { config } = JSON.parse(this.#read('required-server-files.json') ?? '{}');
-    this.id = digestOf(`${buildId}:${process.env['NEXT_DEPLOYMENT_ID'] || config?.deploymentId || ''}`).slice(0, 16);
+    const deploymentId = process.env['NEXT_DEPLOYMENT_ID'] || config?.deploymentId || '';
+    this.id = digestOf(`${buildId}:${deploymentId}`).slice(0, idLength);
     this.builtAtMs = statSync(this.#path('BUILD_ID')).mtimeMs;
-    // The location depends on the version of Next.js.
+    // The location of the secret that `res.revalidate()` sends depends on the version of Next.js.
     const props = JSON.parse(this.#read('server/preview-props.json') ?? this.#read('prerender-manifest.json') ?? '{}');
     this.#revalidationSecret = (props.preview ?? props).previewModeId;
   }

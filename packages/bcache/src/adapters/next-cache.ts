@@ -44,6 +44,7 @@ export function openNextCache(source: NextCacheSource): Promise<NextCache> {
 async function open(source: NextCacheSource): Promise<NextCache> {
   if (source instanceof Namespace) return { cache: source, tags: new NextTags(source), synced: Promise.resolve() };
   const localOptions = Object.entries(source).filter(([name]) => !(name in networkOptionNames || name === 'bus'));
+  // Create the tags' namespaces before the cache starts, so that their limits apply to the data from peers.
   let tags!: NextTags;
   const root = await Cache.open(isNextWorker() ? Object.fromEntries(localOptions) : source, (cache) => {
     tags = new NextTags(cache.namespace('next'));
@@ -71,7 +72,8 @@ export function idleTtl(expiresAtMs: number): Duration {
 /** Extends the TTL of an entry that is still in use, at most once a day. */
 export function renewIdleTtl<V>(entries: Namespace<V>, key: string, expiresAtMs: number): void {
   const leftMs = entries.ttl(key) ?? idleTtlMs;
-  // The margin allows for clock differences between servers.
+  // Check whether the idle TTL would end before the entry's own expiry. An hour's margin allows for clock differences
+  // between servers.
   const expiresEarly = leftMs < expiresAtMs - Date.now() - hourMs;
   if (expiresEarly && leftMs < idleTtlMs - dayMs) entries.touch(key, idleTtl(expiresAtMs));
 }

@@ -36,10 +36,11 @@ export function nextIsrCacheHandler(source: NextCacheSource): new (context?: Nex
   const stores = openNextCache(source).then((next) => ({ ...next, entries: next.cache.namespace<StoredEntry>('isr') }));
   // Avoid an unhandled rejection. Each handler method awaits `stores`, and so receives the error.
   stores.catch(() => {});
-  const builds = new Map<string | undefined, NextPages>();
-  const pagesOf = (next: NextCache, setup: NextSetup): NextPages => {
-    if (!builds.has(setup.serverDistDir)) builds.set(setup.serverDistDir, new NextPages(next, new NextBuild(setup)));
-    return builds.get(setup.serverDistDir)!;
+  const pagesByDirectory = new Map<string | undefined, NextPages>();
+  const getOrCreatePages = (next: NextCache, setup: NextSetup): NextPages => {
+    if (!pagesByDirectory.has(setup.serverDistDir))
+      pagesByDirectory.set(setup.serverDistDir, new NextPages(next, new NextBuild(setup)));
+    return pagesByDirectory.get(setup.serverDistDir)!;
   };
 
   return class BcacheIsrHandler implements NextIsrCacheHandler {
@@ -54,20 +55,21 @@ export function nextIsrCacheHandler(source: NextCacheSource): new (context?: Nex
       // The kind is optional. Only the keys of pages start with a slash.
       const isPage = context.kind === undefined ? cacheKey.startsWith('/') : !isBuildIndependent(context.kind);
       const stored = isPage
-        ? await pagesOf(next, this.#setup).get(this.#setup, cacheKey, context)
+        ? await getOrCreatePages(next, this.#setup).get(this.#setup, cacheKey, context)
         : next.entries.get(cacheKey);
       if (stored === undefined) return null;
       const allTags = [...stored.tags, ...(context.tags ?? []), ...(context.softTags ?? [])];
       if (isPage) allTags.push(pageTag(cacheKey));
-      const state = next.tags.freshnessOf(allTags, stored.builtMs ?? stored.lastModified);
-      if (state === 'expired' || allTags.some((tag) => this.#setup.revalidatedTags?.includes(tag))) return null;
-      return state === 'stale' ? asStale(stored) : entryOf(stored);
+      const freshness = next.tags.freshnessOf(allTags, stored.builtMs ?? stored.lastModified);
+      if (freshness === 'expired' || allTags.some((tag) => this.#setup.revalidatedTags?.includes(tag))) return null;
+      return freshness === 'stale' ? asStale(stored) : entryOf(stored);
     }
 
     async set(cacheKey: string, data: unknown, context: NextContext = {}): Promise<void> {
       const next = await stores;
       const stored = toStoredEntry(data as NextValue | null, context, Date.now());
-      if (!isBuildIndependent(stored.value?.kind)) return pagesOf(next, this.#setup).set(this.#setup, cacheKey, stored);
+      if (!isBuildIndependent(stored.value?.kind))
+        return getOrCreatePages(next, this.#setup).set(this.#setup, cacheKey, stored);
       const expire = context.cacheControl?.expire;
       next.entries.set(cacheKey, stored, expire === undefined ? {} : { ttl: exactMs(expire * 1000) });
     }
@@ -105,10 +107,13 @@ function asStale(stored: StoredEntry): NextIsrEntry {
   const { revalidate, expire } = stored.cacheControl ?? {};
   // A static page has no lifetime. A `lastModified` of -1 makes Next.js render it again before responding.
   if (typeof revalidate !== 'number' && !usesLifetimeOfEntry()) return { ...entry, lastModified: -1 };
-  const seconds = revalidate || 1;
+  const lifetimeSeconds = revalidate || 1;
   // Backdate the entry to one second past its lifetime, and extend `expire` equally so that it can still be served.
-  const cacheControl = { revalidate: seconds, ...(expire === undefined ? {} : { expire: expire + seconds + 1 }) };
-  return { ...entry, lastModified: toNextMs(Date.now()) - (seconds + 1) * 1000, cacheControl };
+  const cacheControl = {
+    revalidate: lifetimeSeconds,
+    ...(expire === undefined ? {} : { expire: expire + lifetimeSeconds + 1 }),
+  };
+  return { ...entry, lastModified: toNextMs(Date.now()) - (lifetimeSeconds + 1) * 1000, cacheControl };
 }
 
 let usesLifetime: boolean | undefined;

@@ -3,6 +3,9 @@ import type { NextBuild, NextSetup } from './next-build.js';
 import { idleTtl, type NextCache, renewIdleTtl, shortKey } from './next-cache.js';
 import { type NextContext, type StoredEntry, toStoredEntry } from './next-entry.js';
 
+/** The `durations` of a revalidation that has no stale period. */
+const expireImmediately = undefined;
+
 const expiresAtMs = ({ lastModified, cacheControl }: StoredEntry): number =>
   lastModified + (cacheControl?.expire ?? Number.POSITIVE_INFINITY) * 1000;
 
@@ -35,6 +38,10 @@ export class NextPages {
     this.#copies = next.cache.namespace('isr-prerendered');
   }
 
+  /**
+   * Returns a page's latest rendering, or else its prerendered version. If another server has replaced the prerendered
+   * version, also records that on this server's disk.
+   */
   async get(setup: NextSetup, cacheKey: string, context: NextContext): Promise<StoredEntry | undefined> {
     const key = this.#keyOf(cacheKey);
     // The files must not be used before this server knows what has been revalidated.
@@ -44,7 +51,7 @@ export class NextPages {
     const entry = this.#renderedPages.get(key);
     if (entry !== undefined) renewIdleTtl(this.#renderedPages, key, expiresAtMs(entry));
     if (entry !== undefined || isReplaced) return entry;
-    // Next.js reads fewer files for a fallback.
+    // Next.js reads fewer files for a fallback page, so that result is cached separately.
     const copyKey = context.isFallback ? `fallback:${key}` : key;
     const copy = this.#copies.get(copyKey) ?? (await this.#loadPrerendered(setup, cacheKey, context, copyKey));
     if (copy === undefined) return undefined;
@@ -56,10 +63,11 @@ export class NextPages {
     const { tags } = this.#next;
     const key = this.#keyOf(cacheKey);
     // Expire this page in other builds. Date the revalidation just before the new entry, so that the entry stays fresh.
-    if (this.#build.isOnDemand(setup)) tags.revalidate([pageTag(cacheKey)], undefined, entry.lastModified - 1);
+    if (this.#build.isOnDemand(setup)) tags.revalidate([pageTag(cacheKey)], expireImmediately, entry.lastModified - 1);
     this.#renderedPages.set(key, entry, { ttl: idleTtl(expiresAtMs(entry)) });
     // If this entry replaces a prerendered page, make sure that no server uses that page's files again.
-    if (!this.#prerenderedKeys.delete(key)) return;
+    const wasPrerendered = this.#prerenderedKeys.delete(key);
+    if (!wasPrerendered) return;
     tags.mark(`replaced:${key}`, entry.lastModified);
     this.#copies.deleteMany([key, `fallback:${key}`]);
     await this.#build.markReplaced(setup, key);

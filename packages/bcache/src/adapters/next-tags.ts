@@ -8,7 +8,7 @@ interface TagState {
   readonly expiredMs: number;
 }
 
-/** A record that determines whether a prerendered page is still valid. */
+/** The time of an event that can outdate a prerendered page. For a revalidation, it includes the tag's state. */
 interface Mark {
   readonly atMs: number;
   readonly state?: TagState;
@@ -45,7 +45,7 @@ export class NextTags {
     const { keys, evictions } = this.#marks.stats();
     if (keys < maxMarks) return true;
     if (evictions >= this.#horizon.untilEvictions) {
-      // Treat the oldest tenth as forgotten, so that the result stays valid for many evictions.
+      // Sorting is slow. Treat the oldest tenth as forgotten, and reuse the result until half of those are evicted.
       const times = Float64Array.from(this.#marks.keys(), (name) => this.markedAt(name) ?? 0).sort();
       this.#horizon = { ms: times[maxMarks / 10]!, untilEvictions: evictions + maxMarks / 20 };
     }
@@ -72,16 +72,19 @@ export class NextTags {
    */
   revalidate(tags: readonly string[], durations: { expire?: number } | undefined, atMs: number = Date.now()): void {
     for (const tag of tags) {
-      const { staleMs = 0, expiredMs = 0 } = this.#statesOf([tag])[0] ?? {};
-      const state =
-        durations === undefined
-          ? { staleMs, expiredMs: atMs }
-          : { staleMs: atMs, expiredMs: durations.expire === undefined ? expiredMs : atMs + durations.expire * 1000 };
+      let { staleMs = 0, expiredMs = 0 } = this.#statesOf([tag])[0] ?? {};
+      if (durations === undefined) expiredMs = atMs;
+      else {
+        staleMs = atMs;
+        if (durations.expire !== undefined) expiredMs = atMs + durations.expire * 1000;
+      }
+      const state = { staleMs, expiredMs };
       this.#states.set(tag, state);
       this.#marks.set(`tag:${tag}`, { atMs, state });
     }
   }
 
+  /** Returns the states of the tags that were revalidated. If a state was evicted, its mark may still have a copy. */
   #statesOf(tags: readonly string[]): TagState[] {
     return tags.flatMap((tag) => this.#states.get(tag) ?? this.#marks.peek(`tag:${tag}`)?.state ?? []);
   }

@@ -4,6 +4,9 @@ import type { Namespace } from '../api/namespace.js';
 import { RateCounters } from '../rate-limit/counters.js';
 import type { Counted } from '../update/count.js';
 
+/** Requests above the limit are not counted. With this limit, all requests are. */
+const noLimit = Number.MAX_SAFE_INTEGER;
+
 /** The options of `rateLimit` that the store reads. */
 interface ExpressOptions {
   readonly windowMs: number;
@@ -27,10 +30,11 @@ interface Hits {
 export class ExpressRateLimitStore {
   /** Used by express-rate-limit to detect double-counted requests. */
   readonly prefix: string;
+  /** Tells express-rate-limit that other instances share the counts. */
   readonly localKeys = false;
   readonly #counters: RateCounters;
   #windowMs = 60_000;
-  #limit = Number.MAX_SAFE_INTEGER;
+  #limit = noLimit;
 
   /** Stores with the same name share their counts. */
   constructor(cache: Namespace<unknown>, name: string) {
@@ -75,6 +79,7 @@ interface FastifyOptions {
   readonly timeWindow?: unknown;
   readonly keyGenerator?: unknown;
   readonly nameSpace?: unknown;
+  /** How many rejected requests lead to a ban, or -1 for no bans. */
   readonly ban?: number;
   readonly continueExceeding?: boolean;
   readonly exponentialBackoff?: boolean;
@@ -128,7 +133,7 @@ export function fastifyRateLimitStore(
 
     incr(key: string, callback: Callback, timeWindow: number, max: number): void {
       // A ban depends on how far a client exceeds the limit, so rejected requests must be counted too.
-      const limit = this.#isBanning ? Number.MAX_SAFE_INTEGER : max;
+      const limit = this.#isBanning ? noLimit : max;
       respond(callback, () => countRequest(this.#counters, key, timeWindow, limit));
     }
 

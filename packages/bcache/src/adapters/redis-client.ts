@@ -66,7 +66,9 @@ export class PubSub {
       connection.on('error', this.#onFailure);
       connection.on('end', () => this.#onFailure(new Error('the connection was closed')));
       // node-redis cannot cancel a connection attempt, so close again if one succeeds after `close`.
-      connection.on('connect', () => this.#isClosed && this.close());
+      connection.on('connect', () => {
+        if (this.#isClosed) this.close();
+      });
     }
   }
 
@@ -78,11 +80,13 @@ export class PubSub {
     };
     try {
       await Promise.all([this.#publisher.connect(), subscriber.connect()]);
-      if (this.#isIoredis) subscriber.on('messageBuffer', (_: Buffer, message: Buffer) => listener(message));
-      const bufferMode = true;
-      await (this.#isIoredis
-        ? subscriber.subscribe(...channels)
-        : subscriber.subscribe(channels, listener, bufferMode));
+      if (this.#isIoredis) {
+        subscriber.on('messageBuffer', (_channel: Buffer, message: Buffer) => listener(message));
+        await subscriber.subscribe(...channels);
+      } else {
+        const bufferMode = true;
+        await subscriber.subscribe(channels, listener, bufferMode);
+      }
       return !this.#isClosed;
     } catch (error) {
       this.#onFailure(error as Error);

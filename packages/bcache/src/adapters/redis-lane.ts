@@ -6,6 +6,8 @@ const partBytes = 256 * 1024;
  * for a minute.
  */
 const windowBytes = 2 * 1024 * 1024;
+/** The lane asks for an acknowledgment several times per window, so that it rarely has to pause. */
+const probeIntervalBytes = windowBytes / 4;
 /** Approximate memory overhead per queued message. */
 const overheadBytes = 256;
 /**
@@ -27,7 +29,7 @@ export class Lane {
   #exemptCount = 0;
   /** How many bytes of the first queued message have been sent. */
   #offset = 0;
-  /** Positions in bytes. Invariant: acknowledged <= sent. */
+  /** Byte positions in the lane's output: how far it has sent, asked for an acknowledgment, and received one. */
   #sentPosition = 0;
   #probedPosition = 0;
   #acknowledgedPosition = 0;
@@ -72,6 +74,7 @@ export class Lane {
     this.#publish({ kind: 'probe', position: this.#sentPosition });
   }
 
+  /** Publishes queued parts until the window is full. All parts of a message carry the position at which it starts. */
   #drain(): void {
     let completedCount = 0;
     while (completedCount < this.#queue.length && this.#sentPosition - this.#acknowledgedPosition < windowBytes) {
@@ -89,12 +92,13 @@ export class Lane {
         if (isExempt) this.#exemptCount--;
         else this.#nonExemptBytes -= message.length + overheadBytes;
       }
-      if (this.#sentPosition - this.#probedPosition >= windowBytes / 4) this.#probe();
+      if (this.#sentPosition - this.#probedPosition >= probeIntervalBytes) this.#probe();
     }
     if (completedCount > 0) this.#queue.splice(0, completedCount);
   }
 }
 
+/** Limit for all incomplete messages together. */
 const maxPendingBytes = 256 * 1024 * 1024;
 
 /** Reassembles the messages of all senders. A message with a missing part is dropped. */
@@ -103,35 +107,36 @@ export class Assembler {
     string,
     { readonly position: number; readonly buffer: Uint8Array; filled: number }
   >();
-  #bytes = 0;
+  #pendingBytes = 0;
 
   /** Adds a part. Once the message is complete, returns it in a newly allocated buffer. */
   add(instance: string, { kind, position, size, offset, bytes }: Part): Uint8Array | undefined {
     if (bytes.length === size) return new Uint8Array(bytes);
-    const lane = instance + kind;
+    const laneKey = instance + kind;
     if (offset === 0) {
-      this.#drop(lane);
-      if (this.#bytes + size > maxPendingBytes) return undefined;
-      this.#bytes += size;
-      this.#partialMessages.set(lane, { position, buffer: new Uint8Array(size), filled: 0 });
+      this.#drop(laneKey);
+      if (this.#pendingBytes + size > maxPendingBytes) return undefined;
+      this.#pendingBytes += size;
+      this.#partialMessages.set(laneKey, { position, buffer: new Uint8Array(size), filled: 0 });
     }
-    const message = this.#partialMessages.get(lane);
+    const message = this.#partialMessages.get(laneKey);
     const isNext = message?.position === position && message.filled === offset && message.buffer.length === size;
     if (isNext) {
       message.buffer.set(bytes, offset);
       message.filled += bytes.length;
       if (message.filled < size) return undefined;
     }
-    this.#drop(lane);
+    this.#drop(laneKey);
     return isNext ? message.buffer : undefined;
   }
 
+  /** Drops the incomplete messages of a sender that has left. */
   forget(instance: string): void {
     for (const kind of ['direct', 'shared']) this.#drop(instance + kind);
   }
 
-  #drop(lane: string): void {
-    this.#bytes -= this.#partialMessages.get(lane)?.buffer.length ?? 0;
-    this.#partialMessages.delete(lane);
+  #drop(laneKey: string): void {
+    this.#pendingBytes -= this.#partialMessages.get(laneKey)?.buffer.length ?? 0;
+    this.#partialMessages.delete(laneKey);
   }
 }

@@ -34,7 +34,7 @@ export class Session {
   /** Broadcasts are paced by this node's own subscription, so that a slow peer does not delay the others. */
   readonly #broadcastLane: Lane;
   readonly #assembler = new Assembler();
-  /** Positive while a newer process is using this node's ID. */
+  /** Ticks left until this node rejoins. Each heartbeat of a newer process with this node's ID resets it. */
   #replacedTicks = 0;
 
   constructor(setup: SessionSetup) {
@@ -56,7 +56,9 @@ export class Session {
   /** Sends to one member, or to all members if `to` is undefined. */
   send(to: string | undefined, bytes: Uint8Array): void {
     const lane = to === undefined ? this.#broadcastLane : this.#byId.get(to)?.lane;
-    if (this.#byId.size > 0 && lane?.send(bytes) === false) this.#setup.stats.overflows++;
+    if (lane === undefined || this.#byId.size === 0) return;
+    const isQueued = lane.send(bytes);
+    if (!isQueued) this.#setup.stats.overflows++;
   }
 
   /** Sends a heartbeat and removes silent peers. A replaced node sends its heartbeat only to itself. */
@@ -66,7 +68,8 @@ export class Session {
     publish(this.#replacedTicks > 0 ? instance : everyone, { kind: 'heartbeat', member: localMember });
     this.#broadcastLane.tick();
     for (const peer of this.#byId.values()) {
-      if (++peer.silentTicks > maxSilentTicks) this.#remove(peer, 'member-failed');
+      peer.silentTicks++;
+      if (peer.silentTicks > maxSilentTicks) this.#remove(peer, 'member-failed');
       else peer.lane.tick();
     }
   }
@@ -104,6 +107,7 @@ export class Session {
     }
   }
 
+  /** Adds a process that has announced itself as a peer, unless it loses an ID conflict or there are too many. */
   #add(instance: string, member: BusMember): void {
     const { localMember, handlers, maxQueueBytes, publish } = this.#setup;
     // If two processes share an ID, the newer one wins.

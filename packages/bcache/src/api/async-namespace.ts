@@ -37,6 +37,7 @@ export class AsyncNamespace<V> {
 
   /** Returns a Map of keys to values. Missing keys are omitted. */
   async getMany(keys: Iterable<string>): Promise<Map<string, V>> {
+    // Pass a string on unchanged, so that `getMany` rejects it instead of looking up its characters.
     const uniqueKeys = typeof keys === 'string' ? keys : [...new Set(keys)];
     const cached = this.#memory.getMany(uniqueKeys);
     const tierValues = await this.#recover([...uniqueKeys].filter((key) => !isComplete(cached.get(key))));

@@ -26,6 +26,8 @@ import {
   toFillOptions,
 } from './namespace-options.js';
 
+const maxNameLength = 1024;
+
 /**
  * A named set of keys and values. Methods that return a promise may wait for fillers, other nodes or the second tier.
  * Synchronous methods never wait for the network.
@@ -74,7 +76,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     return this.driver.parts.updates.update(update, hardTimeoutMs, options.signal);
   }
 
-  /** @internal For `RateLimiter`. */
+  /** @internal Changes a rate limit counter through the node that coordinates its key. */
   async count(key: string, change: Count): Promise<Counted> {
     this.check(key);
     this.checkReplicated('a rate limit');
@@ -114,6 +116,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     } catch (error) {
       return Promise.reject(error);
     }
+    // An invalid filler takes the slow path even on a hit, so that it is reported.
     const isHit = value !== undefined && typeof filler === 'function';
     if (isHit && (options?.refreshAhead ?? this.defaults.refreshAhead) === 0) return Promise.resolve(value);
     return this.#getOrSet(key, value, filler, options);
@@ -153,6 +156,7 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
     );
     for (const [index, key] of missingKeys.entries())
       if (loadedValues[index] !== undefined) values.set(key, loadedValues[index]);
+    // Restore the order of the requested keys.
     return new Map(uniqueKeys.flatMap((key) => (values.has(key) ? [[key, values.get(key)!]] : [])));
   }
 
@@ -198,8 +202,8 @@ export class Namespace<V = unknown> extends MemoryNamespace<V> {
    * Returns a namespace: a separate set of keys in the same cache. Use the same options for a given name on all nodes.
    */
   namespace<T = V>(name: string, options: NamespaceOptions = {}): Namespace<T> {
-    if (typeof name !== 'string' || name === '' || name.length > 1024)
-      throw new ArgumentError(`namespace name must be 1 to 1024 characters, got ${show(name)}`);
+    if (typeof name !== 'string' || name === '' || name.length > maxNameLength)
+      throw new ArgumentError(`namespace name must be 1 to ${maxNameLength} characters, got ${show(name)}`);
     checkWellFormed('namespace', name);
     this.checkOpen();
     const defaults = resolveDefaults(options, this.defaults, namespaceOptionNames, 'namespace');

@@ -44,7 +44,7 @@ export class Contacts {
       if (fault !== undefined) this.#options.onSilent(fault);
     });
     this.#pendingContacts.set(member.id, { member, cancel, isReached: false, fault: undefined });
-    if (this.#pendingContacts.size > maxPendingContacts) this.#forget(this.#pendingContacts.keys().next().value!);
+    if (this.#pendingContacts.size > maxPendingContacts) this.unwatch(this.#pendingContacts.keys().next().value!);
   }
 
   /** Records that a stream to the member has opened. */
@@ -64,7 +64,8 @@ export class Contacts {
    * unreachable from this node.
    */
   unwatch(id: string): void {
-    this.#forget(id);
+    this.#pendingContacts.get(id)?.cancel();
+    this.#pendingContacts.delete(id);
   }
 
   /** An error that explains why the first unresponsive member has not responded, if there is such a member. */
@@ -74,12 +75,7 @@ export class Contacts {
   }
 
   close(): void {
-    for (const id of [...this.#pendingContacts.keys()]) this.#forget(id);
-  }
-
-  #forget(id: string): void {
-    this.#pendingContacts.get(id)?.cancel();
-    this.#pendingContacts.delete(id);
+    for (const id of [...this.#pendingContacts.keys()]) this.unwatch(id);
   }
 
   #errorFor(id: string): CacheError | undefined {
@@ -90,6 +86,7 @@ export class Contacts {
     const code = fault instanceof CacheError ? fault.code : 'unreachable';
     const cause = fault === undefined ? {} : { cause: fault };
     const summary = `peer '${id}'${location === '' ? '' : ` at ${location}`} is a member, but does not exchange data with this node`;
+    // Nothing has failed in this direction, so the problem is probably the way back.
     if (isReached || fault === undefined) {
       const { streams, address } = this.#options.localMember();
       const localAddress = streams ?? address;

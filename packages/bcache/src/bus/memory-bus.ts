@@ -8,14 +8,13 @@ import { type Bus, type BusHandlers, type BusMember, type BusStats, busProtocol,
  */
 export class MemoryHub {
   readonly #buses = new Map<string, { bus: MemoryBus; handlers: BusHandlers }>();
+  /** Members that are separated from the rest by a partition. They still reach each other. */
+  readonly #partitioned = new Set<string>();
 
   /** Returns a transport to pass as a cache's `bus` option. `id` becomes the cache's `peerId`. */
   bus(id: string): Bus {
     return new MemoryBus(this, id);
   }
-
-  /** Members that are separated from the rest by a partition. They still reach each other. */
-  readonly #partitioned = new Set<string>();
 
   /** Moves a member to the other side of a simulated network partition. */
   cut(id: string): void {
@@ -29,7 +28,7 @@ export class MemoryHub {
 
   /** Connects a bus that is starting, and notifies all members. */
   enter(bus: MemoryBus, handlers: BusHandlers): void {
-    this.#replace(bus.id);
+    this.#disconnectDuplicate(bus.id);
     const isFirst = this.#buses.size === 0;
     this.#changeMembership(() => this.#buses.set(bus.id, { bus, handlers }));
     if (isFirst) handlers.alone();
@@ -41,7 +40,7 @@ export class MemoryHub {
   }
 
   /** Disconnects the bus that has this ID, if any. As on a real network, the newer node keeps a duplicate ID. */
-  #replace(id: string): void {
+  #disconnectDuplicate(id: string): void {
     const existing = this.#buses.get(id);
     if (existing === undefined) return;
     this.leave(existing.bus);
@@ -72,6 +71,7 @@ export class MemoryHub {
     });
   }
 
+  /** Runs `change`, and tells each member which peers it has gained and lost. */
   #changeMembership(change: () => void): void {
     const previousPeersById = new Map([...this.#buses.keys()].map((id) => [id, this.others(id)]));
     change();

@@ -77,7 +77,7 @@ export class Events extends EventEmitter<CacheEvents> {
   #isClosed = false;
   #pendingEvents: PendingEvent[] = [];
   #isEmitting = false;
-  /** The number of events that listeners may still cause. */
+  /** The number of events that listeners may still cause. Negative once an event has been dropped. */
   #cascadeBudget = 0;
   readonly #onFault: (fault: unknown, type: keyof CacheEvents) => void;
 
@@ -87,6 +87,7 @@ export class Events extends EventEmitter<CacheEvents> {
     const emitter = this as unknown as EventEmitter;
     emitter.on('newListener', (event: string) => {
       if (event === 'hit' || event === 'miss') this.watchesReads = true;
+      // `newListener` fires before the listener is added, so it can only be counted later.
       inMicrotask(() => this.#updateWatchesReads());
     });
     emitter.on('removeListener', () => this.#updateWatchesReads());
@@ -100,8 +101,12 @@ export class Events extends EventEmitter<CacheEvents> {
 
   /** Records an event during a change. */
   note<E extends keyof CacheEvents>(type: E, event: CacheEvents[E][0]): void {
+    // Only key events have a namespace.
     if (this.listenerCount(type) === 0 || (this.#isClosed && 'namespace' in event)) return;
-    if (this.#isEmitting && this.#cascadeBudget-- <= 0) return;
+    if (this.#isEmitting) {
+      this.#cascadeBudget--;
+      if (this.#cascadeBudget < 0) return;
+    }
     this.#pendingEvents.push({ type, event });
     this.watchesReads = true;
   }

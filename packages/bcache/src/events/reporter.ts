@@ -31,6 +31,7 @@ const warnedCodes: ReadonlySet<unknown> = new Set<CacheErrorCode>([
   'writes-lost',
   'unreadable',
 ]);
+
 /**
  * Reports background errors, which no call can throw. Each error is logged immediately and emitted as an `error` event.
  * Startup errors are emitted only after the application has had time to add a listener. If there is neither a logger
@@ -38,6 +39,7 @@ const warnedCodes: ReadonlySet<unknown> = new Set<CacheErrorCode>([
  */
 export class Reporter {
   readonly #options: ReporterOptions;
+  /** The codes of the warnings issued so far, or the messages in the case of mistaken calls. */
   readonly #issuedWarnings = new Set<unknown>();
   #isStarted = false;
   /** Startup errors that have not been emitted yet. */
@@ -61,7 +63,7 @@ export class Reporter {
   /** Reports an error that will persist until the application or network is fixed. */
   reportPersistent(error: CacheError): void {
     this.report(error);
-    if (!this.#isObserved) this.#warn(error);
+    if (!this.#isObserved) this.#warnOnce(error);
   }
 
   log(error: Error, fields: object): void {
@@ -70,13 +72,13 @@ export class Reporter {
   }
 
   /** Ends the startup phase. New errors are emitted immediately, and those held back follow after a delay. */
-  started(): void {
+  endStartup(): void {
     this.#isStarted = true;
     this.#cancelStartupTimer = this.#options.clock.after(startupDelayMs, () => this.#emitStartupErrors());
   }
 
   /** Reports that another node was found, if `join-failed` was reported before. */
-  joined({ id, address }: BusMember): void {
+  onPeerJoined({ id, address }: BusMember): void {
     if (this.joinFault === undefined) return;
     this.joinFault = undefined;
     this.#options.logger.info({ peer: id, address }, 'discovered another node');
@@ -85,7 +87,7 @@ export class Reporter {
   }
 
   /** Warns once that the application stored the same frozen object that it read, possibly after trying to modify it. */
-  unchanged(key: string): void {
+  warnUnchangedValue(key: string): void {
     const code = 'unchanged-value';
     if (this.#issuedWarnings.has(code)) return;
     this.#issuedWarnings.add(code);
@@ -96,14 +98,14 @@ export class Reporter {
   /**
    * Warns that a call probably does not do what was intended. Each message is reported once, so it must be a constant.
    */
-  mistakenCall(message: string): void {
+  warnMistakenCall(message: string): void {
     if (this.#issuedWarnings.has(message)) return;
     this.#issuedWarnings.add(message);
     logOrEmitWarning(this.#options.logger, 'mistaken-call', message);
   }
 
   /** Warns that other machines can reach this node although it has no gossip key. */
-  unprotected(address: string, hasTls: boolean): void {
+  warnUnprotected(address: string, hasTls: boolean): void {
     const risk = hasTls ? 'add and remove members' : 'read and change all values';
     logOrEmitWarning(
       this.#options.logger,
@@ -113,7 +115,7 @@ export class Reporter {
   }
 
   /** Warns that this node is leaving before a peer has confirmed receipt of its data. */
-  notHandedOver(limitMs: number): void {
+  warnNotHandedOver(limitMs: number): void {
     const message = `peers did not confirm receipt of this node's data within ${Math.round(limitMs)} ms of closing. If they are slow or the cache is large, pass a longer timeout to close()`;
     logOrEmitWarning(this.#options.logger, 'handover-incomplete', message);
   }
@@ -126,6 +128,7 @@ export class Reporter {
   #emitStartupErrors(): void {
     const startupErrors = this.#startupErrors;
     this.#startupErrors = [];
+    // A failure to join is obsolete if another node has appeared since.
     for (const error of startupErrors)
       if (codeOf(error) !== 'join-failed' || this.#options.isAlone()) this.#emit(error, {});
   }
@@ -134,7 +137,7 @@ export class Reporter {
     const isObserved = this.#isObserved;
     this.#options.events.emitNow('error', error);
     if (!isObserved && warnedCodes.has(codeOf(error)))
-      this.#warn(error, key === undefined ? '' : `. The key is ${show(redactKey(key))}`);
+      this.#warnOnce(error, key === undefined ? '' : `. The key is ${show(redactKey(key))}`);
   }
 
   /** Whether the application sees errors, through a listener or a logger. */
@@ -143,7 +146,7 @@ export class Reporter {
   }
 
   /** Warns once for each code. */
-  #warn(error: Error, details = ''): void {
+  #warnOnce(error: Error, details = ''): void {
     const code = codeOf(error) as string;
     if (this.#issuedWarnings.has(code)) return;
     this.#issuedWarnings.add(code);

@@ -24,7 +24,7 @@ export class S3FifoPolicy implements Policy {
   readonly #slots: Slots;
   readonly #small: SlotList;
   readonly #main: SlotList;
-  /** Hashes of evicted keys, oldest first. There are at most as many as entries in the main queue. */
+  /** Hashes of evicted keys, oldest first. Their number is limited to the main queue's target size. */
   readonly #ghosts = new QueueSet<number>();
 
   constructor(slots: Slots) {
@@ -34,7 +34,7 @@ export class S3FifoPolicy implements Policy {
   }
 
   inserted(slot: number): void {
-    if (this.#ghosts.delete(this.#slots.hashes[slot]!)) this.#toMain(slot);
+    if (this.#ghosts.delete(this.#slots.hashes[slot]!)) this.#addToMain(slot);
     else this.#small.pushTail(slot);
   }
 
@@ -44,7 +44,8 @@ export class S3FifoPolicy implements Policy {
 
   removed(slot: number): void {
     const { marks } = this.#slots;
-    ((marks[slot]! & mainBit) !== 0 ? this.#main : this.#small).remove(slot);
+    const queue = (marks[slot]! & mainBit) !== 0 ? this.#main : this.#small;
+    queue.remove(slot);
     marks[slot]! &= ~(readBit | mainBit);
   }
 
@@ -55,19 +56,19 @@ export class S3FifoPolicy implements Policy {
     const { marks } = this.#slots;
     // Recompute the target each time, because the entry count varies under `maxBytes`. Exclude the entry that was just
     // written, which cannot be evicted.
-    const entries = this.#small.length + this.#main.length - 1;
-    const smallTarget = Math.max(1, Math.floor(entries * smallShare));
+    const entryCount = this.#small.length + this.#main.length - 1;
+    const smallTarget = Math.max(1, Math.floor(entryCount * smallShare));
     for (;;) {
       const isMainExhausted = this.#main.length === 0 || (this.#main.length === 1 && this.#main.head === writtenSlot);
       if (isMainExhausted || this.#small.length > smallTarget) {
         const slot = this.#small.head;
         if (slot === writtenSlot) this.#small.moveToTail(slot);
         else if ((marks[slot]! & readBit) === 0) {
-          this.#addGhost(this.#slots.hashes[slot]!, entries - smallTarget);
+          this.#addGhost(this.#slots.hashes[slot]!, entryCount - smallTarget);
           return slot;
         } else {
           this.#small.remove(slot);
-          this.#toMain(slot);
+          this.#addToMain(slot);
         }
       } else {
         const slot = this.#main.head;
@@ -78,14 +79,14 @@ export class S3FifoPolicy implements Policy {
     }
   }
 
-  #toMain(slot: number): void {
+  #addToMain(slot: number): void {
     this.#slots.marks[slot]! |= mainBit;
     this.#main.pushTail(slot);
   }
 
-  #addGhost(hash: number, max: number): void {
+  #addGhost(hash: number, maxGhosts: number): void {
     this.#ghosts.delete(hash);
     this.#ghosts.add(hash);
-    this.#ghosts.trim(Math.max(1, max));
+    this.#ghosts.trim(Math.max(1, maxGhosts));
   }
 }

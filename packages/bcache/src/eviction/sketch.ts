@@ -1,3 +1,8 @@
+/** A key has one counter in each word of its block. */
+const wordsPerBlock = 4;
+/** The highest value of a 4-bit counter, and thus also its mask. */
+const maxCount = 15;
+
 /**
  * Estimates how often a key was used recently: a count-min sketch of 4-bit counters, four for each key. All counters
  * are halved when the number of additions reaches ten times the capacity. The sketch uses 16 counters (8 bytes) per
@@ -9,12 +14,14 @@ export class FrequencySketch {
   /** Eight counters in each word. The four words of a key are adjacent, in one cache line. */
   #table: Int32Array;
   #blockMask: number;
+  /** The number of additions at which all counters are halved. */
   #sampleSize: number;
   #additions = 0;
 
   constructor(capacity: number) {
+    // One block per two entries, rounded up to a power of two, and at least eight.
     const blocks = 2 ** Math.max(3, Math.ceil(Math.log2(Math.max(1, capacity) / 2)));
-    this.#table = new Int32Array(blocks * 4);
+    this.#table = new Int32Array(blocks * wordsPerBlock);
     this.#blockMask = blocks - 1;
     this.#sampleSize = 10 * Math.max(capacity, 16);
   }
@@ -34,26 +41,28 @@ export class FrequencySketch {
 
   /** Returns the estimated frequency, from 0 to 15. */
   frequency(hash: number): number {
-    const block = (hash & this.#blockMask) * 4;
-    let min = 15;
-    for (let i = 0; i < 4; i++) {
-      const count = (this.#table[block + i]! >>> shiftOf(hash, i)) & 15;
+    const block = (hash & this.#blockMask) * wordsPerBlock;
+    let min = maxCount;
+    for (let i = 0; i < wordsPerBlock; i++) {
+      const count = (this.#table[block + i]! >>> shiftOf(hash, i)) & maxCount;
       if (count < min) min = count;
     }
     return min;
   }
 
   increment(hash: number): void {
-    const block = (hash & this.#blockMask) * 4;
+    const block = (hash & this.#blockMask) * wordsPerBlock;
     let isCounted = false;
-    for (let i = 0; i < 4; i++) {
+    for (let i = 0; i < wordsPerBlock; i++) {
       const shift = shiftOf(hash, i);
-      if (((this.#table[block + i]! >>> shift) & 15) < 15) {
+      if (((this.#table[block + i]! >>> shift) & maxCount) < maxCount) {
         this.#table[block + i]! += 1 << shift;
         isCounted = true;
       }
     }
-    if (isCounted && ++this.#additions >= this.#sampleSize) this.#halve();
+    if (!isCounted) return;
+    this.#additions++;
+    if (this.#additions >= this.#sampleSize) this.#halve();
   }
 
   #halve(): void {
@@ -63,7 +72,7 @@ export class FrequencySketch {
   }
 }
 
-/** Selects one of the eight counters of a word by three bits of the hash that do not select the block. */
+/** Returns the bit offset of a key's counter in a word. Each word uses three different bits of the remixed hash. */
 function shiftOf(hash: number, word: number): number {
   return ((Math.imul(hash, 0x9e3779b1) >>> (20 - word * 3)) & 7) * 4;
 }

@@ -3,6 +3,7 @@ import type { Slots } from '../core/memory/slots.js';
 import { SlotList } from './list.js';
 import { FrequencySketch } from './sketch.js';
 
+/** The bits of `Slots.marks` that store an entry's `Region`. */
 const regionMask = 3;
 const Region = { window: 0, probation: 1, protected: 2 } as const;
 
@@ -13,13 +14,18 @@ const firstStepShare = 0.0625;
 const stepDecay = 0.98;
 /** A change in the hit ratio of at least this much resets the step to its full size. */
 const restartThreshold = 0.05;
+/** The protected segment's share of the main region. The rest is the probation segment. */
 const protectedShare = 0.8;
+/** The window starts at 1% of the capacity, and may grow to this share. */
+const maxWindowShare = 0.8;
 const firstCapacity = 1024;
 /**
  * A new entry with this frequency is sometimes admitted regardless of the victim, so that an attacker cannot pin an
  * entry in the cache.
  */
 const warmFrequency = 6;
+/** One in this many such entries is admitted. */
+const warmAdmissionInterval = 128;
 
 /**
  * W-TinyLFU: new entries go into a window. An entry that leaves the window replaces the oldest one of the main region
@@ -93,6 +99,7 @@ export class TinyLfuPolicy implements Policy {
     this.#setRegion(slot, Region.window);
   }
 
+  /** Selects the entry to evict, avoiding `writtenSlot`. Also moves the window's surplus to the main region. */
   victim(writtenSlot: number): number {
     const victim = this.#selectVictim();
     if (victim !== writtenSlot) return victim;
@@ -122,8 +129,10 @@ export class TinyLfuPolicy implements Policy {
     const candidateFrequency = this.#sketch.frequency(this.#hashOf(candidate));
     const victimFrequency = this.#sketch.frequency(this.#hashOf(victim));
     if (candidateFrequency > victimFrequency) return true;
-    // Admit one in 128 warm candidates. A counter replaces a random number to keep runs reproducible.
-    return candidateFrequency >= warmFrequency && ++this.#warmCandidateCount % 128 === 0;
+    if (candidateFrequency < warmFrequency) return false;
+    // A counter replaces a random number to keep runs reproducible.
+    this.#warmCandidateCount++;
+    return this.#warmCandidateCount % warmAdmissionInterval === 0;
   }
 
   /** Limits the protected segment to its share. */
@@ -163,7 +172,7 @@ export class TinyLfuPolicy implements Policy {
     this.#lastHitRatio = hitRatio;
     this.#hits = 0;
     this.#misses = 0;
-    const maxWindowSize = Math.max(1, Math.floor(this.#capacity * protectedShare));
+    const maxWindowSize = Math.max(1, Math.floor(this.#capacity * maxWindowShare));
     const proposedWindowSize = Math.round(this.#windowTarget + adjustment);
     this.#windowTarget = Math.min(maxWindowSize, Math.max(1, proposedWindowSize));
     // Reverse direction at either end of the range.

@@ -32,6 +32,7 @@ interface Member {
  * key has done one or the other. Keys that join later, because another node's filler failed, trigger another call.
  */
 export class Batch<V> {
+  /** The tracing span that all keys share, if the caller is traced. */
   readonly span: FillSpan | undefined;
   readonly #undecidedKeys: Set<string>;
   readonly #filler: ManyFiller<V>;
@@ -66,40 +67,43 @@ export class Batch<V> {
     return new Promise((settle) => {
       this.#members.push({ key, flight, settle: settle as (value: unknown) => void });
       this.#undecidedKeys.delete(key);
-      if (this.#undecidedKeys.size === 0) this.#call();
+      if (this.#undecidedKeys.size === 0) this.#callFiller();
     });
   }
 
   /** Excludes a key from the upcoming filler call. */
   leave(key: string): void {
-    if (this.#undecidedKeys.delete(key) && this.#undecidedKeys.size === 0) this.#call();
+    const wasUndecided = this.#undecidedKeys.delete(key);
+    if (wasUndecided && this.#undecidedKeys.size === 0) this.#callFiller();
   }
 
-  #call(): void {
+  #callFiller(): void {
     const members = this.#members;
     this.#members = [];
     const [first] = members;
     if (first === undefined) return;
+    // The filler runs on behalf of the first flight, and the other flights wait for that one.
     const { flight } = first;
     for (const other of members.slice(1)) other.flight.follow(flight);
     const signal = signalAfterAll(members.map((member) => member.flight.signal));
     const keys = members.map(({ key }) => key);
     const valuesPromise = this.#activities.run(flight, async () => {
-      const values = valuesOf(await this.#filler(keys, { signal }));
-      if (values.size > members.filter(({ key }) => values.has(key)).length)
-        this.#reporter.mistakenCall(unrequestedKeysWarning);
+      const values = toValueMap(await this.#filler(keys, { signal }));
+      const requestedValueCount = members.filter(({ key }) => values.has(key)).length;
+      if (values.size > requestedValueCount) this.#reporter.warnMistakenCall(unrequestedKeysWarning);
       return values;
     });
     for (const { key, settle } of members) settle(valuesPromise.then((values) => values.get(key)));
   }
 }
 
-function valuesOf<V>(fillerResult: Iterable<readonly [string, V]>): ReadonlyMap<string, V> {
+/** Converts a filler's result to a map. Throws an `ArgumentError` if it has the wrong shape. */
+function toValueMap<V>(fillerResult: Iterable<readonly [string, V]>): ReadonlyMap<string, V> {
   if (fillerResult instanceof Map) return fillerResult as Map<string, V>;
-  const isList = typeof fillerResult === 'object' && typeof fillerResult?.[Symbol.iterator] === 'function';
-  const pairs: unknown[] = isList ? Array.from(fillerResult as Iterable<unknown>) : [];
-  const invalid = isList ? pairs.find((pair) => !Array.isArray(pair) || typeof pair[0] !== 'string') : fillerResult;
-  if (!isList || invalid !== undefined)
+  const isIterable = typeof fillerResult === 'object' && typeof fillerResult?.[Symbol.iterator] === 'function';
+  const pairs: unknown[] = isIterable ? Array.from(fillerResult as Iterable<unknown>) : [];
+  const invalid = isIterable ? pairs.find((pair) => !Array.isArray(pair) || typeof pair[0] !== 'string') : fillerResult;
+  if (!isIterable || invalid !== undefined)
     throw new ArgumentError(`the getOrSetMany filler must return a Map or [key, value] pairs, got ${kindOf(invalid)}`);
   return new Map(pairs as [string, V][]);
 }

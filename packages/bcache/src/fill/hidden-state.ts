@@ -24,11 +24,11 @@ export function findHiddenProperty(value: object): string | undefined {
 export function findExtraProperty(value: object): string | undefined {
   if (value instanceof RegExp && value.lastIndex !== 0) return 'a regular expression with a lastIndex';
   if (ArrayBuffer.isView(value) && !(value instanceof DataView)) {
-    // Listing the keys would create a string for each element.
+    // Compare with a fresh view of the same memory, because listing the keys would create a string for each element.
     const { buffer, byteOffset, length } = value as Uint8Array;
-    const kind = globalThis[(value as Uint8Array)[Symbol.toStringTag]];
+    const TypedArray = globalThis[(value as Uint8Array)[Symbol.toStringTag]];
     const plainView = Object.setPrototypeOf(
-      new kind(buffer as ArrayBuffer, byteOffset, length),
+      new TypedArray(buffer as ArrayBuffer, byteOffset, length),
       Object.getPrototypeOf(value),
     );
     return isDeepStrictEqual(value, plainView) ? undefined : 'a typed array with extra properties';
@@ -63,6 +63,7 @@ function findInPrototype(prototype: object): string | undefined {
     const inheritedKey = Object.keys(prototype).find((key) => typeof descriptors[key]!.value !== 'function');
     return inheritedKey === undefined ? undefined : `the inherited property ${inheritedKey}`;
   }
+  // `Buffer` is not native, but like a typed array it has no state besides its content.
   if (type === Buffer) return undefined;
   if (isNative(type)) return knownNatives.test(type.name) ? undefined : `a ${type.name}`;
   return privateState.test(Function.prototype.toString.call(type)) ? `a ${type.name} with private fields` : undefined;

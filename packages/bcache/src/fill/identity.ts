@@ -14,6 +14,7 @@ export type LoadFunction = (...args: never[]) => unknown;
 /** Longer arguments are replaced by their hash. */
 const maxTextLength = 1_000;
 const maxDepth = 100;
+const sourceHashLength = 10;
 
 /**
  * Registers a function, and returns an identity that is the same on all nodes, based on its name and source. Functions
@@ -22,7 +23,7 @@ const maxDepth = 100;
  */
 export function registerFunction(load: LoadFunction, functionsByIdentity: Map<string, LoadFunction>): string {
   if (load.name === '') throw new ArgumentError('wrap requires the key or name option for an anonymous function');
-  const identity = `${load.name}#${digest(Function.prototype.toString.call(load)).slice(0, 10)}`;
+  const identity = `${load.name}#${digest(Function.prototype.toString.call(load)).slice(0, sourceHashLength)}`;
   const previousEntry = functionsByIdentity.get(identity);
   if (previousEntry !== undefined && previousEntry !== load)
     throw new ArgumentError(
@@ -49,6 +50,7 @@ export type Classes = Map<string, object | 'native'>;
 
 interface ArgumentContext {
   readonly classes: Classes;
+  /** The function's name and the argument's position, for error messages. */
   readonly name: string;
   readonly index: number;
   /** The objects that enclose the current value. */

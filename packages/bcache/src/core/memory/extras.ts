@@ -1,8 +1,8 @@
 // Stores the optional fields of entries in parallel arrays, like `slots.ts`. Every filled value has two of these
 // fields, and an object per entry would use more memory than the entry itself.
 //
-// Example: a fills k, and the filler takes 20 ms. The filler's duration and the dot are stored at the slot of k. As
-// long as no value has tags, the array of tags is empty.
+// Example: a fills k, and the filler takes 20 ms. That duration and the time at which the record was issued are stored
+// at the slot of k. As long as no value has tags, the array of tags is empty.
 
 import { noTags } from '../record/change.js';
 import type { Extra, Put } from '../record/entry.js';

@@ -18,8 +18,8 @@ import type { Slots } from './slots.js';
 export class KeyIndex {
   readonly #slots: Slots;
   readonly #seed: number;
-  #table: Int32Array = new Int32Array(16);
-  #mask = 15;
+  #table: Int32Array = new Int32Array(initialBuckets);
+  #mask = initialBuckets - 1;
   #size = 0;
   #overflow: Map<string, number> | undefined;
 
@@ -60,12 +60,14 @@ export class KeyIndex {
 
   /** Adds a new key, and writes its hash to the slot. */
   add(key: string, slot: number): void {
-    if (++this.#size * 2 > this.#mask) this.#grow();
+    this.#size++;
+    if (this.#size * 2 > this.#mask) this.#grow();
     const hash = hashOf(key, this.#seed);
     this.#slots.hashes[slot] = hash;
     if (!this.#tryInsert(slot, hash)) this.#insertOverflow(key, slot);
   }
 
+  /** Removes a key, which must be in the index with this slot. */
   remove(key: string, slot: number): void {
     this.#size--;
     const { hashes } = this.#slots;
@@ -82,6 +84,7 @@ export class KeyIndex {
     // Shift later entries back into the hole, so that lookups do not stop early.
     for (let at = (hole + 1) & mask; table[at] !== 0; at = (at + 1) & mask) {
       const home = hashes[(table[at]! & slotBits) - 1]! & mask;
+      // An entry must not move to a bucket before its home bucket.
       if (((at - home) & mask) < ((at - hole) & mask)) continue;
       table[hole] = table[at]!;
       hole = at;
@@ -91,12 +94,13 @@ export class KeyIndex {
 
   /** Removes all keys, and frees their memory. */
   release(): void {
-    this.#table = new Int32Array(16);
-    this.#mask = 15;
+    this.#table = new Int32Array(initialBuckets);
+    this.#mask = initialBuckets - 1;
     this.#size = 0;
     this.#overflow = undefined;
   }
 
+  /** Returns false if there is no free bucket within `maxProbes` of the home bucket. */
   #tryInsert(slot: number, hash: number): boolean {
     const table = this.#table;
     const mask = this.#mask;
@@ -131,6 +135,7 @@ export class KeyIndex {
   }
 }
 
+const initialBuckets = 16;
 const slotBits = 0xff_ffff;
 const hashBits = 0xff00_0000;
 /** Maximum probe distance. In a half-full table, one in 250,000 keys exceeds it. */

@@ -3,6 +3,8 @@
 //
 // Example: k has slot 5 on a and slot 9 on b. Slots mean nothing to other nodes; records name the key.
 
+const initialCapacity = 64;
+
 /**
  * The fields that all entries have; `extras.ts` has the others.
  *
@@ -39,7 +41,7 @@ export class Slots {
 
   constructor(maxCapacity: number) {
     this.#maxCapacity = maxCapacity;
-    this.#resize(Math.min(maxCapacity, 64));
+    this.#resize(Math.min(maxCapacity, initialCapacity));
   }
 
   /** All slots that were ever used are below this one. */
@@ -80,7 +82,7 @@ export class Slots {
     this.#freeListHead = slot;
   }
 
-  /** Frees all memory. No slot can be allocated after this. */
+  /** Frees all memory. No slot may be allocated after this. */
   release(): void {
     this.#highWater = 0;
     this.#freeListHead = -1;

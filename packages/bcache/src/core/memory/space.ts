@@ -34,21 +34,23 @@ export class Space implements SpaceCounters {
   bytes = 0;
   /** Whether the application is using this namespace. If not, it is freed once it is empty. */
   isOpen = false;
-  /** Whether this object has been freed. `Spaces.present` returns its replacement. */
+  /** Whether this object has been freed. `Spaces.recreateIfFreed` returns its replacement. */
   isFreed = false;
   mode: SpaceMode = 'replicate';
   /** The budget that its entries count against. Undefined until the first insert, unless it has its own limits. */
   budget: Budget | undefined;
   readonly index: KeyIndex;
+  /** Tombstones by key, oldest first. */
   readonly tombstones: Map<string, Tombstone> = new Map();
-  /** The last `clear`. It is kept permanently, because there is only one for each namespace. */
+  /** The last `clear`. It is kept until the namespace is freed, because there is only one. */
   cleared: Tombstone | undefined;
   /** The latest deletion from before the namespace was last freed. Older writes are rejected. */
   floor: Floor = { stamp: 0, rank: 0 };
   /** Tombstones by tag. Deleted prefixes are represented as tags too. */
   readonly invalidated: Map<string, Tombstone> = new Map();
-  /** The prefixes among `invalidated`. */
+  /** The deleted prefixes, including those that have aged out of `invalidated`. */
   readonly prefixes: Prefixes = new Prefixes();
+  /** The slots of the entries that have each tag. */
   readonly tagged: Tagged = new Tagged();
 
   constructor(name: string, index: KeyIndex) {

@@ -61,8 +61,11 @@ export class ClusterTime {
    * because processes that rely only on their monotonic clocks drift apart by milliseconds.
    */
   advance(wallMs: number, monotonicMs: number): void {
-    if (this.#monotonicMs < 0) this.#offsetMs = Math.min(Math.max(wallMs, epochMs), latestStartMs) - wallMs;
-    else {
+    if (this.#monotonicMs < 0) {
+      // Start within the range that stamps can represent.
+      this.#offsetMs = Math.min(Math.max(wallMs, epochMs), latestStartMs) - wallMs;
+    } else {
+      // Cancel out any adjustment of the wall clock since the last reading.
       const stepMs = wallMs - this.#wallMs - (monotonicMs - this.#monotonicMs);
       // Keep the offset in whole milliseconds, like the wall clock. Otherwise, deadlines in cluster time would be
       // rounded.

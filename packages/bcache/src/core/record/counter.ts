@@ -115,6 +115,7 @@ export function partId(stamp: number, rank: number): string {
   return `${stamp.toString(36)}.${rank.toString(36)}`;
 }
 
+/** Builds a counter from a floor and those of the parts that survive it. */
 function withFloor(floor: Floor, parts: ReadonlyMap<string, Part>): Counter {
   // For a number stored with `set`, `changed` is the stamp plus the rank.
   const isAboveFloor = ([id, { born, changed }]: [string, Part]): boolean =>
@@ -127,18 +128,19 @@ function withFloor(floor: Floor, parts: ReadonlyMap<string, Part>): Counter {
  * the floor, and `\0+id:born:changed:amount:expiresAtMs` for each part. `changed` is relative to `born`. All numbers
  * except `amount` are in base 36.
  */
-const mark = '\0';
+const internalMark = '\0';
 const floorMark = '\0=';
 const rankMark = '\0-';
 const partMark = '\0+';
 
+/** Whether these tags encode a counter. The floor's stamp is always a counter's last tag. */
 export function isCounter(tags: readonly string[]): boolean {
   return tags.length > 0 && tags[tags.length - 1]!.startsWith(floorMark);
 }
 
 /** Whether this is an application tag rather than an internal tag. */
 export function isUserTag(tag: string): boolean {
-  return !tag.startsWith(mark);
+  return !tag.startsWith(internalMark);
 }
 
 /** Returns the application's tags, followed by the tags that encode the counter. */
@@ -147,17 +149,17 @@ export function encodeCounterTags({ floor, parts }: Counter, tags: readonly stri
     // `join` and `concat` return compact copies. Template literals and `push` would double the memory of a counter.
     [partMark + id, toBase36(born), toBase36(changed - born), amount, toBase36(expiresAtMs)].join(':'),
   );
-  const floorTags = floor.rank === 0 ? [] : [rankMark + toBase36(floor.rank)];
-  return tags.filter(isUserTag).concat(partTags, floorTags, floorMark + toBase36(floor.stamp));
+  const rankTags = floor.rank === 0 ? [] : [rankMark + toBase36(floor.rank)];
+  return tags.filter(isUserTag).concat(partTags, rankTags, floorMark + toBase36(floor.stamp));
 }
 
 /** Reads what `encodeCounterTags` wrote. Throws a `BytesError` for anything else. */
 export function decodeCounterTags(tags: readonly string[]): Counter {
-  let floor = 0;
+  let stamp = 0;
   let rank = 0;
   const parts = new Map<string, Part>();
   for (const tag of tags) {
-    if (tag.startsWith(floorMark)) floor = parseBase36(tag.slice(floorMark.length), tag);
+    if (tag.startsWith(floorMark)) stamp = parseBase36(tag.slice(floorMark.length), tag);
     else if (tag.startsWith(rankMark)) rank = parseBase36(tag.slice(rankMark.length), tag);
     else if (tag.startsWith(partMark)) {
       const [id = '', startText, deltaText, amount = '', expiryText] = tag.slice(partMark.length).split(':');
@@ -171,7 +173,7 @@ export function decodeCounterTags(tags: readonly string[]): Counter {
       });
     }
   }
-  return { floor: { stamp: floor, rank }, parts };
+  return { floor: { stamp, rank }, parts };
 }
 
 function toBase36(value: number): string {

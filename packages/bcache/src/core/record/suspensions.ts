@@ -20,7 +20,10 @@ export class Suspensions {
   add(stamp: number, offsetMs: number): void {
     this.#periods.push({ stamp, offsetMs });
     // Merge the two oldest suspensions. Records written between them then expire early, which only causes a miss.
-    if (this.#periods.length > maxSuspensions) this.#periods[0]!.stamp = this.#periods.splice(1, 1)[0]!.stamp;
+    if (this.#periods.length > maxSuspensions) {
+      const [secondOldest] = this.#periods.splice(1, 1);
+      this.#periods[0]!.stamp = secondOldest!.stamp;
+    }
   }
 
   /**
@@ -57,10 +60,10 @@ export function withLag(record: Change, lagMs: number): Change {
  * record has no lag tag.
  */
 export function withoutLag(record: Change, lagMs: number, nowMs: number): Change | undefined {
-  const [mark, ...tags] = record.tags;
-  if (!mark?.startsWith(lagMark)) return undefined;
+  const [lagTag, ...tags] = record.tags;
+  if (!lagTag?.startsWith(lagMark)) return undefined;
   // If the writer's clock was wrong, a value still gets no more than its whole TTL.
-  const shiftMs = Math.round(Math.min(Number(mark.slice(lagMark.length)) - lagMs, nowMs - msOf(record.dot)));
+  const shiftMs = Math.round(Math.min(Number(lagTag.slice(lagMark.length)) - lagMs, nowMs - msOf(record.dot)));
   return Math.abs(shiftMs) > clockStepMs ? shiftExpiry({ ...record, tags }, shiftMs) : { ...record, tags };
 }
 

@@ -19,6 +19,7 @@ import { flush } from './send.js';
 
 /** Maximum number of updates that one voucher reads from the log. Each takes about a microsecond. */
 const maxUpdatesRead = 65_536;
+const noByteLimit = Infinity;
 
 /**
  * Returns a voucher for the records that a peer accepted after reaching these positions, or undefined if the peer does
@@ -33,13 +34,14 @@ export function createVoucher(
   if (minStamp === undefined) return undefined;
   const { hashedTombstones } = context.store.deletions;
   let unseen: UnseenUpdates | undefined;
+  // -1 makes the first call read the log.
   let lastForgottenCount = -1;
   return (stamp) => {
     if (stamp < minStamp) return undefined;
     unseen ??= new UnseenUpdates(entries, excludedOrigin);
     // A tombstone dropped since the last call may belong to an update that has not been read yet.
-    if (lastForgottenCount !== hashedTombstones.forgotten) unseen.catchUp(context);
-    lastForgottenCount = hashedTombstones.forgotten;
+    if (lastForgottenCount !== hashedTombstones.forgottenCount) unseen.catchUp(context);
+    lastForgottenCount = hashedTombstones.forgottenCount;
     return stamp > unseen.unknownUpTo ? unseen : undefined;
   };
 }
@@ -53,7 +55,7 @@ class UnseenUpdates {
    * prefixes.
    */
   readonly #prefixes = new Prefixes();
-  /** The highest dot of any update that could not be read from the log, or 0. */
+  /** The highest dot of any update that could not be read from the log, or 0. Infinity after `maxUpdatesRead`. */
   unknownUpTo = 0;
   /** For each origin, the last update that the peer has seen, or that was read. */
   readonly #readPositions: Map<string, FinalPosition>;
@@ -78,7 +80,7 @@ class UnseenUpdates {
     // Add this node's pending updates to the log first.
     flush(context);
     // The log has neither the updates of departed origins, nor the records that arrived outside their sequence.
-    for (const [origin, { dot }] of context.positions.last())
+    for (const [origin, { dot }] of context.positions.finalPositions())
       if (dot > (this.#readPositions.get(origin)?.dot ?? 0)) this.#markUnreadable(dot);
     for (const [origin, dot] of context.positions.ahead())
       if (origin !== this.#excludedOrigin && dot > (this.#readPositions.get(origin)?.dot ?? 0))
@@ -97,10 +99,11 @@ class UnseenUpdates {
       return;
     }
     const loggedSequences = new Set<number>();
-    for (const batch of log.range(origin, readPosition.seen + 1, latest, Infinity)) {
-      let sequence = batch.first - 1;
+    for (const batch of log.range(origin, readPosition.seen + 1, latest, noByteLimit)) {
+      let nextSequence = batch.first;
       for (const change of changesOf(batch)) {
-        if (++sequence <= readPosition.seen) continue;
+        const sequence = nextSequence++;
+        if (sequence <= readPosition.seen) continue;
         loggedSequences.add(sequence);
         this.#hashes.add(hashOf(change));
         const prefix = change.kind === ChangeKind.invalidate ? prefixOf(change.key) : undefined;
@@ -119,6 +122,7 @@ class UnseenUpdates {
   }
 }
 
+/** Returns the hash under which a tombstone for this update would be stored. */
 function hashOf({ kind, space, key }: Change): number {
   if (kind === ChangeKind.clear) return freedNamespaceHash(space);
   return kind === ChangeKind.invalidate ? tagHash(space, key) : keyHash(space, key);
@@ -134,10 +138,10 @@ export function computeSharedDot(context: ReplicatorContext, entries: readonly P
   const { positions, log } = context;
   const livePositions = Array.from(positions.all(), ({ origin, latest }) => [origin, { seen: latest }] as const);
   let sharedDot = Infinity;
-  for (const [origin, localPosition] of [...livePositions, ...positions.last()]) {
+  for (const [origin, localPosition] of [...livePositions, ...positions.finalPositions()]) {
     const { seen, dot } = peerPositions.get(origin) ?? { seen: 0, dot: 0 };
     if (localPosition.seen <= seen) continue;
-    const [batch] = log.range(origin, seen + 1, seen + 1, Infinity);
+    const [batch] = log.range(origin, seen + 1, seen + 1, noByteLimit);
     const firstMissedChange = batch && [...changesOf(batch)][seen + 1 - batch.first];
     // If the first missed update has left the log, fall back to the last update that the peer has seen.
     sharedDot = Math.min(sharedDot, firstMissedChange === undefined ? dot : unwrapForwarded(firstMissedChange).dot - 1);

@@ -14,7 +14,7 @@ import { forward } from './send.js';
 const notGone = -1;
 
 /**
- * Handles origins that are gone: their nodes have left, failed or restarted.
+ * Handles origins (runs of a node) that are gone: their nodes have left, failed or restarted.
  *
  * Nodes fetch missing updates from each other, as for any origin. However, if an update was lost with its node, no
  * request can get past the gap. After a quarter of `deletionDelayMs`, each node therefore forwards the updates after
@@ -26,7 +26,7 @@ export function tickDeparted(context: ReplicatorContext): void {
   const { positions, monotonicMs: nowMs, deletionDelayMs } = context;
   for (const position of positions.all()) {
     if (!isGone(context, position)) position.goneAtMs = notGone;
-    else if (position.goneAtMs < 0) position.goneAtMs = nowMs;
+    else if (position.goneAtMs === notGone) position.goneAtMs = nowMs;
     else if (nowMs - position.goneAtMs > deletionDelayMs) {
       positions.retire(position);
       context.log.forget(position.origin);
@@ -36,7 +36,9 @@ export function tickDeparted(context: ReplicatorContext): void {
 
 function isGone({ own, peers, peerOrigins }: ReplicatorContext, position: Position): boolean {
   if (position === own) return false;
-  return !peers.includes(position.node) || (peerOrigins.get(position.node) ?? position.origin) !== position.origin;
+  const currentOrigin = peerOrigins.get(position.node);
+  const hasRestarted = currentOrigin !== undefined && currentOrigin !== position.origin;
+  return hasRestarted || !peers.includes(position.node);
 }
 
 /**
@@ -46,15 +48,16 @@ function isGone({ own, peers, peerOrigins }: ReplicatorContext, position: Positi
 function forwardOutOfSequence(context: ReplicatorContext, position: Position): void {
   const { origin, seen, latest, dot, early, hasOutOfSequence } = position;
   if (early.size === 0 && !hasOutOfSequence) return;
+  // A record's dot is its issue time, which is unique within an origin. Records up to `dot` arrived in sequence.
   const changesByDot = new Map<number, Change>();
-  const add = (change: Change): void => {
+  const addIfAfterGap = (change: Change): void => {
     if (change.dot > dot) changesByDot.set(change.dot, change);
   };
   // The log also contains records that were overwritten or have expired since then. Other nodes may still have older
   // values.
   for (const batch of context.log.range(origin, seen + 1, latest, Infinity))
-    for (const change of changesOf(batch)) add(change);
-  for (const change of recordsFromOrigin(context.store, origin)) add(change);
+    for (const change of changesOf(batch)) addIfAfterGap(change);
+  for (const change of recordsFromOrigin(context.store, origin)) addIfAfterGap(change);
   for (const change of [...changesByDot.values()].sort((a, b) => a.dot - b.dot)) forward(context, change);
   // Stop waiting for the lost updates.
   context.positions.dropEarly(position);

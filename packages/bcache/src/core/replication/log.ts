@@ -5,7 +5,7 @@ import { ByteReader } from '@dcache/base';
 import type { Change } from '../record/change.js';
 import { type Run, readChange } from '../record/change-codec.js';
 
-/** A message containing consecutive updates from one origin. */
+/** A message containing consecutive updates from one origin (one run of a node). */
 export interface Batch {
   readonly origin: string;
   /** Sequence number of the first change; numbers start at 1. */
@@ -55,22 +55,22 @@ export class UpdateLog {
    */
   reach(origin: string, seen: number): number {
     const log = this.#origins.get(origin);
-    let reach = seen + 1;
-    if (log === undefined) return reach;
+    let lowest = seen + 1;
+    if (log === undefined) return lowest;
     const { batches, gaplessFrom, gaplessEnd } = log;
-    for (let i = indexFrom(batches, reach) - 1; i >= 0; i--) {
+    for (let i = indexFrom(batches, lowest) - 1; i >= 0; i--) {
       const { first, count } = batches.at(i)!;
-      if (first + count < reach) break;
-      reach = Math.min(reach, first);
+      if (first + count < lowest) break;
+      lowest = Math.min(lowest, first);
       // Skip the range that an earlier call found to have no gaps.
-      if (reach > gaplessFrom && reach <= gaplessEnd) {
-        reach = gaplessFrom;
-        i = indexFrom(batches, reach);
+      if (lowest > gaplessFrom && lowest <= gaplessEnd) {
+        lowest = gaplessFrom;
+        i = indexFrom(batches, lowest);
       }
     }
-    log.gaplessFrom = reach;
+    log.gaplessFrom = lowest;
     log.gaplessEnd = seen + 1;
-    return reach;
+    return lowest;
   }
 
   /**
@@ -80,6 +80,7 @@ export class UpdateLog {
     const batches = this.#origins.get(origin)?.batches ?? new BatchList();
     const result: Batch[] = [];
     let bytes = 0;
+    // Start one batch earlier, because `from` may be in the middle of that batch.
     for (let at = Math.max(0, indexFrom(batches, from) - 1); at < batches.length; at++) {
       const batch = batches.at(at)!;
       if (batch.first > to) break;
@@ -162,6 +163,7 @@ class BatchList {
   }
 }
 
+/** Decodes the updates in a batch. */
 export function* changesOf({ origin, bytes, runAt, count }: Batch): Generator<Change> {
   const reader = new ByteReader(bytes, runAt);
   const run: Run = { dot: 0, space: undefined };

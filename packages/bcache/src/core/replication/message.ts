@@ -66,6 +66,7 @@ export function departedUpdateCount({ reach }: PositionEntry): number {
 
 /** The status that a node reports along with its positions. Version 0.7.0 sends none. */
 export interface Status {
+  /** The number of keys that the node holds, excluding those that are about to expire. */
   readonly keys: number;
   /** Whether the node may be missing values that its positions count as seen (`top-up.ts`). */
   readonly isPartial: boolean;
@@ -119,7 +120,7 @@ const maxEntries = 100_000;
 const minEntryBytes = 5;
 
 /** A time or duration, rounded down to whole milliseconds. */
-const ms: Field<number> = {
+const milliseconds: Field<number> = {
   write: (writer, value) => writer.varint(Math.max(0, Math.floor(value))),
   read: varint.read,
 };
@@ -170,7 +171,7 @@ const rest: Field<Uint8Array> = {
 };
 
 const formats: Formats<Message> = {
-  [MessageType.positions]: { wantsReply: flag, nowMs: ms, echoMs: ms, entries },
+  [MessageType.positions]: { wantsReply: flag, nowMs: milliseconds, echoMs: milliseconds, entries },
   [MessageType.pull]: { origin: text, from: varint, to: varint },
   [MessageType.tooOld]: { origin: text, reach: varint },
   [MessageType.stateRequest]: { id: varint, isStale: flag },
@@ -193,7 +194,9 @@ export function decodeMessage(bytes: Uint8Array): Message {
 
 /** A batch of updates: `u8 1, text origin, varint first, varint count`, then a run of changes. */
 export function encodeBatch(origin: string, first: number, count: number, run: Uint8Array): Batch {
-  const writer = new ByteWriter(run.length + origin.length * 3 + 24);
+  // Allow three UTF-8 bytes per character, plus the type and three varints.
+  const maxHeaderBytes = origin.length * 3 + 24;
+  const writer = new ByteWriter(run.length + maxHeaderBytes);
   writer.u8(MessageType.updates).text(origin).varint(first).varint(count);
   const runAt = writer.length;
   writer.raw(run);
@@ -202,6 +205,7 @@ export function encodeBatch(origin: string, first: number, count: number, run: U
 
 /** Reads the header of a batch of updates. The batch retains `bytes`, so pass a copy that nothing else uses. */
 export function readBatch(bytes: Uint8Array): Batch {
+  // Skip the type byte.
   const reader = new ByteReader(bytes, 1);
   const origin = reader.text();
   const first = reader.varint();

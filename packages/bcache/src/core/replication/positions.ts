@@ -34,6 +34,7 @@ export interface FinalPosition {
   readonly dot: number;
 }
 
+/** Maximum size of `Position.early`. */
 const maxEarly = 65_536;
 /** A placeholder for all origins that do not fit in `#outOfSequenceDots`. No node has seen any update from it. */
 const otherOrigins = '/';
@@ -62,12 +63,13 @@ export class Positions {
   readonly #table = new Map<string, Position>();
   readonly #finalPositions = new Map<string, FinalPosition>();
   readonly #outOfSequenceDots = new Map<string, number>();
-  readonly #maxFinalPositions: number;
+  /** The size limit for each of `#finalPositions` and `#outOfSequenceDots`. */
+  readonly #maxOrigins: number;
   /** The highest dot among the final positions dropped from `#finalPositions`. */
   #droppedDot = 0;
 
-  constructor(maxFinalPositions = 1024) {
-    this.#maxFinalPositions = maxFinalPositions;
+  constructor(maxOrigins = 1024) {
+    this.#maxOrigins = maxOrigins;
   }
 
   all(): IterableIterator<Position> {
@@ -79,7 +81,7 @@ export class Positions {
   }
 
   /** Returns the final positions of departed origins. */
-  last(): IterableIterator<[origin: string, last: FinalPosition]> {
+  finalPositions(): IterableIterator<[origin: string, last: FinalPosition]> {
     return this.#finalPositions.entries();
   }
 
@@ -95,38 +97,49 @@ export class Positions {
 
   /** Whether this node has missed updates from a departed origin, given a peer's final position for it. */
   hasMissed({ origin, seen, dot }: NamedPosition): boolean {
+    // An origin this old may have been dropped from `#finalPositions`, and would then only appear to be unseen.
     return seen > this.seen(origin) && dot > this.#droppedDot;
   }
 
   /** Returns an origin's position. Creates it if necessary, resuming from its final position if it had departed. */
-  get(origin: string): Position {
+  getOrCreate(origin: string): Position {
     let position = this.#table.get(origin);
     if (position === undefined) {
       const { seen, dot } = this.#finalPositions.get(origin) ?? { seen: 0, dot: 0 };
       this.#finalPositions.delete(origin);
-      const progress = { origin, node: nodeOf(origin), seen, dot, early: new Map(), latest: seen };
-      position = { ...progress, hasOutOfSequence: false, goneAtMs: -1, pullUntilMs: 0, pulledTo: 0, pulledBytes: 0 };
+      position = {
+        origin,
+        node: nodeOf(origin),
+        seen,
+        dot,
+        early: new Map(),
+        latest: seen,
+        hasOutOfSequence: false,
+        goneAtMs: -1,
+        pullUntilMs: 0,
+        pulledTo: 0,
+        pulledBytes: 0,
+      };
       this.#table.set(origin, position);
     }
     return position;
   }
 
   /**
-   * Notes that a record arrived outside its origin's sequence. If the origin is unknown here, all nodes already have
-   * the record.
+   * Like `noteAhead`, but also flags the origin, so that the record is forwarded to the other nodes if the origin
+   * departs. An unknown origin is not flagged, because all nodes already have its records.
    */
-  receivedOutOfSequence(origin: string, dot: number): void {
+  noteOutOfSequence(origin: string, dot: number): void {
     this.noteAhead(origin, dot);
-    if (this.#find(origin) !== undefined && !this.hasSeen(origin, dot)) this.get(origin).hasOutOfSequence = true;
+    if (this.#find(origin) !== undefined && !this.hasSeen(origin, dot))
+      this.getOrCreate(origin).hasOutOfSequence = true;
   }
 
   /** Notes that a record was merged without its update: from a full state, with a lease, or from the second tier. */
   noteAhead(origin: string, dot: number): void {
     if (this.hasSeen(origin, dot)) return;
-    const name =
-      this.#outOfSequenceDots.size < this.#maxFinalPositions || this.#outOfSequenceDots.has(origin)
-        ? origin
-        : otherOrigins;
+    const fits = this.#outOfSequenceDots.size < this.#maxOrigins || this.#outOfSequenceDots.has(origin);
+    const name = fits ? origin : otherOrigins;
     if (dot > (this.#outOfSequenceDots.get(name) ?? 0)) this.#outOfSequenceDots.set(name, dot);
   }
 
@@ -143,7 +156,7 @@ export class Positions {
   }
 
   /** Marks one update as seen. Returns false if it was seen before, or if there is no room to remember it. */
-  mark(position: Position, sequence: number, dot: number): boolean {
+  markSeen(position: Position, sequence: number, dot: number): boolean {
     if (sequence > position.latest) position.latest = sequence;
     if (sequence <= position.seen || position.early.has(sequence)) return false;
     if (sequence === position.seen + 1) {
@@ -159,7 +172,7 @@ export class Positions {
 
   /** Advances an origin's position to the value from a full state. */
   raise(origin: string, seen: number, dot: number): void {
-    const position = this.get(origin);
+    const position = this.getOrCreate(origin);
     position.latest = Math.max(position.latest, seen);
     if (seen <= position.seen) return;
     position.seen = seen;
@@ -169,7 +182,7 @@ export class Positions {
   }
 
   /** Like `raise`, for a departed origin. */
-  raiseLast(origin: string, seen: number, dot: number): void {
+  raiseFinal(origin: string, seen: number, dot: number): void {
     if (this.#table.has(origin)) this.raise(origin, seen, dot);
     else if (seen > this.seen(origin)) this.#storeFinalPosition(origin, { seen, dot });
   }
@@ -198,7 +211,7 @@ export class Positions {
    */
   #storeFinalPosition(origin: string, last: FinalPosition): void {
     this.#finalPositions.set(origin, last);
-    if (this.#finalPositions.size <= this.#maxFinalPositions) return;
+    if (this.#finalPositions.size <= this.#maxOrigins) return;
     let oldest = '';
     let lowestDot = Infinity;
     for (const [name, { dot }] of this.#finalPositions)
@@ -210,6 +223,7 @@ export class Positions {
     this.#droppedDot = Math.max(this.#droppedDot, lowestDot);
   }
 
+  /** Moves a position past the early updates that now follow it without a gap. */
   #advanceThroughEarly(position: Position): void {
     for (;;) {
       const dot = position.early.get(position.seen + 1);

@@ -28,8 +28,8 @@ export function receivePositions(context: ReplicatorContext, from: string, messa
   const { entries, nowMs, echoMs, wantsReply } = message;
   const isReply = echoMs > 0;
   // A dot is an update's issue time, so a peer without any has neither written nor received anything.
-  const isNewPeer = entries.every(({ dot }) => dot === 0);
-  adjustTime(context, message, isNewPeer);
+  const isEmptyPeer = entries.every(({ dot }) => dot === 0);
+  adjustTime(context, message, isEmptyPeer);
   if (isReply) context.emit({ type: 'answered', peer: from });
   // The first entry describes the sender's own updates.
   const senderOrigin = entries[0]?.origin;
@@ -40,14 +40,16 @@ export function receivePositions(context: ReplicatorContext, from: string, messa
   let needsState = context.isStale;
   for (const entry of entries) if (pullMissing(context, from, entry)) needsState = true;
   const readiness = entries[0]?.readiness ?? Readiness.ready;
-  const isSource = readiness === Readiness.ready && !isNewPeer;
-  context.peerReports.set(from, { readiness, hasData: !isNewPeer, isSource, entries, status: statusOf(entries) });
+  // A source is a peer whose state a new node can copy.
+  const isSource = readiness === Readiness.ready && !isEmptyPeer;
+  context.peerReports.set(from, { readiness, hasData: !isEmptyPeer, isSource, entries, status: statusOf(entries) });
   if (!context.isReady) {
     // A new node always needs a full state. Even logs with every update from the live nodes do not cover departed
     // nodes.
     needsState = isSource && context.peers.includes(from);
   }
   if (needsState) requestState(context, from);
+  // A top-up fetches the keys that were missing from an earlier state.
   else if (mayTopUpFrom(context, from, entries)) requestState(context, from, { isTopUp: true });
   advanceReadiness(context);
   if (wantsReply) sendPositions(context, from, { echoMs: nowMs });
@@ -67,7 +69,7 @@ function pullMissing(context: ReplicatorContext, from: string, entry: PositionEn
     return updateCount > 0 && positions.hasMissed({ origin, seen: updateCount, dot });
   }
   if (seen <= positions.seen(origin)) return false;
-  const position = positions.get(origin);
+  const position = positions.getOrCreate(origin);
   position.latest = Math.max(position.latest, seen);
   // The peer's log starts at `reach`, so it no longer has the first missing update.
   if (reach > position.seen + 1) return true;
@@ -82,17 +84,18 @@ function isPeerBehind({ positions }: ReplicatorContext, entries: readonly Positi
 }
 
 /**
- * Adopts the peer's time if it is later, unless the peer is new and far ahead. Such a peer must not shift the whole
+ * Adopts the peer's time if it is later, unless the peer is empty and far ahead. Such a peer must not shift the whole
  * cluster's time, so it sets its own time back while nothing depends on it. Both sides compare the same two times, so
  * only one of them adjusts.
  */
-function adjustTime(context: ReplicatorContext, { nowMs, echoMs }: PositionsMessage, isNewPeer: boolean): void {
+function adjustTime(context: ReplicatorContext, { nowMs, echoMs }: PositionsMessage, isEmptyPeer: boolean): void {
   const { time } = context;
-  if (!isNewPeer || nowMs - time.nowMs <= clockErrorMs) time.advanceTo(nowMs);
+  if (!isEmptyPeer || nowMs - time.nowMs <= clockErrorMs) time.advanceTo(nowMs);
   const aheadMs = echoMs - nowMs;
   // `echoMs` is the time of this node's request. If it is in the future, this node has set its time back since, and
   // `aheadMs` is outdated.
   const isCurrent = echoMs > 0 && echoMs <= time.nowMs;
+  // A ready node that has issued or seen a stamp must not go back in time.
   const isTimeInUse = context.isReady && time.last > 0;
   if (isCurrent && aheadMs > clockErrorMs && !isTimeInUse) time.setBack(aheadMs);
 }

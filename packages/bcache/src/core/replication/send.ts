@@ -8,9 +8,12 @@ import type { Position } from './positions.js';
 import { StateReceiver } from './state-transfer.js';
 import { isClearlyMore, mayNeedKeysFrom } from './top-up.js';
 
-/** Publishes a record that this node has written and already merged. Its dot must be the latest stamp. */
+/** The recipient that stands for a broadcast. */
+const allPeers = undefined;
+
+/** Publishes a record that this node has written and already merged. Its dot (issue time) must be the latest stamp. */
 export function publish(context: ReplicatorContext, change: Change): void {
-  context.positions.mark(context.own, context.own.seen + 1, change.dot);
+  context.positions.markSeen(context.own, context.own.seen + 1, change.dot);
   context.outbox.add(change);
   if (context.outbox.isFull) flush(context);
 }
@@ -28,8 +31,8 @@ export function flush(context: ReplicatorContext): void {
   const batch = outbox.take(own.origin, own.seen);
   context.stats.sent += count;
   context.log.add(batch);
-  // Peers fetch the updates of a stale node after it has received a full state.
-  if (!context.isStale && context.peers.length > 0) context.sendBytes(undefined, batch.bytes);
+  // Peers fetch the updates of a stale (long-disconnected) node after it has received a full state.
+  if (!context.isStale && context.peers.length > 0) context.sendBytes(allPeers, batch.bytes);
 }
 
 /** Sends this node's positions to a peer, and requests the peer's positions. */
@@ -41,17 +44,20 @@ export function requestAllPositions(context: ReplicatorContext): void {
   for (const peer of context.peers) requestPositions(context, peer);
 }
 
+/** With fewer than one update per this many tombstone table rows, at most one row in 100 million overflows. */
+const rowsPerSafeUpdate = 16;
+
 /**
  * Assures peers that a filler's result is current, by sending the positions that this node has checked it against
  * (`certainty.ts`). Call it before publishing the result, with `context.updates` from when the filler started.
  *
  * Peers need this only if so many updates happened during the fill that their tombstone tables may have overflowed.
- * Below one update per 16 table rows, at most one row in 100 million has overflowed, so nothing is sent.
+ * Otherwise, nothing is sent.
  */
 export function vouch(context: ReplicatorContext, updatesBefore: number): void {
-  const threshold = context.store.deletions.hashedTombstones.rows / 16;
-  if (context.updates - Math.max(updatesBefore, context.vouchedAt) < threshold) return;
-  context.vouchedAt = context.updates;
+  const threshold = context.store.deletions.hashedTombstones.rows / rowsPerSafeUpdate;
+  if (context.updates - Math.max(updatesBefore, context.updatesAtLastVoucher) < threshold) return;
+  context.updatesAtLastVoucher = context.updates;
   for (const peer of context.peers) sendPositions(context, peer, { includesVoucher: true });
 }
 
@@ -95,7 +101,7 @@ const maxDepartedOrigins = 64;
  * any log, so a node that missed some needs a full state.
  */
 function sampleDepartedPositions({ positions, random }: ReplicatorContext): PositionEntry[] {
-  const finalPositions = [...positions.last()].filter(([, { seen }]) => seen > 0);
+  const finalPositions = [...positions.finalPositions()].filter(([, { seen }]) => seen > 0);
   const start = finalPositions.length > maxDepartedOrigins ? random.below(finalPositions.length) : 0;
   return [...finalPositions.slice(start), ...finalPositions.slice(0, start)]
     .slice(0, maxDepartedOrigins)
@@ -119,15 +125,18 @@ export function pull(context: ReplicatorContext, peer: string, position: Positio
   context.send(peer, { type: MessageType.pull, origin: position.origin, from, to: position.pulledTo });
 }
 
+const sampleSize = 64;
+
 /**
- * The lowest of the first 64 numbers. There may be a lower one, but then the next request fetches the missing updates.
+ * Returns the lowest of the first `sampleSize` numbers. If there is a lower one, `pull` merely requests some updates
+ * that this node already has.
  */
 function approximateMinimum(numbers: Iterable<number>): number {
   let lowest = Infinity;
   let count = 0;
   for (const number of numbers) {
     lowest = Math.min(lowest, number);
-    if (++count === 64) break;
+    if (++count === sampleSize) break;
   }
   return lowest;
 }
@@ -141,9 +150,11 @@ export function requestState(
   peer: string,
   { isTopUp = false }: { readonly isTopUp?: boolean } = {},
 ): void {
-  if (context.receiver !== undefined || (!isTopUp && tryPostpone(context, peer))) return;
-  const id = context.nextRequest++;
+  if (context.receiver !== undefined) return;
+  if (!isTopUp && tryPostpone(context, peer)) return;
+  const id = context.nextStateRequestId++;
   context.receiver = new StateReceiver(id, peer, context.monotonicMs, isTopUp);
+  // A state contains old records, which this node could not accept if it forgot tombstones during the transfer.
   context.store.deletions.hashedTombstones.keepOverflow();
   context.stats.states++;
   context.emit({ type: 'sync-start', peer });

@@ -15,14 +15,18 @@ import { type Message, type MessageType, type PositionEntry, statusOf } from './
 /** Chunk size limits. Building or merging a chunk must not delay the event loop by more than a few milliseconds. */
 const chunkBytes = 64 * 1024;
 const chunkRecords = 1024;
+/** Extra buffer space, because a chunk's last item ends beyond `chunkBytes`. */
+const chunkSlackBytes = 4096;
 /** Chunks that are sent before the receiver has to ask for more. */
 const windowChunks = 8;
+/** Maximum number of origins (runs of a node) that a state may name. */
 const maxOrigins = 100_000;
 
-const part = { change: 0, hashedTombstone: 1 } as const;
+/** The first byte of each item in a chunk. */
+const ItemKind = { change: 0, hashedTombstone: 1 } as const;
 
 /**
- * The sending side of a full state. A chunk consists of parts:
+ * The sending side of a full state. A chunk consists of items:
  *
  * ```
  * u8 0, varint index of the origin (a new one is followed by its text), change   a record, as the first one of a run
@@ -55,24 +59,24 @@ export class StateDonor {
   }
 
   /** Allows one more chunk, at the receiver's request. */
-  more(nowMs: number): void {
+  addCredit(nowMs: number): void {
     this.#credit++;
     this.heardAtMs = nowMs;
   }
 
   /** Encodes the next chunk and uses up one credit. Returns undefined at the end. `convert` maps each record. */
-  chunk(convert: (record: Change) => Change = (record) => record): Uint8Array | undefined {
-    const writer = new ByteWriter(chunkBytes + 4096);
+  nextChunk(convert: (record: Change) => Change = (record) => record): Uint8Array | undefined {
+    const writer = new ByteWriter(chunkBytes + chunkSlackBytes);
     // Send hashed tombstones first, so that the receiver rejects older records from other nodes during the transfer.
     while (writer.length < chunkBytes) {
       const next = this.#hashedTombstones.next();
       if (next.done) break;
-      writer.u8(part.hashedTombstone).f64(next.value[0]).varint(next.value[1]).u32(next.value[2]);
+      writer.u8(ItemKind.hashedTombstone).f64(next.value[0]).varint(next.value[1]).u32(next.value[2]);
     }
     for (let count = 0; count < chunkRecords && writer.length < chunkBytes; count++) {
       const next = this.#records.next();
       if (next.done) break;
-      writer.u8(part.change);
+      writer.u8(ItemKind.change);
       this.#writeOrigin(writer, next.value.origin);
       writeChange(writer, { dot: 0, space: undefined }, convert(next.value));
     }
@@ -105,9 +109,9 @@ export class StateReceiver {
   positions: readonly PositionEntry[] = [];
   heardAtMs: number;
   /** Number of records read so far. */
-  records = 0;
+  recordCount = 0;
   /** Number of merged chunks that have not yet been acknowledged with `stateMore`. */
-  unconfirmed = 0;
+  unacknowledgedChunks = 0;
   /** Whether this transfer only supplements an earlier, partial state (`top-up.ts`). */
   readonly isTopUp: boolean;
   hasHashedTombstones = false;
@@ -136,7 +140,8 @@ export class StateReceiver {
   }
 
   /** Buffers a part, and yields all parts that can now be processed in order. */
-  *due(index: number, part: StatePart): Generator<StatePart> {
+  *reorder(index: number, part: StatePart): Generator<StatePart> {
+    // Ignore duplicates, and parts beyond the sender's window of chunks and the `stateEnd` that may follow it.
     if (index < this.#nextPartIndex || index > this.#nextPartIndex + windowChunks + 1) return;
     this.#reorderBuffer.set(index, part);
     for (;;) {
@@ -154,26 +159,29 @@ export class StateReceiver {
     this.surplus = (statusOf(positions)?.keys ?? 0) - entries.size;
     this.voucher = voucher;
     // Make the voucher read the log now, while the sender is only a few updates behind.
-    if (deletions.hashedTombstones.forgotten > 0) voucher?.(latestStamp);
+    if (deletions.hashedTombstones.forgottenCount > 0) voucher?.(latestStamp);
     if (this.isTopUp) return;
     this.#store = store;
     this.#unseenSlots = new Uint8Array(entries.slots.highWater);
     for (const slot of entries.all()) this.#unseenSlots[slot] = 1;
   }
 
-  /** Passes each record of a chunk to `onRecord`, and each hashed tombstone to `onTombstone`. */
+  /**
+   * Passes each record of a chunk to `onRecord`, and each hashed tombstone to `onTombstone`. If the state replaces a
+   * store's contents, this also removes the values that the tombstones outdate, and notes each key for `end`.
+   */
   read(body: Uint8Array, onRecord: (change: Change) => void, onTombstone: (tombstone: HashedTombstone) => void): void {
     const reader = new ByteReader(body);
     while (reader.remaining > 0) {
       const kind = reader.u8();
-      if (kind === part.hashedTombstone) {
+      if (kind === ItemKind.hashedTombstone) {
         onTombstone(readTombstone(reader));
         this.#hasNewTombstones = true;
-      } else if (kind === part.change) {
+      } else if (kind === ItemKind.change) {
         this.#applyTombstones();
         const origin = this.#readOrigin(reader);
         const change = readChange(reader, { dot: 0, space: undefined }, origin);
-        this.records++;
+        this.recordCount++;
         onRecord(change);
         this.#markSeen(change);
       } else throw new BytesError(`state transfer contains unknown part kind ${kind}`);

@@ -71,7 +71,8 @@ interface Mergeable extends Version {
 
 /**
  * The counters among the entries of this node. The value of a counter is its total, and its tags contain the count of
- * each node. Counters are merged part by part.
+ * each node, called a part. Counters are merged part by part. A counter's floor is the version of its last deletion or
+ * `set`, which invalidates all older parts.
  */
 export class Counters {
   readonly #options: CounterOptions;
@@ -100,7 +101,7 @@ export class Counters {
   }
 
   /** The counter in a slot, without the parts that have expired during a suspension. */
-  #stateAt(slot: number): Counter {
+  #counterAt(slot: number): Counter {
     const counter = toCounter(this.#entryAt(slot));
     const offsetMs = this.#offsetAt(slot, counter);
     return offsetMs > this.#options.clusterOffset() ? withoutExpiredParts(counter, this.#nowMs(offsetMs)) : counter;
@@ -145,18 +146,18 @@ export class Counters {
     const current = slot < 0 ? undefined : this.#entryAt(slot);
     if (current?.value !== undefined && typeof current.value !== 'number') return undefined;
     const tags = (current?.tags ?? []).filter(isUserTag);
-    const state = current === undefined ? noCounter : toCounter(current);
+    const storedCounter = current === undefined ? noCounter : toCounter(current);
     const expiredSlot = slot < 0 ? entries.find(space, key) : -1;
     let floor = this.#options.deletions.floorOf(space, key, tags);
     // An expired entry that is still stored records the last deletion.
     if (expiredSlot >= 0) floor = higherFloor(floor, this.floorAt(expiredSlot));
-    const counter = withoutExpiredParts(applyFloor(state, floor), this.#nowMs());
-    return { counter, stamp: current?.stamp ?? 0, tags, begun: entries.begunAt(slot) };
+    const counter = withoutExpiredParts(applyFloor(storedCounter, floor), this.#nowMs());
+    return { counter, stamp: current?.stamp ?? 0, tags, begun: entries.partStartStampAt(slot) };
   }
 
   /** Stores a counter that this process has changed. `partStartStamp` is the stamp at which it started its part. */
   write(space: Space, change: Change, counter: Counter, partStartStamp: number): void {
-    this.#write(space, change.key, { ...change, value: undefined }, counter, partStartStamp, undefined);
+    this.#write(space, change.key, { ...change, value: undefined }, counter, partStartStamp);
   }
 
   /** Merges a record. `slot` is the key's current slot, or -1. */
@@ -166,12 +167,12 @@ export class Counters {
     const floor = deletions.floorOf(space, change.key, change.tags);
     const isPlain = !isCounter(change.tags);
     if (isPlain && isBelow(change, floor)) return 'late';
-    const state = applyFloor(toCounter(incoming), floor);
+    const incomingCounter = applyFloor(toCounter(incoming), floor);
     if (slot < 0) {
-      const liveCounter = this.#dropExpiredParts(space, change.key, state);
+      const liveCounter = this.#dropExpiredParts(space, change.key, incomingCounter);
       if (liveCounter.parts.size === 0) {
         // This may be the only record that still contains the deletion.
-        this.#addFloorTombstone(space, change.key, state.floor);
+        this.#addFloorTombstone(space, change.key, incomingCounter.floor);
         return 'late';
       }
       this.#write(space, change.key, incoming, liveCounter, noOwnPart, change);
@@ -179,11 +180,11 @@ export class Counters {
     }
     const current = this.#entryAt(slot);
     const order = compareVersions(incoming, current);
-    const currentState = this.#stateAt(slot);
-    const merged = mergeCounters(state, currentState);
+    const currentCounter = this.#counterAt(slot);
+    const merged = mergeCounters(incomingCounter, currentCounter);
     // The record adds nothing, for example because its increments predate the value that was set.
-    if (isSame(merged, currentState)) return 'late';
-    if (isPlain && isSame(merged, state)) return 'replace';
+    if (isSame(merged, currentCounter)) return 'late';
+    if (isPlain && isSame(merged, incomingCounter)) return 'replace';
     const liveCounter = this.#dropExpiredParts(space, change.key, merged);
     if (liveCounter.parts.size === 0) {
       // The increment expired before it arrived, but it still replaces a non-numeric value.
@@ -192,7 +193,7 @@ export class Counters {
       return 'late';
     }
     const version = { ...(order > 0 ? incoming : current), tags: [...new Set([...incoming.tags, ...current.tags])] };
-    this.#write(space, change.key, version, liveCounter, entries.begunAt(slot), change);
+    this.#write(space, change.key, version, liveCounter, entries.partStartStampAt(slot), change);
     return 'merged';
   }
 
@@ -203,16 +204,16 @@ export class Counters {
     return liveCounter;
   }
 
-  /** Leaves a counter tombstone for the key, which `hides` checks. */
+  /** Leaves a counter tombstone for the key, which `supersedesValue` checks. */
   #addCounterTombstone(space: Space, key: string, counter: Counter): void {
-    this.#options.deletions.hashedTombstones.addCount(space.name, key, latestPartStart(counter));
+    this.#options.deletions.hashedTombstones.addCounter(space.name, key, latestPartStart(counter));
   }
 
   /**
    * Leaves tombstones for a counter that is being evicted or has expired. Parts that arrive late are still accepted,
    * unless they predate its last deletion.
    */
-  keepFloorAt(slot: number): void {
+  addTombstonesAt(slot: number): void {
     const { entries } = this.#options;
     const space = entries.spaceAt(slot);
     const key = entries.slots.keyAt(slot)!;
@@ -225,9 +226,9 @@ export class Counters {
    * Whether a value was superseded by a counter that this node no longer holds. An increment replaces an older
    * non-numeric value, but adds to an older number.
    */
-  hides(space: Space, key: string, stamp: number, decode: () => unknown): boolean {
+  supersedesValue(space: Space, key: string, stamp: number, decode: () => unknown): boolean {
     const { hashedTombstones } = this.#options.deletions;
-    return hashedTombstones.hasLaterCount(space.name, key, stamp) && typeof decode() !== 'number';
+    return hashedTombstones.hasLaterCounter(space.name, key, stamp) && typeof decode() !== 'number';
   }
 
   /** Drops a counter's expired parts and updates its total. Returns false if no parts remain. */
@@ -236,26 +237,29 @@ export class Counters {
     if (!this.has(slot)) return false;
     const current = this.#entryAt(slot);
     const key = entries.slots.keyAt(slot)!;
-    const counter = this.#dropExpiredParts(entries.spaceAt(slot), key, this.#stateAt(slot));
+    const counter = this.#dropExpiredParts(entries.spaceAt(slot), key, this.#counterAt(slot));
     if (counter.parts.size === 0) return false;
-    entries.put(entries.spaceAt(slot), key, this.#toPut(current, counter, entries.begunAt(slot), key, slot));
+    entries.put(entries.spaceAt(slot), key, this.#toPut(current, counter, entries.partStartStampAt(slot), key, slot));
     return true;
   }
 
   /** Removes the parts that are older than a deletion. Returns false if nothing remains. */
-  cut(space: Space, slot: number, floor: Floor): boolean {
+  applyDeletion(space: Space, slot: number, floor: Floor): boolean {
     const { entries } = this.#options;
     const current = this.#entryAt(slot);
-    const counter = this.#dropExpiredParts(space, entries.slots.keyAt(slot)!, applyFloor(this.#stateAt(slot), floor));
+    const key = entries.slots.keyAt(slot)!;
+    const counter = this.#dropExpiredParts(space, key, applyFloor(this.#counterAt(slot), floor));
     if (counter.parts.size === 0) {
       // Remember the deletion that the counter recorded.
-      this.#addFloorTombstone(space, entries.slots.keyAt(slot)!, this.floorAt(slot));
+      this.#addFloorTombstone(space, key, this.floorAt(slot));
       // The version of the entry is not kept: writes between the deletion and the counter's last change can still
       // arrive.
       const keepsVersion = false;
       entries.remove(slot, 'delete', keepsVersion);
-    } else this.#write(space, entries.slots.keyAt(slot)!, current, counter, entries.begunAt(slot), undefined);
-    return counter.parts.size > 0;
+      return false;
+    }
+    this.#write(space, key, current, counter, entries.partStartStampAt(slot));
+    return true;
   }
 
   /** Preserves a counter's floor, the version of its latest deletion or `set`, as a tombstone for its key. */
@@ -270,12 +274,13 @@ export class Counters {
     version: Mergeable,
     counter: Counter,
     partStartStamp: number,
-    change: Change | undefined,
+    change?: Change,
   ): void {
     const slot = this.#options.entries.find(space, key);
     this.#options.put(space, key, this.#toPut(version, counter, partStartStamp, key, slot), change);
   }
 
+  /** Builds the entry that stores a counter. `slot` holds the key's previous entry, or is -1. */
   #toPut(
     { stamp, dot, origin, tags }: Mergeable,
     counter: Counter,

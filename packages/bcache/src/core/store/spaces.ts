@@ -10,11 +10,11 @@ import { Space, type SpaceCounters } from '../memory/space.js';
 import { higherFloor } from '../record/counter.js';
 import { rankOf } from '../record/version.js';
 
-/** Each entry stores its namespace's number in 12 bits. */
+/** Each entry stores its namespace's ID in 12 bits. */
 const maxSpaceIds = 4096;
 
 /**
- * A node's namespaces. Each non-empty namespace is assigned a number, which its entries use to refer to it. An empty
+ * A node's namespaces. Each non-empty namespace is assigned an ID, which its entries use to refer to it. An empty
  * namespace is freed once the application is no longer using it.
  */
 export class Spaces {
@@ -25,7 +25,7 @@ export class Spaces {
   readonly none: Space;
   readonly #hashedTombstones: HashedTombstones;
   readonly #createIndex: () => KeyIndex;
-  /** The counters of the namespaces that were freed. */
+  /** The statistics of the namespaces that were freed. */
   readonly #freedCounters: SpaceCounters = { hits: 0, misses: 0, evictions: 0, expirations: 0 };
 
   constructor(hashedTombstones: HashedTombstones, createIndex: () => KeyIndex) {
@@ -52,7 +52,7 @@ export class Spaces {
   }
 
   /** Returns `space`, or its replacement if it has been freed. */
-  present(space: Space): Space {
+  recreateIfFreed(space: Space): Space {
     if (!space.isFreed) return space;
     const replacement = this.get(space.name);
     replacement.mode = space.mode;
@@ -60,18 +60,18 @@ export class Spaces {
     return replacement;
   }
 
-  /** Returns the namespace to which `number` assigned this ID. */
-  numbered(id: number): Space {
+  /** Returns the namespace that currently has this ID. */
+  byId(id: number): Space {
     return this.#byId[id]!;
   }
 
-  /** Whether a namespace can hold values. */
+  /** Whether a namespace has an ID or can get one, which it needs to hold values. */
   canHoldValues(space: Space): boolean {
     return space.id >= 0 || this.#freeIds.length > 0 || this.#byId.length < maxSpaceIds;
   }
 
-  /** Assigns a number to a namespace before its first value is stored. */
-  number(space: Space): void {
+  /** Assigns an ID to a namespace before its first value is stored. Throws if all IDs are in use. */
+  assignId(space: Space): void {
     if (space.id >= 0) return;
     if (!this.canHoldValues(space))
       throw new ArgumentError(
@@ -81,20 +81,25 @@ export class Spaces {
     this.#byId[space.id] = space;
   }
 
-  /** Recycles a namespace's number after its last value is removed. */
-  emptied(space: Space): void {
+  /** Recycles a namespace's ID after its last value is removed. */
+  releaseId(space: Space): void {
     this.#byId[space.id] = undefined;
     this.#freeIds.push(space.id);
     space.id = -1;
   }
 
-  /** Frees a namespace if nothing is left of it but deletions from before `beforeMs`. */
-  freeIfIdle(space: Space, beforeMs: number): void {
+  /**
+   * Frees a namespace if nothing is left of it but deletions from before the monotonic time `cutoffAtMs`. The latest of
+   * them is kept as a hashed tombstone. If the namespace is created again, that version becomes its floor, below which
+   * writes are rejected.
+   */
+  freeIfIdle(space: Space, cutoffAtMs: number): void {
     const { cleared, tombstones, invalidated, prefixes } = space;
     if (space.isOpen || space.id >= 0 || tombstones.size > 0 || invalidated.size > 0) return;
-    if (cleared !== undefined && cleared.atMs > beforeMs) return;
+    if (cleared !== undefined && cleared.atMs > cutoffAtMs) return;
     let { floor } = space;
-    for (const { stamp, origin } of [...(cleared === undefined ? [] : [cleared]), ...prefixes.retired.values()])
+    if (cleared !== undefined) floor = higherFloor(floor, { stamp: cleared.stamp, rank: rankOf(cleared.origin) });
+    for (const { stamp, origin } of prefixes.retired.values())
       floor = higherFloor(floor, { stamp, rank: rankOf(origin) });
     // This also rejects all writes older than the latest prefix deletion, even for other prefixes. Only very late
     // writes are affected.
