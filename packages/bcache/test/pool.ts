@@ -18,7 +18,7 @@ export class Pool {
   loses: (from: string, to: string) => boolean = () => false;
 
   constructor(names: readonly string[], options: Partial<ReplicaOptions> = {}) {
-    for (const name of names) this.add(name, options).replicator.becomeReadyAlone();
+    for (const name of names) this.add(name, options).replicator.alone();
     this.meet();
   }
 

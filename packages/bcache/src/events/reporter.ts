@@ -72,13 +72,13 @@ export class Reporter {
   }
 
   /** Ends the startup phase. New errors are emitted immediately, and those held back follow after a delay. */
-  endStartup(): void {
+  started(): void {
     this.#isStarted = true;
     this.#cancelStartupTimer = this.#options.clock.after(startupDelayMs, () => this.#emitStartupErrors());
   }
 
   /** Reports that another node was found, if `join-failed` was reported before. */
-  onPeerJoined({ id, address }: BusMember): void {
+  joined({ id, address }: BusMember): void {
     if (this.joinFault === undefined) return;
     this.joinFault = undefined;
     this.#options.logger.info({ peer: id, address }, 'discovered another node');
@@ -87,7 +87,7 @@ export class Reporter {
   }
 
   /** Warns once that the application stored the same frozen object that it read, possibly after trying to modify it. */
-  warnUnchangedValue(key: string): void {
+  unchanged(key: string): void {
     const code = 'unchanged-value';
     if (this.#issuedWarnings.has(code)) return;
     this.#issuedWarnings.add(code);
@@ -98,14 +98,14 @@ export class Reporter {
   /**
    * Warns that a call probably does not do what was intended. Each message is reported once, so it must be a constant.
    */
-  warnMistakenCall(message: string): void {
+  mistakenCall(message: string): void {
     if (this.#issuedWarnings.has(message)) return;
     this.#issuedWarnings.add(message);
     logOrEmitWarning(this.#options.logger, 'mistaken-call', message);
   }
 
   /** Warns that other machines can reach this node although it has no gossip key. */
-  warnUnprotected(address: string, hasTls: boolean): void {
+  unprotected(address: string, hasTls: boolean): void {
     const risk = hasTls ? 'add and remove members' : 'read and change all values';
     logOrEmitWarning(
       this.#options.logger,
@@ -115,7 +115,7 @@ export class Reporter {
   }
 
   /** Warns that this node is leaving before a peer has confirmed receipt of its data. */
-  warnNotHandedOver(limitMs: number): void {
+  notHandedOver(limitMs: number): void {
     const message = `peers did not confirm receipt of this node's data within ${Math.round(limitMs)} ms of closing. If they are slow or the cache is large, pass a longer timeout to close()`;
     logOrEmitWarning(this.#options.logger, 'handover-incomplete', message);
   }

@@ -90,7 +90,7 @@ export class Batch<V> {
     const valuesPromise = this.#activities.run(flight, async () => {
       const values = toValueMap(await this.#filler(keys, { signal }));
       const requestedValueCount = members.filter(({ key }) => values.has(key)).length;
-      if (values.size > requestedValueCount) this.#reporter.warnMistakenCall(unrequestedKeysWarning);
+      if (values.size > requestedValueCount) this.#reporter.mistakenCall(unrequestedKeysWarning);
       return values;
     });
     for (const { key, settle } of members) settle(valuesPromise.then((values) => values.get(key)));

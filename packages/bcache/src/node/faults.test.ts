@@ -147,7 +147,7 @@ test('a node that was paused for longer than deletions are kept does not restore
   pool.delete('a', 'k');
   pool.set('c', 'written alone', 2);
   pool.pass(60_000, 500);
-  assert.equal(pool.get('a').store.tombstoneCount, 0);
+  assert.equal(pool.get('a').store.tombstones, 0);
   assert.equal(pool.values('k')[2], 'deleted meanwhile');
   pool.loses = () => false;
   pool.pass(10_000);

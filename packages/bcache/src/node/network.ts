@@ -74,7 +74,7 @@ export class Network {
       member: (type, member) => {
         if (type === 'member-join') {
           this.#contacts.watch(member);
-          reporter.onPeerJoined(member);
+          reporter.joined(member);
         } else if (type === 'member-leave') this.#contacts.unwatch(member.id);
         events.emitNow(type, member);
       },

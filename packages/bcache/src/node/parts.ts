@@ -141,7 +141,7 @@ export class Parts {
       },
       onEvict: tier && ((space, key, record) => tier.evicting(space, key, record)),
       onMark: (change) => {
-        this.loader.noteInvalidation();
+        this.loader.invalidated();
         tier?.mark(change, change.origin === this.replica.replicator.origin);
       },
     });

@@ -33,7 +33,7 @@ test('a value from before the forgotten tombstones is refused and counted, if it
   pool.loses = () => false;
   pool.pass(3_000);
   assert.deepEqual(pool.values('k'), ['old', undefined]);
-  assert.deepEqual([pool.get('a').store.uncertainCount, pool.get('b').store.uncertainCount], [0, 1]);
+  assert.deepEqual([pool.get('a').store.uncertain, pool.get('b').store.uncertain], [0, 1]);
 });
 
 test('a cleared value does not return after the namespace was freed and its tombstone was dropped', () => {
@@ -126,7 +126,7 @@ for (const isOverwritten of [false, true])
     churn(pool, 'b');
     const { replicator, store } = pool.now('b');
     replicator.step('a', late!.bytes);
-    assert.deepEqual([pool.values('k')[1], store.uncertainCount], isOverwritten ? [undefined, 1] : ['filled', 0]);
+    assert.deepEqual([pool.values('k')[1], store.uncertain], isOverwritten ? [undefined, 1] : ['filled', 0]);
   });
 
 test('a sender cannot vouch against a write that this node has received outside of the history', () => {
@@ -144,7 +144,7 @@ test('a sender cannot vouch against a write that this node has received outside 
   pool.pass(400);
   churn(pool, 'b');
   const voucher = createVoucher(replicator, [statusEntry({ ...replicator.status, vouchesSince: 1 })]);
-  assert.deepEqual([merge(store, old!, voucher), store.uncertainCount], [false, 1]);
+  assert.deepEqual([merge(store, old!, voucher), store.uncertain], [false, 1]);
 });
 
 test('a renewal in an aged pool extends the value on all nodes', () => {

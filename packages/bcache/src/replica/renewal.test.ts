@@ -128,7 +128,7 @@ test('a value that is older than the deletion of its prefix does not return, on 
   pool.pass(5_000);
   assert.deepEqual(pool.values('user:1'), [undefined, undefined, undefined]);
   pool.pass(200_000, 1_000);
-  assert.equal(pool.get('a').store.tombstoneCount, 0);
+  assert.equal(pool.get('a').store.tombstones, 0);
   // Also on a node that joins when the deletion is old.
   pool.add('d');
   pool.meet();

@@ -16,7 +16,7 @@ test('a value whose tag was invalidated on the other side of a long partition do
   pool.pass(1_000);
   d.invalidate(d.store.space(''), 't');
   pool.pass(60_000, 500);
-  assert.equal(pool.get('c').store.tombstoneCount, 0);
+  assert.equal(pool.get('c').store.tombstones, 0);
   assert.deepEqual(pool.values('k'), [1, 1, undefined, undefined]);
   pool.loses = () => false;
   pool.pass(10_000);
@@ -34,7 +34,7 @@ test('after a long partition, deletions apply on both sides, even if the node th
   for (const [name, other] of ['ad', 'da', 'bc', 'cb']) pool.get(name!).replicator.setPeers([other!]);
   pool.delete('c', 'k');
   pool.pass(1_000);
-  pool.add('c', { ...options, incarnation: 99 }).replicator.becomeReadyAlone();
+  pool.add('c', { ...options, incarnation: 99 }).replicator.alone();
   pool.get('b').replicator.setPeers([]);
   pool.pass(60_000, 500);
   // The restarted node is the first to reconnect.
@@ -57,7 +57,7 @@ test('a node that was paused for longer than deletions are kept sends nothing be
   pool.delete('a', 'k');
   pool.deliver();
   pool.pass(60_000, 500);
-  assert.equal(pool.get('a').store.tombstoneCount, 0);
+  assert.equal(pool.get('a').store.tombstones, 0);
   // It resumes and writes at once. The messages in its sockets are lost.
   pool.wire = [];
   pool.paused.delete('c');

@@ -65,7 +65,7 @@ test('a value that is set on the first two nodes of a cluster also stays, before
   for (const skewMs of [400, dayMs]) {
     const pool = new Pool([]);
     pool.skewMs.set('a', skewMs);
-    pool.add('a').replicator.becomeReadyAlone();
+    pool.add('a').replicator.alone();
     const startedAt = pool.now('a').replicator.stamp();
     pool.add('b');
     pool.meet();
@@ -83,7 +83,7 @@ test('a value that is set on the first two nodes of a cluster also stays, before
 test('a node that has seen a value can overwrite and delete it, though the clock of its writer was a day ahead', () => {
   const pool = new Pool([]);
   pool.skewMs.set('a', dayMs);
-  for (const name of ['a', 'b', 'c']) pool.add(name).replicator.becomeReadyAlone();
+  for (const name of ['a', 'b', 'c']) pool.add(name).replicator.alone();
   pool.meet();
   for (const key of ['overwritten', 'deleted']) pool.set('a', key, 'from tomorrow');
   pool.deliver();
@@ -114,7 +114,7 @@ test('a value never lives longer than its time to live, whatever the clocks say'
   for (const skewMs of [dayMs, -dayMs, 300, -300]) {
     const pool = new Pool([]);
     pool.skewMs.set('b', skewMs);
-    for (const name of ['a', 'b']) pool.add(name).replicator.becomeReadyAlone();
+    for (const name of ['a', 'b']) pool.add(name).replicator.alone();
     pool.meet();
     for (const name of ['a', 'b']) pool.set(name, `of ${name}`, 1, 10_000);
     pool.deliver();

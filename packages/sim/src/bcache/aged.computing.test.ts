@@ -48,7 +48,7 @@ for (const [bug, story, fault, ...changes] of [
   ['a donor does not vouch', 'catchUp', /lacks/, noVoucher],
   ['a filler does not watch its key', 'fill', /lacks/, ['!this.fills.isUnchangedSince(hash, stamp)', 'true']],
   ['a filler does not vouch', 'fill', /lacks/, ['replicator.vouch(updates)', '{}']],
-  ['a filler forgets writes of its key', 'fill', /outdated/, ['this.fills.recordRemoval(hash, stamp)', '']],
+  ['a filler forgets writes of its key', 'fill', /outdated/, ['this.fills.removed(hash, stamp)', '']],
 ] as const)
   test(`the simulation of aged pools finds a planted bug: ${bug}`, async () => {
     const open = openOf(await bcacheWith(smallTable, ...changes));

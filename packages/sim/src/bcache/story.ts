@@ -262,14 +262,9 @@ function bounds(world: World): string[] {
   return world.nodes.flatMap(({ name, replica }) => [
     ...(replica.replicator.isSyncing ? [`${name} still takes a state`] : []),
     ...(replica.replicator.isReady ? [] : [`${name} is not ready`]),
-    ...(tombstoneCountOf(replica) > 0 ? [`${name} keeps ${tombstoneCountOf(replica)} tombstones`] : []),
+    ...(replica.store.tombstones > 0 ? [`${name} keeps ${replica.store.tombstones} tombstones`] : []),
     ...(replica.replicator.origins > world.nodes.length * 2
       ? [`${name} keeps ${replica.replicator.origins} origins`]
       : []),
   ]);
-}
-
-/** The released version, which upgrade stories run, calls this count `tombstones`. */
-function tombstoneCountOf({ store }: Replica): number {
-  return 'tombstones' in store ? Number(store.tombstones) : store.tombstoneCount;
 }

@@ -40,8 +40,8 @@ export function createVoucher(
     if (stamp < minStamp) return undefined;
     unseen ??= new UnseenUpdates(entries, excludedOrigin);
     // A tombstone dropped since the last call may belong to an update that has not been read yet.
-    if (lastForgottenCount !== hashedTombstones.forgottenCount) unseen.catchUp(context);
-    lastForgottenCount = hashedTombstones.forgottenCount;
+    if (lastForgottenCount !== hashedTombstones.forgotten) unseen.catchUp(context);
+    lastForgottenCount = hashedTombstones.forgotten;
     return stamp > unseen.unknownUpTo ? unseen : undefined;
   };
 }
@@ -80,7 +80,7 @@ class UnseenUpdates {
     // Add this node's pending updates to the log first.
     flush(context);
     // The log has neither the updates of departed origins, nor the records that arrived outside their sequence.
-    for (const [origin, { dot }] of context.positions.finalPositions())
+    for (const [origin, { dot }] of context.positions.last())
       if (dot > (this.#readPositions.get(origin)?.dot ?? 0)) this.#markUnreadable(dot);
     for (const [origin, dot] of context.positions.ahead())
       if (origin !== this.#excludedOrigin && dot > (this.#readPositions.get(origin)?.dot ?? 0))
@@ -138,7 +138,7 @@ export function computeSharedDot(context: ReplicatorContext, entries: readonly P
   const { positions, log } = context;
   const livePositions = Array.from(positions.all(), ({ origin, latest }) => [origin, { seen: latest }] as const);
   let sharedDot = Infinity;
-  for (const [origin, localPosition] of [...livePositions, ...positions.finalPositions()]) {
+  for (const [origin, localPosition] of [...livePositions, ...positions.last()]) {
     const { seen, dot } = peerPositions.get(origin) ?? { seen: 0, dot: 0 };
     if (localPosition.seen <= seen) continue;
     const [batch] = log.range(origin, seen + 1, seen + 1, noByteLimit);

@@ -16,7 +16,7 @@ export function beginHandover(context: ReplicatorContext): void {
     dot,
     reach: StateReach.live,
   }));
-  context.handoverPositions = livePositions;
+  context.handover = livePositions;
   // Require new reports, because a peer may have crashed since its last one.
   for (const [peer, { status }] of context.peerReports)
     if (status?.isClosing !== true) context.peerReports.delete(peer);
@@ -31,7 +31,7 @@ export function isHandedOver(context: ReplicatorContext): boolean {
   if (context.store.entries.size === 0) return true;
   // A stale node sends no updates until it has received a full state.
   const hasCaughtUp = (report: PeerReport | undefined): boolean =>
-    !context.isStale && report?.isSource === true && coversPositions(report.entries, context.handoverPositions ?? []);
+    !context.isStale && report?.isSource === true && coversPositions(report.entries, context.handover ?? []);
   const remainingPeerReports = context.peers
     .map((peer) => context.peerReports.get(peer))
     .filter((report) => report?.status?.isClosing !== true);

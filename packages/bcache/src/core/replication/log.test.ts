@@ -47,13 +47,13 @@ test('an answer has a limit in bytes, but contains at least one batch', () => {
 
 test('early sequence numbers are stored until the gap before them is filled', () => {
   const positions = new Positions();
-  const a = positions.getOrCreate('a/1');
-  assert.equal(positions.markSeen(a, 1, 10), true);
-  assert.equal(positions.markSeen(a, 4, 40), true);
-  assert.equal(positions.markSeen(a, 4, 40), false);
+  const a = positions.get('a/1');
+  assert.equal(positions.mark(a, 1, 10), true);
+  assert.equal(positions.mark(a, 4, 40), true);
+  assert.equal(positions.mark(a, 4, 40), false);
   assert.deepEqual([a.seen, a.dot, a.latest], [1, 10, 4]);
-  positions.markSeen(a, 2, 20);
-  positions.markSeen(a, 3, 30);
+  positions.mark(a, 2, 20);
+  positions.mark(a, 3, 30);
   assert.deepEqual([a.seen, a.dot, a.early.size], [4, 40, 0]);
   assert.equal(positions.hasSeen('a/1', 40), true);
   assert.equal(positions.hasSeen('a/1', 41), false);
@@ -63,13 +63,13 @@ test('origins that are gone leave a last position, and the number of last positi
   const positions = new Positions(3);
   for (let i = 0; i < 5; i++) {
     const origin = `n${i}/1`;
-    positions.markSeen(positions.getOrCreate(origin), 1, 10);
-    positions.retire(positions.getOrCreate(origin));
+    positions.mark(positions.get(origin), 1, 10);
+    positions.retire(positions.get(origin));
   }
   assert.equal(positions.size, 0);
   assert.equal(positions.hasSeen('n4/1', 10), true);
   assert.equal(positions.hasSeen('n0/1', 10), false);
-  assert.equal(positions.getOrCreate('n4/1').seen, 1);
+  assert.equal(positions.get('n4/1').seen, 1);
 });
 
 test('the first available number is right after any additions, and a full log does not visit all batches for it', () => {

@@ -81,7 +81,7 @@ export class Positions {
   }
 
   /** Returns the final positions of departed origins. */
-  finalPositions(): IterableIterator<[origin: string, last: FinalPosition]> {
+  last(): IterableIterator<[origin: string, last: FinalPosition]> {
     return this.#finalPositions.entries();
   }
 
@@ -102,7 +102,7 @@ export class Positions {
   }
 
   /** Returns an origin's position. Creates it if necessary, resuming from its final position if it had departed. */
-  getOrCreate(origin: string): Position {
+  get(origin: string): Position {
     let position = this.#table.get(origin);
     if (position === undefined) {
       const { seen, dot } = this.#finalPositions.get(origin) ?? { seen: 0, dot: 0 };
@@ -129,10 +129,9 @@ export class Positions {
    * Like `noteAhead`, but also flags the origin, so that the record is forwarded to the other nodes if the origin
    * departs. An unknown origin is not flagged, because all nodes already have its records.
    */
-  noteOutOfSequence(origin: string, dot: number): void {
+  receivedOutOfSequence(origin: string, dot: number): void {
     this.noteAhead(origin, dot);
-    if (this.#find(origin) !== undefined && !this.hasSeen(origin, dot))
-      this.getOrCreate(origin).hasOutOfSequence = true;
+    if (this.#find(origin) !== undefined && !this.hasSeen(origin, dot)) this.get(origin).hasOutOfSequence = true;
   }
 
   /** Notes that a record was merged without its update: from a full state, with a lease, or from the second tier. */
@@ -156,7 +155,7 @@ export class Positions {
   }
 
   /** Marks one update as seen. Returns false if it was seen before, or if there is no room to remember it. */
-  markSeen(position: Position, sequence: number, dot: number): boolean {
+  mark(position: Position, sequence: number, dot: number): boolean {
     if (sequence > position.latest) position.latest = sequence;
     if (sequence <= position.seen || position.early.has(sequence)) return false;
     if (sequence === position.seen + 1) {
@@ -172,7 +171,7 @@ export class Positions {
 
   /** Advances an origin's position to the value from a full state. */
   raise(origin: string, seen: number, dot: number): void {
-    const position = this.getOrCreate(origin);
+    const position = this.get(origin);
     position.latest = Math.max(position.latest, seen);
     if (seen <= position.seen) return;
     position.seen = seen;
@@ -182,7 +181,7 @@ export class Positions {
   }
 
   /** Like `raise`, for a departed origin. */
-  raiseFinal(origin: string, seen: number, dot: number): void {
+  raiseLast(origin: string, seen: number, dot: number): void {
     if (this.#table.has(origin)) this.raise(origin, seen, dot);
     else if (seen > this.seen(origin)) this.#storeFinalPosition(origin, { seen, dot });
   }

@@ -69,7 +69,7 @@ function pullMissing(context: ReplicatorContext, from: string, entry: PositionEn
     return updateCount > 0 && positions.hasMissed({ origin, seen: updateCount, dot });
   }
   if (seen <= positions.seen(origin)) return false;
-  const position = positions.getOrCreate(origin);
+  const position = positions.get(origin);
   position.latest = Math.max(position.latest, seen);
   // The peer's log starts at `reach`, so it no longer has the first missing update.
   if (reach > position.seen + 1) return true;

@@ -13,7 +13,7 @@ const allPeers = undefined;
 
 /** Publishes a record that this node has written and already merged. Its dot (issue time) must be the latest stamp. */
 export function publish(context: ReplicatorContext, change: Change): void {
-  context.positions.markSeen(context.own, context.own.seen + 1, change.dot);
+  context.positions.mark(context.own, context.own.seen + 1, change.dot);
   context.outbox.add(change);
   if (context.outbox.isFull) flush(context);
 }
@@ -56,8 +56,8 @@ const rowsPerSafeUpdate = 16;
  */
 export function vouch(context: ReplicatorContext, updatesBefore: number): void {
   const threshold = context.store.deletions.hashedTombstones.rows / rowsPerSafeUpdate;
-  if (context.updates - Math.max(updatesBefore, context.updatesAtLastVoucher) < threshold) return;
-  context.updatesAtLastVoucher = context.updates;
+  if (context.updates - Math.max(updatesBefore, context.vouchedAt) < threshold) return;
+  context.vouchedAt = context.updates;
   for (const peer of context.peers) sendPositions(context, peer, { includesVoucher: true });
 }
 
@@ -101,7 +101,7 @@ const maxDepartedOrigins = 64;
  * any log, so a node that missed some needs a full state.
  */
 function sampleDepartedPositions({ positions, random }: ReplicatorContext): PositionEntry[] {
-  const finalPositions = [...positions.finalPositions()].filter(([, { seen }]) => seen > 0);
+  const finalPositions = [...positions.last()].filter(([, { seen }]) => seen > 0);
   const start = finalPositions.length > maxDepartedOrigins ? random.below(finalPositions.length) : 0;
   return [...finalPositions.slice(start), ...finalPositions.slice(0, start)]
     .slice(0, maxDepartedOrigins)
@@ -152,7 +152,7 @@ export function requestState(
 ): void {
   if (context.receiver !== undefined) return;
   if (!isTopUp && tryPostpone(context, peer)) return;
-  const id = context.nextStateRequestId++;
+  const id = context.nextRequest++;
   context.receiver = new StateReceiver(id, peer, context.monotonicMs, isTopUp);
   // A state contains old records, which this node could not accept if it forgot tombstones during the transfer.
   context.store.deletions.hashedTombstones.keepOverflow();

@@ -59,13 +59,13 @@ export class StateDonor {
   }
 
   /** Allows one more chunk, at the receiver's request. */
-  addCredit(nowMs: number): void {
+  more(nowMs: number): void {
     this.#credit++;
     this.heardAtMs = nowMs;
   }
 
   /** Encodes the next chunk and uses up one credit. Returns undefined at the end. `convert` maps each record. */
-  nextChunk(convert: (record: Change) => Change = (record) => record): Uint8Array | undefined {
+  chunk(convert: (record: Change) => Change = (record) => record): Uint8Array | undefined {
     const writer = new ByteWriter(chunkBytes + chunkSlackBytes);
     // Send hashed tombstones first, so that the receiver rejects older records from other nodes during the transfer.
     while (writer.length < chunkBytes) {
@@ -109,9 +109,9 @@ export class StateReceiver {
   positions: readonly PositionEntry[] = [];
   heardAtMs: number;
   /** Number of records read so far. */
-  recordCount = 0;
+  records = 0;
   /** Number of merged chunks that have not yet been acknowledged with `stateMore`. */
-  unacknowledgedChunks = 0;
+  unconfirmed = 0;
   /** Whether this transfer only supplements an earlier, partial state (`top-up.ts`). */
   readonly isTopUp: boolean;
   hasHashedTombstones = false;
@@ -140,7 +140,7 @@ export class StateReceiver {
   }
 
   /** Buffers a part, and yields all parts that can now be processed in order. */
-  *reorder(index: number, part: StatePart): Generator<StatePart> {
+  *due(index: number, part: StatePart): Generator<StatePart> {
     // Ignore duplicates, and parts beyond the sender's window of chunks and the `stateEnd` that may follow it.
     if (index < this.#nextPartIndex || index > this.#nextPartIndex + windowChunks + 1) return;
     this.#reorderBuffer.set(index, part);
@@ -159,7 +159,7 @@ export class StateReceiver {
     this.surplus = (statusOf(positions)?.keys ?? 0) - entries.size;
     this.voucher = voucher;
     // Make the voucher read the log now, while the sender is only a few updates behind.
-    if (deletions.hashedTombstones.forgottenCount > 0) voucher?.(latestStamp);
+    if (deletions.hashedTombstones.forgotten > 0) voucher?.(latestStamp);
     if (this.isTopUp) return;
     this.#store = store;
     this.#unseenSlots = new Uint8Array(entries.slots.highWater);
@@ -181,7 +181,7 @@ export class StateReceiver {
         this.#applyTombstones();
         const origin = this.#readOrigin(reader);
         const change = readChange(reader, { dot: 0, space: undefined }, origin);
-        this.recordCount++;
+        this.records++;
         onRecord(change);
         this.#markSeen(change);
       } else throw new BytesError(`state transfer contains unknown part kind ${kind}`);

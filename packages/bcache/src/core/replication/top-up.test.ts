@@ -21,13 +21,7 @@ for (const [situation, changes, expected] of [
     const pool = new Pool(['a'], { maxKeys });
     for (let i = 0; i < 100; i++) pool.set('a', `k${i}`, i);
     const { replicator } = pool.get('a');
-    replicator.topUp = {
-      positions: [],
-      mergedPeers: new Set(taken),
-      hasGained,
-      toleratedSurplus: surplus,
-      deadlineMs: Infinity,
-    };
+    replicator.topUp = { positions: [], taken: new Set(taken), hasGained, surplus, endMs: Infinity };
     replicator.peerReports.set('b', {
       entries: [{ origin: 'b/1', seen: pending, dot: 1, reach: 1 }],
       status: { keys, isPartial: true, isClosing: false },

@@ -152,7 +152,7 @@ export class Counters {
     // An expired entry that is still stored records the last deletion.
     if (expiredSlot >= 0) floor = higherFloor(floor, this.floorAt(expiredSlot));
     const counter = withoutExpiredParts(applyFloor(storedCounter, floor), this.#nowMs());
-    return { counter, stamp: current?.stamp ?? 0, tags, begun: entries.partStartStampAt(slot) };
+    return { counter, stamp: current?.stamp ?? 0, tags, begun: entries.begunAt(slot) };
   }
 
   /** Stores a counter that this process has changed. `partStartStamp` is the stamp at which it started its part. */
@@ -193,7 +193,7 @@ export class Counters {
       return 'late';
     }
     const version = { ...(order > 0 ? incoming : current), tags: [...new Set([...incoming.tags, ...current.tags])] };
-    this.#write(space, change.key, version, liveCounter, entries.partStartStampAt(slot), change);
+    this.#write(space, change.key, version, liveCounter, entries.begunAt(slot), change);
     return 'merged';
   }
 
@@ -204,16 +204,16 @@ export class Counters {
     return liveCounter;
   }
 
-  /** Leaves a counter tombstone for the key, which `supersedesValue` checks. */
+  /** Leaves a counter tombstone for the key, which `hides` checks. */
   #addCounterTombstone(space: Space, key: string, counter: Counter): void {
-    this.#options.deletions.hashedTombstones.addCounter(space.name, key, latestPartStart(counter));
+    this.#options.deletions.hashedTombstones.addCount(space.name, key, latestPartStart(counter));
   }
 
   /**
    * Leaves tombstones for a counter that is being evicted or has expired. Parts that arrive late are still accepted,
    * unless they predate its last deletion.
    */
-  addTombstonesAt(slot: number): void {
+  keepFloorAt(slot: number): void {
     const { entries } = this.#options;
     const space = entries.spaceAt(slot);
     const key = entries.slots.keyAt(slot)!;
@@ -226,9 +226,9 @@ export class Counters {
    * Whether a value was superseded by a counter that this node no longer holds. An increment replaces an older
    * non-numeric value, but adds to an older number.
    */
-  supersedesValue(space: Space, key: string, stamp: number, decode: () => unknown): boolean {
+  hides(space: Space, key: string, stamp: number, decode: () => unknown): boolean {
     const { hashedTombstones } = this.#options.deletions;
-    return hashedTombstones.hasLaterCounter(space.name, key, stamp) && typeof decode() !== 'number';
+    return hashedTombstones.hasLaterCount(space.name, key, stamp) && typeof decode() !== 'number';
   }
 
   /** Drops a counter's expired parts and updates its total. Returns false if no parts remain. */
@@ -239,12 +239,12 @@ export class Counters {
     const key = entries.slots.keyAt(slot)!;
     const counter = this.#dropExpiredParts(entries.spaceAt(slot), key, this.#counterAt(slot));
     if (counter.parts.size === 0) return false;
-    entries.put(entries.spaceAt(slot), key, this.#toPut(current, counter, entries.partStartStampAt(slot), key, slot));
+    entries.put(entries.spaceAt(slot), key, this.#toPut(current, counter, entries.begunAt(slot), key, slot));
     return true;
   }
 
   /** Removes the parts that are older than a deletion. Returns false if nothing remains. */
-  applyDeletion(space: Space, slot: number, floor: Floor): boolean {
+  cut(space: Space, slot: number, floor: Floor): boolean {
     const { entries } = this.#options;
     const current = this.#entryAt(slot);
     const key = entries.slots.keyAt(slot)!;
@@ -258,7 +258,7 @@ export class Counters {
       entries.remove(slot, 'delete', keepsVersion);
       return false;
     }
-    this.#write(space, key, current, counter, entries.partStartStampAt(slot));
+    this.#write(space, key, current, counter, entries.begunAt(slot));
     return true;
   }
 

@@ -52,7 +52,7 @@ export class Spaces {
   }
 
   /** Returns `space`, or its replacement if it has been freed. */
-  recreateIfFreed(space: Space): Space {
+  present(space: Space): Space {
     if (!space.isFreed) return space;
     const replacement = this.get(space.name);
     replacement.mode = space.mode;
@@ -61,7 +61,7 @@ export class Spaces {
   }
 
   /** Returns the namespace that currently has this ID. */
-  byId(id: number): Space {
+  numbered(id: number): Space {
     return this.#byId[id]!;
   }
 
@@ -71,7 +71,7 @@ export class Spaces {
   }
 
   /** Assigns an ID to a namespace before its first value is stored. Throws if all IDs are in use. */
-  assignId(space: Space): void {
+  number(space: Space): void {
     if (space.id >= 0) return;
     if (!this.canHoldValues(space))
       throw new ArgumentError(
@@ -82,7 +82,7 @@ export class Spaces {
   }
 
   /** Recycles a namespace's ID after its last value is removed. */
-  releaseId(space: Space): void {
+  emptied(space: Space): void {
     this.#byId[space.id] = undefined;
     this.#freeIds.push(space.id);
     space.id = -1;
