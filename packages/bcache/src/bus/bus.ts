@@ -4,7 +4,7 @@ import type { Clock } from '@dcache/base';
  * The transport between cache nodes. `GossipBus` uses Serf and TCP streams, and `MemoryBus` connects caches within one
  * process. A custom transport, such as a message broker, must pass `test/bus-suite.ts`.
  *
- * A transport may lose, duplicate or due messages, because the replicator recovers from that. It must never alter
+ * A transport may lose, duplicate or reorder messages, because the replicator recovers from that. It must never alter
  * or fabricate a message.
  */
 export interface Bus {

@@ -194,7 +194,7 @@ export class Publisher {
   /** Sends the queued publications that no hold delays, up to the size of one batch. */
   #flush(): void {
     this.#isScheduled = false;
-    if (this.#batchDelay.tryDefer(this.#queue.length)) return this.#schedule();
+    if (this.#batchDelay.expectsMore(this.#queue.length)) return this.#schedule();
     const messages: Message[] = [];
     const [firstHold = Number.POSITIVE_INFINITY] = this.#holds;
     const batch: Publication[] = [];
