@@ -137,7 +137,9 @@ export class TinyLfuPolicy implements Policy {
 
   /** Limits the protected segment to its share. */
   #demote(): void {
-    const target = Math.floor((Math.min(this.#size, this.#capacity) - this.#windowTarget) * protectedShare);
+    // The cache may hold fewer entries than the window's target, for example because of `maxBytes`.
+    const mainSize = Math.max(0, Math.min(this.#size, this.#capacity) - this.#windowTarget);
+    const target = Math.floor(mainSize * protectedShare);
     while (this.#protected.length > target) {
       const slot = this.#protected.head;
       this.#protected.remove(slot);
