@@ -38,7 +38,7 @@ interface PushPullOptions {
   /** Whether to skip user events that predate the exchange. Default false. */
   readonly ignoreOldEvents?: boolean;
   readonly signal?: AbortSignal | undefined;
-  /** Called with each response, before it is merged. */
+  /** Called when the response has arrived, before it is merged. */
   readonly onResponse?: () => void;
 }
 
@@ -56,8 +56,9 @@ export interface DriverCounters {
 const pauseThresholdMs = 50;
 /** Timeout for pinging a member that uses this member's name, in milliseconds. */
 const conflictPingTimeoutMs = 1_000;
-/** libuv reads at most this many datagrams in one turn. After that many, more may be waiting. */
+/** If one event loop turn delivers at least this many datagrams, more may be waiting: libuv limits reads per turn. */
 const datagramsPerTurn = 16;
+/** Limits the extra turns spent reading after a pause, so that a flood of packets cannot postpone the tick forever. */
 const maxDrainTurns = 64;
 /** The longest delay that `setTimeout` supports. */
 const maxTimerDelayMs = 0x7fff_ffff;
@@ -85,7 +86,8 @@ export class Driver {
   constructor(setup: DriverSetup) {
     this.#setup = setup;
     this.#poolGuard =
-      setup.poolRule && new PoolGuard(setup.core, setup.poolRule, (to) => this.#backgroundPushPull(to, true));
+      setup.poolRule &&
+      new PoolGuard(setup.core, setup.poolRule, (to) => this.#backgroundPushPull(to, /* isJoin */ true));
   }
 
   get nowMs(): number {
@@ -119,9 +121,10 @@ export class Driver {
       const { messages, faults } = decodePacket(bytes, this.#setup);
       for (const fault of faults) this.onFault('packet', fault, from);
       this.run((core, nowMs) => {
-        for (const message of messages)
-          if (message.type !== 'alive' || this.#poolGuard?.screenClaim(message) !== false)
-            core.step(nowMs, from, message);
+        for (const message of messages) {
+          const isBlocked = message.type === 'alive' && this.#poolGuard?.screenClaim(message) === false;
+          if (!isBlocked) core.step(nowMs, from, message);
+        }
       });
     } catch (error) {
       this.onFault('packet', error as Error, from);
@@ -138,8 +141,8 @@ export class Driver {
     switch (message.type) {
       case 'push-pull': {
         // The response contains the state before the merge, as in memberlist.
-        const reply = this.#encodeLocalState(ends, message.state.join);
-        this.#merge(message.state, false);
+        const reply = this.#updateAddressAndEncodeState(ends, message.state.join);
+        this.#merge(message.state, /* ignoreOldEvents */ false);
         return reply;
       }
       case 'ping':
@@ -168,21 +171,22 @@ export class Driver {
   /** Exchanges the complete state with a member. `isJoin` is false for periodic syncs. Rejects with a `SerfError`. */
   async pushPull(to: Endpoint, isJoin: boolean, options: PushPullOptions = {}): Promise<void> {
     const { ignoreOldEvents = false, signal, onResponse, onConnect, timeoutMs } = options;
-    const { transport, streamTimeoutMs, addressSelector = { pendingExchanges: 0 } } = this.#setup;
+    const { transport, streamTimeoutMs, addressSelector } = this.#setup;
     if (options.checksPool && this.#poolGuard) await this.#checkPool(this.#poolGuard, to, options);
     this.counters.streamsOut++;
     let isSent = false;
     const buildRequest = (ends: ConnectionEnds): Uint8Array => {
-      const state = this.#encodeLocalState(ends, isJoin);
+      const state = this.#updateAddressAndEncodeState(ends, isJoin);
       isSent = true;
       onConnect?.();
-      addressSelector.pendingExchanges++;
+      // The request contains this member's address, which must not change until the exchange ends.
+      if (addressSelector) addressSelector.pendingExchanges++;
       return state;
     };
     const response = await transport
       .exchange(to, buildRequest, timeoutMs ?? 2 * streamTimeoutMs, signal)
       .finally(() => {
-        if (isSent) addressSelector.pendingExchanges--;
+        if (isSent && addressSelector) addressSelector.pendingExchanges--;
       });
     if (response.type !== 'push-pull')
       throw new SerfError('protocol', `${describeEndpoint(to)} responded to a push/pull with ${response.type}`);
@@ -191,7 +195,10 @@ export class Driver {
     this.#merge(response.state, ignoreOldEvents, onResponse);
   }
 
-  /** Reads a node's member list by sending an empty list, so that the node does not learn about this pool. */
+  /**
+   * Throws if the node at `to` belongs to another pool, after marking the members at that address as failed. It reads
+   * the node's member list by sending an empty list, so that the node does not learn about this pool.
+   */
   async #checkPool(guard: PoolGuard, to: Endpoint, { onConnect, timeoutMs, signal }: PushPullOptions): Promise<void> {
     const { transport, streamTimeoutMs } = this.#setup;
     const buildRequest = (): Uint8Array => {
@@ -214,7 +221,7 @@ export class Driver {
   }
 
   /** Encodes this member's state for a push/pull, after using the connection to correct a guessed address. */
-  #encodeLocalState(ends: ConnectionEnds, isJoin: boolean): Uint8Array {
+  #updateAddressAndEncodeState(ends: ConnectionEnds, isJoin: boolean): Uint8Array {
     const { core, addressSelector, logger } = this.#setup;
     const addr = this.#isStopped ? undefined : addressSelector?.choose(ends);
     if (addr) {
@@ -307,15 +314,17 @@ export class Driver {
     const { core, clock } = this.#setup;
     const { beat } = clock;
     const dueAtMs = core.planTick();
+    // If the core tolerates a delay of a whole beat, the tick can wait for the first beat after the deadline.
     const slackMs = beat && core.slackMs >= beat.intervalMs ? beat.intervalMs : 0;
     if (dueAtMs + slackMs === this.#timerAtMs && this.#cancelTimer !== undefined) return;
     this.#cancelTimer?.();
     this.#timerAtMs = dueAtMs + slackMs;
-    // A timer can fire a fraction of a millisecond too early. A delay of less than one millisecond does not matter.
+    // Round up to at least 1 ms, because a timer can fire a fraction of a millisecond early.
     const delayMs = Math.min(maxTimerDelayMs, Math.max(1, Math.ceil(dueAtMs - clock.monotonicMs())));
     const tick = (): void => {
       this.#cancelTimer = undefined;
-      if (this.nowMs - dueAtMs - slackMs > pauseThresholdMs) this.#drainSocketsThenTick(0);
+      const lateByMs = this.nowMs - dueAtMs - slackMs;
+      if (lateByMs > pauseThresholdMs) this.#drainSocketsThenTick();
       else this.run((core, nowMs) => core.tick(nowMs));
     };
     // Wake at the last shared beat before the deadline. An exact timer follows if necessary, but most deadlines are
@@ -331,7 +340,7 @@ export class Driver {
    * Called after the process was paused. Timers fire before sockets are read. A tick would now suspect members whose
    * responses are still unread, so read the sockets first.
    */
-  #drainSocketsThenTick(turn: number): void {
+  #drainSocketsThenTick(turn = 0): void {
     const { transport } = this.#setup;
     const receivedBefore = transport.receivedPacketCount;
     setImmediate(() => {

@@ -4,7 +4,7 @@
  * - `address-in-use`: the UDP or TCP port is in use.
  * - `join-failed`: no address responded.
  * - `timeout`: the peer did not respond in time.
- * - `refused`: the peer closed the stream or responded with an error.
+ * - `refused`: the peer closed the stream, responded with an error, or belongs to another pool.
  * - `protocol`: the received bytes are invalid.
  * - `too-large`: tags, an event, a query or a response exceed their limit.
  * - `not-running`: the node is not started, or has stopped.

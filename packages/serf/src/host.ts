@@ -13,13 +13,14 @@ export interface HostPort {
 
 /** Parses `host`, `host:port`, `[v6]`, `[v6]:port` or an IPv6 address without brackets. Undefined if it is invalid. */
 export function parseHostPort(text: string, defaultPort?: number): HostPort | undefined {
-  // Groups: 1 is a bracketed IPv6 address, 2 is any other host, and 3 is the port.
-  const parts = /^(?:\[([^\]]*)\]|([^:]*))(?::(\d{1,5}))?$/.exec(text);
-  if (parts === null) return parseAddress(text) === undefined ? undefined : { host: text, port: defaultPort };
-  const host = parts[1] ?? parts[2] ?? '';
-  const port = parts[3] === undefined ? defaultPort : Number(parts[3]);
+  const match = /^(?:\[([^\]]*)\]|([^:]*))(?::(\d{1,5}))?$/.exec(text);
+  // An IPv6 address without brackets does not match, because it has several colons.
+  if (match === null) return parseAddress(text) === undefined ? undefined : { host: text, port: defaultPort };
+  const [, bracketedHost, plainHost, portText] = match;
+  const host = bracketedHost ?? plainHost ?? '';
+  const port = portText === undefined ? defaultPort : Number(portText);
   if (host === '' || (port !== undefined && port > 65_535)) return undefined;
-  if (parts[1] !== undefined && parseAddress(parts[1]) === undefined) return undefined;
+  if (bracketedHost !== undefined && parseAddress(bracketedHost) === undefined) return undefined;
   return { host, port };
 }
 
@@ -50,16 +51,21 @@ export async function resolveEndpoints(text: string, defaultPort: number): Promi
  * IPv6-only machine, `0.0.0.0` also yields the announced IPv6 address.
  */
 export async function listenAddresses(host: string): Promise<readonly string[]> {
-  const resolved = (await resolveEndpoints(host.includes(':') ? `[${host}]` : host, 0)).map(({ addr }) => addr);
+  const endpoints = await resolveEndpoints(isIpv6(host) ? `[${host}]` : host, /* defaultPort */ 0);
+  const resolved = endpoints.map(({ addr }) => addr);
   const [first, ...others] = resolved.map(formatAddress);
   const announced = first === '0.0.0.0' ? announcedAddress('IPv4') : undefined;
-  if (announced?.includes(':')) return [first!, announced];
+  if (announced !== undefined && isIpv6(announced)) return [first!, announced];
   if (!resolved.every(isLoopback)) return [first!];
   // The hosts file may contain an address of a disabled family.
   const isLocal = (address: string): boolean =>
     Object.values(networkInterfaces()).some((list) => list?.some((entry) => entry.address === address));
-  const other = others.find((address) => address.includes(':') !== first!.includes(':') && isLocal(address));
-  return other === undefined ? [first!] : [first!, other];
+  const otherFamilyAddress = others.find((address) => isIpv6(address) !== isIpv6(first!) && isLocal(address));
+  return otherFamilyAddress === undefined ? [first!] : [first!, otherFamilyAddress];
+}
+
+function isIpv6(host: string): boolean {
+  return host.includes(':');
 }
 
 function isLoopback(addr: Uint8Array): boolean {
@@ -72,6 +78,7 @@ function isLoopback(addr: Uint8Array): boolean {
  */
 const lookups = new Map<string, Promise<LookupAddress[]>>();
 
+/** Resolves a host name, sharing a pending lookup if there is one. */
 export function lookUp(host: string): Promise<LookupAddress[]> {
   const existingLookup = lookups.get(host);
   if (existingLookup !== undefined) return existingLookup;

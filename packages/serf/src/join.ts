@@ -27,21 +27,23 @@ export async function joinAddress(
   { signal, replay = false, timeoutMs, onConnect, checksPool }: JoinOptions,
   onResponse: () => void,
 ): Promise<Error | undefined> {
+  const pushPullOptions = { ignoreOldEvents: !replay, signal, onResponse, timeoutMs, onConnect, checksPool };
   const faults: Error[] = [];
   let isReached = false;
   try {
     // A DNS lookup cannot be aborted, so the caller stops waiting for it.
-    for (const target of await untilAborted(resolveEndpoints(address, endpoint.port), signal)) {
-      if (sameEndpoint(target, endpoint)) faults.push(new Error("this is the member's own address"));
-      else
-        await driver
-          .pushPull(target, true, { ignoreOldEvents: !replay, signal, onResponse, timeoutMs, onConnect, checksPool })
-          .then(
-            () => {
-              isReached = true;
-            },
-            (error: Error) => faults.push(error),
-          );
+    const targets = await untilAborted(resolveEndpoints(address, endpoint.port), signal);
+    for (const target of targets) {
+      if (sameEndpoint(target, endpoint)) {
+        faults.push(new Error("this is the member's own address"));
+      } else {
+        try {
+          await driver.pushPull(target, /* isJoin */ true, pushPullOptions);
+          isReached = true;
+        } catch (error) {
+          faults.push(error as Error);
+        }
+      }
       if (signal?.aborted === true) break;
     }
   } catch (error) {

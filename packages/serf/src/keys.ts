@@ -23,7 +23,9 @@ export interface KeyReport {
 }
 
 export interface KeyManagerSetup {
+  /** Undefined if gossip is not encrypted. */
   readonly keyring: Keyring | undefined;
+  /** Where key changes are saved. If undefined, they last only until the node stops. */
   readonly file: string | undefined;
   readonly query: (name: string, payload: Uint8Array) => QueryHandle;
   readonly memberCount: () => number;
@@ -61,11 +63,12 @@ export class KeyManager {
     return this.#queryAll('_serf_remove-key', parseKey(key));
   }
 
+  /** Reports which keys the members have. */
   list(): Promise<KeyReport> {
     return this.#queryAll('_serf_list-keys', new Uint8Array(0));
   }
 
-  /** This member's response to a key query. Changes are on disk before it resolves. */
+  /** Applies a key query to this member's keyring, saves any change, and returns the response. */
   async answer(query: string, payload: Uint8Array): Promise<KeyResponse> {
     const { keyring } = this.#setup;
     const failure = (message: string): KeyResponse => ({ ok: false, message, keys: [], primary: '' });
@@ -91,6 +94,7 @@ export class KeyManager {
     const { file } = this.#setup;
     if (file === undefined) return Promise.resolve();
     const save = this.#lastSave.then(() => writeKeyring(keyring, file));
+    // The caller handles a failure. It must not prevent later writes.
     this.#lastSave = save.catch(() => {});
     return save;
   }
@@ -167,9 +171,7 @@ async function writeKeyring(keyring: Keyring, file: string): Promise<void> {
     throw new SerfError(
       'keyring',
       `cannot write the keyring file ${file}: ${(cause as Error).message}; ${fileRemedy(cause as Error)}`,
-      {
-        cause,
-      },
+      { cause },
     );
   }
 }

@@ -54,7 +54,8 @@ export class Serf extends EventEmitter<SerfEvents> {
   #conflictingAddress: string | undefined;
   #tags: ReadonlyMap<string, string>;
   #state: State = 'new';
-  #components: RunningNode | undefined;
+  #runningNode: RunningNode | undefined;
+  /** Resumes a pending `leave()`. */
   #onLeft: (() => void) | undefined;
   /** When this member last joined others while it was alone. */
   #joinedAtMs = Number.NEGATIVE_INFINITY;
@@ -73,7 +74,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       isReachable: (to, name) => this.#requireRunning().driver.isReachable(to, name),
       keepsName: this.#options.keepsName,
       report: (report) => this.emit('conflict', report),
-      onLost: (reason) => this.#loseName(reason),
+      onLost: (reason) => this.#stopAfterNameConflict(reason),
       nowMs: () => this.#options.clock.monotonicMs(),
       logger: this.#options.logger,
     });
@@ -132,6 +133,7 @@ export class Serf extends EventEmitter<SerfEvents> {
         const { reached, faults } = await this.#join([target], { signal, onConnect, timeoutMs, checksPool });
         if (reached === 0) throw joinError(faults);
         if (core.roster.withStatus('alive').some(({ name }) => name !== core.self.name)) return 'other';
+        // This member is still alone, so the node that responded has its name: it is either itself or a duplicate.
         if (target !== this.#conflictingAddress) return 'self';
         throw new SerfError(
           'conflict',
@@ -201,7 +203,9 @@ export class Serf extends EventEmitter<SerfEvents> {
     const bytes = typeof payload === 'string' ? utf8(payload) : payload;
     const limit = this.#options.timing.userEventSizeBytes;
     const body = { type: 'user-event', lTime: core.clocks.event, name, payload: bytes, coalesce } as const;
-    const size = Math.max(utf8(name).length + bytes.length, this.#codec.sizeOf({ type: 'user', body }) - 1);
+    // The limit applies to both the raw and the encoded event. The type byte of the `user` wrapper does not count.
+    const encodedBytes = this.#codec.sizeOf({ type: 'user', body }) - 1;
+    const size = Math.max(utf8(name).length + bytes.length, encodedBytes);
     if (size > limit) throw new SerfError('too-large', `event ${name} is ${size} bytes; the limit is ${limit}`);
     driver.run((_, nowMs) => core.userEvent(nowMs, name, new Uint8Array(bytes), coalesce));
   }
@@ -231,7 +235,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       this.#onLeft = resolve;
       driver.run((_, nowMs) => core.leave(nowMs));
     });
-    this.#components?.snapshot?.recordLeave();
+    this.#runningNode?.snapshot?.recordLeave();
     await this.#close('left');
   }
 
@@ -272,12 +276,12 @@ export class Serf extends EventEmitter<SerfEvents> {
       // member that already knows others does not count as new: it has found a lost member, or is extending its pool.
       if (core.roster.size === 1) this.#joinedAtMs = this.#options.clock.monotonicMs();
     };
-    const faults = await Promise.all(addresses.map((address) => joinAddress(address, node, options, onResponse)));
-    const failures = faults.filter((fault) => fault !== undefined);
-    const reached = addresses.length - failures.length;
+    const outcomes = await Promise.all(addresses.map((address) => joinAddress(address, node, options, onResponse)));
+    const faults = outcomes.filter((fault) => fault !== undefined);
+    const reached = addresses.length - faults.length;
     // If the node was stopped meanwhile, it sends nothing more.
     if (reached > 0 && this.#state === 'running') driver.run((_, nowMs) => core.announceJoin(nowMs));
-    return { reached, faults: failures };
+    return { reached, faults };
   }
 
   async #start(): Promise<void> {
@@ -290,7 +294,7 @@ export class Serf extends EventEmitter<SerfEvents> {
       query: (query, payload) => this.query(query, payload),
     });
     const { core, driver, snapshot, endpoint } = node;
-    this.#components = node;
+    this.#runningNode = node;
     this.#state = 'running';
     // An empty call processes the core's initial effects and starts its timer.
     driver.run(() => {});
@@ -336,7 +340,7 @@ export class Serf extends EventEmitter<SerfEvents> {
         break;
       case 'replaced': {
         const message = `a newer instance of member ${this.#options.name} at ${describeEndpoint(event.by)} has taken over its name`;
-        this.#loseName(new SerfError('conflict', message));
+        this.#stopAfterNameConflict(new SerfError('conflict', message));
         break;
       }
       case 'coordinate':
@@ -371,7 +375,7 @@ export class Serf extends EventEmitter<SerfEvents> {
     });
   }
 
-  #loseName(reason: SerfError): void {
+  #stopAfterNameConflict(reason: SerfError): void {
     this.#close('stopped').then(
       () => this.emit('shutdown', reason),
       (error: Error) => this.#options.logger.error({ error: error.message }, 'failed to close the sockets'),
@@ -384,10 +388,10 @@ export class Serf extends EventEmitter<SerfEvents> {
     this.#stopSeekers();
     this.#queries.finish();
     this.#onLeft?.();
-    if (this.#components === undefined) return;
-    this.#components.driver.stop();
-    await this.#components.snapshot?.close();
-    await this.#components.transport.close();
+    if (this.#runningNode === undefined) return;
+    this.#runningNode.driver.stop();
+    await this.#runningNode.snapshot?.close();
+    await this.#runningNode.transport.close();
   }
 
   #stopSeekers(): void {
@@ -402,18 +406,18 @@ export class Serf extends EventEmitter<SerfEvents> {
 
   /** Returns the node's components. Throws unless the node is running. */
   #requireRunning(): RunningNode {
-    if (this.#components === undefined || this.#state !== 'running')
+    if (this.#runningNode === undefined || this.#state !== 'running')
       throw new SerfError(
         this.#state === 'left' ? 'left' : 'not-running',
         `the node is ${this.#state}; call this method after start() and before leave() or stop()`,
       );
-    return this.#components;
+    return this.#runningNode;
   }
 
   /** Like `#requireRunning`, but also works after the node has stopped, so that its last state stays readable. */
   #requireStarted(): RunningNode {
-    if (this.#components === undefined) throw new SerfError('not-running', 'the node was never started');
-    return this.#components;
+    if (this.#runningNode === undefined) throw new SerfError('not-running', 'the node was never started');
+    return this.#runningNode;
   }
 }
 

@@ -89,6 +89,7 @@ export interface GuestProtocol {
   readonly accept: (socket: Socket) => void;
 }
 
+/** `SerfOptions` after validation, with all defaults filled in. */
 export interface ResolvedOptions {
   readonly name: string;
   readonly bind: HostPort;
@@ -111,6 +112,13 @@ export interface ResolvedOptions {
   readonly random: Random;
   readonly timing: Timing;
 }
+
+const defaultPort = 7946;
+const maxNameLength = 128;
+/** The label's length is one byte on the wire. */
+const maxLabelBytes = 255;
+/** A packet must fit into one UDP datagram. */
+const maxPacketBytes = 65_000;
 
 /** All options except for times and limits. */
 const knownOptions: Known<Omit<SerfOptions, keyof Timing>> = {
@@ -147,17 +155,16 @@ const timingMinimums: Partial<Record<keyof Timing, number>> = {
  * the valid values. Warns about unknown options.
  */
 export function resolveOptions(options: SerfOptions): ResolvedOptions {
-  const timing = Object.fromEntries(Object.keys(lan()).map((name): [string, true] => [name, true]));
-  warnOfUnknownOptions('new Serf', options, { ...knownOptions, ...timing });
+  const knownTimingOptions = Object.fromEntries(Object.keys(lan()).map((name): [string, true] => [name, true]));
+  warnOfUnknownOptions('new Serf', options, { ...knownOptions, ...knownTimingOptions });
   const { name, tags = {}, label = '' } = options;
-  if (typeof name !== 'string' || name.length < 1 || name.length > 128)
-    throw new TypeError(`name must be a string of 1 to 128 characters, got ${JSON.stringify(name)}`);
+  if (typeof name !== 'string' || name.length < 1 || name.length > maxNameLength)
+    throw new TypeError(`name must be a string of 1 to ${maxNameLength} characters, got ${JSON.stringify(name)}`);
   const labelBytes = utf8(label);
-  if (labelBytes.length > 255) throw new TypeError(`label must be at most 255 bytes, got ${labelBytes.length}`);
-  const defaultPort = 7946;
+  if (labelBytes.length > maxLabelBytes)
+    throw new TypeError(`label must be at most ${maxLabelBytes} bytes, got ${labelBytes.length}`);
   const bind = readAddress('bind', options.bind ?? `0.0.0.0:${defaultPort}`, defaultPort);
-  const advertise =
-    options.advertise === undefined ? undefined : readAddress('advertise', options.advertise, undefined);
+  const advertise = options.advertise === undefined ? undefined : readAddress('advertise', options.advertise);
   return {
     name,
     bind: { host: bind.host, port: bind.port ?? defaultPort },
@@ -206,8 +213,8 @@ function resolveTiming(options: SerfOptions): Timing {
     throw new TypeError(
       `userEventSizeBytes must be at most ${userEventHardLimitBytes}, got ${resolved.userEventSizeBytes}`,
     );
-  if (resolved.packetBytes > 65_000)
-    throw new TypeError(`packetBytes must be at most 65000, got ${resolved.packetBytes}`);
+  if (resolved.packetBytes > maxPacketBytes)
+    throw new TypeError(`packetBytes must be at most ${maxPacketBytes}, got ${resolved.packetBytes}`);
   return resolved;
 }
 
@@ -216,8 +223,8 @@ function readKeyring(keyring: SerfOptions['keyring']): Keyring | undefined {
   return Keyring.fromBase64(keyring);
 }
 
-function readAddress(option: string, text: string, defaultPort: number | undefined): HostPort {
-  const address = parseHostPort(text, defaultPort);
+function readAddress(option: string, text: string, fallbackPort?: number): HostPort {
+  const address = parseHostPort(text, fallbackPort);
   if (address === undefined)
     throw new TypeError(
       `${option} must be host:port, such as 127.0.0.1:7946 or [::1]:7946, got ${JSON.stringify(text)}`,

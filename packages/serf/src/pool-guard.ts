@@ -32,14 +32,14 @@ const maxConcurrentChecks = 64;
 export class PoolGuard {
   readonly #core: SerfCore;
   readonly #rule: PoolRule;
-  readonly #check: (to: Endpoint) => Promise<void>;
+  readonly #checkAndMerge: (to: Endpoint) => Promise<void>;
   readonly #addressesBeingChecked = new Set<string>();
 
-  /** `check` exchanges the state with a node, if `acceptsMemberList` approves of its members. It must not reject. */
-  constructor(core: SerfCore, rule: PoolRule, check: (to: Endpoint) => Promise<void>) {
+  /** `checkAndMerge` exchanges state with a node if `acceptsMemberList` approves. It must not reject. */
+  constructor(core: SerfCore, rule: PoolRule, checkAndMerge: (to: Endpoint) => Promise<void>) {
     this.#core = core;
     this.#rule = rule;
-    this.#check = check;
+    this.#checkAndMerge = checkAndMerge;
   }
 
   /** Whether the node that has sent this member list belongs to this pool. */
@@ -55,10 +55,15 @@ export class PoolGuard {
    * member's name, it would otherwise respond to probes indefinitely.
    */
   failMembersAt(nowMs: number, endpoint: Endpoint): void {
-    const from = this.#core.self.name;
-    for (const row of this.#core.localState(false).nodes)
-      if (row.name !== from && sameEndpoint(row, endpoint))
-        this.#core.step(nowMs, endpoint, { type: 'dead', node: row.name, incarnation: row.incarnation, from });
+    const selfName = this.#core.self.name;
+    for (const row of this.#core.localState(/* isJoin */ false).nodes)
+      if (row.name !== selfName && sameEndpoint(row, endpoint))
+        this.#core.step(nowMs, endpoint, {
+          type: 'dead',
+          node: row.name,
+          incarnation: row.incarnation,
+          from: selfName,
+        });
   }
 
   /**
@@ -67,14 +72,15 @@ export class PoolGuard {
    */
   screenClaim(claim: Alive): boolean {
     const record = this.#core.record(claim.node);
+    // A known member with unchanged tags has already been accepted.
     if (record !== undefined && equalBytes(record.meta, claim.meta)) return true;
-    // This member must refute the announcements of its own earlier run.
+    // A claim with this member's address and name may come from its earlier run, and the core must see it to refute it.
     if (sameEndpoint(claim, this.#core.endpoint)) return claim.node === this.#core.self.name;
     if (this.#rule.isOwnMember({ name: claim.node, tags: decodeTags(claim.meta) })) return true;
     const address = describeEndpoint(claim);
     if (!this.#addressesBeingChecked.has(address) && this.#addressesBeingChecked.size < maxConcurrentChecks) {
       this.#addressesBeingChecked.add(address);
-      void this.#check(claim).then(() => this.#addressesBeingChecked.delete(address));
+      void this.#checkAndMerge(claim).then(() => this.#addressesBeingChecked.delete(address));
     }
     return false;
   }

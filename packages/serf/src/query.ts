@@ -10,7 +10,10 @@ export interface QueryOptions {
     /** Only members with tags that match these regular expressions (RE2 syntax, not anchored). */
     readonly tags?: Readonly<Record<string, string>>;
   };
-  /** Timeout for responses, in milliseconds. Default `gossipIntervalMs · queryTimeoutMult · ceil(log10(n + 1))`. */
+  /**
+   * Timeout for responses, in milliseconds. Default `gossipIntervalMs · queryTimeoutMult · ceil(log10(n + 1))` for `n`
+   * members.
+   */
   readonly timeoutMs?: number;
   /** Whether each receiver sends an ack immediately. Default false. */
   readonly ack?: boolean;
@@ -36,6 +39,7 @@ export interface QueryAnswer {
 export class QueryHandle implements AsyncIterableIterator<QueryAck | QueryAnswer> {
   readonly #unreadItems: (QueryAck | QueryAnswer)[] = [];
   readonly #onClose: () => void;
+  /** Resumes a `next()` call that is waiting for an item. */
   #wake: (() => void) | undefined;
   #isClosed = false;
 
@@ -71,14 +75,14 @@ export class QueryHandle implements AsyncIterableIterator<QueryAck | QueryAnswer
     return this;
   }
 
-  /** @internal */
+  /** @internal Delivers an ack or a response to the iterator. */
   push(item: QueryAck | QueryAnswer): void {
     if (this.#isClosed) return;
     this.#unreadItems.push(item);
     this.#wake?.();
   }
 
-  /** @internal */
+  /** @internal Ends the iteration after the unread items. Unlike `close`, it does not call `onClose`. */
   finish(): void {
     this.#isClosed = true;
     this.#wake?.();
@@ -91,6 +95,7 @@ export interface IncomingQuery {
   readonly payload: Uint8Array;
   /** The name of the sender. */
   readonly from: string;
+  /** The query's Lamport time. */
   readonly lTime: number;
   /** How long the sender waits, in milliseconds from when the query was received. */
   readonly timeoutMs: number;
@@ -101,7 +106,8 @@ export interface IncomingQuery {
   respond(payload: Uint8Array): void;
 }
 
-export function createIncomingQuery(query: QueryMessage, respond: (payload: Uint8Array) => boolean): IncomingQuery {
+/** Wraps a query for the application. `trySend` returns false if the query has expired or already has a response. */
+export function createIncomingQuery(query: QueryMessage, trySend: (payload: Uint8Array) => boolean): IncomingQuery {
   const { name, payload, sourceNode: from, lTime, timeoutMs } = query;
   return {
     name,
@@ -110,7 +116,7 @@ export function createIncomingQuery(query: QueryMessage, respond: (payload: Uint
     lTime,
     timeoutMs,
     respond(response) {
-      if (!respond(response))
+      if (!trySend(response))
         throw new SerfError('timeout', `query ${name} from ${from} has expired or was already answered`);
     },
   };

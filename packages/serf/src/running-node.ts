@@ -54,11 +54,12 @@ export async function createRunningNode({ options, codec, tags, onEvent, query }
   const { streamTimeoutMs } = timing;
   const keyring = await loadKeyring(options.keyring, keyringFile);
   const snapshot = await Snapshot.open(options);
-  // The driver needs the transport, and the transport calls the driver. It does so only after the first packet.
+  // The driver needs the transport, and the transport calls the driver. Input that arrives earlier is dropped.
   let driver: Driver | undefined;
   const transport = new Transport({
     keyring,
     label,
+    // Only requests carry the label, so a labeled response is framed like a request.
     responsePart: labelsAnswers ? 'request' : 'response',
     compress,
     clock,
@@ -70,9 +71,10 @@ export async function createRunningNode({ options, codec, tags, onEvent, query }
   });
   const overheadBytes = (keyring === undefined ? 0 : encryptionOverheadBytes) + encodeLabel(label).length;
   try {
-    // One address for both protocols, because a name such as localhost may have several.
+    // Resolve the host once, so that UDP and TCP bind the same addresses.
     const port = await transport.bind(await listenAddresses(bind.host), bind.port ?? 0);
     const configuredEndpoint = await resolveConfiguredEndpoint(options, port);
+    // A wildcard such as 0.0.0.0 cannot be announced. Guess an interface, which `AddressSelector` may correct later.
     const isGuessed = isUnspecified(configuredEndpoint.addr);
     const endpoint = isGuessed
       ? { ...configuredEndpoint, addr: interfaceAddress(configuredEndpoint.addr) }
@@ -116,10 +118,11 @@ export async function createRunningNode({ options, codec, tags, onEvent, query }
   }
 }
 
-async function resolveConfiguredEndpoint({ bind, advertise }: ResolvedOptions, port: number): Promise<Endpoint> {
-  const from = advertise ?? bind;
-  const [first] = await resolveEndpoints(`${bracketed(from.host)}:${advertise?.port || port}`, port);
-  if (first === undefined) throw new SerfError('address', `${from.host} has no address`);
+/** Resolves the advertised address, or else the bind address. `boundPort` replaces a missing or zero port. */
+async function resolveConfiguredEndpoint({ bind, advertise }: ResolvedOptions, boundPort: number): Promise<Endpoint> {
+  const { host } = advertise ?? bind;
+  const [first] = await resolveEndpoints(`${bracketed(host)}:${advertise?.port || boundPort}`, boundPort);
+  if (first === undefined) throw new SerfError('address', `${host} has no address`);
   return first;
 }
 

@@ -56,12 +56,13 @@ interface Target {
   state: 'trying' | 'waiting' | 'reached';
   /** The backoff delay before the next retry. */
   waitMs: number;
-  /** Endpoints whose member is gone. A response from a leaving member does not count. */
-  readonly lost: Set<string>;
+  /** Endpoints whose member left or failed. Retried until it is alive again, as a leaving member still responds. */
+  readonly lostEndpoints: Set<string>;
   /** Whether the last attempt led only to this member. */
-  isSelf: boolean;
+  ledOnlyToSelf: boolean;
   /** The last reported error since the address was reached. */
   lastFault: string;
+  /** Cancels the running or scheduled attempt. */
   cancel: () => void;
 }
 
@@ -70,6 +71,7 @@ const defaults = {
   checksPool: false,
   repeatMs: Number.POSITIVE_INFINITY,
   tryMs: 2_000,
+  // Any value up to `tryMs` means that the timeout is never extended.
   slowMs: 0,
   firstWaitMs: 1_000,
   lastWaitMs: 15_000,
@@ -87,6 +89,7 @@ export class Seeker {
   readonly #options: SeekerOptions & Required<SeekOptions>;
   readonly #targets: readonly Target[];
   #isStopped = false;
+  /** Resolves `start()` as soon as another member has been joined. */
   #onJoined: () => void = () => {};
 
   constructor(options: SeekerOptions) {
@@ -96,8 +99,8 @@ export class Seeker {
       endpoints: [],
       state: 'waiting',
       waitMs: this.#options.firstWaitMs,
-      lost: new Set(),
-      isSelf: false,
+      lostEndpoints: new Set(),
+      ledOnlyToSelf: false,
       lastFault: '',
       cancel: () => {},
     }));
@@ -124,7 +127,7 @@ export class Seeker {
     if (!this.#options.again) return;
     for (const target of this.#targets) {
       if (!target.endpoints.includes(endpoint)) continue;
-      target.lost.add(endpoint);
+      target.lostEndpoints.add(endpoint);
       if (target.state !== 'reached') continue;
       // The retry replaces the periodic attempt, if one is scheduled.
       target.cancel();
@@ -138,7 +141,11 @@ export class Seeker {
     this.#options.onStop();
   }
 
-  /** Tries once to join a target. Returns the error message, or undefined on success. */
+  get #isRepeatEnabled(): boolean {
+    return this.#options.repeatMs !== Number.POSITIVE_INFINITY;
+  }
+
+  /** Tries once to join a target, and schedules any further attempt. Returns the error message if it failed. */
   async #attemptJoin(target: Target): Promise<string | undefined> {
     target.state = 'trying';
     const { isSelf, isMember, onFault } = this.#options;
@@ -160,15 +167,15 @@ export class Seeker {
       target.cancel = () => {};
       target.lastFault = '';
       const isStillLost = (endpoint: string): boolean =>
-        target.lost.has(endpoint) && !isSelf(endpoint) && !isMember(endpoint);
+        target.lostEndpoints.has(endpoint) && !isSelf(endpoint) && !isMember(endpoint);
       if (target.endpoints.some(isStillLost)) this.#scheduleRetry(target);
       else {
-        target.lost.clear();
+        target.lostEndpoints.clear();
         this.#scheduleRepeat(target);
       }
       return undefined;
     }
-    target.isSelf = false;
+    target.ledOnlyToSelf = false;
     // Schedule the next attempt before reporting the error, because a listener may stop the search.
     this.#scheduleRetry(target);
     if (target.lastFault !== fault) onFault(target.address, fault, error?.reason);
@@ -182,6 +189,7 @@ export class Seeker {
    */
   #startTimeout({ address }: Target, abort: AbortController, connectedEndpoints: ReadonlySet<string>): () => void {
     const { clock, tryMs, slowMs } = this.#options;
+    // Waits for one more `tryMs`. `totalMs` is how long the attempt will have run by then.
     const wait = (totalMs: number): (() => void) => {
       // A timer that fires more than 10% late indicates that this process stalled.
       const stalledAtMs = clock.monotonicMs() + tryMs * 1.1;
@@ -202,29 +210,32 @@ export class Seeker {
    * Called when an address was reached. Schedules another attempt if the address may lead to another member next time.
    */
   #scheduleRepeat(target: Target): void {
-    const { clock, random, repeatMs, firstWaitMs, isSelf, isMember } = this.#options;
-    if (target.isSelf && repeatMs !== Number.POSITIVE_INFINITY) {
+    const { repeatMs, firstWaitMs, isSelf, isMember } = this.#options;
+    if (target.ledOnlyToSelf && this.#isRepeatEnabled) {
       this.#scheduleRetry(target);
       return;
     }
     target.waitMs = firstWaitMs;
-    if (
-      repeatMs === Number.POSITIVE_INFINITY ||
-      target.endpoints.every((endpoint) => isSelf(endpoint) || isMember(endpoint))
-    )
-      return;
-    target.cancel = clock.after(repeatMs * (0.5 + random.next() / 2), () => void this.#attemptJoin(target));
+    if (!this.#isRepeatEnabled) return;
+    const areAllKnown = target.endpoints.every((endpoint) => isSelf(endpoint) || isMember(endpoint));
+    if (!areAllKnown) this.#scheduleAttempt(target, repeatMs);
   }
 
   #scheduleRetry(target: Target): void {
     if (this.#isStopped) return;
-    const { clock, random, lastWaitMs, repeatMs } = this.#options;
+    const { lastWaitMs, repeatMs } = this.#options;
     target.state = 'waiting';
     // Back off as far as `repeatMs` if the address led to this member, because nodes often list their own address.
-    const maxMs = target.isSelf && repeatMs !== Number.POSITIVE_INFINITY ? repeatMs : lastWaitMs;
+    const maxMs = target.ledOnlyToSelf && this.#isRepeatEnabled ? repeatMs : lastWaitMs;
     const waitMs = Math.min(maxMs, target.waitMs);
-    target.cancel = clock.after(waitMs * (0.5 + random.next() / 2), () => void this.#attemptJoin(target));
+    this.#scheduleAttempt(target, waitMs);
     target.waitMs = waitMs * 2;
+  }
+
+  /** Schedules an attempt after 50% to 100% of `maxDelayMs`, so that nodes do not retry in lockstep. */
+  #scheduleAttempt(target: Target, maxDelayMs: number): void {
+    const { clock, random } = this.#options;
+    target.cancel = clock.after(maxDelayMs * (0.5 + random.next() / 2), () => void this.#attemptJoin(target));
   }
 
   /** Resolves a target and joins each endpoint that is not yet a member. Returns the error if it was not reached. */
@@ -233,46 +244,58 @@ export class Seeker {
     signal: AbortSignal,
     connectedEndpoints: Set<string>,
   ): Promise<SerfError | undefined> {
-    const { resolve, join, isSelf, isMember, onFound, repeatMs } = this.#options;
+    const { resolve } = this.#options;
     try {
       // Resolve the name again, because it may have another address now.
       target.endpoints = await untilAborted(resolve(target.address), signal);
-      target.isSelf = true;
+      // `#joinEndpoint` clears this when it finds another member.
+      target.ledOnlyToSelf = true;
       const faults = await Promise.all(
-        target.endpoints.map(async (endpoint) => {
-          let responder: 'self' | 'other' = isSelf(endpoint) ? 'self' : 'other';
-          if (responder === 'other' && !isMember(endpoint)) {
-            try {
-              const joinPromise = join(endpoint, signal, () => connectedEndpoints.add(endpoint));
-              const result = await untilAborted(joinPromise, signal);
-              if (result === 'self' && repeatMs !== Number.POSITIVE_INFINITY) responder = 'self';
-            } catch (error) {
-              return error as Error;
-            } finally {
-              connectedEndpoints.delete(endpoint);
-            }
-            if (responder === 'other') this.#onJoined();
-          }
-          if (responder === 'other') target.isSelf = false;
-          if (!this.#isStopped) onFound(target.address, responder);
-          return undefined;
-        }),
+        target.endpoints.map((endpoint) => this.#joinEndpoint(target, endpoint, signal, connectedEndpoints)),
       );
       return isReached(target.endpoints, faults) ? undefined : joinError(faults.filter((fault) => fault !== undefined));
     } catch (error) {
       return joinError([error as Error]);
     }
   }
+
+  /** Joins the node at an endpoint unless it is already known, and reports it to `onFound`. Returns any join error. */
+  async #joinEndpoint(
+    target: Target,
+    endpoint: string,
+    signal: AbortSignal,
+    connectedEndpoints: Set<string>,
+  ): Promise<Error | undefined> {
+    const { join, isSelf, isMember, onFound } = this.#options;
+    let responder: 'self' | 'other' = isSelf(endpoint) ? 'self' : 'other';
+    if (responder === 'other' && !isMember(endpoint)) {
+      try {
+        const joinPromise = join(endpoint, signal, () => connectedEndpoints.add(endpoint));
+        const result = await untilAborted(joinPromise, signal);
+        if (result === 'self' && this.#isRepeatEnabled) responder = 'self';
+      } catch (error) {
+        return error as Error;
+      } finally {
+        connectedEndpoints.delete(endpoint);
+      }
+      if (responder === 'other') this.#onJoined();
+    }
+    if (responder === 'other') target.ledOnlyToSelf = false;
+    if (!this.#isStopped) onFound(target.address, responder);
+    return undefined;
+  }
 }
 
 /**
  * Whether all endpoints of at least one address family responded. A name may resolve to many nodes, which must all be
- * reached, or to one node's IPv4 and IPv6 addresses, either of which is enough.
+ * reached, or to one node's IPv4 and IPv6 addresses, either of which is enough. `faults[i]` is the error of
+ * `endpoints[i]`, or undefined if it responded.
  */
 function isReached(endpoints: readonly string[], faults: readonly (Error | undefined)[]): boolean {
   const isV6 = (endpoint: string): boolean => endpoint.startsWith('[');
-  return [true, false].some((family) => {
-    const familyFaults = endpoints.flatMap((endpoint, i) => (isV6(endpoint) === family ? [faults[i]] : []));
-    return familyFaults.length > 0 && familyFaults.every((fault) => fault === undefined);
-  });
+  const v6Faults = faults.filter((_, i) => isV6(endpoints[i]!));
+  const v4Faults = faults.filter((_, i) => !isV6(endpoints[i]!));
+  return [v6Faults, v4Faults].some(
+    (familyFaults) => familyFaults.length > 0 && familyFaults.every((fault) => fault === undefined),
+  );
 }

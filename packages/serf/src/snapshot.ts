@@ -16,6 +16,7 @@ import type { ResolvedOptions } from './options.js';
  */
 const flushIntervalMs = 1_000;
 const clockCheckMs = 1_000;
+/** The file is compacted once it exceeds both this size and `compactBytesPerMember` for each live member. */
 const minCompactBytes = 128 * 1024;
 const compactBytesPerMember = 256;
 /** Maximum number of lines waiting to be written. Beyond this, they are dropped and the whole file is rewritten. */
@@ -23,10 +24,12 @@ const maxPendingLines = 65_536;
 
 export interface SnapshotHost {
   readonly clock: Clock;
+  /** The current Lamport times. */
   readonly clocks: () => ClockTimes;
+  /** The live members, except for this one. */
   readonly alive: () => readonly Member[];
   readonly rejoin: (address: string) => Promise<number>;
-  /** The name of this member, which is not stored. */
+  /** The name of this member, which is skipped when rejoining. */
   readonly name: string;
   readonly isRunning: () => boolean;
 }
@@ -96,7 +99,7 @@ export class Snapshot {
     else if (type === 'member-leave' || type === 'member-failed') this.#append(`not-alive: ${member.name}`);
   }
 
-  /** Called when this member leaves the pool gracefully. The next run does not rejoin. */
+  /** Called when this member leaves the pool gracefully. The next run rejoins only with `rejoinAfterLeave`. */
   recordLeave(): void {
     this.#recordClocks();
     this.#append('leave');
@@ -177,18 +180,24 @@ export class Snapshot {
   /** Writes the current state to a new file, which then replaces the old one. */
   async #compact(members: readonly Member[]): Promise<void> {
     const { member, event, query } = this.#recordedClocks;
-    const lines = [...members.map(aliveLine), `clock: ${member - 1}`, `event-clock: ${event - 1}`];
-    const text = `${[...lines, `query-clock: ${query - 1}`].join('\n')}\n`;
-    const temporaryFile = await open(`${this.#path}.compact`, 'w', 0o600);
+    const lines = [
+      ...members.map(aliveLine),
+      `clock: ${member - 1}`,
+      `event-clock: ${event - 1}`,
+      `query-clock: ${query - 1}`,
+    ];
+    const text = `${lines.join('\n')}\n`;
+    const temporaryPath = `${this.#path}.compact`;
+    const temporaryFile = await open(temporaryPath, 'w', 0o600);
     try {
       await temporaryFile.appendFile(text);
-      await inheritOwnership(`${this.#path}.compact`);
+      await inheritOwnership(temporaryPath);
       await syncFile(temporaryFile);
     } finally {
       await temporaryFile.close();
     }
     await this.#closeFile();
-    await rename(`${this.#path}.compact`, this.#path);
+    await rename(temporaryPath, this.#path);
     this.#fileBytes = Buffer.byteLength(text);
     this.#needsCompaction = false;
   }
@@ -211,22 +220,23 @@ export function replay(text: string, rejoinAfterLeave: boolean): ReplayedState {
   const lines = text.split('\n');
   lines.pop();
   for (const line of lines) {
-    const entry = /^(alive|not-alive|clock|event-clock|query-clock): (.*)$/.exec(line);
-    if (entry === null) {
-      if (line !== 'leave' || rejoinAfterLeave) continue;
+    if (line === 'leave' && !rejoinAfterLeave) {
       alive.clear();
       Object.assign(clocks, { member: 0, event: 0, query: 0 });
       continue;
     }
+    const entry = /^(alive|not-alive|clock|event-clock|query-clock): (.*)$/.exec(line);
+    if (entry === null) continue;
     const [, kind, value] = entry as unknown as [string, string, string];
-    const number = /^\d{1,15}$/.test(value) ? Number(value) : 0;
+    // At most 15 digits, so that the time is a safe integer.
+    const time = /^\d{1,15}$/.test(value) ? Number(value) : 0;
     // The address contains no space, but a name can.
     const separator = value.lastIndexOf(' ');
     if (kind === 'alive' && separator > 0) alive.set(value.slice(0, separator), value.slice(separator + 1));
     else if (kind === 'not-alive') alive.delete(value);
-    else if (kind === 'clock') clocks.member = Math.max(clocks.member, number);
-    else if (kind === 'event-clock') clocks.event = Math.max(clocks.event, number);
-    else if (kind === 'query-clock') clocks.query = Math.max(clocks.query, number);
+    else if (kind === 'clock') clocks.member = Math.max(clocks.member, time);
+    else if (kind === 'event-clock') clocks.event = Math.max(clocks.event, time);
+    else if (kind === 'query-clock') clocks.query = Math.max(clocks.query, time);
   }
   return { alive, clocks };
 }

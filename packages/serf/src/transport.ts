@@ -24,7 +24,7 @@ export interface TransportSetup extends PacketOptions {
 }
 
 /** Maximum number of concurrent incoming streams. Further ones are closed, as in memberlist. */
-const maxStreams = 128;
+const maxInboundStreams = 128;
 /** Maximum size of the data in all incoming streams, and in one stream. */
 const maxInboundBytes = 64 * 1024 * 1024;
 const maxStreamBytes = 24 * 1024 * 1024;
@@ -39,10 +39,10 @@ const receiveBufferBytes = 2 * 1024 * 1024;
 export class Transport {
   readonly #setup: TransportSetup;
   /** The first socket has the announced address. A second one of the other address family may follow. */
-  readonly #udp: { readonly socket: UdpSocket; readonly isV6: boolean }[] = [];
-  readonly #tcp: Server[] = [];
+  readonly #udpSockets: { readonly socket: UdpSocket; readonly isV6: boolean }[] = [];
+  readonly #tcpServers: Server[] = [];
   readonly #streams = new Set<Socket>();
-  #inboundStreams = 0;
+  #inboundStreamCount = 0;
   #inboundBytes = 0;
   /** Number of received packets. The driver uses it to detect whether more are waiting. */
   receivedPacketCount = 0;
@@ -68,16 +68,17 @@ export class Transport {
 
   async #bindBoth(host: string, port: number): Promise<number> {
     const server = await this.#listen(host, port);
-    this.#tcp.push(server);
+    this.#tcpServers.push(server);
     const boundPort = (server.address() as AddressInfo).port;
-    this.#udp.push({ socket: await this.#bindUdp(host, boundPort), isV6: host.includes(':') });
+    this.#udpSockets.push({ socket: await this.#bindUdp(host, boundPort), isV6: host.includes(':') });
     return boundPort;
   }
 
+  /** Sends a UDP packet, preferably from a socket of the recipient's address family. */
   send(to: Endpoint, bytes: Uint8Array): void {
     const address = formatAddress(to.addr);
     const isV6 = address.includes(':');
-    const from = this.#udp.find((udp) => udp.isV6 === isV6) ?? this.#udp[0];
+    const from = this.#udpSockets.find((udp) => udp.isV6 === isV6) ?? this.#udpSockets[0];
     // An IPv6 socket reaches IPv4 members at IPv4-mapped addresses.
     const host = from?.isV6 && !isV6 ? `::ffff:${address}` : address;
     from?.socket.send(bytes, to.port, host, (error) => {
@@ -85,7 +86,10 @@ export class Transport {
     });
   }
 
-  /** Sends a message over a new stream and returns the response. Rejects with a `SerfError`. */
+  /**
+   * Sends a message over a new stream and returns the response. If `message` is a function, it is called once the
+   * stream is connected. Rejects with a `SerfError`, or with the reason of `signal`.
+   */
   exchange(
     to: Endpoint,
     message: Uint8Array | ((connected: Socket) => Uint8Array),
@@ -98,14 +102,14 @@ export class Transport {
       this.#streams.add(socket);
       const reader = new StreamReader(this.#setup, maxStreamBytes, 'response');
       const settle = (finish: () => void): void => {
-        cancel();
+        cancelTimeout();
         signal?.removeEventListener('abort', onAbort);
         this.#streams.delete(socket);
         socket.destroy();
         finish();
       };
       const fail = (error: Error): void => settle(() => reject(error));
-      const cancel = this.#setup.clock.after(timeoutMs, () =>
+      const cancelTimeout = this.#setup.clock.after(timeoutMs, () =>
         fail(new SerfError('timeout', `${address} did not respond within ${timeoutMs} ms`, { reason: 'no-answer' })),
       );
       const onAbort = (): void => fail(signal!.reason as Error);
@@ -151,10 +155,11 @@ export class Transport {
 
   async close(): Promise<void> {
     for (const socket of this.#streams) socket.destroy();
-    for (const { socket } of this.#udp.splice(0)) await new Promise<void>((resolve) => socket.close(() => resolve()));
+    for (const { socket } of this.#udpSockets.splice(0))
+      await new Promise<void>((resolve) => socket.close(() => resolve()));
     // This frees the port immediately. Do not wait for the `close` event, which also waits for the guest protocol's
     // connections.
-    for (const server of this.#tcp.splice(0)) server.close();
+    for (const server of this.#tcpServers.splice(0)) server.close();
   }
 
   #listen(host: string, port: number): Promise<Server> {
@@ -194,19 +199,20 @@ export class Transport {
 
   /** Serves one request on an inbound stream, or hands the socket to the guest protocol if its first byte matches. */
   #accept(socket: Socket): void {
-    if (this.#inboundStreams >= maxStreams) {
+    if (this.#inboundStreamCount >= maxInboundStreams) {
       socket.destroy();
       return;
     }
-    this.#inboundStreams++;
+    this.#inboundStreamCount++;
     this.#streams.add(socket);
     const { streamTimeoutMs, clock, guest, onStream, onFault } = this.#setup;
     const reader = new StreamReader(this.#setup, maxStreamBytes, 'request');
     let receivedBytes = 0;
-    const cancel = clock.after(2 * streamTimeoutMs, () => socket.destroy());
+    // Allow one timeout for the request and one for the response.
+    const cancelTimeout = clock.after(2 * streamTimeoutMs, () => socket.destroy());
     const releaseStream = (): void => {
-      cancel();
-      this.#inboundStreams--;
+      cancelTimeout();
+      this.#inboundStreamCount--;
       this.#inboundBytes -= receivedBytes;
       this.#streams.delete(socket);
     };

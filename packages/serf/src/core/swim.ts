@@ -11,6 +11,11 @@ import { type Endpoint, type NodeRow, NodeState, type SwimMessage } from './mess
 import { Prober } from './prober.js';
 import type { Timers } from './timers.js';
 
+/** Length of a complete `vsn` field. Members that announce another length are not checked for compatibility. */
+const vsnBytes = 6;
+/** Each version is stored in one byte. */
+const maxVersion = 255;
+
 export interface SwimSetup {
   readonly name: string;
   readonly endpoint: Endpoint;
@@ -90,6 +95,7 @@ export class Swim {
     return this.#context.self;
   }
 
+  /** Lifeguard's local health score. 0 is healthy, and higher is worse. */
   get healthScore(): number {
     return this.#context.awareness.score;
   }
@@ -102,6 +108,7 @@ export class Swim {
     return this.#context.queue.length;
   }
 
+  /** Handles a received message. */
   step(from: Endpoint, message: SwimMessage): void {
     switch (message.type) {
       case 'ping':
@@ -135,13 +142,14 @@ export class Swim {
     return this.#prober.nextRoundAtMs;
   }
 
+  /** Handles the ack of a ping that was sent over TCP. */
   onStreamAck(seqNo: number): void {
     this.#prober.onStreamAck(seqNo);
   }
 
   /**
    * Handles a process pause of `durationMs`. Responses missed during the pause say nothing about other members, so this
-   * cancels the current probe, extends suspicions and lowers the local health.
+   * cancels the current probe, extends suspicions and worsens the health score by one.
    */
   onProcessPause(durationMs: number): void {
     this.#context.counters.stalls++;
@@ -150,10 +158,12 @@ export class Swim {
     this.#prober.cancelProbe();
   }
 
+  /** Merges another member's list, received in a push/pull (a full state exchange). */
   merge(rows: readonly NodeRow[]): void {
     this.#claims.mergeRows(rows);
   }
 
+  /** Announces new encoded tags. `done` is called when the announcement is no longer being gossiped. */
   setMeta(meta: Uint8Array, done: () => void): void {
     this.#claims.announceSelf(meta, done);
   }
@@ -183,22 +193,23 @@ export class Swim {
 
   /** Describes the member of a push/pull that uses an incompatible protocol version. Undefined if there is none. */
   findIncompatibility(rows: readonly NodeRow[]): string | undefined {
-    const localRows = this.table.rows();
+    const allRows = [...this.table.rows(), ...rows];
     // Find the version ranges that all live members support, then check each member's current versions against them.
+    // The "delegate" versions are those of Serf, which runs on top of this protocol.
     let lowestProtocol = 0;
-    let highestProtocol = 255;
+    let highestProtocol = maxVersion;
     let lowestDelegate = 0;
-    let highestDelegate = 255;
-    for (const row of [...localRows, ...rows]) {
-      if (row.state !== NodeState.alive || row.vsn.length !== 6) continue;
+    let highestDelegate = maxVersion;
+    for (const row of allRows) {
+      if (row.state !== NodeState.alive || row.vsn.length !== vsnBytes) continue;
       const versions = readVersions(row.vsn);
       lowestProtocol = Math.max(lowestProtocol, versions.protocolMin);
       highestProtocol = Math.min(highestProtocol, versions.protocolMax);
       lowestDelegate = Math.max(lowestDelegate, versions.delegateMin);
       highestDelegate = Math.min(highestDelegate, versions.delegateMax);
     }
-    for (const row of [...localRows, ...rows]) {
-      if (row.vsn.length !== 6) continue;
+    for (const row of allRows) {
+      if (row.vsn.length !== vsnBytes) continue;
       const { protocolCur, delegateCur } = readVersions(row.vsn);
       if (protocolCur < lowestProtocol || protocolCur > highestProtocol)
         return `member ${row.name} uses protocol ${protocolCur}, but the pool supports ${lowestProtocol} to ${highestProtocol}`;

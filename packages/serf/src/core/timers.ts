@@ -4,6 +4,7 @@ export interface Timer {
 }
 
 interface Entry extends Timer {
+  /** Sequence number, which orders entries that are due at the same time. */
   readonly order: number;
   /** Undefined once it has run or was cancelled. */
   run: (() => void) | undefined;
@@ -47,6 +48,7 @@ export class Timers {
     return this.#heap.length;
   }
 
+  /** Schedules one call of `run`. */
   at(atMs: number, run: () => void): Timer {
     const entry: Entry = { atMs, order: this.#nextOrder++, run };
     this.#push(entry);
@@ -69,7 +71,11 @@ export class Timers {
     entry.run = undefined;
     this.#cancelledCount++;
     this.#dropCancelledTop();
-    if (this.#cancelledCount <= purgeThreshold || this.#cancelledCount <= this.#heap.length / 2) return;
+    if (this.#cancelledCount > purgeThreshold && this.#cancelledCount > this.#heap.length / 2) this.#purgeCancelled();
+  }
+
+  /** Rebuilds the heap from its active entries. */
+  #purgeCancelled(): void {
     const activeEntries = this.#heap.filter((candidate) => candidate.run !== undefined);
     this.#heap = [];
     this.#cancelledCount = 0;

@@ -7,7 +7,8 @@ import type { IncomingQuery } from '../query.js';
 import { writeCoordinate } from '../wire/coordinate.js';
 import { MsgpackWriter } from '../wire/msgpack.js';
 
-/** Responses of the agent's RPC: a header {Error, Seq}, followed by a body for some commands. */
+// Encodes the replies of the Serf agent's RPC protocol: a header {Error, Seq}, followed by a body for some commands.
+// `map(n)` must be followed by exactly n pairs of field name and value. The functions return the writer for chaining.
 
 /** Creates a writer that contains the reply header for request `seq`. An empty `error` means success. */
 export function startReply(seq: number, error = ''): MsgpackWriter {
@@ -38,6 +39,7 @@ export function writeUserEvent(out: MsgpackWriter, event: UserEvent): MsgpackWri
   return out.text('Name').text(event.name).text('Payload').bytes(event.payload);
 }
 
+/** Writes a query event. The client passes `id` to the `respond` command. */
 export function writeQuery(out: MsgpackWriter, id: number, query: IncomingQuery): MsgpackWriter {
   out.map(5).text('Event').text('query').text('ID').int(id).text('LTime').int(query.lTime);
   return out.text('Name').text(query.name).text('Payload').bytes(query.payload);

@@ -14,6 +14,7 @@ interface RpcBody {
   name: string;
   status: string;
   node: string;
+  /** For `stream`: the event types to send, separated by commas. */
   type: string;
   key: string;
   logLevel: string;
@@ -23,9 +24,9 @@ interface RpcBody {
   requestAck: boolean;
   /** For `stop`: the sequence number of the request that opened the stream. */
   stop: number;
+  /** For `respond`: the id from the query event. */
   id: number;
   relayFactor: number;
-  /** In nanoseconds. */
   timeoutNs: number;
   payload: Uint8Array;
   /** For `join`: the addresses of existing members. */
@@ -39,31 +40,32 @@ interface RpcBody {
 const commandsWithoutBody: ReadonlySet<string> = new Set(['members', 'list-keys', 'stats', 'leave']);
 /** Maximum number of elements of a list or map in a request. */
 const maxElements = 4096;
-/** Maximum size of a request. */
-const maxRequestBytes = 1 << 20;
+/** Maximum total size of the received bytes that have not been parsed yet. */
+const maxBufferedBytes = 1 << 20;
 
 /** Reads requests from a stream of bytes. */
 export class RequestReader {
   #buffer: Uint8Array = new Uint8Array(0);
 
-  /** Returns the complete requests. Throws a `WireError` for invalid bytes. */
+  /** Adds a chunk, and returns the requests that it completes. Throws a `WireError` for invalid bytes. */
   push(chunk: Uint8Array): RpcRequest[] {
     this.#buffer = this.#buffer.length === 0 ? chunk : Buffer.concat([this.#buffer, chunk]);
-    if (this.#buffer.length > maxRequestBytes)
-      throw new WireError(`buffered requests total ${this.#buffer.length} bytes; the limit is ${maxRequestBytes}`);
+    if (this.#buffer.length > maxBufferedBytes)
+      throw new WireError(`buffered requests total ${this.#buffer.length} bytes; the limit is ${maxBufferedBytes}`);
     const requests: RpcRequest[] = [];
-    let at = 0;
-    while (at < this.#buffer.length) {
-      const reader = new MsgpackReader(this.#buffer, at);
+    let offset = 0;
+    while (offset < this.#buffer.length) {
+      const reader = new MsgpackReader(this.#buffer, offset);
       try {
         requests.push(readRequest(reader));
       } catch (error) {
+        // An incomplete request is parsed again from its start when the next chunk arrives.
         if (error instanceof TruncatedError) break;
         throw error;
       }
-      at = reader.offset;
+      offset = reader.offset;
     }
-    this.#buffer = this.#buffer.subarray(at);
+    this.#buffer = this.#buffer.subarray(offset);
     return requests;
   }
 }

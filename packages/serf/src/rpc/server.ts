@@ -29,9 +29,9 @@ const maxClients = 256;
  * members`, `event`, `query`, `monitor`, `keys`, `leave` and others. Throws the `SerfError` `address-in-use` or `io`.
  */
 export async function startAgentRpc(serf: Serf, options: AgentRpcOptions = {}): Promise<AgentRpc> {
-  const text = options.bind ?? `127.0.0.1:${defaultPort}`;
-  const bind = parseHostPort(text, defaultPort);
-  if (bind === undefined) throw new TypeError(`bind must be host:port, got ${JSON.stringify(text)}`);
+  const bindText = options.bind ?? `127.0.0.1:${defaultPort}`;
+  const bind = parseHostPort(bindText, defaultPort);
+  if (bind === undefined) throw new TypeError(`bind must be host:port, got ${JSON.stringify(bindText)}`);
   const sockets = new Set<Socket>();
   const queries = new QueryRegistry();
   const server = createServer({ noDelay: true }, (socket) => {
@@ -41,6 +41,7 @@ export async function startAgentRpc(serf: Serf, options: AgentRpcOptions = {}): 
     }
     sockets.add(socket);
     socket.on('close', () => sockets.delete(socket));
+    // The session attaches itself to the socket, and lives until the socket closes.
     new RpcSession(socket, { serf, authKey: options.authKey, queries });
   });
   await listen(server, bind.host, bind.port ?? defaultPort);

@@ -29,6 +29,7 @@ export class RpcSession {
   readonly #setup: SessionSetup;
   readonly #socket: Socket;
   readonly #reader = new RequestReader();
+  /** Open event and log streams, by the sequence number of the request that opened them. */
   readonly #streams = new Map<number, RpcStream>();
   #isHandshakeDone = false;
   #isAuthenticated: boolean;
@@ -69,8 +70,10 @@ export class RpcSession {
       });
   }
 
-  async #handle({ command, seq, body }: RpcRequest): Promise<void> {
-    const { serf, authKey, queries } = this.#setup;
+  /** Enforces the handshake and authentication, then runs the command. An error's message becomes the reply. */
+  async #handle(request: RpcRequest): Promise<void> {
+    const { command, seq, body } = request;
+    const { authKey } = this.#setup;
     if (command === 'handshake') {
       if (this.#isHandshakeDone) throw new Error('Handshake already performed');
       if (body.version !== rpcVersion) throw new Error('Unsupported IPC version');
@@ -86,7 +89,11 @@ export class RpcSession {
       return;
     }
     if (!this.#isAuthenticated) throw new Error('Authentication required');
+    await this.#runCommand(request);
+  }
 
+  async #runCommand({ command, seq, body }: RpcRequest): Promise<void> {
+    const { serf, queries } = this.#setup;
     switch (command) {
       case 'members':
         this.#send(writeMembers(startReply(seq).map(1).text('Members'), serf.members()));
@@ -149,16 +156,16 @@ export class RpcSession {
         this.#send(startReply(seq));
         break;
       case 'install-key':
-        this.#sendReport(seq, await serf.keys.install(body.key));
+        this.#sendKeyReport(seq, await serf.keys.install(body.key));
         break;
       case 'use-key':
-        this.#sendReport(seq, await serf.keys.use(body.key));
+        this.#sendKeyReport(seq, await serf.keys.use(body.key));
         break;
       case 'remove-key':
-        this.#sendReport(seq, await serf.keys.remove(body.key));
+        this.#sendKeyReport(seq, await serf.keys.remove(body.key));
         break;
       case 'list-keys':
-        this.#sendReport(seq, await serf.keys.list());
+        this.#sendKeyReport(seq, await serf.keys.list());
         break;
       case 'stats':
         this.#send(writeSections(startReply(seq), statsSections(serf)));
@@ -195,14 +202,14 @@ export class RpcSession {
     this.#send(startReply(seq).map(3).text('From').text('').text('Payload').nil().text('Type').text('done'));
   }
 
-  #openStream(seq: number, make: () => RpcStream): void {
+  #openStream(seq: number, createStream: () => RpcStream): void {
     if (this.#streams.has(seq)) throw new Error('Stream with given sequence exists');
     if (this.#streams.size >= maxStreams) throw new Error(`A client can open at most ${maxStreams} streams`);
     this.#send(startReply(seq));
-    this.#streams.set(seq, make());
+    this.#streams.set(seq, createStream());
   }
 
-  #sendReport(seq: number, report: KeyReport): void {
+  #sendKeyReport(seq: number, report: KeyReport): void {
     const isComplete = report.errors === 0 && report.answers === report.nodes;
     const error = isComplete
       ? ''
@@ -228,13 +235,13 @@ function matchesFilters(member: Member, body: RpcRequest['body']): boolean {
 
 function statsSections(serf: Serf): Record<string, Map<string, string>> {
   const stats = serf.stats();
-  const texts = (values: Record<string, unknown>): Map<string, string> =>
+  const toTextMap = (values: Record<string, unknown>): Map<string, string> =>
     new Map(Object.entries(values).map(([key, value]) => [key, String(value)]));
   return {
-    agent: texts({ name: serf.localMember().name }),
+    agent: toTextMap({ name: serf.localMember().name }),
     event_handlers: new Map(),
-    runtime: texts({ os: process.platform, arch: process.arch, version: process.version, pid: process.pid }),
-    serf: texts({
+    runtime: toTextMap({ os: process.platform, arch: process.arch, version: process.version, pid: process.pid }),
+    serf: toTextMap({
       members: stats.members,
       failed: stats.failed,
       left: stats.left,
@@ -251,6 +258,7 @@ function statsSections(serf: Serf): Record<string, Map<string, string>> {
   };
 }
 
+/** Compares in constant time. Hashing gives both inputs the same length, which `timingSafeEqual` requires. */
 function sameSecret(candidate: string, expected: string): boolean {
   const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
   return timingSafeEqual(digest(candidate), digest(expected));

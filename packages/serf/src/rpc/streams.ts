@@ -6,6 +6,7 @@ import type { MsgpackWriter } from '../wire/msgpack.js';
 import type { QueryRegistry } from './query-registry.js';
 import { writeMembers, writeQuery, writeUserEvent } from './reply.js';
 
+/** A subscription that sends messages to an RPC client until it is stopped. */
 export interface RpcStream {
   stop(): void;
 }
@@ -19,6 +20,7 @@ const memberEvents = ['member-join', 'member-leave', 'member-failed', 'member-up
 export class EventStream implements RpcStream {
   readonly #subscriptions: Subscriptions;
 
+  /** `send` is called for each event, with a function that appends the event's body to a reply header. */
   constructor(
     serf: Serf,
     types: string,
@@ -53,11 +55,11 @@ export class LogStream implements RpcStream {
 
   constructor(serf: Serf, send: (line: string) => void) {
     this.#subscriptions = new Subscriptions(serf);
-    const line = (text: string): void => send(`${new Date().toISOString()} [INFO] serf: ${text}`);
+    const log = (text: string): void => send(`${new Date().toISOString()} [INFO] serf: ${text}`);
     for (const kind of memberEvents)
-      this.#subscriptions.add(kind, ({ name, address }: Member) => line(`${kind}: ${name} ${address}`));
-    this.#subscriptions.add('user', (event: UserEvent) => line(`user event: ${event.name}`));
-    this.#subscriptions.add('query', (query: IncomingQuery) => line(`query: ${query.name} from ${query.from}`));
+      this.#subscriptions.add(kind, ({ name, address }: Member) => log(`${kind}: ${name} ${address}`));
+    this.#subscriptions.add('user', (event: UserEvent) => log(`user event: ${event.name}`));
+    this.#subscriptions.add('query', (query: IncomingQuery) => log(`query: ${query.name} from ${query.from}`));
   }
 
   stop(): void {

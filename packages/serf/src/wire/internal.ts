@@ -5,7 +5,7 @@ import { MsgpackReader, MsgpackWriter, WireError } from './msgpack.js';
 import { SerfType } from './serf-message.js';
 import { statusNumbers } from './status.js';
 
-/** The payloads of Serf's internal queries. */
+// Encodes and decodes the payloads of Serf's internal queries: key operations and name conflict votes.
 
 /** The response of a member to a key query. */
 export interface KeyResponse {
@@ -13,6 +13,7 @@ export interface KeyResponse {
   readonly message: string;
   /** The base64 keys. Empty unless the query asked for the list. */
   readonly keys: readonly string[];
+  /** The base64 key that the member encrypts with. Empty unless the query asked for the list. */
   readonly primary: string;
 }
 
@@ -95,5 +96,6 @@ export function decodeConflictResponse(payload: Uint8Array): Endpoint | undefine
     else return false;
     return true;
   });
-  return formatAddress(addr) === '' ? undefined : { addr, port };
+  const isValidAddress = formatAddress(addr) !== '';
+  return isValidAddress ? { addr, port } : undefined;
 }

@@ -4,11 +4,15 @@ import { SerfError } from '../errors.js';
 import { MismatchError, WireError } from './msgpack.js';
 
 /*
+ * The layout of an encrypted message:
+ *
  *     ver:u8 │ nonce:12 │ ciphertext │ tag:16          AES-GCM
  *
  * Version 1 encrypts the message as it is. Version 0 first pads it to a multiple of 16 bytes (PKCS #7). We send version
  * 1 and accept both.
  */
+const paddedVersion = 0;
+const currentVersion = 1;
 const nonceBytes = 12;
 const tagBytes = 16;
 const blockBytes = 16;
@@ -81,7 +85,13 @@ export class Keyring {
     const nonce = randomBytes(nonceBytes);
     const cipher = createCipheriv(algorithm(this.primary), this.primary, nonce, { authTagLength: tagBytes });
     cipher.setAAD(aad);
-    return Buffer.concat([Uint8Array.of(1), nonce, cipher.update(plaintext), cipher.final(), cipher.getAuthTag()]);
+    return Buffer.concat([
+      Uint8Array.of(currentVersion),
+      nonce,
+      cipher.update(plaintext),
+      cipher.final(),
+      cipher.getAuthTag(),
+    ]);
   }
 
   /** Decrypts a message with any installed key. Throws a `WireError` if no key matches. */
@@ -89,10 +99,10 @@ export class Keyring {
     const version = sealed[0];
     if (version === undefined || sealed.length < encryptionOverheadBytes)
       throw new MismatchError('key', `encrypted message is too short: ${sealed.length} bytes`);
-    if (version > 1) throw new MismatchError('key', `encryption version must be 0 or 1, got ${version}`);
+    if (version > currentVersion) throw new MismatchError('key', `encryption version must be 0 or 1, got ${version}`);
     for (const key of this.#keys) {
       const plaintext = tryDecrypt(key, sealed, aad);
-      if (plaintext !== undefined) return version === 0 ? unpad(plaintext) : plaintext;
+      if (plaintext !== undefined) return version === paddedVersion ? unpad(plaintext) : plaintext;
     }
     throw new MismatchError('key', 'no installed key can decrypt the message: the nodes have different Serf keys');
   }

@@ -12,6 +12,7 @@ const endCode = 257;
 const minWidth = 9;
 const maxWidth = 12;
 const maxCode = (1 << maxWidth) - 1;
+const noCode = -1;
 
 /** Compresses `input`. The output is identical to that of Go's encoder, including the leading clear code. */
 export function lzwEncode(input: Uint8Array): Uint8Array {
@@ -19,25 +20,24 @@ export function lzwEncode(input: Uint8Array): Uint8Array {
   const bits = new BitWriter(out);
   // The key is (code << 8) | next byte.
   const dictionary = new Map<number, number>();
-  // `high` is the highest code in use. When it reaches `overflow`, codes become one bit wider.
-  let high = endCode;
+  let highestCode = endCode;
   let width = minWidth;
-  let overflow = 1 << minWidth;
+  let widenAtCode = 1 << minWidth;
   /**
    * Allocates the next code, in step with the decoder. If the table is full, emits a clear code, resets the table and
    * returns false.
    */
-  const advance = (): boolean => {
-    high++;
-    if (high === overflow) {
+  const allocateCode = (): boolean => {
+    highestCode++;
+    if (highestCode === widenAtCode) {
       width++;
-      overflow *= 2;
+      widenAtCode *= 2;
     }
-    if (high < maxCode) return true;
+    if (highestCode < maxCode) return true;
     bits.write(clearCode, maxWidth);
-    high = endCode;
+    highestCode = endCode;
     width = minWidth;
-    overflow = 1 << minWidth;
+    widenAtCode = 1 << minWidth;
     dictionary.clear();
     return false;
   };
@@ -57,11 +57,12 @@ export function lzwEncode(input: Uint8Array): Uint8Array {
       continue;
     }
     bits.write(code, width);
-    if (advance()) dictionary.set(key, high);
+    if (allocateCode()) dictionary.set(key, highestCode);
     code = byte;
   }
   bits.write(code, width);
-  advance();
+  // The decoder also allocates a code at this point, which may change the width of the end code.
+  allocateCode();
   bits.write(endCode, width);
   return bits.finish();
 }
@@ -73,14 +74,15 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
   const prefix = new Uint16Array(maxCode + 1);
   const suffix = new Uint8Array(maxCode + 1);
   const expanded = new Uint8Array(maxCode + 1);
-  let high = endCode;
+  let highestCode = endCode;
   let width = minWidth;
-  let overflow = 1 << minWidth;
-  // -1 if the next code defines no table entry: at the start, after a clear code, and while the table is full.
-  let previousCode = -1;
+  let widenAtCode = 1 << minWidth;
+  // `noCode` if the next code defines no table entry: at the start, after a clear code, and while the table is full.
+  let previousCode = noCode;
   let bitBuffer = 0;
   let bitCount = 0;
-  for (let at = 0; ; ) {
+  let at = 0;
+  for (;;) {
     while (bitCount < width) {
       if (at >= input.length) throw new WireError(`compressed data ends at offset ${at} without an end code`);
       bitBuffer |= input[at++]! << bitCount;
@@ -91,72 +93,74 @@ export function lzwDecode(input: Uint8Array, maxBytes: number): Uint8Array {
     bitCount -= width;
 
     if (code === clearCode) {
-      high = endCode;
+      highestCode = endCode;
       width = minWidth;
-      overflow = 1 << minWidth;
-      previousCode = -1;
+      widenAtCode = 1 << minWidth;
+      previousCode = noCode;
       continue;
     }
     if (code === endCode) return out.copy();
-    if (code > high) throw new WireError(`invalid code ${code} at offset ${at}; the table ends at ${high}`);
+    if (code > highestCode)
+      throw new WireError(`invalid code ${code} at offset ${at}; the table ends at ${highestCode}`);
 
-    // Writes the string backwards from its end.
+    // Expand the code by following its prefixes down to a literal. This yields the last byte first.
     let start = expanded.length;
-    let walk = code;
+    let chainCode = code;
     // A code may refer to the entry still being defined, which is the previous string plus its own first byte.
-    const usesNextEntry = code === high && previousCode >= 0;
-    if (usesNextEntry) walk = previousCode;
-    while (walk > endCode) {
-      expanded[--start] = suffix[walk]!;
-      walk = prefix[walk]!;
+    const usesNextEntry = code === highestCode && previousCode !== noCode;
+    if (usesNextEntry) chainCode = previousCode;
+    while (chainCode > endCode) {
+      expanded[--start] = suffix[chainCode]!;
+      chainCode = prefix[chainCode]!;
     }
-    expanded[--start] = walk;
-    const first = walk;
+    expanded[--start] = chainCode;
+    const firstByte = chainCode;
     const length = expanded.length - start + (usesNextEntry ? 1 : 0);
     if (out.length + length > maxBytes) throw new WireError(`decompressed data exceeds the limit of ${maxBytes} bytes`);
     out.raw(expanded.subarray(start));
-    if (usesNextEntry) out.u8(first);
-    if (previousCode >= 0) {
-      prefix[high] = previousCode;
-      suffix[high] = first;
+    if (usesNextEntry) out.u8(firstByte);
+    if (previousCode !== noCode) {
+      prefix[highestCode] = previousCode;
+      suffix[highestCode] = firstByte;
     }
 
     previousCode = code;
-    high++;
-    if (high >= overflow) {
+    highestCode++;
+    if (highestCode >= widenAtCode) {
       if (width === maxWidth) {
         // The table is full. No entries are added until the encoder sends a clear code.
-        previousCode = -1;
-        high--;
+        previousCode = noCode;
+        highestCode--;
       } else {
         width++;
-        overflow = 1 << width;
+        widenAtCode = 1 << width;
       }
     }
   }
 }
 
+/** Packs codes into bytes, least significant bit first. */
 class BitWriter {
   readonly #out: ByteWriter;
   #buffer = 0;
-  #count = 0;
+  #bitCount = 0;
 
   constructor(out: ByteWriter) {
     this.#out = out;
   }
 
   write(code: number, width: number): void {
-    this.#buffer |= code << this.#count;
-    this.#count += width;
-    while (this.#count >= 8) {
+    this.#buffer |= code << this.#bitCount;
+    this.#bitCount += width;
+    while (this.#bitCount >= 8) {
       this.#out.u8(this.#buffer & 0xff);
       this.#buffer >>>= 8;
-      this.#count -= 8;
+      this.#bitCount -= 8;
     }
   }
 
   finish(): Uint8Array {
-    if (this.#count > 0) this.#out.u8(this.#buffer & 0xff);
+    if (this.#bitCount > 0) this.#out.u8(this.#buffer & 0xff);
     return this.#out.copy();
   }
 }

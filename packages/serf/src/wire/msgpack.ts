@@ -1,6 +1,16 @@
 import { ByteWriter } from '@dcache/base';
 import { decodeText, encodeText } from './text.js';
 
+/*
+ * The msgpack type bytes used in this file, in hexadecimal. The "fix" formats store the value or size in the type byte.
+ *
+ *     00..7f  positive fixint     c0      nil               cc..cf  uint 8/16/32/64
+ *     80..8f  fixmap              c2, c3  false, true       d0..d3  int 8/16/32/64
+ *     90..9f  fixarray            c4..c6  bin 8/16/32       d9..db  str 8/16/32
+ *     a0..bf  fixstr              ca, cb  float 32/64       dc, dd  array 16/32
+ *     e0..ff  negative fixint                               de, df  map 16/32
+ */
+
 /** Thrown for data that is not valid in the wire format. */
 export class WireError extends Error {
   override readonly name: string = 'WireError';
@@ -30,6 +40,7 @@ export class TruncatedError extends WireError {
   }
 }
 
+/** Maximum nesting depth of a skipped value. */
 const maxDepth = 32;
 /** Maximum number of keys in a struct, and of skipped values in a message. Real structs have at most eleven keys. */
 const maxKeys = 256;
@@ -98,6 +109,7 @@ export class MsgpackWriter {
     return this;
   }
 
+  /** Writes bytes as a msgpack string, with a type and length. */
   raw(bytes: Uint8Array): this {
     const { length } = bytes;
     if (length < 32) this.#out.u8(0xa0 | length);
@@ -299,7 +311,7 @@ export class MsgpackReader {
     } else if (type <= 0xbf || (type >= 0xd9 && type <= 0xdb) || (type >= 0xc4 && type <= 0xc6)) this.raw();
     else if (type === 0xc0 || type === 0xc2 || type === 0xc3) this.#at++;
     else if (type === 0xca || type === 0xcb) this.float();
-    else if ((type >= 0xcc && type <= 0xcf) || (type >= 0xd0 && type <= 0xd3)) {
+    else if (type >= 0xcc && type <= 0xd3) {
       // The value is not used, so it may exceed 2^53. The type's low two bits select 1, 2, 4 or 8 bytes.
       this.#advance(1 + 2 ** (type & 0x03));
     } else throw this.#unexpected('a value', type);

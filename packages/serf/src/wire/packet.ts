@@ -27,11 +27,13 @@ export interface PacketOptions {
 const maxDecompressedBytes = 1 << 20;
 /** Smaller packets rarely become shorter when compressed. Most packets are pings and acks. */
 const minCompressBytes = 128;
+/** Maximum nesting depth of compound and compressed messages. */
 const maxDepth = 8;
 /** More parts cause an error in Serf 0.9.4. */
 const maxParts = 127;
 /** The type byte and the CRC-32. */
 const checksumBytes = 5;
+const typicalMtuBytes = 1500;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /** The messages decoded from a datagram, and an error for each part that could not be decoded. */
@@ -73,8 +75,8 @@ export function decodePacket(datagram: Uint8Array, options: PacketOptions): Deco
     const actualCrc = crc32(packet);
     if (expectedCrc !== actualCrc) throw new WireError(`checksum mismatch: expected ${expectedCrc}, got ${actualCrc}`);
   }
-  const state = { messages: [] as SwimMessage[], faults: [] as WireError[], remainingBytes: maxDecompressedBytes };
-  unpack(packet, 0, state);
+  const state: UnpackState = { messages: [], faults: [], remainingBytes: maxDecompressedBytes };
+  unpack(packet, /* depth */ 0, state);
   return state;
 }
 
@@ -101,6 +103,7 @@ interface UnpackState {
   remainingBytes: number;
 }
 
+/** Unwraps compound and compressed layers, and adds the messages and any decoding errors to `into`. */
 function unpack(bytes: Uint8Array, depth: number, into: UnpackState): void {
   try {
     if (depth > maxDepth) throw new WireError(`messages are nested more than ${maxDepth} levels deep`);
@@ -118,14 +121,16 @@ function unpack(bytes: Uint8Array, depth: number, into: UnpackState): void {
 
 /** Unpacks a compound message. If it is truncated, the complete parts are still used. */
 function unpackCompound(bytes: Uint8Array, depth: number, into: UnpackState): void {
-  const parts = bytes[1];
-  if (parts === undefined || bytes.length < 2 + 2 * parts)
-    throw new WireError(`compound message header is truncated: ${parts ?? 'no'} parts in ${bytes.length} bytes`);
-  let at = 2 + 2 * parts;
-  for (let part = 0; part < parts; part++) {
-    const length = (bytes[2 + 2 * part]! << 8) | bytes[3 + 2 * part]!;
+  // The header has the type byte, the number of parts, and a two-byte length for each part.
+  const partCount = bytes[1];
+  if (partCount === undefined || bytes.length < 2 + 2 * partCount)
+    throw new WireError(`compound message header is truncated: ${partCount ?? 'no'} parts in ${bytes.length} bytes`);
+  let at = 2 + 2 * partCount;
+  for (let i = 0; i < partCount; i++) {
+    const lengthOffset = 2 + 2 * i;
+    const length = (bytes[lengthOffset]! << 8) | bytes[lengthOffset + 1]!;
     if (at + length > bytes.length)
-      throw new WireError(`compound message is truncated: ${parts - part} of ${parts} parts are missing`);
+      throw new WireError(`compound message is truncated: ${partCount - i} of ${partCount} parts are missing`);
     unpack(bytes.subarray(at, at + length), depth + 1, into);
     at += length;
   }
@@ -134,7 +139,7 @@ function unpackCompound(bytes: Uint8Array, depth: number, into: UnpackState): vo
 function encodeCompound(messages: readonly Uint8Array[]): Uint8Array {
   if (messages.length === 0 || messages.length > maxParts)
     throw new WireError(`compound message must have 1 to ${maxParts} parts, got ${messages.length}`);
-  const out = new ByteWriter(1500).u8(MessageType.compound).u8(messages.length);
+  const out = new ByteWriter(typicalMtuBytes).u8(MessageType.compound).u8(messages.length);
   for (const message of messages) out.u16(message.length);
   for (const message of messages) out.raw(message);
   return out.finish();

@@ -16,6 +16,12 @@ const maxNodes = 1 << 20;
 const maxUserStateBytes = 20 * 1024 * 1024;
 const maxEventSlots = 65_536;
 
+interface Header {
+  readonly join: boolean;
+  readonly rowCount: number;
+  readonly userBytes: number;
+}
+
 export function encodePushPull(state: PushPullState): Uint8Array {
   const out = new MsgpackWriter();
   const user = state.serf === undefined ? new Uint8Array(0) : encodeSerfState(state.serf);
@@ -32,8 +38,8 @@ export function encodePushPull(state: PushPullState): Uint8Array {
  */
 export class PushPullReader {
   /** The offset at which to resume. Starts after the type byte. */
-  #at = 1;
-  #header: { readonly join: boolean; readonly nodes: number; readonly userBytes: number } | undefined;
+  #resumeOffset = 1;
+  #header: Header | undefined;
   readonly #rows: NodeRow[] = [];
   #neededBytes = 0;
 
@@ -43,10 +49,17 @@ export class PushPullReader {
   }
 
   read(bytes: Uint8Array): { readonly state: PushPullState; readonly length: number } | undefined {
-    const reader = new MsgpackReader(bytes, this.#at);
+    const reader = new MsgpackReader(bytes, this.#resumeOffset);
     try {
-      this.#header ??= this.#checkpoint(reader, readHeader(reader));
-      while (this.#rows.length < this.#header.nodes) this.#rows.push(this.#checkpoint(reader, decodeRow(reader)));
+      // Save the offset after each complete item, so that the next call resumes there.
+      if (this.#header === undefined) {
+        this.#header = readHeader(reader);
+        this.#resumeOffset = reader.offset;
+      }
+      while (this.#rows.length < this.#header.rowCount) {
+        this.#rows.push(decodeRow(reader));
+        this.#resumeOffset = reader.offset;
+      }
       const user = reader.verbatim(this.#header.userBytes);
       const { join } = this.#header;
       const state: PushPullState =
@@ -64,28 +77,26 @@ export class PushPullReader {
 
   #hasAllBytes(bytes: Uint8Array): boolean {
     const header = this.#header;
-    return header !== undefined && this.#rows.length === header.nodes && bytes.length - this.#at >= header.userBytes;
-  }
-
-  /** Saves the reader's position after `value` was read completely, so that the next call resumes there. */
-  #checkpoint<Value>(reader: MsgpackReader, value: Value): Value {
-    this.#at = reader.offset;
-    return value;
+    return (
+      header !== undefined &&
+      this.#rows.length === header.rowCount &&
+      bytes.length - this.#resumeOffset >= header.userBytes
+    );
   }
 }
 
-function readHeader(reader: MsgpackReader): { join: boolean; nodes: number; userBytes: number } {
+function readHeader(reader: MsgpackReader): Header {
   let join = false;
-  let nodes = 0;
+  let rowCount = 0;
   let userBytes = 0;
   reader.struct((key) => {
     if (key === 'Join') join = reader.bool();
-    else if (key === 'Nodes') nodes = reader.uint(maxNodes);
+    else if (key === 'Nodes') rowCount = reader.uint(maxNodes);
     else if (key === 'UserStateLen') userBytes = reader.uint(maxUserStateBytes);
     else return false;
     return true;
   });
-  return { join, nodes, userBytes };
+  return { join, rowCount, userBytes };
 }
 
 function encodeSerfState(state: SerfState): Uint8Array {
@@ -123,36 +134,41 @@ export function decodeSerfState(bytes: Uint8Array): SerfState {
     if (key === 'LTime') lTime = reader.uint(maxLamportTime);
     else if (key === 'EventLTime') eventLTime = reader.uint(maxLamportTime);
     else if (key === 'QueryLTime') queryLTime = reader.uint(maxLamportTime);
-    else if (key === 'LeftMembers') for (let left = reader.array(); left > 0; left--) leftMembers.push(reader.text());
+    else if (key === 'LeftMembers')
+      for (let remaining = reader.array(); remaining > 0; remaining--) leftMembers.push(reader.text());
     else if (key === 'StatusLTimes')
-      for (let left = reader.map(); left > 0; left--) statusLTimes.set(reader.text(), reader.uint(maxLamportTime));
+      for (let remaining = reader.map(); remaining > 0; remaining--)
+        statusLTimes.set(reader.text(), reader.uint(maxLamportTime));
     else if (key === 'Events') {
       const length = reader.array();
       if (length > maxEventSlots) throw new WireError(`push/pull has too many event slots: ${length}`);
-      for (let left = length; left > 0; left--) events.push(reader.nil() ? undefined : readSlot(reader));
+      for (let remaining = length; remaining > 0; remaining--) events.push(reader.nil() ? undefined : readSlot(reader));
     } else return false;
     return true;
   });
   return { lTime, eventLTime, queryLTime, statusLTimes, leftMembers, events };
 }
 
+function readEvent(reader: MsgpackReader): { name: string; payload: Uint8Array } {
+  let name = '';
+  let payload = new Uint8Array(0);
+  reader.struct((key) => {
+    if (key === 'Name') name = reader.text();
+    else if (key === 'Payload') payload = new Uint8Array(reader.raw());
+    else return false;
+    return true;
+  });
+  return { name, payload };
+}
+
+/** Reads a slot, which contains the recent user events that share one Lamport time. */
 function readSlot(reader: MsgpackReader): EventSlot {
   let lTime = 0;
   const events: { name: string; payload: Uint8Array }[] = [];
   reader.struct((key) => {
     if (key === 'LTime') lTime = reader.uint(maxLamportTime);
     else if (key === 'Events')
-      for (let left = reader.array(); left > 0; left--) {
-        let name = '';
-        let payload = new Uint8Array(0);
-        reader.struct((part) => {
-          if (part === 'Name') name = reader.text();
-          else if (part === 'Payload') payload = new Uint8Array(reader.raw());
-          else return false;
-          return true;
-        });
-        events.push({ name, payload });
-      }
+      for (let remaining = reader.array(); remaining > 0; remaining--) events.push(readEvent(reader));
     else return false;
     return true;
   });

@@ -32,7 +32,7 @@ const maxFilterNames = 4096;
 /** Maximum timeout of a query. Longer ones would only use memory. */
 const maxQueryTimeoutMs = 24 * 3_600_000;
 
-/** Writes the type byte and the map, without the type byte of the lower layer. */
+/** Writes Serf's type byte and the message's fields. The caller writes the enclosing `user` message's type byte. */
 export function encodeSerf(out: MsgpackWriter, message: SerfMessage): void {
   switch (message.type) {
     case 'leave':
@@ -235,9 +235,9 @@ function decodeRelay(reader: MsgpackReader, bytes: Uint8Array): Relay {
   let destinationName = '';
   reader.struct((key) => {
     if (key === 'DestAddr')
-      reader.struct((part) => {
-        if (part === 'IP') addr = reader.raw();
-        else if (part === 'Port') port = reader.uint(maxUint16);
+      reader.struct((addressKey) => {
+        if (addressKey === 'IP') addr = reader.raw();
+        else if (addressKey === 'Port') port = reader.uint(maxUint16);
         else return false;
         return true;
       });

@@ -22,6 +22,8 @@ export type StreamMessage =
   /** The peer rejected the request for the given reason. */
   | { readonly type: 'error'; readonly error: string };
 
+/** The type byte and the length that precede a label. */
+const labelHeaderBytes = 2;
 /** The type byte and the length that precede an encrypted ("sealed") message. */
 const sealedHeaderBytes = 5;
 const maxSealedBytes = 20 * 1024 * 1024;
@@ -66,7 +68,7 @@ export function encodeRejection(error: string): Uint8Array {
 export class StreamReader {
   readonly #options: PacketOptions;
   readonly #maxBytes: number;
-  readonly #part: StreamPart;
+  readonly #direction: StreamPart;
   #buffer: Uint8Array = new Uint8Array(2048);
   #length = 0;
   #pushPull: PushPullReader | undefined;
@@ -76,7 +78,7 @@ export class StreamReader {
   constructor(options: PacketOptions, maxBytes: number, part: StreamPart = 'request') {
     this.#options = options;
     this.#maxBytes = maxBytes;
-    this.#part = part;
+    this.#direction = part;
   }
 
   /** Number of collected bytes. */
@@ -101,12 +103,10 @@ export class StreamReader {
   /** Tries to decode the buffered bytes. Returns undefined if more are needed. */
   #read(): StreamMessage | undefined {
     const { keyring, label } = this.#options;
-    const bufferedBytes = this.#buffer.subarray(0, this.#length);
-    if (bufferedBytes.length === 0) return undefined;
-    const bytes =
-      this.#part === 'response' && bufferedBytes[0] !== MessageType.label
-        ? bufferedBytes
-        : this.#stripLabel(bufferedBytes);
+    const received = this.#buffer.subarray(0, this.#length);
+    if (received.length === 0) return undefined;
+    const isUnlabeledResponse = this.#direction === 'response' && received[0] !== MessageType.label;
+    const bytes = isUnlabeledResponse ? received : this.#stripLabel(received);
     if (bytes === undefined) return undefined;
     if (bytes[0] === MessageType.encrypt) {
       if (keyring === undefined)
@@ -124,15 +124,16 @@ export class StreamReader {
     return this.#readPlain(bytes);
   }
 
-  /** The bytes after the label. Undefined until the label is complete. */
-  #stripLabel(bufferedBytes: Uint8Array): Uint8Array | undefined {
+  /** The bytes after the label. Undefined until the label and at least one more byte have arrived. */
+  #stripLabel(received: Uint8Array): Uint8Array | undefined {
     const { label } = this.#options;
-    // A label with the wrong length can be detected from the second byte.
-    const headBytes = label.length === 0 ? 0 : 2 + label.length;
-    if (headBytes > 0 && bufferedBytes.length < 2) return undefined;
-    const hasExpectedPrefix = bufferedBytes[0] === MessageType.label && bufferedBytes[1] === label.length;
-    if (headBytes > 0 && hasExpectedPrefix && bufferedBytes.length <= headBytes) return undefined;
-    return stripLabel(bufferedBytes, label);
+    if (label.length > 0) {
+      if (received.length < labelHeaderBytes) return undefined;
+      // Wait for the rest only if the type and length match. Otherwise, `stripLabel` throws right away.
+      const hasExpectedHeader = received[0] === MessageType.label && received[1] === label.length;
+      if (hasExpectedHeader && received.length <= labelHeaderBytes + label.length) return undefined;
+    }
+    return stripLabel(received, label);
   }
 
   #readPlain(bytes: Uint8Array): StreamMessage | undefined {
@@ -147,6 +148,7 @@ export class StreamReader {
     } catch (error) {
       const isSmall = bytes[0] !== MessageType.compress && bytes[0] !== MessageType.user;
       if (!(error instanceof TruncatedError) || (isSmall && bytes.length > maxSmallBytes)) throw error;
+      // Retry a small message after every chunk, so that its size limit applies whatever length it declares.
       return this.#waitForBytes(bytes, isSmall ? 0 : error.neededBytes);
     }
   }

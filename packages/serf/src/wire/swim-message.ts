@@ -24,8 +24,10 @@ export const MessageType = {
 
 const maxUint16 = 0xffff;
 const maxUint32 = 0xffff_ffff;
+/** The highest value of `NodeState`. */
+const maxNodeState = 3;
 const noBytes: Uint8Array = new Uint8Array(0);
-/** Maximum length of a name. The host name of an agent is shorter than 256 bytes. */
+/** Maximum length of a member name, checked after decoding. The host name of an agent is shorter than 256 bytes. */
 export const maxNameBytes = 1024;
 
 type MembershipMessage = Exclude<SwimMessage, { type: 'user' }>;
@@ -75,6 +77,7 @@ export function encodeSwim(out: MsgpackWriter, message: MembershipMessage): void
   }
 }
 
+/** Decodes a message, starting at its type byte. Throws a `WireError` if it is invalid. */
 export function decodeSwim(bytes: Uint8Array): MembershipMessage {
   const reader = new MsgpackReader(bytes, 1);
   const type = bytes[0];
@@ -122,7 +125,7 @@ export function decodeRow(reader: MsgpackReader): NodeRow {
     else if (key === 'Vsn') vsn = new Uint8Array(reader.raw());
     else if (key === 'Port') port = reader.uint(maxUint16);
     else if (key === 'Incarnation') incarnation = reader.uint(maxUint32);
-    else if (key === 'State') state = reader.uint(3);
+    else if (key === 'State') state = reader.uint(maxNodeState);
     else return false;
     return true;
   });
@@ -233,6 +236,7 @@ class SourceReader {
   }
 }
 
+/** The number of map entries that `encodeSource` writes. */
 function countSourceFields(source: Endpoint | undefined, sourceNode: string | undefined): number {
   return (source === undefined ? 0 : 2) + (sourceNode === undefined ? 0 : 1);
 }

@@ -1,5 +1,9 @@
 import { tryFromUtf8, utf8 } from '@dcache/base';
 
+const maxShortTextBytes = 24;
+/** An invalid byte (0x80 to 0xff) is escaped by adding it to this code unit. */
+const escapeBase = 0xdc00;
+
 /**
  * Decodes a Go string, which can contain any bytes. A member's name need not be UTF-8, and replacing invalid bytes
  * would change it. As in Python's PEP 383, each byte that is not part of valid UTF-8 becomes the lone surrogate U+DC00
@@ -7,7 +11,7 @@ import { tryFromUtf8, utf8 } from '@dcache/base';
  */
 export function decodeText(bytes: Uint8Array): string {
   // Most names and keys are short ASCII. For these, a loop is faster than a decoder.
-  if (bytes.length <= 24) {
+  if (bytes.length <= maxShortTextBytes) {
     let ascii = '';
     for (const byte of bytes) {
       if (byte >= 0x80) return decodeGeneral(bytes);
@@ -34,7 +38,7 @@ function decodeEscaped(bytes: Uint8Array): string {
     const length = sequenceLength(byte);
     const character = length === 0 ? undefined : tryFromUtf8(bytes.subarray(at, at + length));
     if (character === undefined || at + length > bytes.length) {
-      text += String.fromCharCode(0xdc00 + byte);
+      text += String.fromCharCode(escapeBase + byte);
       at += 1;
     } else {
       text += character;
@@ -57,7 +61,7 @@ function encodeEscaped(text: string): Uint8Array {
   const bytes: number[] = [];
   for (const character of text) {
     const code = character.charCodeAt(0);
-    if (character.length === 1 && code >= 0xdc80 && code <= 0xdcff) bytes.push(code - 0xdc00);
+    if (character.length === 1 && code >= 0xdc80 && code <= 0xdcff) bytes.push(code - escapeBase);
     else bytes.push(...utf8(character));
   }
   return Uint8Array.from(bytes);
