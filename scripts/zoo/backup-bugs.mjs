@@ -243,6 +243,6 @@ export const backupBugs = [
     episode: 'one-off command after a crash',
     story: 'a one-off command replaces a crashed instance whose volume is intact',
     file: 'server/dist/backup/lease/writer-hosts.js',
-    edits: [['durability[kind] > own', 'false']],
+    edits: [['durability[kind] > ownDurability', 'false']],
   },
 ].map((bug) => ({ ...bug, simulation: 'backups' }));

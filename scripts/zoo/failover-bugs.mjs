@@ -236,7 +236,7 @@ export const failoverBugs = [
     edits: [
       [
         'this.#term = term;',
-        'this.#term = term; this.#provenAtMs = this.#time.steadyMs; this.#successors = new PossibleSuccessors();',
+        'this.#term = term; this.#provenAtMs = this.#leaseClock.steadyMs; this.#successors = new PossibleSuccessors();',
       ],
     ],
   },
@@ -253,7 +253,7 @@ export const failoverBugs = [
     story: 'a member that died long ago stops its cluster in an outage of the object store',
     episode: 'outage long after a crash',
     file: 'server/dist/backup/lease/possible-successors.js',
-    edits: [[' || contact.latestMs <= crashedMs', '']],
+    edits: [[' || contact.latestMs <= crashCutoffMs', '']],
   },
   {
     name: 'expects-no-failover-of-a-disk',

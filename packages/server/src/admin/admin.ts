@@ -29,6 +29,12 @@ const catchUpPollMs = 20;
  */
 const leaderWaitMs = 5_000;
 
+/** The Raft ID that `log.leader()` returns while no leader is known. */
+const noLeader = 0;
+
+/** A snapshot may exceed the memory limit by this factor, so that a snapshot of a full store can be restored. */
+const restoreSizeMargin = 1.1;
+
 /** Implements a node's administrative operations. */
 export class Admin implements AdminHandler {
   readonly diagnostics: Diagnostics;
@@ -54,18 +60,18 @@ export class Admin implements AdminHandler {
     this.#stop = stop;
   }
 
-  /** Waits while requests are held. Rejects with a `DcacheError` while the node is starting or stopping. */
+  /** Waits until the node accepts requests, and returns its group. Rejects while the node is starting or stopping. */
   async #admitRequest(): Promise<Group> {
     await this.#group.requests.admit();
     return this.#group;
   }
 
-  /** Transfers leadership to the voter named `to`, or to any voter. Returns the new leader's name, if it is known. */
+  /** Transfers leadership to the voter named `to`, or to any voter. Returns the new leader's name, or '' if unknown. */
   async transferLeadership(to: string | undefined): Promise<string> {
     const { log, router } = await this.#admitRequest();
     this.#checkIsLeader(log, router.servers());
     if (to === this.#context.settings.id) return to;
-    if (to !== undefined) await this.#catchUpWithMembers(router);
+    if (to !== undefined) await this.#readBarrier(router);
     try {
       await log.transferLeadership(to === undefined ? undefined : this.#requireVoterId(to, log));
     } catch (error) {
@@ -79,8 +85,7 @@ export class Admin implements AdminHandler {
 
   /** Waits for the new leader, which becomes known shortly after the transfer, and returns its name. */
   async #waitForLeaderName(log: ReplicatedLog, router: Router): Promise<string | undefined> {
-    // The ID 0 means that no leader is known.
-    if (log.leader() === 0)
+    if (log.leader() === noLeader)
       await new LeaderWait(log, this.#context.clock).waitForChange(this.#context.clock.monotonicMs() + leaderWaitMs);
     return router.servers().find((server) => server.isLeader)?.id;
   }
@@ -93,7 +98,7 @@ export class Admin implements AdminHandler {
     const { log, router, departure } = await this.#admitRequest();
     if (id !== undefined && id !== this.#context.settings.id) {
       this.#checkIsLeader(log, router.servers());
-      await this.#catchUpWithMembers(router);
+      await this.#readBarrier(router);
       await this.#removeDead(id);
       return undefined;
     }
@@ -103,7 +108,8 @@ export class Admin implements AdminHandler {
         'precondition-failed',
         `${this.#context.settings.id} is the last voter and cannot leave; stop it to shut down the cluster`,
       );
-    if (result === 'unheard' && !this.#context.settings.inMemory && log.leader() !== 0)
+    // `unheard` means that the removal was not confirmed.
+    if (result === 'unheard' && !this.#context.settings.inMemory && log.leader() !== noLeader)
       throw new DcacheError(
         'precondition-failed',
         `${this.#context.settings.id} cannot leave, because a majority of the other voters did not respond; start or remove the missing voters first`,
@@ -153,12 +159,11 @@ export class Admin implements AdminHandler {
 
   /** Starts receiving a snapshot file. The cluster is not changed until `finish` has validated the whole file. */
   restoreSnapshot(): PendingRestore {
-    const { router, requests } = this.#group;
+    const { router, requests, stateMachine, time } = this.#group;
     requests.check();
     if (this.#isRestoring)
       throw new DcacheError('busy', 'this node is already restoring a snapshot for another client');
     this.#isRestoring = true;
-    const { stateMachine, time } = this.#group;
     const { maxValueBytes } = this.#context.settings;
     const { maxBytes } = stateMachine.store.stats();
     const reader = SnapshotFileReader.forStore(maxBytes, (message) => this.#context.logger.warn({}, message));
@@ -166,17 +171,16 @@ export class Admin implements AdminHandler {
       write: (chunk) => reader.write(chunk),
       finish: async (replace): Promise<RestoreResult> => {
         const snapshotStore = reader.finish();
-        await router.readMany([], { level: ReadLevel.linearizable });
-        const entries = stateMachine.keyCount;
-        if (entries > 0 && !replace)
+        await this.#readBarrier(router);
+        const existingKeyCount = stateMachine.keyCount;
+        if (existingKeyCount > 0 && !replace)
           throw new DcacheError(
             'precondition-failed',
-            `the cluster holds ${entries} ${entries === 1 ? 'entry' : 'entries'}; restore into an empty cluster, or replace the existing data`,
+            `the cluster holds ${existingKeyCount} ${existingKeyCount === 1 ? 'entry' : 'entries'}; restore into an empty cluster, or replace the existing data`,
           );
-        // Small keys take far more space in memory than in the file. The 10% margin allows for a snapshot of a full
-        // store.
+        // Small keys take far more space in memory than in the file. Check that they fit before deleting any data.
         const { liveBytes } = snapshotStore.stats();
-        if (entries > 0 && stateMachine.eviction === 'none' && liveBytes > 1.1 * maxBytes)
+        if (existingKeyCount > 0 && stateMachine.eviction === 'none' && liveBytes > restoreSizeMargin * maxBytes)
           throw new DcacheError(
             'too-large',
             `the snapshot needs ${liveBytes} bytes, but the memory limit is ${maxBytes}; nothing was deleted; raise the limit with CONFIG SET maxmemory`,
@@ -187,12 +191,12 @@ export class Admin implements AdminHandler {
           nowMs: () => time.nowMs(),
           maxValueBytes,
           waitForStore: async () => {
-            await router.readMany([], { level: ReadLevel.linearizable });
+            await this.#readBarrier(router);
             return stateMachine.store;
           },
         });
         const result = await restore.run(snapshotStore, replace);
-        this.#context.logger.info({ ...result, replaced: replace ? entries : 0 }, 'restored a snapshot');
+        this.#context.logger.info({ ...result, replaced: replace ? existingKeyCount : 0 }, 'restored a snapshot');
         return result;
       },
       close: () => {
@@ -218,8 +222,11 @@ export class Admin implements AdminHandler {
     }
   }
 
-  /** Waits until a new leader has applied all membership changes, so that it can look up members by name. */
-  async #catchUpWithMembers(router: Router): Promise<void> {
+  /**
+   * Waits until this node has applied every committed write and membership change. A new leader must do so before it
+   * looks up members by name.
+   */
+  async #readBarrier(router: Router): Promise<void> {
     await router.readMany([], { level: ReadLevel.linearizable });
   }
 

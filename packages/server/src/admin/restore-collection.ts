@@ -36,7 +36,8 @@ export interface SavedCollection {
 /**
  * Restores a collection from a snapshot, unless its key exists. A large collection is built under a temporary key and
  * then renamed, so that clients never see it incomplete. `disturbed` means that the temporary key was changed, deleted
- * or evicted in the meantime, or that the target key now exists.
+ * or evicted in the meantime, or that the target key now exists. `skipped` means that an item is too large, or
+ * that a write was rejected for another reason, which includes a small collection whose key exists.
  */
 export async function restoreCollection(
   source: SavedCollection,
@@ -52,46 +53,48 @@ export async function restoreCollection(
   });
   const expiryWrites = (target: Uint8Array): readonly TransactionWrite[] =>
     expiresAtMs === 0 ? [] : [expire(target, ExpiryType.at, expiresAtMs)];
-  const checks = [{ key, condition: ifAbsent }];
-  const abort = async ({ type }: Reply): Promise<'skipped' | 'disturbed'> => {
+  const targetIsAbsent = { key, condition: ifAbsent };
+  const discardTemporaryKey = async ({ type }: Reply): Promise<'skipped' | 'disturbed'> => {
     await write({ type: CommandType.delete, key: temporaryKey });
     return type === ReplyType.preconditionFailed ? 'disturbed' : 'skipped';
   };
-  let isFirst = true;
+  let isFirstBatch = true;
   // What the temporary key must look like if nothing else has touched it since the previous batch.
   let condition: Condition = ifAbsent;
   for (const items of batchesOf(collection)) {
     if (items.some(({ member, value }) => Math.max(member.length, value.length) > maxItemBytes)) {
-      if (!isFirst) await write({ type: CommandType.delete, key: temporaryKey });
+      if (!isFirstBatch) await write({ type: CommandType.delete, key: temporaryKey });
       return 'skipped';
     }
-    const isWhole = isFirst && items.length === collection.size;
-    const writes = [restoreWrite(isWhole ? key : temporaryKey, collection.type, items)];
-    if (isWhole) {
-      const reply = await write({ type: CommandType.transaction, checks, writes: [...writes, ...expiryWrites(key)] });
+    if (isFirstBatch && items.length === collection.size) {
+      // The whole collection fits in one command, so it needs no temporary key.
+      const writes = [restoreWrite(key, collection.type, items), ...expiryWrites(key)];
+      const reply = await write({ type: CommandType.transaction, checks: [targetIsAbsent], writes });
       return wasWritten(reply) ? 'restored' : 'skipped';
     }
-    if (isFirst) writes.push(expire(temporaryKey, ExpiryType.after, temporaryKeyTtlMs));
+    const writes = [restoreWrite(temporaryKey, collection.type, items)];
+    if (isFirstBatch) writes.push(expire(temporaryKey, ExpiryType.after, temporaryKeyTtlMs));
     // A full cache may reject these items or evict the earlier items. Either would leave an incomplete collection.
     const temporaryChecks = [{ key: temporaryKey, condition }];
     const reply = await write({ type: CommandType.transaction, checks: temporaryChecks, writes, atomic: atomically });
-    if (!wasWritten(reply)) return abort(reply);
+    if (!wasWritten(reply)) return discardTemporaryKey(reply);
     // An expiring field would also change the revision, so in that case check only that the key exists.
     condition =
       collection.expiring > 0 ? ifPresent : { type: ConditionType.revision, revision: reply.results!.at(-1)!.revision };
-    isFirst = false;
+    isFirstBatch = false;
   }
+  // Replace the temporary TTL with the saved expiry time, and rename the key, all in one transaction.
   const move = { type: UpdateType.move, to: key, isCareful: true } as const;
   const reply = await write({
     type: CommandType.transaction,
-    checks: [...checks, { key: temporaryKey, condition }],
+    checks: [targetIsAbsent, { key: temporaryKey, condition }],
     writes: [
       expire(temporaryKey, ExpiryType.never, 0),
       ...expiryWrites(temporaryKey),
       { type: CommandType.update, key: temporaryKey, update: move },
     ],
   });
-  return wasWritten(reply) ? 'restored' : abort(reply);
+  return wasWritten(reply) ? 'restored' : discardTemporaryKey(reply);
 }
 
 function wasWritten({ type, results }: Reply): boolean {

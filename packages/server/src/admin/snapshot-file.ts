@@ -3,6 +3,10 @@ import { DcacheError } from '@dcache/protocol/commands';
 import { damageMessage, snapshotFileMagic as magic } from '@dcache/state';
 import { type DamageListener, Store, StoreError } from '@dcache/store';
 
+/** A file may exceed the store's memory limit by this factor plus this many bytes, to allow for its framing. */
+const framingFactor = 1.25;
+const framingBytes = 1024 * 1024;
+
 /**
  * Loads a snapshot file, in chunks of any size, into a separate store, so that no part of a damaged file is used.
  * Throws a `DcacheError`: `bad-argument` if the file is invalid, or `too-large` if it exceeds `maxBytes`.
@@ -13,12 +17,12 @@ export class SnapshotFileReader {
   readonly #onDamage: DamageListener;
   readonly #maxBytes: number;
   /** The bytes received so far, or undefined once the header is complete. */
-  #header: Uint8Array | undefined = new Uint8Array();
-  #bytes = 0;
+  #partialHeader: Uint8Array | undefined = new Uint8Array();
+  #receivedBytes = 0;
 
   /** Creates a reader for a store limited to `storeBytes`, with a margin for the file's framing. */
   static forStore(storeBytes: number, onWarning: (message: string) => void): SnapshotFileReader {
-    return new SnapshotFileReader(storeBytes * 1.25 + 1_048_576, onWarning);
+    return new SnapshotFileReader(storeBytes * framingFactor + framingBytes, onWarning);
   }
 
   /**
@@ -31,21 +35,21 @@ export class SnapshotFileReader {
   }
 
   write(chunk: Uint8Array): void {
-    this.#bytes += chunk.length;
-    if (this.#bytes > this.#maxBytes)
+    this.#receivedBytes += chunk.length;
+    if (this.#receivedBytes > this.#maxBytes)
       throw new DcacheError(
         'too-large',
         `the snapshot is larger than ${this.#maxBytes} bytes, which exceeds this cluster's memory limit ` +
           `(${settingName('max-bytes')})`,
       );
-    if (this.#header === undefined) {
+    if (this.#partialHeader === undefined) {
       this.#feed(chunk);
       return;
     }
-    this.#header = concatBytes([this.#header, chunk]);
-    if (this.#header.length < magic.length) return;
-    const header = this.#header;
-    this.#header = undefined;
+    this.#partialHeader = concatBytes([this.#partialHeader, chunk]);
+    if (this.#partialHeader.length < magic.length) return;
+    const header = this.#partialHeader;
+    this.#partialHeader = undefined;
     if (!equalBytes(header.subarray(0, magic.length), magic))
       throw new DcacheError('bad-argument', 'this is not a dcache snapshot: it does not begin with DCACHE1');
     if (header.length > magic.length) this.#feed(header.subarray(magic.length));
@@ -53,10 +57,10 @@ export class SnapshotFileReader {
 
   /** Checks that the file is complete and valid, and returns the loaded store. */
   finish(): Store {
-    if (this.#header !== undefined)
+    if (this.#partialHeader !== undefined)
       throw new DcacheError(
         'bad-argument',
-        `the snapshot is incomplete: it ends after ${this.#bytes} bytes, within its header`,
+        `the snapshot is incomplete: it ends after ${this.#receivedBytes} bytes, within its header`,
       );
     rethrowAsBadArgument(() => this.#restorer.finish());
     return this.#store;

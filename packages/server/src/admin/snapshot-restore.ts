@@ -23,7 +23,7 @@ import {
   withSession,
 } from '@dcache/protocol/commands';
 import { hasExpired, type ScanEntry, type Store } from '@dcache/store';
-import { recordName } from '../capacity/option-record.js';
+import { recordName as optionRecordName } from '../capacity/option-record.js';
 import { restoreCollection, type SavedCollection } from './restore-collection.js';
 
 /** The cluster that a snapshot is restored into. */
@@ -53,7 +53,7 @@ const maxBatchEntries = 1_024;
 const retryTimeoutMs = 60_000;
 const retryDelayMs = 100;
 /** Maximum number of attempts to restore a collection whose temporary key clients keep changing. */
-const maxAttempts = 3;
+const maxCollectionAttempts = 3;
 const sessionTtlMs = 300_000;
 
 /**
@@ -78,21 +78,21 @@ export class SnapshotRestore {
    */
   async run(source: Store, replace: boolean): Promise<RestoreResult> {
     const { nowMs, waitForStore } = this.#target;
-    const { evictions } = (await waitForStore()).stats();
-    const session = checkReply(await this.#send({ type: CommandType.openSession, ttlMs: sessionTtlMs }));
+    const evictionsBefore = (await waitForStore()).stats().evictions;
+    const session = checkReply(await this.#sendWithRetries({ type: CommandType.openSession, ttlMs: sessionTtlMs }));
     this.#writeSequence = new WriteSequence(session);
     let skipped = await this.#restoreLibraries(source, replace);
-    if (replace) await this.#write({ type: CommandType.clear });
+    if (replace) await this.#writeInSession({ type: CommandType.clear });
     let expired = 0;
     let restored = 0;
     let batch: SavedValue[] = [];
-    let bytes = 0;
+    let batchBytes = 0;
     const flush = async (): Promise<void> => {
       const writtenCount = await this.#restoreValues(batch);
       restored += writtenCount;
       skipped += batch.length - writtenCount;
       batch = [];
-      bytes = 0;
+      batchBytes = 0;
     };
     for (const page of pages(source)) {
       for (const entry of page) {
@@ -101,13 +101,14 @@ export class SnapshotRestore {
         else if (!this.#isAccepted(entry)) skipped++;
         else if (collectionTypeOf(flags) !== undefined) {
           const { collection } = source.get(key)!;
+          // The session ID and the running count make the temporary key's name unique.
           const name = `${session}-${restored + skipped}`;
           if (await this.#restoreCollection({ key, collection: collection!, expiresAtMs, name })) restored++;
           else skipped++;
         } else {
-          if (bytes + valueBytes > maxBatchBytes && batch.length > 0) await flush();
+          if (batchBytes + valueBytes > maxBatchBytes && batch.length > 0) await flush();
           batch.push({ key, value: source.get(key)!.value, expiresAtMs, flags });
-          bytes += key.length + valueBytes;
+          batchBytes += key.length + valueBytes;
           if (batch.length === maxBatchEntries) await flush();
         }
       }
@@ -115,10 +116,11 @@ export class SnapshotRestore {
       await new Promise((resolve) => setImmediate(resolve));
     }
     if (batch.length > 0) await flush();
-    await this.#send({ type: CommandType.closeSession, id: session }).catch(() => {
+    await this.#sendWithRetries({ type: CommandType.closeSession, id: session }).catch(() => {
       // The session expires by itself.
     });
-    const evicted = Math.min(restored, await this.#countMissing(source, evictions));
+    // The estimate also includes entries that were rejected or that clients have deleted, so cap it.
+    const evicted = Math.min(restored, await this.#countEvicted(source, evictionsBefore));
     return { restored: restored - evicted, expired, skipped, evicted };
   }
 
@@ -128,6 +130,7 @@ export class SnapshotRestore {
     const entries: EntryWrite[] = [];
     const writes: UpdateCommand[] = [];
     for (const { key, value, flags, expiresAtMs } of values) {
+      // 0 means no expiry, both as an expiry time and as a TTL.
       if (expiresAtMs === 0) entries.push({ key, value, flags, ttlMs: 0 });
       else if (hasOwnClock) entries.push({ key, value, flags, ttlMs: Math.max(1, expiresAtMs - nowMs()) });
       else {
@@ -137,9 +140,10 @@ export class SnapshotRestore {
         writes.push({ type: CommandType.update, key, update, condition: ifAbsent });
       }
     }
-    const loaded = entries.length === 0 ? 0 : ((await this.#write({ type: CommandType.load, entries })).count ?? 0);
+    const loaded =
+      entries.length === 0 ? 0 : ((await this.#writeInSession({ type: CommandType.load, entries })).count ?? 0);
     if (writes.length === 0) return loaded;
-    const { results = [] } = await this.#write({ type: CommandType.transaction, checks: [], writes });
+    const { results = [] } = await this.#writeInSession({ type: CommandType.transaction, checks: [], writes });
     return loaded + results.filter(({ type }) => type === ReplyType.ok).length;
   }
 
@@ -147,13 +151,13 @@ export class SnapshotRestore {
   async #restoreCollection(source: SavedCollection): Promise<boolean> {
     const { maxValueBytes, waitForStore } = this.#target;
     let evictionsBeforeAttempt = 0;
-    for (let attempt = 1; attempt <= maxAttempts; attempt++) {
-      const outcome = await restoreCollection(source, maxValueBytes, (command) => this.#write(command));
+    for (let attempt = 1; attempt <= maxCollectionAttempts; attempt++) {
+      const outcome = await restoreCollection(source, maxValueBytes, (command) => this.#writeInSession(command));
       if (outcome !== 'disturbed') return outcome === 'restored';
       const store = await waitForStore();
       if (store.has(source.key)) return false;
       // If entries were evicted, the last attempt may have failed for lack of memory.
-      if (attempt === maxAttempts && store.stats().evictions > evictionsBeforeAttempt) return false;
+      if (attempt === maxCollectionAttempts && store.stats().evictions > evictionsBeforeAttempt) return false;
       evictionsBeforeAttempt = store.stats().evictions;
     }
     throw new DcacheError(
@@ -170,6 +174,7 @@ export class SnapshotRestore {
     const value = source.get(librariesKey)?.value;
     source.delete(librariesKey);
     if (!value) return 0;
+    // An oversized entry is not decoded, and counts as one skipped library.
     if (value.length > this.#target.maxValueBytes) return 1;
     const { FunctionLibraries } = await import('@dcache/redis');
     const savedLibraries = FunctionLibraries.decode(value);
@@ -179,36 +184,35 @@ export class SnapshotRestore {
     for (const library of savedLibraries.all) {
       if (libraries.all.some(({ code }) => equalBytes(code, library.code))) continue;
       try {
-        libraries = libraries.with([library], false);
+        libraries = libraries.with([library], /* mayReplace */ false);
       } catch (error) {
         // As with keys, an existing library or function of the same name is kept.
         if (!(error instanceof RespError)) throw error;
         skipped++;
       }
     }
-    // The entry also stores the CONFIG SET settings, which this cluster's clients rely on.
-    const savedSettings = [...savedLibraries.settings].filter(([name]) => name !== recordName);
+    // The entry also stores the CONFIG SET settings, which this cluster's clients rely on. The current
+    // settings therefore take precedence over the saved ones.
+    const savedSettings = [...savedLibraries.settings].filter(([name]) => name !== optionRecordName);
     const merged = new FunctionLibraries(libraries.all, [...savedSettings, ...currentLibraries.settings]);
     const command = { type: CommandType.set, key: librariesKey, value: merged.encode(), ttlMs: 0, flags: 0 };
     try {
-      await this.#write(command);
+      await this.#writeInSession(command);
     } catch (error) {
       // Clear early only if the keys to be replaced are using the space. After any other error, they must remain
       // intact.
       if (!replace || !(error instanceof DcacheError) || error.code !== 'full') throw error;
-      await this.#write({ type: CommandType.clear });
-      await this.#write(command);
+      await this.#writeInSession({ type: CommandType.clear });
+      await this.#writeInSession(command);
     }
     return skipped;
   }
 
-  /**
-   * Counts the saved entries that are missing from the store, if its eviction counter has advanced past `evictions`.
-   */
-  async #countMissing(source: Store, evictions: number): Promise<number> {
+  /** Estimates how many restored entries were evicted. `evictionsBefore` is the store's counter before the restore. */
+  async #countEvicted(source: Store, evictionsBefore: number): Promise<number> {
     const { nowMs, waitForStore } = this.#target;
     const store = await waitForStore();
-    if (store.stats().evictions === evictions) return 0;
+    if (store.stats().evictions === evictionsBefore) return 0;
     let missing = 0;
     for (const page of pages(source)) {
       for (const entry of page) {
@@ -230,9 +234,9 @@ export class SnapshotRestore {
   /**
    * Sends a command in the restore's session. Rejects on any error reply except a failed condition or a missing key.
    */
-  async #write(command: StampedCommand): Promise<Reply> {
+  async #writeInSession(command: StampedCommand): Promise<Reply> {
     const stamp = this.#writeSequence!.next()!;
-    const reply = await this.#send(withSession(command, stamp));
+    const reply = await this.#sendWithRetries(withSession(command, stamp));
     this.#writeSequence!.end(stamp);
     // Another client has written or deleted the key, or it was evicted.
     const toleratedReplies: readonly ReplyType[] = [ReplyType.preconditionFailed, ReplyType.notFound];
@@ -244,7 +248,7 @@ export class SnapshotRestore {
    * Sends a command with retries. This is safe: opening or closing a session twice is harmless, and the session
    * deduplicates all other commands.
    */
-  async #send(command: Command): Promise<Reply> {
+  async #sendWithRetries(command: Command): Promise<Reply> {
     const { write, clock } = this.#target;
     const deadlineMs = clock.monotonicMs() + retryTimeoutMs;
     for (;;) {

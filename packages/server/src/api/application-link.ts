@@ -9,7 +9,7 @@ import { SharedNumbers } from '../lease/shared-numbers.js';
 /** Delay between an application's read and the node's request for its statistics, in milliseconds. */
 const reportDelayMs = 50;
 /** The ports whose application has asked for the store. It asks only once. */
-const openedPorts = new WeakSet<MessagePort>();
+const portsThatRequestedStore = new WeakSet<MessagePort>();
 
 /** The latest link for each port. A port keeps a single listener, because Deno's ports have no `removeAllListeners`. */
 const links = new WeakMap<MessagePort, ApplicationLink>();
@@ -32,7 +32,9 @@ export class ApplicationLink {
 
   constructor(context: ApplicationLinkContext) {
     this.#context = context;
+    // The offset between the two threads' clocks is unknown until the first message arrives.
     this.#numbers.store(SharedIndex.clockAhead, Number.POSITIVE_INFINITY);
+    // While `needsAll` is set, the application must send every command to the node instead of reading locally.
     context.resp.onMainThreadRequired = (isRequired) => {
       this.#numbers.store(SharedIndex.needsAll, Number(isRequired));
     };
@@ -42,7 +44,7 @@ export class ApplicationLink {
     if (!links.has(port)) ApplicationLink.#listen(port);
     links.set(port, this);
     port.unref();
-    if (openedPorts.has(port)) this.#start();
+    if (portsThatRequestedStore.has(port)) this.#shareStore();
   }
 
   /** Static, so that the listener does not keep the first link and its store alive. */
@@ -52,24 +54,33 @@ export class ApplicationLink {
 
   #onMessage(message: ToNode): void {
     const { clock, group } = this.#context;
+    this.#publishClockOffsets(message.atMs);
+    if (message.kind === 'report') this.#recordReport(message.report);
+    else if (message.kind === 'active') clock.after(reportDelayMs, () => this.#send({ kind: 'report' }));
+    else if (message.kind === 'renew') group.log.renewLease();
+    else this.#shareStore();
+  }
+
+  /**
+   * Updates the offsets with which the application converts its own clocks to the node's clock and to log time.
+   * `sentAtMs` is when the application sent the current message, by its own clock.
+   */
+  #publishClockOffsets(sentAtMs: number): void {
+    const { clock, group } = this.#context;
     const numbers = this.#numbers;
     // Each sample includes the message's transit time, so it is an upper bound on the clock offset.
     numbers.store(
       SharedIndex.clockAhead,
-      Math.min(numbers.load(SharedIndex.clockAhead), clock.monotonicMs() - message.atMs),
+      Math.min(numbers.load(SharedIndex.clockAhead), clock.monotonicMs() - sentAtMs),
     );
     numbers.store(SharedIndex.logAhead, group.time.nowMs() - clock.monotonicMs());
     numbers.store(SharedIndex.logAheadOfWall, group.time.nowMs() - clock.wallMs());
-    if (message.kind === 'report') this.#recordReport(message.report);
-    else if (message.kind === 'active') clock.after(reportDelayMs, () => this.#send({ kind: 'report' }));
-    else if (message.kind === 'renew') group.log.renewLease();
-    else this.#start();
   }
 
   /** Sends the application the shared memory that it needs to read the store. */
-  #start(): void {
+  #shareStore(): void {
     const { sharing, group, metrics } = this.#context;
-    openedPorts.add(this.#context.port);
+    portsThatRequestedStore.add(this.#context.port);
     const { port1, port2: storePort } = new MessageChannel();
     const memory = { lease: group.leaseTable.memory, numbers: this.#memory };
     const store = sharing.open(port1);
@@ -89,6 +100,7 @@ export class ApplicationLink {
       metrics.accelerated.application += count;
       resp.addThreadCounts(count, []);
     }
+    // `sent` counts the commands that the application sent to the node instead of running them itself.
     metrics.accelerated.node += sent;
     metrics.hits += hits;
     metrics.misses += misses;

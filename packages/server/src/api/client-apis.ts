@@ -36,6 +36,7 @@ export interface ProtocolContext {
 export class ClientApis {
   readonly resources: ClientResources;
   readonly resp: RespApi | undefined;
+  /** `protocolsOnDemand` may set `http` and `grpc` later. */
   http: HttpApi | undefined;
   grpc: GrpcApi | undefined;
   readonly #shared: SharedContext;
@@ -94,6 +95,7 @@ export class ClientApis {
     };
   }
 
+  /** Number of open client connections. */
   get connections(): number {
     return (this.resp?.connections ?? 0) + (this.http?.connections ?? 0) + (this.grpc?.connections ?? 0);
   }
@@ -120,7 +122,7 @@ export class ClientApis {
   close(): void {
     this.#isLeaving = true;
     this.#shared.watches.leave();
-    this.grpc?.close(0);
+    this.grpc?.close(/* graceMs */ 0);
     this.http?.close();
     this.resp?.close();
     this.resp?.closeIdle();

@@ -10,6 +10,8 @@ export interface ClientResourcesOptions {
   readonly clock?: Clock;
 }
 
+const defaultBudgetBytes = 256 * 1024 * 1024;
+
 type MemorySettings = Pick<ResolvedOptions, 'clientMemory' | 'ioThreads'>;
 
 /**
@@ -23,9 +25,12 @@ export function ioThreadBudgetBytes({ clientMemory, ioThreads }: MemorySettings)
 /** Returns `maxBytes` for the main thread, which gets the memory that the I/O threads do not use. */
 export function mainThreadBudgetBytes(settings: MemorySettings): number {
   const threads = settings.ioThreads;
-  return settings.clientMemory / 2 - (threads > 0 ? threads * ioThreadBudgetBytes(settings) : 0);
+  const ioThreadBytes = threads > 0 ? threads * ioThreadBudgetBytes(settings) : 0;
+  // Requests and responses each get half of the client memory.
+  return settings.clientMemory / 2 - ioThreadBytes;
 }
 
+/** Each socket's current share of a response budget. It is module-wide, because a socket can outlive its node. */
 const latestShares = new WeakMap<Socket, Share>();
 
 /**
@@ -47,10 +52,11 @@ export class ClientResources {
   readonly requests: SharedBudget;
   /** Memory for responses that clients have not read yet. */
   readonly responses: SharedBudget;
+  /** Limits the processing time in each turn of the event loop. */
   readonly slices: TimeSlices = new TimeSlices();
   readonly #responseShares = new WeakMap<Socket, Share>();
 
-  constructor({ maxBytes = 268_435_456, clock = systemClock }: ClientResourcesOptions = {}) {
+  constructor({ maxBytes = defaultBudgetBytes, clock = systemClock }: ClientResourcesOptions = {}) {
     this.requests = new SharedBudget({ maxBytes, clock, pausesWaiting: true });
     this.responses = new SharedBudget({ maxBytes, clock });
   }

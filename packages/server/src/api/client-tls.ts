@@ -39,6 +39,7 @@ export class ClientTls {
    */
   addNames(names: readonly string[]): void {
     for (const name of names) this.#names.add(name);
+    // The next TLS client creates a server with a new certificate.
     this.#server = undefined;
   }
 
@@ -72,8 +73,10 @@ export class ClientTls {
   #onSecureConnection(tlsSocket: TLSSocket): void {
     tlsSocket.allowHalfOpen = true;
     tlsSocket.on('error', () => tlsSocket.destroy());
-    // Node.js clients check the certificate after the handshake.
-    tlsSocket.once('close', () => tlsSocket.bytesRead === 0 && this.#onHandshakeFailure(tlsSocket));
+    // Node.js clients check the certificate after the handshake, so a rejection looks like a close without any data.
+    tlsSocket.once('close', () => {
+      if (tlsSocket.bytesRead === 0) this.#onHandshakeFailure(tlsSocket);
+    });
     this.#serve(tlsSocket.pause());
   }
 

@@ -4,7 +4,7 @@ import { hasExpired, type Store } from '@dcache/store';
 
 /** The parts of the cache that a scan needs. */
 export interface ScannedCache {
-  /** See `ReplicaReader.readStore`. */
+  /** Calls `read` once the store is current enough for the requested consistency level. */
   readStore<Result>(options: ReadOptions, read: () => Result): Promise<Result>;
   readonly store: Pick<Store, 'scanFrom' | 'scanOrder'>;
   /** Returns the log time, the clock by which the cluster expires entries. */
@@ -20,8 +20,8 @@ export interface KeyPage {
 /** Approximate limit on the number of entries examined per page. */
 const maxScanned = 10_000;
 
-/** A page ends when its keys add up to this many bytes. */
-const maxPageKeyBytes = 262_144;
+/** A page ends when the keys examined, whether they match or not, add up to this many bytes. */
+const maxScannedKeyBytes = 262_144;
 
 /** The interface through which protocol servers list keys. */
 export type KeyScan = Pick<KeyPages, 'page'>;
@@ -52,21 +52,21 @@ export class KeyPages {
     let position = parseCursor(cursor, order);
     const nowMs = this.#cache.nowMs();
     const keys: FoundKey[] = [];
+    // The cursor cannot point into a step, so scan in small steps, and stop when another might exceed the limit.
     const entriesPerStep = Math.ceil(limit / 4);
-    let keyBytes = 0;
-    for (
-      let scanned = 0;
-      scanned < maxScanned && keys.length + entriesPerStep <= limit && keyBytes < maxPageKeyBytes;
-      scanned += entriesPerStep
-    ) {
-      const { entries, next } = store.scanFrom(position, entriesPerStep, 0);
+    let scannedKeyBytes = 0;
+    let scannedCount = 0;
+    while (scannedCount < maxScanned && scannedKeyBytes < maxScannedKeyBytes && keys.length + entriesPerStep <= limit) {
+      scannedCount += entriesPerStep;
+      const { entries, next } = store.scanFrom(position, entriesPerStep, /* group */ 0);
       for (const entry of entries) {
-        keyBytes += entry.key.length;
+        scannedKeyBytes += entry.key.length;
         if (hasExpired(entry.expiresAtMs, nowMs) || !startsWith(entry.key, prefix)) continue;
         const type = collectionTypeOf(entry.flags);
         keys.push(type ? { ...entry, collection: { type: collectionNames[type], items: entry.items ?? 0 } } : entry);
       }
       position = next;
+      // The position returns to 0 at the end of the store.
       if (next === 0) return { keys, cursor: '' };
     }
     return { keys, cursor: `${position}-${order}` };

@@ -4,6 +4,7 @@ import type { TimeSlices } from './time-slices.js';
 
 /** Aborts a read that must be retried, because there is no memory for its response or no time left in this turn. */
 class PostponedError extends Error {
+  /** The memory to reserve before the retry, or 0 if the read only needs a later turn. */
   readonly bytes: number;
 
   constructor(bytes: number) {
@@ -17,9 +18,10 @@ class PostponedError extends Error {
  * reservation.
  */
 export class ResponseReservation {
+  /** The connection's part of the budget. Its other responses use the same share. */
   readonly #share: Share;
   readonly #slices: TimeSlices;
-  #bytes = 0;
+  #reservedBytes = 0;
   /** Whether the read has started working in this turn. If so, it is not postponed when the time slice runs out. */
   #hasStartedThisTurn = false;
 
@@ -30,19 +32,20 @@ export class ResponseReservation {
 
   /** Tries to grow the reservation to `bytes`. Returns false if there is not enough memory. */
   tryReserve(bytes: number): boolean {
-    const extraBytes = bytes - this.#bytes;
+    const extraBytes = bytes - this.#reservedBytes;
     if (bytes <= smallBytes || extraBytes <= 0) return true;
-    if (!this.#share.fits(extraBytes) && !this.#share.isOnly(this.#bytes)) return false;
+    // A response may exceed the budget if nothing else holds memory. Otherwise, it could never be sent.
+    if (!this.#share.fits(extraBytes) && !this.#share.isOnly(this.#reservedBytes)) return false;
     this.hold(bytes);
     return true;
   }
 
   /** Grows the reservation unconditionally, for a response that already exists. */
   hold(bytes: number): void {
-    const extraBytes = bytes - this.#bytes;
+    const extraBytes = bytes - this.#reservedBytes;
     if (bytes <= smallBytes || extraBytes <= 0) return;
     this.#share.hold(extraBytes);
-    this.#bytes += extraBytes;
+    this.#reservedBytes += extraBytes;
   }
 
   /**
@@ -52,7 +55,7 @@ export class ResponseReservation {
    */
   async read<Result>(read: (admit: (bytes: number) => void) => Promise<Result>): Promise<Result> {
     for (;;) {
-      const reservedBytes = this.#bytes;
+      const reservedBytes = this.#reservedBytes;
       this.#hasStartedThisTurn = false;
       try {
         return await read(this.#admit);
@@ -77,14 +80,15 @@ export class ResponseReservation {
   async nextTurn(bytes?: number): Promise<void> {
     await this.#slices.next(bytes);
     if (this.#share.isClosed) throw disconnectedError();
-    // Count this as progress: the client cannot read an unfinished response, so it must not appear stalled.
-    if (this.#share.bytes === this.#bytes) this.#share.moved();
+    // Count this as progress: the client cannot read an unfinished response, so it must not appear stalled. This
+    // does not apply if the connection also holds memory for earlier responses, which the client could be reading.
+    if (this.#share.bytes === this.#reservedBytes) this.#share.moved();
   }
 
   /** Releases the memory. Call this when the client has received the response. */
   release(): void {
-    this.#share.give(this.#bytes);
-    this.#bytes = 0;
+    this.#share.give(this.#reservedBytes);
+    this.#reservedBytes = 0;
   }
 
   /** Records that the client has received part of the response. */
@@ -92,6 +96,7 @@ export class ResponseReservation {
     this.#share.moved();
   }
 
+  /** Reserves `bytes` for the running read, or throws to postpone it. */
   readonly #admit = (bytes: number): void => {
     if (bytes <= smallBytes) return;
     if (this.#share.isClosed) throw disconnectedError();
@@ -101,12 +106,12 @@ export class ResponseReservation {
 
   /** Waits until `bytes` are reserved, and then for a later event loop turn. */
   async #wait(bytes: number): Promise<void> {
-    if (bytes > this.#bytes) {
+    if (bytes > this.#reservedBytes) {
       // Release first, because reads that hold memory while waiting for more could deadlock.
       this.release();
       if (!this.tryReserve(bytes)) {
         if (!(await this.#share.wait(bytes))) throw disconnectedError();
-        this.#bytes = bytes;
+        this.#reservedBytes = bytes;
       }
     }
     await this.nextTurn(bytes);

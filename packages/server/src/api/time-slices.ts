@@ -10,12 +10,13 @@ const maxShortRequestBytes = 2_097_152;
  */
 export class TimeSlices {
   /**
-   * The queues of short and long requests. They take turns, so that a short request never waits for the whole long
-   * queue.
+   * Waiting requests are split by size into short and long ones. The queues take turns, so that a short request never
+   * waits for the whole long queue.
    */
-  readonly #queues: readonly [short: (() => void)[], long: (() => void)[]] = [[], []];
+  readonly #shortQueue: (() => void)[] = [];
+  readonly #longQueue: (() => void)[] = [];
   /** Whether the last resumed request came from the long queue. */
-  #wasLong = true;
+  #wasLastLong = true;
   #isScheduled = false;
   #sliceStartMs: number | undefined;
 
@@ -37,20 +38,22 @@ export class TimeSlices {
    */
   next(bytes = 0): Promise<void> {
     return new Promise((resolve) => {
-      this.#queues[bytes > maxShortRequestBytes ? 1 : 0].push(resolve);
+      const queue = bytes > maxShortRequestBytes ? this.#longQueue : this.#shortQueue;
+      queue.push(resolve);
       this.#schedule();
     });
   }
 
   #schedule(): void {
-    const [short, long] = this.#queues;
-    if (this.#isScheduled || short.length + long.length === 0) return;
+    if (this.#isScheduled || this.#shortQueue.length + this.#longQueue.length === 0) return;
     this.#isScheduled = true;
     setImmediate(() => {
       this.#isScheduled = false;
-      const isLong = short.length === 0 || (!this.#wasLong && long.length > 0);
-      this.#wasLong = isLong;
-      (isLong ? long : short).shift()!();
+      const isLong = this.#shortQueue.length === 0 || (!this.#wasLastLong && this.#longQueue.length > 0);
+      this.#wasLastLong = isLong;
+      const queue = isLong ? this.#longQueue : this.#shortQueue;
+      const resume = queue.shift()!;
+      resume();
       this.#schedule();
     });
   }

@@ -16,6 +16,7 @@ export class WaitingClients {
   readonly #sockets = new Map<Socket, () => void>();
   /** Undefined while the node is being replaced. */
   #serve: ((socket: Socket) => void) | undefined;
+  /** In `timed-out`, connections are served as in `open`, but `hold` has no effect until `release` is called. */
   #state: 'open' | 'holding' | 'timed-out' = 'open';
   #isClosed = false;
   #cancelTimeout: (() => void) | undefined;
@@ -29,7 +30,7 @@ export class WaitingClients {
   /** Sets the current node's connection handler. Pass undefined when that node is being replaced. */
   serveWith(serve: ((socket: Socket) => void) | undefined): void {
     this.#serve = serve;
-    if (this.#state === 'timed-out') this.#flush();
+    if (this.#state === 'timed-out') this.#serveHeldSockets();
   }
 
   get isHolding(): boolean {
@@ -40,6 +41,7 @@ export class WaitingClients {
     return this.#sockets.keys();
   }
 
+  /** Serves a new connection, or holds it during a failover or while there is no node to serve it. */
   readonly accept = (socket: Socket): void => {
     if (this.#serve && (!this.isHolding || this.#sockets.size >= maxWaiting)) this.#serve(socket);
     else this.keep(socket);
@@ -50,10 +52,14 @@ export class WaitingClients {
    * serving.
    */
   readonly keep = (socket: Socket): void => {
-    const drop = (): void => void this.#sockets.delete(socket.destroy());
-    this.#sockets.set(socket.pause().on('error', drop).on('close', drop), drop);
+    const drop = (): void => {
+      socket.destroy();
+      this.#sockets.delete(socket);
+    };
+    socket.pause().on('error', drop).on('close', drop);
+    this.#sockets.set(socket, drop);
     if (this.#isClosed) drop();
-    else if (!this.isHolding) this.#flush();
+    else if (!this.isHolding) this.#serveHeldSockets();
   };
 
   /** Starts holding new connections, until `release` is called or the time limit expires. */
@@ -62,7 +68,7 @@ export class WaitingClients {
     this.#state = 'holding';
     this.#cancelTimeout = this.#clock.after(this.#limitMs, () => {
       this.#state = 'timed-out';
-      this.#flush();
+      this.#serveHeldSockets();
     });
   }
 
@@ -70,7 +76,7 @@ export class WaitingClients {
   release(): void {
     this.#cancelTimeout?.();
     this.#state = 'open';
-    this.#flush();
+    this.#serveHeldSockets();
   }
 
   close(): void {
@@ -79,10 +85,13 @@ export class WaitingClients {
     this.release();
   }
 
-  #flush(): void {
+  #serveHeldSockets(): void {
     if (!this.#serve) return;
-    for (const [socket, drop] of this.#sockets)
-      if (!socket.destroyed) this.#serve(socket.off('error', drop).off('close', drop));
+    for (const [socket, drop] of this.#sockets) {
+      if (socket.destroyed) continue;
+      socket.off('error', drop).off('close', drop);
+      this.#serve(socket);
+    }
     this.#sockets.clear();
   }
 }

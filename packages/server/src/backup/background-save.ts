@@ -23,6 +23,7 @@ export class BackgroundSave {
     this.#catchUp = catchUp;
   }
 
+  /** Whether a `BGSAVE` or any other snapshot upload (checkpoint) is in progress. */
   get isRunning(): boolean {
     return this.#pendingSave !== undefined || this.#context.uploader.checkpoint !== undefined;
   }
@@ -49,7 +50,8 @@ export class BackgroundSave {
 
   async #save(): Promise<void> {
     await this.#catchUp();
-    if (!(await this.#context.uploader.upload({ isForced: true, isCheckpoint: true })))
+    const isUploaded = await this.#context.uploader.upload({ isForced: true, isCheckpoint: true });
+    if (!isUploaded)
       throw new DcacheError(
         'not-leader',
         'BGSAVE failed because this follower no longer has the required log entries; run it on the leader',

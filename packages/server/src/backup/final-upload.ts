@@ -28,7 +28,11 @@ export async function runFinalUpload(context: BackupContext, components: Compone
     await lease.withHeartbeats(inTime(clock, timeoutMs, uploadRest(context, components), timeoutError));
   } catch (error) {
     const { message } = error as Error;
-    if (error instanceof ForeignBackupError && components.failover.enterStandbyIfReplaced()) return;
+    if (error instanceof ForeignBackupError) {
+      // Entering standby already reports any lost writes.
+      const isStandby = components.failover.enterStandbyIfReplaced();
+      if (isStandby) return;
+    }
     if (uploader.head?.position.revision === machine.revision && !chain.missingObject)
       logger.warn({}, `the final upload failed, but all writes were already backed up: ${message}`);
     else {
@@ -47,12 +51,13 @@ async function uploadRest(context: BackupContext, { handover, maintenance }: Com
   const { log } = group;
   const { isSealed } = handover;
   // Do not release the backup if other voters may keep the cluster running.
-  const isReleased = log.isLeader && (isSealed || log.status().confState.voters.length === 1);
+  const shouldRelease = log.isLeader && (isSealed || log.status().confState.voters.length === 1);
   // Upload the writes first, in case the process is killed. Release the backup last, because a successor takes over as
   // soon as it is released.
   if (!isSealed) await Promise.all([uploader.upload(), bestEffort(clock, maintenance.audit())]);
-  if (isSealed || log.isLeader) await uploader.upload({ isReleased });
+  if (isSealed || log.isLeader) await uploader.upload({ isReleased: shouldRelease });
   if (uploader.isComplete) logger.info({}, 'uploaded the remaining writes to the backup');
+  // There is no leader to upload the rest, so this node does it as it would before a failover.
   else if (!group.hasLeader) await uploader.upload({ isFailover: true });
   // Wait for the snapshot after a key change. Otherwise, restoring the backup would still require the old key.
   if (uploader.head?.keyChange) await bestEffort(clock, uploader.checkpoint);

@@ -8,8 +8,14 @@ type Context = Pick<
 
 /** Maximum interval between pruning runs. */
 const maxPruneIntervalMs = 3_600_000;
+const pruneAfterErrorIntervalMs = 60_000;
+/** Pruning runs at least this many times per retention period. */
+const prunesPerRetention = 4;
+/** Intervals between sweeps for test objects: normally, and after a sweep that found some. */
+const sweepIntervalMs = 3_600_000;
+const followUpSweepIntervalMs = 60_000;
 /** An audit runs after this many upload intervals, and at least once a minute. It costs three list requests. */
-const auditIntervals = 12;
+const uploadsPerAudit = 12;
 const maxAuditIntervalMs = 60_000;
 /** S3 lists this many names per request, so a longer chain is audited less often. */
 const namesPerPage = 1_000;
@@ -22,6 +28,7 @@ export class Maintenance {
   /** The number of list requests needed to list the records, as of the last audit. */
   #listPages = 1;
   #lastSweepAtMs = Number.NEGATIVE_INFINITY;
+  /** The test objects that the last sweep found. The next sweep deletes those that still exist. */
   #testObjects: ReadonlySet<string> = new Set();
   readonly #damagedObjects = new Set<string>();
 
@@ -32,10 +39,11 @@ export class Maintenance {
 
   start(): void {
     const { tasks, timing } = this.#context;
-    const auditEveryMs = (): number => this.#listPages * Math.min(maxAuditIntervalMs, auditIntervals * timing.uploadMs);
-    const pruneEveryMs = (): number => timing.uploadMs;
+    const auditEveryMs = (): number =>
+      this.#listPages * Math.min(maxAuditIntervalMs, uploadsPerAudit * timing.uploadMs);
+    const retentionCheckMs = (): number => timing.uploadMs;
     void tasks.repeat('audit', auditEveryMs, () => this.audit());
-    void tasks.repeat('retention', pruneEveryMs, () => this.#prune().then(() => this.#sweepTestObjects()));
+    void tasks.repeat('retention', retentionCheckMs, () => this.#pruneIfDue().then(() => this.#sweepIfDue()));
   }
 
   /** Verifies that the objects needed for a restore exist, and schedules a snapshot if one is missing. */
@@ -45,15 +53,16 @@ export class Maintenance {
     if (!head || node.leaderTerm() === undefined || chain.missingObject) return;
     const { missing, records } = await audit(chain.archive, head);
     this.#listPages = 1 + Math.floor(records / namesPerPage);
-    if (missing) this.#repair(missing);
+    if (missing) this.#requestRepair(missing);
   }
 
-  async #prune(): Promise<void> {
+  async #pruneIfDue(): Promise<void> {
     const { chain, uploader, node, tasks, settings, clock, logger } = this.#context;
     const { head } = uploader;
     const retentionMs = settings.backupRetentionMs;
     // Prune more often after errors, because uploads may be failing for lack of space.
-    const intervalMs = Math.min(tasks.errors.size > 0 ? maxAuditIntervalMs : maxPruneIntervalMs, retentionMs / 4);
+    const maxIntervalMs = tasks.errors.size > 0 ? pruneAfterErrorIntervalMs : maxPruneIntervalMs;
+    const intervalMs = Math.min(maxIntervalMs, retentionMs / prunesPerRetention);
     if (!head || node.leaderTerm() === undefined || clock.monotonicMs() - this.#lastPruneAtMs < intervalMs) return;
     this.#lastPruneAtMs = clock.monotonicMs();
     const deleted = await prune(chain.archive, head, {
@@ -64,16 +73,16 @@ export class Maintenance {
       damaged: this.#damagedObjects,
       onDamage: ({ message }, isLatest) => {
         logger.warn({}, `${message}; keeping an earlier snapshot`);
-        if (isLatest) this.#repair('its last snapshot');
+        if (isLatest) this.#requestRepair('its last snapshot');
       },
     });
     if (deleted > 0) logger.debug({ deleted }, 'deleted old backup objects');
   }
 
   /** Deletes test objects that access checks have left behind in the object store. */
-  async #sweepTestObjects(): Promise<void> {
+  async #sweepIfDue(): Promise<void> {
     const { chain, uploader, node, clock } = this.#context;
-    const intervalMs = this.#testObjects.size > 0 ? maxAuditIntervalMs : maxPruneIntervalMs;
+    const intervalMs = this.#testObjects.size > 0 ? followUpSweepIntervalMs : sweepIntervalMs;
     if (!uploader.head || node.leaderTerm() === undefined || clock.monotonicMs() - this.#lastSweepAtMs < intervalMs)
       return;
     this.#lastSweepAtMs = clock.monotonicMs();
@@ -81,7 +90,7 @@ export class Maintenance {
   }
 
   /** Triggers a snapshot upload. `missing` describes the lost object for log messages. */
-  #repair(missing: string): void {
+  #requestRepair(missing: string): void {
     this.#context.chain.missingObject = missing;
     this.#context.tasks.wake('upload');
   }

@@ -28,6 +28,9 @@ export interface Timing {
   readonly takeoverMs: number;
 }
 
+function clamp(value: number, min: number, max: number): number {
+  return Math.max(min, Math.min(value, max));
+}
 /** Derives all intervals and timeouts from the backup options. */
 export function timingOf({ backupIntervalMs, backupMaxAgeMs, backupTakeoverMs: takeoverMs }: ResolvedOptions): Timing {
   // A maximum age of 0 means that there is no limit.
@@ -40,11 +43,11 @@ export function timingOf({ backupIntervalMs, backupMaxAgeMs, backupTakeoverMs: t
     idlePollMs: Math.min(signalMs, 2_500),
     signalMs,
     leaseMs: 0.9 * takeoverMs,
-    tickMs: Math.max(25, Math.min(takeoverMs / 25, 1_000)),
+    tickMs: clamp(takeoverMs / 25, 25, 1_000),
     confirmMs: 4_000,
     probeDueMs: 10_000,
-    stalledMs: Math.max(250, Math.min(takeoverMs / 10, 1_000)),
-    stepDownMs: Math.max(1_000, Math.min(0.4 * takeoverMs, 4_000)),
+    stalledMs: clamp(takeoverMs / 10, 250, 1_000),
+    stepDownMs: clamp(0.4 * takeoverMs, 1_000, 4_000),
     takeoverMs,
   };
 }

@@ -12,7 +12,8 @@ type Context = Pick<
 
 /** Once this many bytes are buffered, the leader uploads without waiting for the interval to end. */
 const earlyUploadBytes = maxBufferBytes / 8;
-/** A follower buffers entries for three upload intervals plus this time, in case it becomes leader. */
+/** A follower buffers entries for this many upload intervals plus a margin, in case it becomes leader. */
+const followerBufferIntervals = 3;
 const followerBufferMarginMs = 10_000;
 /** Upload interval during shutdown, when the host may kill the process at any moment. */
 const shutdownIntervalMs = 50;
@@ -30,9 +31,9 @@ export class UploadSchedule {
   #lastUploadRevision = 0;
   readonly #snapshotRetry = new SnapshotRetry();
 
-  /** `onForeign` is called when another writer's record is found. It returns whether this cluster was replaced. */
-  constructor(context: Context, handover: Handover, onForeign: () => boolean) {
-    this.#onForeignRecord = onForeign;
+  /** `onForeignRecord` is called when another writer's record is found. Returns whether this cluster was replaced. */
+  constructor(context: Context, handover: Handover, onForeignRecord: () => boolean) {
+    this.#onForeignRecord = onForeignRecord;
     this.#context = context;
     this.#handover = handover;
   }
@@ -70,13 +71,14 @@ export class UploadSchedule {
       this.#waitingSinceMs ??= clock.monotonicMs();
       // Upload the first write after an idle period immediately, because some hosts freeze the process between
       // requests.
-      const isEarly =
-        (this.#isQuiet && machine.revision !== this.#lastUploadRevision) || machine.buffer.bytes >= earlyUploadBytes;
+      const isFirstWriteAfterIdle = this.#isQuiet && machine.revision !== this.#lastUploadRevision;
+      const shouldUploadEarly = isFirstWriteAfterIdle || machine.buffer.bytes >= earlyUploadBytes;
       // Do not send extra requests to a failing object store.
-      if (isEarly && group.log.isLeader && !tasks.errors.has('upload')) tasks.wake('upload');
+      if (shouldUploadEarly && group.log.isLeader && !tasks.errors.has('upload')) tasks.wake('upload');
     };
     const intervalMs = (): number => (this.isUrgent ? shutdownIntervalMs : timing.uploadMs);
-    void tasks.repeat('upload', intervalMs, () => this.#upload());
+    void tasks.repeat('upload', intervalMs, () => this.#uploadOrTrimBuffer());
+    // Successful uploads report the status themselves. This timer reports it while they are failing or stuck.
     const stop = clock.every(timing.uploadMs, () => {
       if (tasks.errors.size > 0 || this.measureLag() > 2 * timing.uploadMs) this.reportStatus();
     });
@@ -98,11 +100,13 @@ export class UploadSchedule {
     if (this.#context.node.leaderTerm() !== undefined) this.#context.hooks.onStatus?.(this.status());
   }
 
-  async #upload(): Promise<void> {
+  /** One run of the upload task. The leader uploads, whereas a follower only trims its buffer. */
+  async #uploadOrTrimBuffer(): Promise<void> {
     const { group, machine, node, chain, uploader, tasks, timing, clock } = this.#context;
     if (node.leaderTerm() === undefined) {
       // Keep the entries while there is no leader to upload them, because a failover will need them.
-      if (group.hasLeader) machine.buffer.dropBefore(node.nowMs() - 3 * timing.uploadMs - followerBufferMarginMs);
+      if (group.hasLeader)
+        machine.buffer.dropBefore(node.nowMs() - followerBufferIntervals * timing.uploadMs - followerBufferMarginMs);
       return;
     }
     // A handover marks the backup as released to a successor, and a regular upload would remove that mark.
@@ -111,6 +115,7 @@ export class UploadSchedule {
     const startMs = clock.monotonicMs();
     this.#isQuiet = machine.revision === this.#lastUploadRevision;
     this.#lastUploadRevision = machine.revision;
+    // Retrying a failed snapshot needs a new record, even without writes. `advance` returns whether a retry is due.
     const isForced = !uploader.checkpoint && this.#snapshotRetry.advance(tasks.errors.has('snapshot'));
     try {
       const isAdded = await uploader.upload({ isForced });
@@ -118,7 +123,9 @@ export class UploadSchedule {
       tasks.recordResult('upload', undefined);
       if (isAdded) this.reportStatus();
     } catch (error) {
-      if (!(error instanceof ForeignBackupError && this.#onForeignRecord())) throw error;
+      if (!(error instanceof ForeignBackupError)) throw error;
+      const isReplaced = this.#onForeignRecord();
+      if (!isReplaced) throw error;
     }
   }
 }

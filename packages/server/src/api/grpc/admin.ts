@@ -30,8 +30,8 @@ export interface AdminHandler {
    */
   transferLeadership(to: string | undefined): Promise<string>;
   /**
-   * If `id` is this node's name, the node leaves the cluster and stops. Otherwise, the leader removes that dead member.
-   * If this resolves to a function, call it after sending the response.
+   * If `id` is undefined or this node's name, the node leaves the cluster and stops. Otherwise, the leader removes that
+   * dead member. If this resolves to a function, call it after sending the response.
    */
   leave(id: string | undefined): Promise<(() => void) | undefined>;
   /**
@@ -43,6 +43,7 @@ export interface AdminHandler {
 
 /** A snapshot that is being saved. */
 export interface SavedSnapshot {
+  /** The snapshot's origin, size and position in the log. It is sent with the first chunk only. */
   readonly moment: SavedMoment;
   readonly chunks: Iterable<Uint8Array>;
   /** Frees the snapshot. Must always be called, even after an error. */
@@ -53,13 +54,14 @@ export interface SavedSnapshot {
 export interface PendingRestore {
   /** Throws if the bytes are not part of a snapshot. */
   write(chunk: Uint8Array): void;
-  /** Writes the snapshot to the cluster. */
+  /** Writes the snapshot to the cluster. With `replace`, the existing data is deleted first. */
   finish(replace: boolean): Promise<RestoreResult>;
   /** Frees the received data. Must always be called, even after an error. */
   close(): void;
 }
 
 type Admin = typeof adminService;
+/** The request message type of a gRPC method. */
 type Request<Method> = Method extends { requestSerialize: (message: infer Message) => Buffer } ? Message : never;
 
 /**
@@ -104,17 +106,17 @@ export function adminCalls(admin: AdminHandler, clock: Clock, logger: Logger, ho
 }
 
 async function save(call: StreamCall, admin: AdminHandler, clock: Clock): Promise<void> {
-  const metadata = call.metadata.get(consistencyMetadata)[0]?.toString();
-  const snapshot = await admin.saveSnapshot(grpcSaveLevel(call.request as Request<Admin['snapshotSave']>, metadata));
+  const consistency = call.metadata.get(consistencyMetadata)[0]?.toString();
+  const snapshot = await admin.saveSnapshot(grpcSaveLevel(call.request as Request<Admin['snapshotSave']>, consistency));
   try {
     let moment: SavedMoment | undefined = snapshot.moment;
     for (const chunk of snapshot.chunks) {
       if (call.cancelled) return;
       const canWriteMore = call.write(grpcSnapshotChunk(chunk, moment));
       moment = undefined;
-      if (!canWriteMore) await waitForDrain(call, clock);
-      // Yield to other clients between chunks.
-      else await new Promise((resolve) => setImmediate(resolve));
+      // Yield to other clients between chunks, even without backpressure.
+      if (canWriteMore) await new Promise((resolve) => setImmediate(resolve));
+      else await waitForDrain(call, clock);
     }
   } finally {
     snapshot.close();
@@ -158,6 +160,7 @@ async function restore(call: StreamCall, admin: AdminHandler, clock: Clock): Pro
     for (;;) {
       const next = await inTime(clock, stallTimeoutMs, messages.next(), stalledError);
       if (next.done) break;
+      // Only the first message's flag counts.
       replace ??= next.value.replace;
       pendingRestore.write(next.value.data);
     }

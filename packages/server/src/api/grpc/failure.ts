@@ -11,7 +11,7 @@ import {
 import { isReadOnlyCall } from '../access.js';
 
 /** Maps failures detected by the gRPC server itself to error codes. */
-const codes: Readonly<Record<Exclude<Fault, 'unfinished'>, ErrorCode>> = {
+const codesByFault: Readonly<Record<Exclude<Fault, 'unfinished'>, ErrorCode>> = {
   'no-method': 'method-not-allowed',
   'bad-request': 'bad-argument',
   'too-large': 'too-large',
@@ -30,6 +30,7 @@ export function withErrorTrailers(error: StatusError, path = ''): StatusError {
     ...error.metadata?.getMap(),
     ...errorTrailers(code, error.fault === 'too-late' ? 'too-late' : 'unfinished'),
   };
+  // `DcacheError` extends the message of an unknown outcome.
   const details = code === 'unknown-outcome' ? new DcacheError(code, error.details ?? '').message : error.details;
   return { ...error, ...(details !== undefined && { details }), metadata: { getMap: () => trailers } };
 }
@@ -45,15 +46,17 @@ export function errorTrailers(code: ErrorCode, timeoutReason: FailureReason): Re
 function codeOf({ fault, code }: StatusError, path: string): ErrorCode {
   switch (fault) {
     case 'unfinished':
+      // The handler was still running, so a write may yet be applied.
       return isReadOnlyCall(path) ? 'timeout' : 'unknown-outcome';
     case undefined:
       return codesByStatus.get(code ?? 0) ?? 'internal';
     default:
-      return codes[fault];
+      return codesByFault[fault];
   }
 }
 
 /** Maps each gRPC status to its first error code, for the health and reflection handlers, which set only a status. */
 const codesByStatus: ReadonlyMap<number, ErrorCode> = new Map(
+  // Reversed, because the last entry for a key wins in a `Map`.
   (Object.keys(errorTable) as ErrorCode[]).reverse().map((code) => [errorTable[code].grpc, code] as const),
 );

@@ -36,11 +36,12 @@ export class GrpcHealth {
     this.#clock = clock;
   }
 
+  /** Registers the service. The library's handlers are wrapped, so that they refresh the status before reading it. */
   addTo(server: GrpcServer): void {
     const serverAdapter = {
       addService: (service: Service, calls: Implementation) => {
         const { check, watch } = calls as Record<string, (...args: unknown[]) => void>;
-        server.addService(withShortRequests(service), {
+        server.addService(withRequestSizeLimit(service), {
           ...calls,
           check: (...args: unknown[]) => {
             this.poll();
@@ -67,7 +68,10 @@ export class GrpcHealth {
     for (const name of this.#services) this.#health.setStatus(name, isReady ? 'SERVING' : 'NOT_SERVING');
   }
 
-  /** Publishes the NOT_SERVING status and ends all `Watch` calls, which would otherwise stay open forever. */
+  /**
+   * Ends all `Watch` calls, which would otherwise stay open forever. Call it once the node is no longer ready, so that
+   * they receive NOT_SERVING first.
+   */
   leave(): void {
     this.poll();
     for (const call of this.#watches) call.end();
@@ -99,14 +103,14 @@ export function addReflection(server: GrpcServer): void {
 /** Adapts our server for the reflection library, which only calls `addService`. */
 function asLibraryServer(server: GrpcServer): Server {
   const addService = (service: Service, calls: Implementation): void =>
-    server.addService(withShortRequests(service), calls);
+    server.addService(withRequestSizeLimit(service), calls);
   return { addService } as unknown as Server;
 }
 
 /**
  * Limits a service's request size. A value-sized message can have millions of fields, whose decoding blocks the node.
  */
-function withShortRequests(service: Service): Service {
+function withRequestSizeLimit(service: Service): Service {
   const limitedMethods = Object.entries(service).map(([name, method]) => {
     const requestDeserialize = (bytes: Buffer): unknown => {
       if (bytes.length > maxRequestBytes)

@@ -20,14 +20,14 @@ type GetNear =
     : never;
 
 /** Maximum number of unread messages. The near cache of a client that exceeds it is closed. */
-const maxUnread = 1_000;
+const maxUnreadMessages = 1_000;
 
 /** Returns the handler for `dcache.v1.Cache/Near`, the stream that carries a near cache's leases and invalidations. */
 export function nearCall(near: NearCaches | undefined, logger: Logger): (call: StreamCall) => void {
   return (call) => {
-    const end = (thrown: unknown): void => void call.emit('error', toServiceError(thrown, logger));
+    const fail = (thrown: unknown): void => void call.emit('error', toServiceError(thrown, logger));
     if (!near) {
-      end(unsupportedError());
+      fail(unsupportedError());
       return;
     }
     let cache: NearCache;
@@ -35,16 +35,16 @@ export function nearCall(near: NearCaches | undefined, logger: Logger): (call: S
       cache = near.open({
         send: (message) => {
           call.write(v1NearResponse(message));
-          if (call.writableLength > maxUnread)
+          if (call.writableLength > maxUnreadMessages)
             near.close(
               cache,
-              new DcacheError('busy', `the client is reading too slowly: ${maxUnread} messages are unread`),
+              new DcacheError('busy', `the client is reading too slowly: ${maxUnreadMessages} messages are unread`),
             );
         },
-        end,
+        end: fail,
       });
     } catch (error) {
-      end(error);
+      fail(error);
       return;
     }
     call.on('data', (request) => {
@@ -52,7 +52,7 @@ export function nearCall(near: NearCaches | undefined, logger: Logger): (call: S
         cache.receive(fromV1NearRequest(request));
       } catch (error) {
         near.close(cache);
-        end(error);
+        fail(error);
       }
     });
     call.on('end', () => {
@@ -70,11 +70,12 @@ export function nearReads(
   nowMs: () => number,
 ): { readonly getNear: GetNear } {
   return {
-    getNear: async ({ key, cache }, { deadlineMs, admit }) => {
+    getNear: async ({ key, cache: cacheId }, { deadlineMs, admit }) => {
       if (!near) throw unsupportedError();
+      // Throws if the key is invalid.
       v1Keys([key], limits);
-      const { found, keep } = await near.read(Number(cache), key, { deadlineMs, admit });
-      return v1GetNearResponse(found, nowMs(), keep);
+      const { found, keep: mayCache } = await near.read(Number(cacheId), key, { deadlineMs, admit });
+      return v1GetNearResponse(found, nowMs(), mayCache);
     },
   };
 }

@@ -11,8 +11,15 @@ interface StoredBatch {
 }
 
 /** The approximate memory overhead per entry, excluding its value. */
-const entryBytes = 256;
+const entryOverheadBytes = 256;
 const maxBatchesPerSession = 256;
+
+function estimateBytes(result: ReadResult): number {
+  if (!result || result instanceof DcacheError) return entryOverheadBytes;
+  let bytes = 0;
+  for (const found of result) bytes += entryOverheadBytes + (found?.value.length ?? 0);
+  return bytes;
+}
 
 /**
  * Keeps what recent batches have read, in case their responses are lost. A retry cannot repeat the reads, because the
@@ -20,7 +27,7 @@ const maxBatchesPerSession = 256;
  */
 export class RecentReads {
   readonly #maxBytes: number;
-  /** Least recently used first. */
+  /** The batches by session ID, ordered by each session's latest `add`. */
   readonly #sessions = new QueueMap<number, readonly StoredBatch[]>();
   #bytes = 0;
 
@@ -28,11 +35,13 @@ export class RecentReads {
     this.#maxBytes = maxBytes;
   }
 
+  /**
+   * Stores a batch's results, and drops the session's batches whose responses the client has received. Evicts the
+   * oldest sessions while the size limit is exceeded.
+   */
   add({ session, sequence, lowestUnanswered }: SessionStamp, results: readonly ReadResult[]): void {
     let bytes = 0;
-    for (const result of results)
-      for (const found of !result || result instanceof DcacheError ? [undefined] : result)
-        bytes += entryBytes + (found?.value.length ?? 0);
+    for (const result of results) bytes += estimateBytes(result);
     const unanswered = this.#remove(session).filter((batch) => batch.sequence >= lowestUnanswered);
     const batches = [...unanswered, { sequence, results, bytes }].slice(-maxBatchesPerSession);
     this.#sessions.set(session, batches);
@@ -52,6 +61,7 @@ export class RecentReads {
     }
   }
 
+  /** Removes a session's batches and returns them. */
   #remove(session: number): readonly StoredBatch[] {
     const batches = this.#sessions.get(session) ?? [];
     this.#sessions.delete(session);

@@ -87,8 +87,11 @@ class RunningCall implements RequestDetails, WriteReceiver {
   }
 
   reject(thrown: unknown): void {
-    // The read will be retried, so do not count it yet.
-    if (thrown instanceof ResponsePostponed) return void this.#respond(thrown);
+    if (thrown instanceof ResponsePostponed) {
+      // The read will be retried, so do not count it yet.
+      this.#respond(thrown);
+      return;
+    }
     this.#respond(toServiceError(thrown, this.#method.logger));
     if (this.#method.metrics) this.error = toDcacheError(thrown);
     this.#recordMetrics();

@@ -12,7 +12,7 @@ export interface ParseError extends Error {
 }
 
 /** Matches a request line with any method: `method SP target SP version` (RFC 9112 §3). */
-const requestLine = /(?:^|\n)[!#$%&'*+\-.^_`|~0-9A-Za-z]+ [!-~]+ HTTP\/1\.\d\r?$/;
+const requestLinePattern = /(?:^|\n)[!#$%&'*+\-.^_`|~0-9A-Za-z]+ [!-~]+ HTTP\/1\.\d\r?$/;
 
 const longTargetResponse = (maxTargetBytes: number): string =>
   formatErrorResponse(414, 'too-large', `the request target is longer than the limit of ${maxTargetBytes} characters`);
@@ -44,7 +44,7 @@ function responseFor(error: ParseError, maxTargetBytes: number, isInTarget: bool
     case 'ERR_HTTP_REQUEST_TIMEOUT':
       return formatErrorResponse(408, 'timeout', 'the request did not arrive in time');
     case 'HPE_INVALID_METHOD':
-      if (!isRequestLine(error)) break;
+      if (!hasWellFormedRequestLine(error)) break;
       return formatErrorResponse(501, 'method-not-allowed', `unknown HTTP method; use ${allowedMethods}`, {
         allow: allowedMethods,
       });
@@ -53,18 +53,18 @@ function responseFor(error: ParseError, maxTargetBytes: number, isInTarget: bool
 }
 
 /** Whether the request line is valid except for its method. */
-function isRequestLine({ rawPacket, bytesParsed = 0 }: ParseError): boolean {
+function hasWellFormedRequestLine({ rawPacket, bytesParsed = 0 }: ParseError): boolean {
   if (!rawPacket) return false;
-  const end = rawPacket.indexOf('\n', bytesParsed);
-  const start = rawPacket.lastIndexOf('\n', Math.max(0, bytesParsed - 1)) + 1;
-  return end !== -1 && requestLine.test(rawPacket.toString('latin1', start, end));
+  const lineEnd = rawPacket.indexOf('\n', bytesParsed);
+  const lineStart = rawPacket.lastIndexOf('\n', Math.max(0, bytesParsed - 1)) + 1;
+  return lineEnd !== -1 && requestLinePattern.test(rawPacket.toString('latin1', lineStart, lineEnd));
 }
 
 /**
  * Whether the request target caused the header overflow. `isInTarget` is true if the previous packet ended inside it.
  */
 function isTargetLong({ rawPacket }: ParseError, maxTargetBytes: number, isInTarget: boolean): boolean {
-  const end = rawPacket?.indexOf('\n') ?? -1;
-  if (end === -1) return isInTarget;
-  return end > maxTargetBytes && requestLine.test(rawPacket!.toString('latin1', 0, end));
+  const lineEnd = rawPacket?.indexOf('\n') ?? -1;
+  if (lineEnd === -1) return isInTarget;
+  return lineEnd > maxTargetBytes && requestLinePattern.test(rawPacket!.toString('latin1', 0, lineEnd));
 }

@@ -136,6 +136,7 @@ export class NodeExchange implements HttpExchange {
     return this.#response.headersSent;
   }
 
+  /** Created on first use, and released when the response closes. */
   get reservation(): ResponseReservation {
     if (!this.#reservation) {
       const reservation = new ResponseReservation(
@@ -172,23 +173,28 @@ export class NodeExchange implements HttpExchange {
     else this.#response.end(content);
   }
 
+  /** If true, nothing refers to a buffer once its write has completed, so it can be returned to the pool. */
   get #socketCopiesWrites(): boolean {
     return copiesWrites(this.#request.socket);
   }
 
+  /** Writes each part once the previous one has been flushed, then ends the response. */
   #sendParts(parts: Iterator<Uint8Array, void>): void {
     if (this.#response.destroyed) return;
     this.reservation.recordProgress();
-    const { value } = parts.next();
-    if (!value) return void this.#response.end();
-    this.#response.write(value, () => {
-      if (this.#socketCopiesWrites) returnBuffer(value);
+    const part = parts.next().value;
+    if (!part) {
+      this.#response.end();
+      return;
+    }
+    this.#response.write(part, () => {
+      if (this.#socketCopiesWrites) returnBuffer(part);
       this.#sendParts(parts);
     });
   }
 
   stream(status: number, headers: ResponseHeaders): Writable {
-    this.#decideClose(true);
+    this.#decideClose(/* hasCloseHeader */ true);
     this.#response.shouldKeepAlive = false;
     this.#response.writeHead(status, headers);
     this.#request.resume();

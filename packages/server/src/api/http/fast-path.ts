@@ -13,6 +13,8 @@ import { keepAliveEndingOf } from './responses.js';
  * A request that is still incomplete after this time moves to `node:http`, which has its own timeouts.
  */
 const incompleteTimeoutMs = 1_000;
+/** Interval of the check for such requests, in milliseconds. */
+const incompleteCheckMs = 1_000;
 
 /**
  * Serves the most common HTTP/1.1 requests: those with a short head and a body of known length. Any other request moves
@@ -29,7 +31,7 @@ export class HttpFastPath implements FastPathHost {
   readonly maxIdleChecks: number;
   readonly #connections = new Set<FastPathConnection>();
   /** Functions that stop the timers. Empty while there are no connections. */
-  #timers: readonly (() => void)[] = [];
+  #timerCancellers: readonly (() => void)[] = [];
 
   constructor(options: HttpFastPathOptions) {
     this.options = options;
@@ -44,9 +46,9 @@ export class HttpFastPath implements FastPathHost {
 
   accept(socket: Socket): void {
     this.#connections.add(new FastPathConnection(socket, this));
-    if (this.#timers.length > 0) return;
-    this.#timers = [
-      alignedClock.every(incompleteTimeoutMs, () => this.#handOverStalled()),
+    if (this.#timerCancellers.length > 0) return;
+    this.#timerCancellers = [
+      alignedClock.every(incompleteCheckMs, () => this.#handOverStalled()),
       alignedClock.every(idleCheckMs, () => this.checkIdle()),
     ];
   }
@@ -75,8 +77,8 @@ export class HttpFastPath implements FastPathHost {
   }
 
   #stopTimers(): void {
-    for (const stop of this.#timers) stop();
-    this.#timers = [];
+    for (const stop of this.#timerCancellers) stop();
+    this.#timerCancellers = [];
   }
 
   forget(connection: FastPathConnection): void {

@@ -28,7 +28,7 @@ export interface OpenView {
   readonly query: string;
 }
 
-/** A connection whose GET may have to wait for the read barrier. */
+/** A connection whose GET may have to wait for the read barrier: the check that the store is current enough. */
 export interface GetClient {
   /**
    * Receives the complete response, or undefined if the request must take the general path. `view` is also valid for
@@ -60,8 +60,9 @@ const levelsByQuery: Readonly<Record<string, ReadLevel | undefined>> = {
 /** The offset of the key in a request. */
 const keyOffsetInRequest = 'GET /'.length;
 
+const maxScratchKeyBytes = 64;
 /** Reusable buffers for short keys, indexed by length. */
-const scratchKeys = Array.from({ length: 65 }, (_, length) => new Uint8Array(length));
+const scratchKeys = Array.from({ length: maxScratchKeyBytes + 1 }, (_, length) => new Uint8Array(length));
 
 /** Returns a key that is valid until the next call. Copying a short key is cheaper than creating a view. */
 function borrowKey(bytes: Buffer, at: number, length: number): Uint8Array {
@@ -154,17 +155,18 @@ export class HttpGetFastPath {
     const { nowMs } = this.#options;
     const entry = find(key);
     if (entry === undefined) {
-      this.#recordMetrics(false, startMs, key);
+      this.#recordMetrics(/* isHit */ false, startMs, key);
       return formatNoSuchKeyResponse(this.#options.ending);
     }
     // `ask` means that the view cannot serve this key.
     if (entry === 'ask' || entry.length > maxInlineBodyBytes) return undefined;
     const { expiresAtMs } = entry;
+    // Avoid reading the clock for an entry that never expires.
     const logTimeMs = expiresAtMs === 0 ? 0 : nowMs();
-    // Only the log may expire an entry, and the reader may have to wait for that.
+    // Expiry takes effect through the replicated log. The general path waits for that if necessary.
     if (hasExpired(expiresAtMs, logTimeMs)) return undefined;
     const response = formatValueResponse(entry, logTimeMs, this.#options.ending);
-    this.#recordMetrics(true, startMs, key);
+    this.#recordMetrics(/* isHit */ true, startMs, key);
     return response;
   }
 
@@ -172,6 +174,6 @@ export class HttpGetFastPath {
     const { metrics } = this.#options;
     if (metrics === undefined) return;
     metrics.observeRead(isHit);
-    metrics.recordBatch(this.#series!, startMs, 1, key);
+    metrics.recordBatch(this.#series!, startMs, /* count */ 1, key);
   }
 }

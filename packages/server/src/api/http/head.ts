@@ -10,6 +10,8 @@ export interface HeadFault {
 
 /** Maximum number of header lines in a request. By default, `node:http` silently drops further lines. */
 const maxHeaderLines = 1_000;
+/** Maximum number of characters of a header that an error message quotes. */
+const maxQuotedLength = 100;
 
 /**
  * Headers that may appear only once. If one is repeated, `node:http` silently keeps the first value (see
@@ -40,12 +42,13 @@ export function parseAbsoluteTarget(target: string): { readonly host: string; re
 
 /** Finds errors that `node:http` accepts or silently corrects, but that a server must reject. */
 export function findHeadFault({ rawHeaders, httpVersion, url = '' }: IncomingMessage): HeadFault | undefined {
-  const lines = rawHeaders.length / 2;
-  if (lines > maxHeaderLines)
+  // `rawHeaders` alternates between names and values.
+  const lineCount = rawHeaders.length / 2;
+  if (lineCount > maxHeaderLines)
     return {
       status: 431,
       code: 'too-large',
-      text: `the request has ${lines} header lines; the limit is ${maxHeaderLines}`,
+      text: `the request has ${lineCount} header lines; the limit is ${maxHeaderLines}`,
     };
   const seen = new Set<string>();
   const hosts: string[] = [];
@@ -63,7 +66,7 @@ export function findHeadFault({ rawHeaders, httpVersion, url = '' }: IncomingMes
   const invalidHost = [...hosts, parseAbsoluteTarget(url)?.host].find((host) => host !== undefined && !isHost(host));
   if (invalidHost !== undefined)
     return badRequest(
-      `${JSON.stringify(invalidHost.slice(0, 100))} is not a valid Host; use a host name or address with an optional port`,
+      `${JSON.stringify(invalidHost.slice(0, maxQuotedLength))} is not a valid Host; use a host name or address with an optional port`,
     );
   return findCodingFault(codings, httpVersion);
 }
@@ -74,7 +77,7 @@ function findCodingFault(codings: readonly string[], httpVersion: string): HeadF
   if (httpVersion !== '1.1') return badRequest(`HTTP/${httpVersion} does not support Transfer-Encoding`);
   const coding = codings.join();
   if (coding.trim().toLowerCase() === 'chunked') return undefined;
-  const text = `Transfer-Encoding must be chunked, got ${JSON.stringify(coding.slice(0, 100))}`;
+  const text = `Transfer-Encoding must be chunked, got ${JSON.stringify(coding.slice(0, maxQuotedLength))}`;
   return { status: 501, code: 'bad-argument', text };
 }
 

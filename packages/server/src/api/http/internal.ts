@@ -35,11 +35,11 @@ export interface Diagnostics {
 
 /** Whether a path can be read without a token. */
 export function isPublicPath(path: string): boolean {
-  return probes.has(path) || pagePaths.has(path);
+  return probePaths.has(path) || pagePaths.has(path);
 }
 
 /** The paths that load balancers probe, using GET, HEAD or OPTIONS. */
-const probes: ReadonlySet<string> = new Set(['/-/live', '/-/ready']);
+const probePaths: ReadonlySet<string> = new Set(['/-/live', '/-/ready']);
 
 /** The path prefix and the allowed methods for Redis commands over HTTP. */
 export const restPath = '/-/redis';
@@ -47,7 +47,9 @@ export const restMethods = 'GET, POST, PUT';
 
 /** Whether a request target is `restPath`, optionally followed by a subpath or a query string. */
 export function isRestTarget(target: string): boolean {
-  return target.startsWith(restPath) && '/?'.includes(target[restPath.length] ?? '/');
+  if (!target.startsWith(restPath)) return false;
+  const nextCharacter = target[restPath.length];
+  return nextCharacter === undefined || nextCharacter === '/' || nextCharacter === '?';
 }
 
 /** The `Allow` header for one of the server's own paths. */
@@ -55,7 +57,7 @@ export function allowedInternalMethods(path: string): string {
   if (path === '/-/keys') return 'GET, HEAD, DELETE';
   if (isRestTarget(path)) return restMethods;
   if (path === '/-/watch') return 'GET';
-  return probes.has(path) ? 'GET, HEAD, OPTIONS' : 'GET, HEAD';
+  return probePaths.has(path) ? 'GET, HEAD, OPTIONS' : 'GET, HEAD';
 }
 
 /** Serves the internal paths under `/-/`. Returns undefined if there is no such page. */

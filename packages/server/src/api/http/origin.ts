@@ -4,6 +4,9 @@ import { DcacheError, type HttpHeaders } from '@dcache/protocol/commands';
 import type { ClientSecurity } from '../../security/client-security.js';
 import type { ResolvedOptions } from '../../settings/options.js';
 
+/** Maximum number of characters of a header that an error message quotes. */
+const maxQuotedLength = 100;
+
 /**
  * Returns a `Host` header check for a server that listens on loopback and requires no token. It prevents DNS rebinding:
  * a web page whose name resolves to 127.0.0.1 could read every key, because plain GETs have no Origin. The check allows
@@ -22,7 +25,7 @@ export function createHostCheck(advertised: readonly string[]): (host: string | 
     if (!isAllowed)
       throw new DcacheError(
         'forbidden',
-        `${JSON.stringify(host.slice(0, 100))} is not a name of this server; without a token, use localhost, an ` +
+        `${JSON.stringify(host.slice(0, maxQuotedLength))} is not a name of this server; without a token, use localhost, an ` +
           `IP address or its ${settingName('advertise')} name${insecureAdvice()}`,
       );
     lastValidHost = host;
@@ -30,15 +33,15 @@ export function createHostCheck(advertised: readonly string[]): (host: string | 
 }
 
 /**
- * Returns the `Host` header check for a server with these options, or undefined if web pages cannot read this cache
- * anyway.
+ * Returns the `Host` header check for a server with these options. Only a loopback server without tokens or TLS needs
+ * it. Returns undefined for other servers, and if `insecure` is set.
  */
 export function hostCheckFor(
   { serfAddress, insecure, advertise }: ResolvedOptions,
   { tokens, tls }: Pick<ClientSecurity, 'tls' | 'tokens'>,
 ): ReturnType<typeof createHostCheck> | undefined {
-  const isOpenToPages = isLoopback(serfAddress.host) && !tokens && !tls && !insecure;
-  return isOpenToPages ? createHostCheck(advertise ? [advertise.host] : []) : undefined;
+  const needsCheck = isLoopback(serfAddress.host) && !tokens && !tls && !insecure;
+  return needsCheck ? createHostCheck(advertise ? [advertise.host] : []) : undefined;
 }
 
 function insecureAdvice(): string {
@@ -57,9 +60,9 @@ function hostnameOf(host: string): string {
  * because the linking page cannot see the response.
  */
 export function checkFetchSite(headers: HttpHeaders): void {
-  const { 'sec-fetch-site': site, 'sec-fetch-mode': mode, 'sec-fetch-dest': target } = headers;
+  const { 'sec-fetch-site': site, 'sec-fetch-mode': mode, 'sec-fetch-dest': destination } = headers;
   if (site !== 'cross-site' && site !== 'same-site') return;
-  if (mode === 'navigate' && target === 'document') return;
+  if (mode === 'navigate' && destination === 'document') return;
   throw new DcacheError('forbidden', `cross-origin requests require a token${insecureAdvice()}`);
 }
 
@@ -96,8 +99,8 @@ export function checkOrigin(origin: string | undefined, host: string | undefined
   if (originHost === undefined || originHost !== host || !isOwnName)
     throw new DcacheError(
       'forbidden',
-      `rejected a cross-origin request from ${JSON.stringify(origin.slice(0, 100))} to ` +
-        `${JSON.stringify((host ?? '').slice(0, 100))}; only same-origin requests are allowed`,
+      `rejected a cross-origin request from ${JSON.stringify(origin.slice(0, maxQuotedLength))} to ` +
+        `${JSON.stringify((host ?? '').slice(0, maxQuotedLength))}; only same-origin requests are allowed`,
     );
 }
 

@@ -62,7 +62,7 @@ const maxHeadBytes = 16_384;
 const maxHeaders = 64;
 
 /** GET, HEAD and DELETE have no body here. POST and PUT need a Content-Length. */
-const methods: Readonly<Record<string, 'no body' | 'body'>> = {
+const bodyRules: Readonly<Record<string, 'no body' | 'body'>> = {
   GET: 'no body',
   HEAD: 'no body',
   DELETE: 'no body',
@@ -93,7 +93,7 @@ const maxRepeatBytes = 2_048;
 
 /** Maximum number of digits of a Content-Length. */
 const maxLengthDigits = 15;
-const lengthDigits = /^\d{1,15}$/;
+const contentLengthPattern = /^\d{1,15}$/;
 
 /** Matches a valid header name (RFC 9110 §5.6.2). */
 const tokenPattern = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
@@ -115,6 +115,7 @@ function isBlank(code: number): boolean {
   return code === 0x20 || code === 0x09;
 }
 
+const crlfBytes = 2;
 const headEnd = Buffer.from('\r\n\r\n');
 
 /**
@@ -123,7 +124,7 @@ const headEnd = Buffer.from('\r\n\r\n');
  * parser.
  */
 export class PlainRequestParser {
-  /** The header lines of the last request. Most requests have the same lines as the one before. */
+  /** The header lines parsed most recently, on any connection. Most requests repeat them. */
   #lastLines: HeaderLines | undefined;
 
   /**
@@ -140,33 +141,35 @@ export class PlainRequestParser {
     if (end === -1) return bytes.length - start > maxHeadBytes ? 'other' : 'more';
     if (end - start > maxHeadBytes) return 'other';
     // Include the last header's CRLF, but not the blank line.
-    const head = bytes.toString('latin1', start, end + 2);
+    const head = bytes.toString('latin1', start, end + crlfBytes);
     const lineEnd = head.indexOf('\r\n');
     const methodEnd = head.indexOf(' ');
     const targetEnd = lineEnd - versionSuffix.length;
     if (methodEnd === -1 || targetEnd <= methodEnd || !head.startsWith(versionSuffix, targetEnd)) return 'other';
     const method = head.slice(0, methodEnd);
-    const kind = Object.hasOwn(methods, method) ? methods[method] : undefined;
+    const bodyRule = Object.hasOwn(bodyRules, method) ? bodyRules[method] : undefined;
     const target = head.slice(methodEnd + 1, targetEnd);
     // `visibleAsciiPattern` does not match spaces, so this also rejects a target that contains one.
-    if (kind === undefined || !target.startsWith('/') || !visibleAsciiPattern.test(target)) return 'other';
-    const at = lineEnd + 2;
-    let lines = previousLines;
-    if (lines === undefined || !hasLines(head, at, lines)) {
-      if (this.#lastLines === undefined || !hasLines(head, at, this.#lastLines)) {
-        const parsedLines = readLines(head.slice(at));
-        if (parsedLines === undefined) return 'other';
-        this.#lastLines = parsedLines;
-      }
-      lines = this.#lastLines;
-    }
+    if (bodyRule === undefined || !target.startsWith('/') || !visibleAsciiPattern.test(target)) return 'other';
+    const linesStart = lineEnd + crlfBytes;
+    const lines = this.#reuseOrParseLines(head, linesStart, previousLines);
+    if (lines === undefined) return 'other';
     const lengthText =
       lines.lengthText === undefined
         ? undefined
-        : head.slice(at + lines.before.length, head.length - lines.after.length);
-    const request = new PlainRequest(method, target, lines, start, end + 4, lengthText);
-    const hasUnsupportedBody = kind === 'body' ? lengthText === undefined : request.bodyBytes > 0;
+        : head.slice(linesStart + lines.before.length, head.length - lines.after.length);
+    const request = new PlainRequest(method, target, lines, start, end + 2 * crlfBytes, lengthText);
+    const hasUnsupportedBody = bodyRule === 'body' ? lengthText === undefined : request.bodyBytes > 0;
     return hasUnsupportedBody ? 'other' : request;
+  }
+
+  /** Returns the header lines at offset `at`, parsing them only if they are new. Undefined if they are not simple. */
+  #reuseOrParseLines(head: string, at: number, previousLines: HeaderLines | undefined): HeaderLines | undefined {
+    if (previousLines !== undefined && hasLines(head, at, previousLines)) return previousLines;
+    if (this.#lastLines !== undefined && hasLines(head, at, this.#lastLines)) return this.#lastLines;
+    const parsedLines = readLines(head.slice(at));
+    if (parsedLines !== undefined) this.#lastLines = parsedLines;
+    return parsedLines;
   }
 }
 
@@ -178,7 +181,7 @@ function readRepeated(bytes: Buffer, lines: HeaderLines, rest: string): PlainReq
   if (!text.startsWith('GET /') || !text.endsWith(rest)) return undefined;
   const target = text.slice('GET '.length, targetEnd);
   return visibleAsciiPattern.test(target)
-    ? new PlainRequest('GET', target, lines, 0, text.length, undefined)
+    ? new PlainRequest('GET', target, lines, /* start */ 0, /* bodyStart */ text.length, /* lengthText */ undefined)
     : undefined;
 }
 
@@ -210,14 +213,14 @@ function readLines(text: string): HeaderLines | undefined {
     const lowerName = name.toLowerCase();
     const value = trimWhitespace(text, colon + 1, end);
     if (!tokenPattern.test(name) || !valuePattern.test(value) || lowerName in headers) return undefined;
-    if (unsupportedHeaders.has(lowerName) && !(lowerName === 'connection' && value.toLowerCase() === 'keep-alive'))
-      return undefined;
+    const isKeepAlive = lowerName === 'connection' && value.toLowerCase() === 'keep-alive';
+    if (unsupportedHeaders.has(lowerName) && !isKeepAlive) return undefined;
     headers[lowerName] = value;
     if (lowerName === 'content-length') lengthAt = text.indexOf(value, colon + 1);
-    at = end + 2;
+    at = end + crlfBytes;
   }
   const { host, 'content-length': lengthText } = headers;
-  if (host === undefined || !isHost(host) || (lengthText !== undefined && !lengthDigits.test(lengthText)))
+  if (host === undefined || !isHost(host) || (lengthText !== undefined && !contentLengthPattern.test(lengthText)))
     return undefined;
   const after = text.slice(lengthAt + (lengthText?.length ?? 0));
   const rest = lengthText === undefined ? `${versionSuffix}\r\n${text}\r\n` : undefined;

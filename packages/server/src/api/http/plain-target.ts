@@ -12,7 +12,10 @@ export interface PlainTarget {
   readonly query: string;
 }
 
-/** Splits a request target into key and query. Returns undefined if the key has escapes or the path is internal. */
+/**
+ * Splits a request target into key and query. Returns undefined if the key is empty, too long or escaped, or if it
+ * starts with `-`, as the internal paths under `/-/` do.
+ */
 export function parsePlainTarget(target: string, maxKeyBytes: number): PlainTarget | undefined {
   const queryStart = target.indexOf('?');
   const end = queryStart === -1 ? target.length : queryStart;

@@ -66,19 +66,19 @@ export function formatWriteResponse(revision: number, ending: string): string {
   return head + dateHeader() + ending;
 }
 
-/** Formats the complete response to a read of a small value. See `httpFoundHeaders`. */
+/** Formats the complete response to a read of a small value. Its headers must match those of `httpFoundHeaders`. */
 export function formatValueResponse(found: StoredValue, nowMs: number, ending: string): string {
   const { bytes, at, length, flags, revision, expiresAtMs } = found;
-  const customTyped = hasTypePrefix(flags) ? splitTyped(bytes.subarray(at, at + length)) : undefined;
-  const valueBytes = customTyped ? customTyped.value.length : length;
+  // A content type that is not well known is stored as a prefix of the value.
+  const typedValue = hasTypePrefix(flags) ? splitTyped(bytes.subarray(at, at + length)) : undefined;
+  const valueBytes = typedValue ? typedValue.value.length : length;
   const ttlHeader = expiresAtMs === 0 ? '' : `dcache-ttl: ${ttlLeft(expiresAtMs, nowMs)}\r\n`;
   // The low byte of the flags identifies a well-known content type. Sandbox any value whose type a client chose, so
   // that a browser does not run it.
-  const securityHeaders = customTyped || (flags & 0xff) !== 0 ? sandboxHeaders : '';
-  const head = `HTTP/1.1 200 OK\r\ncontent-type: ${customTyped?.contentType ?? contentTypeOf(flags)}\r\ncontent-length: ${valueBytes}\r\netag: ${formatEtag(revision)}\r\n`;
-  return (
-    head + ttlHeader + securityHeaders + dateHeader() + ending + storedText(bytes, at + length - valueBytes, valueBytes)
-  );
+  const securityHeaders = typedValue || (flags & 0xff) !== 0 ? sandboxHeaders : '';
+  const head = `HTTP/1.1 200 OK\r\ncontent-type: ${typedValue?.contentType ?? contentTypeOf(flags)}\r\ncontent-length: ${valueBytes}\r\netag: ${formatEtag(revision)}\r\n`;
+  const body = storedText(bytes, at + length - valueBytes, valueBytes);
+  return head + ttlHeader + securityHeaders + dateHeader() + ending + body;
 }
 
 /** Cached `Buffer` views of the store's memory. Creating a view per read would cost more than copying a small value. */
@@ -104,16 +104,16 @@ export function formatNoSuchKeyResponse(ending: string): string {
 const noSuchKeyText = `${noSuchKey.message}\n`;
 const noSuchKeyHead = headLines(404, errorHeaders(noSuchKey.code, noSuchKeyText));
 
-let dateText = '';
+let cachedDateHeader = '';
 
 /** Returns the Date header (RFC 9110 §6.6.1). A timer expires the cached text, to avoid a clock read per response. */
 function dateHeader(): string {
-  if (dateText === '') {
+  if (cachedDateHeader === '') {
     const now = new Date();
-    dateText = `date: ${now.toUTCString()}\r\n`;
+    cachedDateHeader = `date: ${now.toUTCString()}\r\n`;
     setTimeout(() => {
-      dateText = '';
+      cachedDateHeader = '';
     }, 1_000 - now.getMilliseconds()).unref();
   }
-  return dateText;
+  return cachedDateHeader;
 }

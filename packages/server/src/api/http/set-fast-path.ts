@@ -32,6 +32,7 @@ export interface SetClient {
 
 /** Headers that change the effect of a write. */
 const generalPathHeaders = ['if-match', 'if-none-match', 'idempotency-key', 'content-range', 'origin'] as const;
+
 /**
  * Writes a value without going through `HttpService`. It handles requests whose headers, apart from the content type,
  * do not affect the write. The general path handles all others.
@@ -53,17 +54,17 @@ export class HttpSetFastPath {
     if (metrics?.tracesRequests || (method !== 'POST' && method !== 'PUT') || !this.#headerChecks.isEligible(lines))
       return false;
     const startMs = metrics ? performance.now() : 0;
-    const parts = parsePlainTarget(target, limits.maxKeyBytes);
-    if (parts === undefined) return false;
+    const parsedTarget = parsePlainTarget(target, limits.maxKeyBytes);
+    if (parsedTarget === undefined) return false;
     const { authorization, 'content-type': contentType } = lines.headers as Readonly<
       Record<string, string | undefined>
     >;
     if (authorize !== undefined && !passes(() => authorize(authorization, 'write'))) return false;
-    const ttlMs = parts.query === '' ? 0 : this.#parseTtl(parts.query);
+    const ttlMs = parsedTarget.query === '' ? 0 : this.#parseTtl(parsedTarget.query);
     if (ttlMs === undefined) return false;
     // The key begins after the method, a space and a slash.
     const keyStart = start + method.length + 2;
-    const key = bytes.subarray(keyStart, keyStart + parts.keyBytes);
+    const key = bytes.subarray(keyStart, keyStart + parsedTarget.keyBytes);
     const request = {
       kind: 'write',
       key,
@@ -83,6 +84,7 @@ export class HttpSetFastPath {
     if (generalPathHeaders.some((name) => headers[name] !== undefined)) return false;
     const { checkHost } = this.#options;
     if (checkHost !== undefined && !passes(() => checkHost(headers['host'] as string))) return false;
+    // `typedValue` throws if the content type is invalid.
     return passes(() => typedValue(headers['content-type'] as string | undefined, noBytes));
   }
 
@@ -94,7 +96,7 @@ export class HttpSetFastPath {
       this.#onError(error, client, startMs, key);
       return;
     }
-    this.#options.metrics?.recordBatch(this.#series!, startMs, 1, key);
+    this.#options.metrics?.recordBatch(this.#series!, startMs, /* count */ 1, key);
     client.onWritten(revision);
   }
 
@@ -107,17 +109,19 @@ export class HttpSetFastPath {
    * most queries repeat.
    */
   #parseTtl(query: string): number | undefined {
-    if (this.#lastQuery.text !== query) {
-      let ttlMs: number | undefined;
-      passes(() => {
-        // Reuse the general parser, with a placeholder key.
-        const request = parseHttpRequest('PUT', `/k${query}`, {}, this.#options.limits);
-        if (request.kind !== 'write') return;
+    if (this.#lastQuery.text === query) return this.#lastQuery.ttlMs;
+    let ttlMs: number | undefined;
+    try {
+      // Reuse the general parser, with a placeholder key.
+      const request = parseHttpRequest('PUT', `/k${query}`, {}, this.#options.limits);
+      if (request.kind === 'write') {
         ttlMs = request.ttlMs;
         logUnitWarning(this.#options.logger, request.unitWarning);
-      });
-      this.#lastQuery = { text: query, ttlMs };
+      }
+    } catch {
+      // The general path reports the error.
     }
-    return this.#lastQuery.ttlMs;
+    this.#lastQuery = { text: query, ttlMs };
+    return ttlMs;
   }
 }

@@ -42,7 +42,7 @@ export async function serveWatch(
       await once(stream, 'drain').catch(closeWatch);
     });
   } catch (thrown) {
-    // The browser reconnects automatically, and resumes from the last position.
+    // Send the error as an SSE comment. The browser reconnects automatically, and resumes from the last position.
     stream.write(`: ${toDcacheError(thrown).message}\n\n`);
   } finally {
     watch.close();
@@ -55,6 +55,7 @@ function toEvents({ changes, position, isCompacted }: WatchedNews): string {
     const data = { kind, ...(kind === 'clear' ? {} : { key: encodeKey(key) }), revision };
     return `id: ${eventId}\ndata: ${JSON.stringify(data)}\n\n`;
   });
+  // `compacted` tells the client that it has missed changes. The final `id` line below completes this event.
   if (isCompacted) events.push(`event: compacted\ndata: {"kind":"compacted"}\n`);
   // A message without data raises no event, but the browser remembers its ID. It also keeps the connection alive.
   return `${events.join('')}id: ${position}\n\n`;

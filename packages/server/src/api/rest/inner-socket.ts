@@ -5,9 +5,11 @@ import type { ClientResources } from '../client-resources.js';
 import type { HttpClient } from '../http/exchange.js';
 
 /** Input is delivered in chunks of this size, as on a real socket, so that other clients can run in between. */
-const chunkBytes = 65_536;
+const inputChunkBytes = 65_536;
 /** Maximum chunk size for `onReplies`. Converting a reply to JSON is slow, and can make it six times larger. */
-const partBytes = 1_048_576;
+const replyPartBytes = 1_048_576;
+/** Output below this size is delivered without yielding to other clients. */
+const minYieldBytes = 65_536;
 
 /**
  * An in-process socket for the Redis connection that serves one HTTP request. `send` supplies the commands, and
@@ -21,7 +23,7 @@ export class InnerSocket extends Duplex {
   onReplies: (chunk: Buffer) => Promise<unknown> | undefined = () => undefined;
   readonly #resources: ClientResources;
   /** Accounts for the memory of `#unsent` when it is large. */
-  #share: Share | undefined;
+  #requestShare: Share | undefined;
   #unsent: Buffer = Buffer.alloc(0);
 
   constructor({ address, port }: HttpClient, resources: ClientResources) {
@@ -29,15 +31,16 @@ export class InnerSocket extends Duplex {
     this.remoteAddress = address;
     this.remotePort = port;
     this.#resources = resources;
+    // An error also closes the socket, and the request is ended by the `close` event.
     this.on('error', () => {});
   }
 
   /** Sends commands encoded as Latin-1. All earlier commands must have received their replies. */
   send(text: string): void {
     this.#unsent = Buffer.from(text, 'latin1');
-    if (text.length > chunkBytes) {
-      this.#share ??= this.#resources.requests.open(() => this.destroy());
-      this.#share.hold(text.length);
+    if (text.length > inputChunkBytes) {
+      this.#requestShare ??= this.#resources.requests.open(() => this.destroy());
+      this.#requestShare.hold(text.length);
     }
     this.#pushNextChunk();
   }
@@ -65,18 +68,19 @@ export class InnerSocket extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    this.#share?.close();
+    this.#requestShare?.close();
     done(error);
   }
 
+  /** Passes replies to `onReplies` in parts. `moved()` tells the memory budgets that this client has not stalled. */
   async #deliver(replies: Buffer): Promise<void> {
     const responseShare = this.#resources.responseShareOf(this as unknown as Socket);
     const { slices } = this.#resources;
-    for (let at = 0; at < replies.length && !this.destroyed; at += partBytes) {
-      const part = replies.subarray(at, at + partBytes);
+    for (let at = 0; at < replies.length && !this.destroyed; at += replyPartBytes) {
+      const part = replies.subarray(at, at + replyPartBytes);
       this.bytesWritten += part.length;
-      this.#share?.moved();
-      if (this.bytesWritten >= chunkBytes && !slices.checkTimeLeft()) {
+      this.#requestShare?.moved();
+      if (this.bytesWritten >= minYieldBytes && !slices.checkTimeLeft()) {
         // The server causes this delay, so the client must not be disconnected as a stalled reader.
         responseShare.isPaused = true;
         await slices.next();
@@ -90,11 +94,11 @@ export class InnerSocket extends Duplex {
 
   #pushNextChunk(): void {
     if (this.destroyed || this.#unsent.length === 0) return;
-    const chunk = this.#unsent.subarray(0, chunkBytes);
+    const chunk = this.#unsent.subarray(0, inputChunkBytes);
     this.#unsent = this.#unsent.subarray(chunk.length);
     this.bytesRead += chunk.length;
-    this.#share?.give(Math.min(chunk.length, this.#share.bytes));
-    this.#share?.moved();
+    this.#requestShare?.give(Math.min(chunk.length, this.#requestShare.bytes));
+    this.#requestShare?.moved();
     this.push(chunk);
   }
 }

@@ -6,11 +6,13 @@ import { restMethods, restPath } from '../http/internal.js';
 export interface RestRequest {
   /**
    * A `json` request has one command in its body, a `path` request has it in the URL, and `events` is a subscription.
+   * `pipeline` and `multi-exec` have a list of commands in the body.
    */
   readonly kind: 'json' | 'path' | 'pipeline' | 'multi-exec' | 'events';
   readonly database: string | undefined;
   /** The command and arguments from the path. The body is appended as the next argument, followed by `options`. */
   readonly words: Words;
+  /** The query parameters as command arguments: `?EX=10&NX` becomes `EX`, `10`, `NX`. */
   readonly options: Words;
   readonly authorization: string | undefined;
   readonly format: 'json' | 'base64' | 'resp2';
@@ -23,19 +25,20 @@ export function parseRestRequest(method: string, target: string, headers: HttpHe
   if (!restMethods.split(', ').includes(method))
     throw new DcacheError('method-not-allowed', `${method} is not supported here; use ${restMethods}`);
   const queryStart = target.indexOf('?');
-  const words = (queryStart === -1 ? target : target.slice(0, queryStart))
-    .slice(restPath.length)
-    .split('/')
-    .slice(1)
-    .map(decode);
+  const path = queryStart === -1 ? target : target.slice(0, queryStart);
+  const parameters = queryStart === -1 ? [] : target.slice(queryStart + 1).split('&');
+  const words = path.slice(restPath.length).split('/').slice(1).map(decode);
   const database = /^\d+$/.test(words[0] ?? '') ? words.shift() : undefined;
   const options: string[] = [];
   let authorization = headers['authorization']?.toString();
-  for (const parameter of queryStart === -1 ? [] : target.slice(queryStart + 1).split('&')) {
+  for (const parameter of parameters) {
     const [name, ...rest] = parameter.split('=');
     const value = rest.join('=');
     if (name === '_token') authorization ??= `Bearer ${decode(value)}`;
-    else if (name) options.push(...(value ? [name, value] : [name]).map((part) => decode(part.replaceAll('+', ' '))));
+    else if (name) {
+      options.push(decodeQueryText(name));
+      if (value) options.push(decodeQueryText(value));
+    }
   }
   const kind = kindOf(words);
   if (kind !== 'path' && kind !== 'events' && options.length > 0)
@@ -49,6 +52,11 @@ export function parseRestRequest(method: string, target: string, headers: HttpHe
 /** Decodes percent-encoding into a string with one character per byte. */
 function decode(text: string): string {
   return Buffer.from(decodeKey(text)).toString('latin1');
+}
+
+/** In a query string, `+` also stands for a space. */
+function decodeQueryText(text: string): string {
+  return decode(text.replaceAll('+', ' '));
 }
 
 function kindOf(words: Words): RestRequest['kind'] {

@@ -43,9 +43,11 @@ export class RestResponse {
   flush(): Promise<unknown> | undefined {
     const format = this.#format;
     const isEvents = format instanceof EventFormat;
+    // `end` sends the text of a finished response.
     if (format.isDone || format.text === '') return undefined;
     if (!this.#stream) {
       if (!isEvents && format.text.length <= maxBufferedLength) return undefined;
+      // `x-accel-buffering` stops proxies from buffering the stream.
       const stream = this.#exchange.stream(200, { ...headersOf(format.contentType), 'x-accel-buffering': 'no' });
       this.#stream = stream;
       if (isEvents)
@@ -55,7 +57,10 @@ export class RestResponse {
     }
     const canWriteMore = this.#stream.write(format.text, format.encoding);
     format.text = '';
-    if (canWriteMore) return void this.#exchange.reservation.release();
+    if (canWriteMore) {
+      this.#exchange.reservation.release();
+      return undefined;
+    }
     this.#chargeUnread(this.#stream.writableLength);
     return once(this.#stream, 'drain').then(() => this.#exchange.reservation.release());
   }
@@ -71,7 +76,7 @@ export class RestResponse {
     const exchange = this.#exchange;
     const format = this.#format;
     this.#stopKeepAlive?.();
-    // An event stream has no last reply, so it may end at any time.
+    // An event stream has no last reply, so it may end at any time. Only a started event stream has keep-alives.
     const isEventStream = this.#stopKeepAlive !== undefined;
     if (!format.isDone && !isEventStream) return false;
     if (this.#stream) {

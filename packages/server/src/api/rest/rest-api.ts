@@ -71,9 +71,10 @@ export class RestApi {
     for (const _ of steps) await exchange.reservation.nextTurn();
     const isBase64 = format === 'base64';
     if (kind !== 'multi-exec') {
-      const results = format === 'resp2' ? new RespFormat(batch) : new JsonFormat(batch, isMany, isBase64);
-      return this.#run(exchange, request, batch.text, results);
+      const replyFormat = format === 'resp2' ? new RespFormat(batch) : new JsonFormat(batch, isMany, isBase64);
+      return this.#run(exchange, request, batch.text, replyFormat);
     }
+    // A transaction does not run at all if any of its commands was rejected.
     const [rejection] = batch.rejections.values();
     if (rejection !== undefined) return respondWithError(exchange, rejection);
     return this.#run(exchange, request, batch.text + encodeCommand(['EXEC']), new TransactionFormat(batch, isBase64));
@@ -90,9 +91,14 @@ export class RestApi {
     }
   }
 
+  /** Runs RESP-encoded `commands` on a new in-process connection, and sends the replies as `format` converts them. */
   async #run(exchange: HttpExchange, request: RestRequest, commands: string, format: Format): Promise<void> {
     const response = new RestResponse(exchange, format);
-    if (format.isDone) return void response.end();
+    if (format.isDone) {
+      // There is nothing to run, because the batch is empty or all its commands were rejected.
+      response.end();
+      return;
+    }
     const socket = new InnerSocket(exchange.client, this.#options.resources);
     this.#options.accept(socket as unknown as Socket);
     // A half-close means that a subscriber has left. Other clients may half-close and still read their response.
@@ -101,7 +107,7 @@ export class RestApi {
       // If a setup command fails, the client's commands must not run: they would use the wrong database, or run outside
       // the transaction.
       for (const words of this.#setupCommands(request)) {
-        const reply = new JsonFormat({ count: 1, rejections: new Map() }, false, false);
+        const reply = new JsonFormat({ count: 1, rejections: new Map() }, /* isMany */ false, /* isBase64 */ false);
         await sendCommands(socket, encodeCommand(words), reply);
         if (reply.error !== undefined) return respondWithError(exchange, reply.error);
       }

@@ -9,7 +9,10 @@ const pollIntervalMs = 50;
 
 type Context = Pick<BackupContext, 'group' | 'lease' | 'tasks' | 'changes' | 'clock' | 'timing'>;
 
-/** Keeps the result of `availabilityOf` up to date, and applies it to the request gate that all protocols share. */
+/**
+ * Tracks whether this node can serve clients, and suspends or holds requests while it cannot. This depends on the
+ * writer lease: the period during which no other cluster can take over the backup.
+ */
 export class AvailabilityMonitor {
   current: Availability = { kind: 'normal' };
   readonly #context: Context;
@@ -54,11 +57,13 @@ export class AvailabilityMonitor {
     if (this.#localLeaseState === 'valid' && this.#context.lease.hasExpired()) this.#update();
   }
 
+  /** Recomputes the availability, applies it to reads and requests, and reports any change. */
   #update(): void {
     const { group, lease, tasks, clock } = this.#context;
     this.#cancelTimer?.();
     if (tasks.signal.aborted) return;
     const localLeaseState = lease.checkState();
+    // The `handover` task regains an expired lease, and the `access` task reports the lease's state to the followers.
     if (this.#localLeaseState === 'valid' && localLeaseState !== 'valid') tasks.wake('handover');
     if (this.#localLeaseState !== localLeaseState) tasks.wake('access');
     this.#localLeaseState = localLeaseState;
@@ -71,8 +76,10 @@ export class AvailabilityMonitor {
     const now = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
     const remainingMs = Math.min(lease.remainingMs(), leaderLeaseState === 'valid' ? Number.POSITIVE_INFINITY : 0);
     group.leaseTable.capExpiry({ monotonicMs: now.monotonicMs + remainingMs, wallMs: now.wallMs + remainingMs });
-    // A node that is about to become ready may already be the leader, and must run the tasks that followers send.
-    group.suspend(next.kind === 'unavailable' || next.reason === reasons.leaseExpired ? next.reason : undefined);
+    // Do not suspend in other states. A node that is about to become ready may already be the leader, and must run the
+    // tasks that followers send.
+    const mustSuspend = next.kind === 'unavailable' || next.reason === reasons.leaseExpired;
+    group.suspend(mustSuspend ? next.reason : undefined);
     group.requests.hold(leaderLeaseState === 'confirming');
     if (next.kind === this.current.kind && next.reason === this.current.reason) return;
     this.current = next;

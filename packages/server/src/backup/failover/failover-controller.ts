@@ -47,6 +47,9 @@ export interface FailoverOptions {
  * Drives failover: polls the object store, collects the facts, and executes the action that `decideAction` returns. The
  * writer is the cluster that currently owns the backup, and a standby is a node that is waiting to join or replace it.
  * `failover-state.ts` defines the states, and `failover-policy.ts` the thresholds.
+ *
+ * The backup is a chain of records, whose newest is the `head`. A standby tests the writer by storing a probe, to which
+ * a live writer responds with heartbeats. A verdict is the standby's justification for claiming the backup.
  */
 export class FailoverController {
   readonly #context: BackupContext;
@@ -59,7 +62,7 @@ export class FailoverController {
   #isNewProcess: boolean;
   #isStopping = false;
   /** The number of pending `permitFailover` calls. */
-  #waitingOperators = 0;
+  #waitingOperatorCount = 0;
   /** How this node's log compares with the other members' logs. Updated only while there is no leader. */
   #logRank: LogRank = 'unknown';
   /** The monotonic time at which each obstacle was last logged. */
@@ -105,7 +108,7 @@ export class FailoverController {
       isRequested: chain.isRequested,
       hasWritten: chain.wasWrittenBy(node.cluster()),
       isSeparate:
-        !this.#locationCheck.isShared || (this.#waitingOperators === 0 && chain.hasAlwaysBeenEmpty(node.cluster())),
+        !this.#locationCheck.isShared || (this.#waitingOperatorCount === 0 && chain.hasAlwaysBeenEmpty(node.cluster())),
       hasDiverged: uploader.hasDiverged,
       isLeader: node.leaderTerm() !== undefined,
       probe: this.#probe.result,
@@ -118,7 +121,7 @@ export class FailoverController {
       voters: voters.length,
       isVolatile: (settings.inMemory || settings.isForOneBoot === true) && settings.lostMajority === 'renew',
       isUnadmitted: this.#options.restart !== undefined && !hasHistory,
-      isPermitted: this.#waitingOperators > 0,
+      isPermitted: this.#waitingOperatorCount > 0,
       logRank: this.#state.name === 'member' ? this.#logRank : 'unknown',
       lacksVolume: chain.head !== undefined && this.#context.hosts.lacksVolumeOf(chain.head),
     };
@@ -162,6 +165,8 @@ export class FailoverController {
       return await group.replaceState(() => startFromBackup(this.#context, cluster, verdict));
     } catch (error) {
       if (!verdict || !(error instanceof BackupError) || tasks.signal.aborted) throw error;
+      // `foreign` means that another cluster claimed the backup first. After any other error, a new process fails to
+      // start, whereas a process that has served clients waits and tries again.
       if (error.code !== 'foreign') {
         if (this.#isNewProcess) throw error;
         tasks.recordResult('restore', error);
@@ -201,10 +206,12 @@ export class FailoverController {
     const { group, chain, tasks, changes, timing } = this.#context;
     const preconditionError = (reason: string): Error =>
       new DcacheError('precondition-failed', `${reason}; nothing was done`);
+    // Allow time for a failed election, for reading the backup, and for several failover timeouts.
     const timeoutMs = electionMs + startupCheckTimeoutMs + 3 * timing.takeoverMs;
-    this.#waitingOperators++;
+    this.#waitingOperatorCount++;
     await changes.until(() => this.isStandby || group.hasLeader || tasks.signal.aborted, timeoutMs);
-    this.#waitingOperators--;
+    this.#waitingOperatorCount--;
+    // This node has retired in order to fail over, which is what the operator requested.
     if (hasUnsavedTail(this.#state)) return;
     if (this.isStandby) throw preconditionError('another cluster has taken over the backup');
     if (group.hasLeader) throw preconditionError('the cluster has a leader, so it has not lost its majority');
@@ -238,7 +245,8 @@ export class FailoverController {
     // The addresses of a writer that has shut down may belong to other programs by now.
     const { addresses = [], hosts } = chain.head?.isReleased === false ? chain.head : {};
     const hasTriedAdvertised = this.#probe.result.probedMs >= alternateAddressDelayMs;
-    const writerAddresses = [...addresses, ...(hasTriedAdvertised ? (hosts?.otherAddresses ?? []) : [])];
+    const writerAddresses = [...addresses];
+    if (hasTriedAdvertised) writerAddresses.push(...(hosts?.otherAddresses ?? []));
     localNode.discover(this.#hasFoundCluster() ? [] : [...this.#probe.otherProbers, ...writerAddresses]);
   }
 
@@ -253,6 +261,7 @@ export class FailoverController {
   #pollIntervalMs(): number {
     const { pollMs } = this.#context.timing;
     const remainingMs = untilUnresponsiveMs(this.facts());
+    // The extra millisecond ensures that the timeout has passed by then.
     return remainingMs > 0 ? Math.min(pollMs, remainingMs + 1) : pollMs;
   }
 
@@ -271,18 +280,23 @@ export class FailoverController {
       !isStableWriter || lease.isNeeded() || clock.monotonicMs() - this.#lastFullPollAtMs >= timing.idlePollMs;
     if (isFullPoll) this.#lastFullPollAtMs = clock.monotonicMs();
     try {
-      await Promise.all([chain.poll(isFullPoll), isActiveLeader && isFullPoll && hasWritten && lease.poll()]);
+      const shouldPollLease = isActiveLeader && isFullPoll && hasWritten;
+      await Promise.all([chain.poll(isFullPoll), shouldPollLease ? lease.poll() : undefined]);
       if (isActiveLeader && this.#needsRecord() && !tasks.errors.has('upload')) tasks.wake('upload');
-      if (!tasks.signal.aborted) await this.#execute(localNode.pollAction(), isActiveLeader);
+      if (!tasks.signal.aborted) await this.#executeAction(localNode.pollAction(), isActiveLeader);
     } catch (error) {
       this.#probe.reset();
-      const isReplaced = this.enterStandbyIfReplaced() && error instanceof ForeignBackupError;
+      const isNowStandby = this.enterStandbyIfReplaced();
+      const isReplaced = isNowStandby && error instanceof ForeignBackupError;
       // During startup, errors are reported by the startup code.
       if (!isReplaced && (this.#state.name === 'member' || this.isStandby)) throw error;
     }
   }
 
-  /** Whether to trigger an upload. That also checks a record written by another node against this node's timeline. */
+  /**
+   * Whether to trigger an upload even without new writes: an object is missing, the head is a record that the uploader
+   * has not yet checked against this node's log, or the cluster's addresses have changed.
+   */
   #needsRecord(): boolean {
     const { chain, uploader, node } = this.#context;
     const { head } = chain;
@@ -292,19 +306,22 @@ export class FailoverController {
     );
   }
 
-  async #execute(action: ClusterAction, isActiveLeader: boolean): Promise<void> {
+  async #executeAction(action: ClusterAction, isActiveLeader: boolean): Promise<void> {
     const { kind } = action;
-    if (kind === 'enter-standby') return void this.enterStandbyIfReplaced();
+    if (kind === 'enter-standby') {
+      this.enterStandbyIfReplaced();
+      return;
+    }
     if (kind === 'hand-over') return isActiveLeader ? this.#handover.release() : undefined;
     // Upload even without a leader, because a new instance may replace a cluster that is waiting for its majority.
     if (kind === 'continue' && this.view().hasLostLeader) await this.#uploadCommitted();
     if (kind === 'continue' || kind === 'refuse') return this.#keepServing(isActiveLeader);
     if (this.#isStopping) return;
-    const { name } = this.#state;
-    if (name === 'retired' && (kind !== 'probe' || this.#shouldStartEmpty())) return this.#leaveRetirement(action);
+    const stateName = this.#state.name;
+    if (stateName === 'retired' && (kind !== 'probe' || this.#shouldStartEmpty())) return this.#leaveRetirement(action);
     if (kind === 'probe') return this.#probeWriter();
     if (kind === 'fail-over') this.#retire('failed-over');
-    if (kind === 'request-handover' && name === 'member') this.#retire('unreachable');
+    if (kind === 'request-handover' && stateName === 'member') this.#retire('unreachable');
   }
 
   /** Stops probing. A leader also reverts an abandoned handover and renews an expired lease. */
@@ -350,6 +367,7 @@ export class FailoverController {
     );
   }
 
+  /** Uploads the applied writes that the backup lacks, unless this node is a standby. */
   async #uploadCommitted(): Promise<void> {
     const { chain, uploader, machine } = this.#context;
     if (!this.isStandby && machine.revision > (chain.head?.position.revision ?? 0)) await uploader.upload();
@@ -382,7 +400,8 @@ export class FailoverController {
     // If the objects were deleted meanwhile, this log may be the last copy.
     let isSaved = (await state.isSaved) && !chain.missingObject;
     if (hasUnsavedTail(state) && !isSaved) {
-      const mayUpload = action.kind === 'promote' && (chain.head?.cluster ?? node.cluster()) === node.cluster();
+      const isOwnBackup = (chain.head?.cluster ?? node.cluster()) === node.cluster();
+      const mayUpload = action.kind === 'promote' && isOwnBackup;
       if (!mayUpload) hooks.onWritesLost?.();
       else if (await lease.withHeartbeats(uploader.upload({ isFailover: true })))
         verdict = { kind: 'vacant', after: uploader.head!.hash };

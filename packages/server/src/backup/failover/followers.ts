@@ -20,25 +20,27 @@ export function checkFollowers({ group, localNode }: Context): Follower[] {
     const member = membersById.get(id);
     const address = member && formatAddress(member.address, member.port);
     if (member?.status === 'left') return [{ id, address: undefined, isAccountedFor: true, mayFailOver: false }];
-    const isActive = progress.find((follower) => follower.id === id)?.isActive;
-    // This node appears only in gossip, and is not a Raft member.
-    if (isActive === undefined) return [];
+    const raftProgress = progress.find((follower) => follower.id === id);
+    // Skip a node that appears only in gossip, and is not a Raft member.
+    if (raftProgress === undefined) return [];
+    // If gossip does not know the member, assume that it can take over the backup.
     const mayFailOver =
       !member || isExpectedToFailOver(announcementOf(member), ownAnnouncement, confState.voters.length);
     const name = group.nameOf(id);
-    const isAccountedFor = isActive && name !== undefined && group.links.ensureConnected(id, name);
+    // A member is accounted for while it is active in Raft and connected to this leader.
+    const isAccountedFor = raftProgress.isActive && name !== undefined && group.links.ensureConnected(id, name);
     return [{ id, address, isAccountedFor, mayFailOver }];
   });
 }
 
 /** Returns what gossip tells this follower about the leader's lease, or undefined if no leader is reachable. */
 export function leaderReportOf({ group, localNode }: Context): LeaderReport | undefined {
-  const alive = localNode.membersOf(localNode.openLog.cluster).map(announcementOf);
-  const leader = alive.find(({ raftId }) => raftId === group.log.leader());
+  const announcements = localNode.membersOf(localNode.openLog.cluster).map(announcementOf);
+  const leader = announcements.find(({ raftId }) => raftId === group.log.leader());
   if (!leader || !group.isLeaderConnected) return undefined;
   const { voters, learners } = group.log.status().confState;
   const possibleSuccessors = new Set(
-    alive.filter((member) => isExpectedToFailOver(member, leader, voters.length)).map(({ raftId }) => raftId),
+    announcements.filter((member) => isExpectedToFailOver(member, leader, voters.length)).map(({ raftId }) => raftId),
   );
   const hasExpired = leader.storeAccess === 'expired' || leader.storeAccess === 'confirming';
   // If the lease has expired although no member is reported missing, an unidentified node may have taken over.

@@ -30,6 +30,7 @@ export class Handover {
     this.#context = context;
   }
 
+  /** Whether writes are rejected. This is true in every state except Open, including Sealing. */
   get isSealed(): boolean {
     return (
       this.#isSealApplied || (this.#sealingTerm !== undefined && this.#sealingTerm === this.#context.node.leaderTerm())
@@ -63,13 +64,13 @@ export class Handover {
     this.#releasedAtMs ??= clock.monotonicMs();
   }
 
-  /** Resolves when all writes that this leader has accepted are applied. */
+  /** Stops accepting writes. Resolves when all writes that this leader has accepted are applied. */
   async seal(): Promise<void> {
     if (this.#isSealApplied) return;
     this.#sealingTerm = this.#context.node.leaderTerm();
     // Wake any write that is waiting for the lease, because it would delay the seal.
     this.#context.changes.notify();
-    await this.#appendSeal(true);
+    await this.#appendSeal({ isSealed: true });
   }
 
   /**
@@ -79,13 +80,13 @@ export class Handover {
   async reopen(): Promise<void> {
     const { uploader, logger } = this.#context;
     if (!(await uploader.upload({ isForced: true }))) return;
-    await this.#appendSeal(false);
+    await this.#appendSeal({ isSealed: false });
     this.#sealingTerm = undefined;
     this.#releasedAtMs = undefined;
     logger.warn({}, 'no other cluster has taken over the backup; accepting writes again');
   }
 
-  async #appendSeal(isSealed: boolean): Promise<void> {
+  async #appendSeal({ isSealed }: { readonly isSealed: boolean }): Promise<void> {
     const { log, groupCommit } = this.#context.group;
     // Give up when leadership changes. Unlike a client, a failover must not keep waiting for the outcome.
     let stopWatching = (): void => {};

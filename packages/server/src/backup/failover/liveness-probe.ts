@@ -9,6 +9,7 @@ interface Observation extends ProbeResult {
   /** The hash of the last record, and the content of the last heartbeat. */
   readonly hash: string | undefined;
   readonly heartbeat: string | undefined;
+  /** The monotonic time from which the next poll counts the elapsed time. */
   readonly atMs: number;
 }
 
@@ -26,6 +27,7 @@ export class LivenessProbe {
    */
   otherProbers: readonly string[] = [];
   readonly #context: Context;
+  /** When this node last wrote the probe, which is the object named `standby`. Undefined while it is not probing. */
   #renewedAtMs: number | undefined;
   #lastObservation: Observation | undefined;
 
@@ -46,7 +48,9 @@ export class LivenessProbe {
   async poll(): Promise<void> {
     const { chain, timing, clock } = this.#context;
     const { archive, head } = chain;
-    const address = await this.#recordOtherProber();
+    const ownAddresses = this.#ownAddresses();
+    await this.#recordOtherProber(ownAddresses);
+    const address = ownAddresses && this.#chooseAddress(ownAddresses);
     const nowMs = clock.monotonicMs();
     if (this.#renewedAtMs === undefined || nowMs - this.#renewedAtMs >= timing.signalMs) {
       await archive.renewSignal('standby', address);
@@ -64,10 +68,10 @@ export class LivenessProbe {
     // Cap the time counted for a stall, because the same object store may have stalled the writer.
     const elapsedMs = Math.min(nowMs - last.atMs, 2 * timing.pollMs);
     const probedMs = last.probedMs + elapsedMs;
-    const hasHeartbeat = heartbeat !== last.heartbeat;
+    const hasNewHeartbeat = heartbeat !== last.heartbeat;
     this.#lastObservation =
-      hasHeartbeat || observation.hash !== last.hash
-        ? { ...observation, probedMs, unansweredMs: 0, hasSeenHeartbeat: last.hasSeenHeartbeat || hasHeartbeat }
+      hasNewHeartbeat || observation.hash !== last.hash
+        ? { ...observation, probedMs, unansweredMs: 0, hasSeenHeartbeat: last.hasSeenHeartbeat || hasNewHeartbeat }
         : { ...last, probedMs, unansweredMs: last.unansweredMs + elapsedMs, atMs: nowMs };
   }
 
@@ -87,18 +91,25 @@ export class LivenessProbe {
     await this.#context.chain.archive.storage.delete('standby').catch(() => {});
   }
 
-  /**
-   * Records who sent the last probe before it is overwritten. Returns the address to put in this node's probe, or
-   * undefined if discovery is disabled or gossip has not started.
-   */
-  async #recordOtherProber(): Promise<string | undefined> {
-    const { chain, localNode, timing } = this.#context;
-    if (!localNode.discovery || localNode.rpcAddr === '') return undefined;
-    const ownAddresses = [localNode.discovery.ownAddress, ...localNode.discovery.otherAddresses];
+  /** This node's gossip addresses. Undefined if discovery is disabled or gossip has not started. */
+  #ownAddresses(): readonly string[] | undefined {
+    const { discovery, rpcAddr } = this.#context.localNode;
+    if (!discovery || rpcAddr === '') return undefined;
+    return [discovery.ownAddress, ...discovery.otherAddresses];
+  }
+
+  /** Records who sent the last probe, before this node overwrites it. */
+  async #recordOtherProber(ownAddresses: readonly string[] | undefined): Promise<void> {
+    if (!ownAddresses) return;
+    const { chain } = this.#context;
     const sender = await chain.archive.senderOf('standby');
     if (sender !== undefined && !ownAddresses.includes(sender) && !this.otherProbers.includes(sender))
       this.otherProbers = [sender, ...this.otherProbers].slice(0, maxProbers);
-    // A host with several addresses rotates through them, using each for two probes.
+  }
+
+  /** Returns the address to put in the probe. A host with several rotates through them, using each for two probes. */
+  #chooseAddress(ownAddresses: readonly string[]): string | undefined {
+    const { timing } = this.#context;
     return ownAddresses[Math.floor(this.result.probedMs / (2 * timing.signalMs)) % ownAddresses.length];
   }
 }

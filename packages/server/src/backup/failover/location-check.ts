@@ -16,6 +16,9 @@ const pairCompareIntervalMs = 15_000;
 const compareIntervalMs = 120_000;
 /** A check that takes longer than this many milliseconds is treated as failed. */
 const checkTimeoutMs = 8_000;
+const minTaskIntervalMs = 1_000;
+/** The peer protocol's feature level from which members reply to object lookups. */
+const lookupFeatureLevel = healthLevel;
 
 type Context = Pick<BackupContext, 'group' | 'localNode' | 'chain' | 'node' | 'tasks' | 'timing' | 'clock' | 'logger'>;
 
@@ -41,7 +44,7 @@ export class LocationCheck {
   #lastCheckAtMs = Number.NEGATIVE_INFINITY;
   #isChecking = false;
   #error: Error | undefined;
-  #lastWarning: { readonly text: string; readonly atMs: number } | undefined;
+  #lastWarning: { readonly key: string; readonly atMs: number } | undefined;
 
   constructor(context: Context, isMember: () => boolean) {
     this.#context = context;
@@ -58,8 +61,8 @@ export class LocationCheck {
   start(): void {
     const { tasks, timing } = this.#context;
     tasks.signal.addEventListener('abort', () => this.lookup.cancelAll());
-    const intervalMs = (): number => Math.max(timing.pollMs, 1_000);
-    void tasks.repeat('location', intervalMs, () => this.#run());
+    const intervalMs = (): number => Math.max(timing.pollMs, minTaskIntervalMs);
+    void tasks.repeat('location', intervalMs, () => this.#runDueChecks());
   }
 
   /** Rechecks a member that has connected. A durable member may have restarted with the same ID but a new location. */
@@ -77,9 +80,9 @@ export class LocationCheck {
   /** Whether all other voters are confirmed to share this location. Version 0.9.0 is exempt, as it has no lookup. */
   get isConfirmed(): boolean {
     const { log, links } = this.#context.group;
-    const isConfirmed = (id: number): boolean =>
-      id === log.id || this.#confirmed.has(id) || (links.featureOf(id) ?? healthLevel) < healthLevel;
-    return this.isShared && log.status().confState.voters.every(isConfirmed);
+    const isConfirmedOrExempt = (id: number): boolean =>
+      id === log.id || this.#confirmed.has(id) || (links.featureOf(id) ?? lookupFeatureLevel) < lookupFeatureLevel;
+    return this.isShared && log.status().confState.voters.every(isConfirmedOrExempt);
   }
 
   /**
@@ -105,7 +108,7 @@ export class LocationCheck {
     );
   }
 
-  async #run(): Promise<void> {
+  async #runDueChecks(): Promise<void> {
     if (!this.#isMember()) return;
     const { group, chain, clock } = this.#context;
     const { voters } = group.log.status().confState;
@@ -115,10 +118,8 @@ export class LocationCheck {
     const recheckIntervalMs = isFollowingVoter && voters.length === 2 ? pairCompareIntervalMs : compareIntervalMs;
     const isDue = (id: number): boolean => {
       const isKnown = this.#confirmed.has(id) || this.#mismatched.has(id);
-      return (
-        nowMs - (this.#lastLookupAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >=
-        (isKnown ? recheckIntervalMs : readIntervalMs)
-      );
+      const sinceLookupMs = nowMs - (this.#lastLookupAtMs.get(id) ?? Number.NEGATIVE_INFINITY);
+      return sinceLookupMs >= (isKnown ? recheckIntervalMs : readIntervalMs);
     };
     const isReadDue = nowMs - this.#lastCheckAtMs >= readIntervalMs;
     // After an error, only a successful write proves that access is restored.
@@ -136,21 +137,26 @@ export class LocationCheck {
     for (const member of localNode.membersOf(node.cluster())) {
       const { raftId: id = 0, hasWitness: hasBackup, declinesVote } = announcementOf(member);
       const isVoter = voters.includes(id);
+      // The voter list is empty until this node has learned the configuration, so any member may be a voter.
+      const needsCheck = isVoter || voters.length === 0 || this.#suspects.has(id) || this.#mismatched.has(id);
       memberIds.add(id);
       // This learner will never become leader, so its location does not matter.
       if (declinesVote && learners.includes(id)) this.#mismatched.delete(id);
       else if (!hasBackup) {
         if (isVoter || learners.includes(id)) this.#mismatched.add(id);
-      } else if (isVoter || voters.length === 0 || this.#suspects.has(id) || this.#mismatched.has(id)) {
+      } else if (needsCheck) {
         if (!group.links.ensureConnected(id, member.name)) continue;
-        if (group.links.featureOf(id)! >= healthLevel) peers.push(id);
+        if (group.links.featureOf(id)! >= lookupFeatureLevel) peers.push(id);
       }
     }
     // Without a leader, a node does not know the current members.
-    if (group.hasLeader && group.isMember)
-      for (const ids of [this.#mismatched, this.#confirmed, this.#suspects, this.#lastLookupAtMs])
-        for (const id of ids.keys()) if (!memberIds.has(id)) ids.delete(id);
+    if (group.hasLeader && group.isMember) this.#forgetAllExcept(memberIds);
     return peers;
+  }
+
+  #forgetAllExcept(memberIds: ReadonlySet<number>): void {
+    for (const ids of [this.#mismatched, this.#confirmed, this.#suspects, this.#lastLookupAtMs])
+      for (const id of ids.keys()) if (!memberIds.has(id)) ids.delete(id);
   }
 
   /** Runs an object store operation, and records its start time and error for `accessError`. */
@@ -175,7 +181,7 @@ export class LocationCheck {
       const checkPeer = async (id: number): Promise<void> => {
         const result = await this.lookup.request(id, name);
         if (result === 'found') this.#recordResult(id, 'shared');
-        // The location may have been emptied in the meantime.
+        // Check that the object still exists, because the location may have been emptied in the meantime.
         else if (result === 'missing' && (await chain.archive.storage.get(name))) this.#recordResult(id, 'separate');
       };
       const steps = [ownRead, ...peers.map(checkPeer)];
@@ -196,10 +202,14 @@ export class LocationCheck {
   }
 
   #recordResult(id: number, location: 'shared' | 'separate'): void {
-    const isShared = location === 'shared';
     this.#suspects.delete(id);
-    (isShared ? this.#confirmed : this.#mismatched).add(id);
-    (isShared ? this.#mismatched : this.#confirmed).delete(id);
+    if (location === 'shared') {
+      this.#confirmed.add(id);
+      this.#mismatched.delete(id);
+    } else {
+      this.#mismatched.add(id);
+      this.#confirmed.delete(id);
+    }
     this.#context.group.health.update();
   }
 
@@ -210,9 +220,9 @@ export class LocationCheck {
     const problem = this.mismatch ?? this.accessError;
     const atMs = clock.monotonicMs();
     // Deduplicate access errors under one key, because each message contains a different test object name.
-    const text = this.mismatch ?? 'access';
-    if (!problem || (this.#lastWarning?.text === text && atMs - this.#lastWarning.atMs < logRepeatIntervalMs)) return;
-    this.#lastWarning = { text, atMs };
+    const key = this.mismatch ?? 'access';
+    if (!problem || (this.#lastWarning?.key === key && atMs - this.#lastWarning.atMs < logRepeatIntervalMs)) return;
+    this.#lastWarning = { key, atMs };
     logger.warn({}, `this node cannot rely on the backup: ${problem}`);
   }
 }

@@ -17,7 +17,8 @@ const replyTimeoutMs = 4_000;
 export class ObjectLookup {
   readonly #context: Pick<BackupContext, 'group' | 'chain' | 'clock'>;
   readonly #onLookup: (from: number, result: LookupResult) => void;
-  readonly #pending = new Map<number, { readonly name: string; readonly end: (result: LookupResult) => void }>();
+  /** This node's unanswered requests, by the member's Raft ID. */
+  readonly #pending = new Map<number, { readonly name: string; readonly settle: (result: LookupResult) => void }>();
   /** The members with a lookup in progress. Each member is limited to one object store request at a time. */
   readonly #activeRequesters = new Set<number>();
 
@@ -33,19 +34,19 @@ export class ObjectLookup {
   /** Asks a member to look up an object. Only one request per member may be pending. Never rejects. */
   request(id: number, name: string): Promise<LookupResult> {
     return new Promise((resolve) => {
-      const end = (result: LookupResult): void => {
-        cancel();
+      const settle = (result: LookupResult): void => {
+        cancelTimeout();
         this.#pending.delete(id);
         resolve(result);
       };
-      const cancel = this.#context.clock.after(replyTimeoutMs, () => end('failed'));
-      this.#pending.set(id, { name, end });
-      if (!this.#send(id, 'request', name)) end('failed');
+      const cancelTimeout = this.#context.clock.after(replyTimeoutMs, () => settle('failed'));
+      this.#pending.set(id, { name, settle });
+      if (!this.#send(id, 'request', name)) settle('failed');
     });
   }
 
   cancelAll(): void {
-    for (const { end } of this.#pending.values()) end('failed');
+    for (const { settle } of this.#pending.values()) settle('failed');
   }
 
   /** Handles a peer's lookup request or reply. Throws a `BytesError` if it is malformed. */
@@ -55,7 +56,7 @@ export class ObjectLookup {
     const name = reader.text();
     if (!kind || !isTestObject(name)) throw new BytesError('received an invalid backup lookup from a peer');
     if (kind === 'request') void this.#reply(from, name);
-    else if (this.#pending.get(from)?.name === name) this.#pending.get(from)!.end(kind);
+    else if (this.#pending.get(from)?.name === name) this.#pending.get(from)!.settle(kind);
   }
 
   async #reply(to: number, name: string): Promise<void> {
@@ -70,6 +71,7 @@ export class ObjectLookup {
     this.#onLookup(to, result);
   }
 
+  /** Returns whether the frame was sent. */
   #send(to: number, kind: (typeof kinds)[number], name: string): boolean {
     const frame = new ByteWriter(32).u8(kinds.indexOf(kind)).text(name).copy();
     return this.#context.group.links.sendFrame(to, ForwardFrame.backupLookup, frame) === 'sent';

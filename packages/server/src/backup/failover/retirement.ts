@@ -25,12 +25,13 @@ export async function stopCluster(
   group.stopTasks();
   if (cause === 'failed-over') return stopForFailover(context);
   if (cause !== 'unreachable') return stopReplaced(context, handover, isNewProcess);
+  // Nothing more is uploaded, so the backup is known to be complete only if this node's log has no history.
   const isEmpty = !localNode.openLog.hasHistory;
   await group.stop();
   return isEmpty;
 }
 
-/** Stops Raft after another cluster has taken over the backup, and reports any writes that were not backed up. */
+/** Stops Raft after another cluster has taken over, and reports lost writes. Returns true if there are none. */
 async function stopReplaced(context: Context, handover: Handover, isNewProcess: boolean): Promise<boolean> {
   const { group, chain, node, hooks, logger } = context;
   // Append a seal, the log entry that stops all writes. It makes followers poll the object store, and also stops a
@@ -39,10 +40,10 @@ async function stopReplaced(context: Context, handover: Handover, isNewProcess: 
   const isSaved = hasSavedAll(context, handover.isSealed);
   const { message } = chain.newerFormat ?? new ForeignBackupError(chain.archive.url, chain.head!, node.cluster()!);
   // A record lists the final revisions of only the most recent previous writers.
-  const isCertain = !isNewProcess || chain.head?.predecessors.includes(node.cluster()!);
+  const isLossCertain = !isNewProcess || chain.head?.predecessors.includes(node.cluster()!);
   const lossNotice = isSaved
     ? ''
-    : `; the last writes of this cluster ${isCertain ? 'are not' : 'may not be'} in the backup`;
+    : `; the last writes of this cluster ${isLossCertain ? 'are not' : 'may not be'} in the backup`;
   const nextStep = isNewProcess
     ? 'This node is ignoring the outdated data in its directory'
     : 'This node is entering standby, and will reject all requests until it can join or replace the other cluster';
@@ -55,7 +56,8 @@ async function stopReplaced(context: Context, handover: Handover, isNewProcess: 
 
 /**
  * Stops Raft and applies the uncommitted tail of the log, as a new leader would. The old leader may have acknowledged
- * those entries, so this gives the survivor of two voters every acknowledged write.
+ * those entries, so this gives the survivor of two voters every acknowledged write. Returns whether the backup already
+ * has all of this node's writes.
  */
 async function stopForFailover({ group, localNode, machine, chain, node, logger }: Context): Promise<boolean> {
   const { storage, hasHistory } = localNode.openLog;
@@ -63,12 +65,14 @@ async function stopForFailover({ group, localNode, machine, chain, node, logger 
   logger.warn({}, `cluster ${node.cluster()} has no leader, and no leader responded through the backup; failing over`);
   const startIndex = group.log.status().appliedIndex + 1;
   const endIndex = storage.lastIndex() + 1;
-  const tail = (startIndex < endIndex && storage.entries(startIndex, endIndex, Number.POSITIVE_INFINITY)) || [];
+  const hasTail = startIndex < endIndex;
+  const tail = hasTail ? (storage.entries(startIndex, endIndex, /* maxBytes */ Number.POSITIVE_INFINITY) ?? []) : [];
   // Copy the entries, because the log frees its memory when it stops.
   const writes = tail
     .filter(({ type, data }) => type === EntryType.normal && data.length > 0)
     .map(({ index, data }) => ({ index, data: new Uint8Array(data) }));
   await group.stop();
+  // Skip the entries that Raft applied while it was stopping.
   for (const entry of writes) if (entry.index > machine.buffer.last.index) machine.apply(entry);
   return !hasHistory || (head?.isReleased === true && head.position.revision >= machine.revision);
 }
@@ -80,6 +84,8 @@ function hasSavedAll({ group, machine, chain, uploader, node }: Context, isSeale
   const { appliedIndex, lastIndex } = group.log.status();
   // The backup was emptied, and the other cluster started without any data.
   if (cluster !== node.cluster() && sequence <= (uploader.head?.sequence ?? 0)) return false;
+  // `revisions[i]` is the final revision of `predecessors[i]`. If this cluster is not listed, use its last record.
   const savedRevision = revisions?.[predecessors.indexOf(node.cluster()!)] ?? uploader.head?.position.revision ?? 0;
+  // Unapplied entries may contain further writes, unless a seal has stopped them.
   return (isSealed || appliedIndex === lastIndex) && savedRevision >= machine.revision;
 }

@@ -53,25 +53,28 @@ export class StoreAccess {
    */
   checkLeaseState(): LeaseState {
     const { node, lease, clock } = this.#context;
-    const tag = node.leaderTerm() === undefined ? this.#leader?.storeAccess : undefined;
+    const announcedAccess = node.leaderTerm() === undefined ? this.#leaderAnnouncement?.storeAccess : undefined;
     const nowMs = clock.monotonicMs();
-    this.#confirmingSinceMs = tag === 'confirming' ? (this.#confirmingSinceMs ?? nowMs) : undefined;
-    if (this.#confirmingSinceMs === undefined) return tag === 'expired' ? tag : lease.checkState();
+    if (announcedAccess !== 'confirming') {
+      this.#confirmingSinceMs = undefined;
+      return announcedAccess === 'expired' ? 'expired' : lease.checkState();
+    }
+    this.#confirmingSinceMs ??= nowMs;
     return nowMs - this.#confirmingSinceMs < maxConfirmingMs ? 'confirming' : 'expired';
   }
 
   /** Whether the leader's backup is failing. Followers learn this from the leader's gossip tags. */
   get isLeaderFailing(): boolean {
     const { node, tasks } = this.#context;
-    if (node.leaderTerm() === undefined) return this.#leader?.isBackupFailing || this.#hasLeaderLostAccess;
+    if (node.leaderTerm() === undefined) return this.#leaderAnnouncement?.isBackupFailing || this.#hasLeaderLostAccess;
     return tasks.errors.size > 0 || this.#silence.isOutage;
   }
 
   get #hasLeaderLostAccess(): boolean {
-    return (this.#leader?.storeAccess ?? 'reachable') !== 'reachable';
+    return (this.#leaderAnnouncement?.storeAccess ?? 'reachable') !== 'reachable';
   }
 
-  get #leader(): Announcement | undefined {
+  get #leaderAnnouncement(): Announcement | undefined {
     const { group, localNode, node } = this.#context;
     const leader = localNode.membersOf(node.cluster()).find((member) => raftIdOf(member) === group.log.leader());
     return leader && announcementOf(leader);
@@ -88,10 +91,10 @@ export class StoreAccess {
     const errors = [tasks.errors.get('upload'), tasks.errors.get('handover')];
     this.#failedForMs = errors.some((error) => error && !isFull(error)) ? this.#failedForMs + elapsedMs : 0;
     const isFailing = this.#failedForMs >= timing.stepDownMs || this.#silence.isOutage;
-    const state = lease.checkState();
+    const leaseState = lease.checkState();
     const accessState = isFailing ? 'failing' : undefined;
     localNode.announce({
-      storeAccess: state === 'valid' ? accessState : state,
+      storeAccess: leaseState === 'valid' ? accessState : leaseState,
       isBackupFailing: this.isLeaderFailing,
     });
     if (!isFailing) return;
@@ -99,6 +102,7 @@ export class StoreAccess {
     const candidates = localNode
       .membersOf(node.cluster())
       .filter((member) => announcementOf(member).storeAccess === 'reachable');
+    // Prefer a voter. Otherwise, choose a learner that is willing to become one.
     const successor =
       candidates.find((member) => voters.includes(raftIdOf(member))) ??
       candidates.find((member) => !announcementOf(member).declinesVote);
@@ -108,8 +112,8 @@ export class StoreAccess {
 
   async #checkAsFollower(): Promise<void> {
     const { group, localNode, clock } = this.#context;
-    const isNeeded = group.requests.state === 'open' && this.#hasLeaderLostAccess;
-    const canLead = isNeeded && (await this.#uploadAndTestAccess().catch(() => false));
+    const shouldTestAccess = group.requests.state === 'open' && this.#hasLeaderLostAccess;
+    const canLead = shouldTestAccess && (await this.#uploadAndTestAccess().catch(() => false));
     localNode.announce({ storeAccess: canLead ? 'reachable' : undefined, isBackupFailing: false });
     this.#lastCheckAtMs = clock.monotonicMs();
     this.#failedForMs = 0;

@@ -57,7 +57,7 @@ export class Witness {
     });
     const isUrgent = (): boolean =>
       this.#isAtomic !== false &&
-      this.#hasTwoVoters() &&
+      this.#isInTwoVoterCluster() &&
       (!group.hasLeader || this.#checkPartnerLost() || this.#partnerLag !== undefined);
     const intervalMs = (): number => (isUrgent() && !tasks.errors.has('vote') ? urgentCheckIntervalMs : timing.pollMs);
     void tasks.repeat('vote', intervalMs, () => this.#requestVoteIfNeeded());
@@ -77,9 +77,9 @@ export class Witness {
     const { group, chain, uploader, lease, timing, clock, logger } = this.#context;
     // The object store is tested on the first run, at startup, so that the test does not delay a vote.
     this.#isAtomic ??= await this.#testObjectStore();
-    if (!this.#isAtomic || !this.#hasTwoVoters()) return;
+    if (!this.#isAtomic || !this.#isInTwoVoterCluster()) return;
     if (!this.#checkPartnerLost() || !this.#wouldWin()) return;
-    const { node } = group.log;
+    const raftNode = group.log.node;
     const readStartMs = clock.monotonicMs();
     // This read acts as a pre-vote: a node that cannot reach the object store does not raise its term.
     await chain.read();
@@ -87,25 +87,34 @@ export class Witness {
     // The read is valid for one lease. Later, the next record may have been pruned, or a standby may have taken over.
     const isReadFresh = (): boolean => clock.monotonicMs() - readStartMs < timing.leaseMs;
     const { leaderTerm } = group.log;
-    while (isReadFresh() && this.#wouldWin() && (!group.hasLeader || group.log.leaderTerm === leaderTerm)) {
+    const hasNewLeader = (): boolean => group.hasLeader && group.log.leaderTerm !== leaderTerm;
+    while (isReadFresh() && this.#wouldWin() && !hasNewLeader()) {
       const wasLastLeader = this.#isLastLeader();
       // Become a candidate. The result is the term to request the vote for, or undefined if Raft is not ready.
-      const term = node.standBeforeWitness();
+      const term = raftNode.standBeforeWitness();
       if (wasLastLeader) this.#ownTerm = group.log.status().term;
       const { head } = chain;
-      if (term === undefined) await pause(clock, candidacyRetryMs);
-      else if (!head || !(await lease.regain(() => uploader.vote(head, term)))) await chain.read();
-      else {
-        if (isReadFresh() && this.#hasTwoVoters() && node.leadWithWitness(term))
-          logger.warn(
-            { term },
-            'the other voter is not responding, so this node is continuing alone; no writes were lost',
-          );
-        return;
+      if (term === undefined) {
+        await pause(clock, candidacyRetryMs);
+        continue;
       }
+      const hasWonVote = head !== undefined && (await lease.regain(() => uploader.vote(head, term)));
+      if (!hasWonVote) {
+        await chain.read();
+        continue;
+      }
+      if (!isReadFresh() || !this.#isInTwoVoterCluster()) return;
+      const hasBecomeLeader = raftNode.leadWithWitness(term);
+      if (hasBecomeLeader)
+        logger.warn(
+          { term },
+          'the other voter is not responding, so this node is continuing alone; no writes were lost',
+        );
+      return;
     }
   }
 
+  /** Returns whether conditional writes are atomic, and logs a warning if they are not. */
   async #testObjectStore(): Promise<boolean> {
     const { chain, logger } = this.#context;
     const [isAtomic] = await Promise.all([testConditionalWriteAtomicity(chain.archive.storage), chain.archive.probe()]);
@@ -121,7 +130,7 @@ export class Witness {
     return false;
   }
 
-  #hasTwoVoters(): boolean {
+  #isInTwoVoterCluster(): boolean {
     const { group, tasks } = this.#context;
     return !tasks.signal.aborted && this.#isMember() && group.log.status().confState.voters.length === 2;
   }
@@ -137,10 +146,11 @@ export class Witness {
   #wouldWin(): boolean {
     const { group, chain, uploader, node } = this.#context;
     const { head } = chain;
-    if (!this.#hasTwoVoters() || !group.log.node.mayAskWitness || chain.missingObject || chain.newerFormat)
+    if (!this.#isInTwoVoterCluster() || !group.log.node.mayAskWitness || chain.missingObject || chain.newerFormat)
       return false;
     // If the voters had separate backups, each could win the vote of its own backup.
     if (!this.#isShared() && !this.#isLastLeader()) return false;
+    // A backup that has not been read yet may still grant the vote, but an empty one cannot.
     if (!head) return chain.pollCount === 0;
     const { lastTerm, lastIndex } = group.log.status();
     if (head.cluster !== node.cluster() || head.isReleased || lastIndex < head.position.index) return false;
@@ -155,19 +165,21 @@ export class Witness {
     const { group, clock } = this.#context;
     const { id, role, leader, term, lastTerm, progress } = group.log.status();
     const nowMs = clock.monotonicMs();
+    // A term beyond that of the last log entry means that an election has begun.
     const responseTimeoutMs = term === lastTerm ? preVoteTimeoutMs : electionTimeoutMs;
     const waitMs = this.#wasPaused ? yieldMs : responseTimeoutMs;
     if (leader === undefined) return nowMs - this.#leaderChangedAtMs >= waitMs;
     const partner = progress.find((member) => member.id !== id && !member.isLearner);
-    if (role !== 'leader' || !partner || group.log.pendingMembers().at(-1)?.voters.length === 1) return false;
+    if (role !== 'leader' || !partner) return false;
+    const isBecomingSoleVoter = group.log.pendingMembers().at(-1)?.voters.length === 1;
+    if (isBecomingSoleVoter) return false;
     const ownProgress = progress.find((member) => member.id === id)!;
     // After a pause or a long script, the partner's response may still be unread.
     if (partner.matchIndex >= ownProgress.matchIndex || !this.#context.lease.isSteady) this.#partnerLag = undefined;
     else if (this.#partnerLag?.index !== partner.matchIndex)
       this.#partnerLag = { index: partner.matchIndex, sinceMs: nowMs };
-    const isStuck =
-      nowMs - (this.#partnerLag?.sinceMs ?? nowMs) >= stuckTimeoutMs ||
-      (partner.hasRoom === false && ownProgress.hasRoom);
-    return isStuck || !group.links.ensureConnected(partner.id, group.nameOf(partner.id) ?? '');
+    const isStuck = this.#partnerLag !== undefined && nowMs - this.#partnerLag.sinceMs >= stuckTimeoutMs;
+    const isOnlyPartnerFull = partner.hasRoom === false && ownProgress.hasRoom;
+    return isStuck || isOnlyPartnerFull || !group.links.ensureConnected(partner.id, group.nameOf(partner.id) ?? '');
   }
 }

@@ -31,6 +31,7 @@ export interface LeaderReport {
 interface Contact {
   readonly earliestMs: number;
   readonly latestMs: number;
+  /** Whether the member was unaccounted for at the last update. */
   isSilent: boolean;
 }
 
@@ -53,7 +54,7 @@ export class PossibleSuccessors {
     return Math.min(...[...this.#contacts.values()].map(({ earliestMs }) => earliestMs));
   }
 
-  /** Returns the IDs to publish in the `missing` gossip tag. */
+  /** Returns the IDs to publish in the `missing` gossip tag, or only `unknownSuccessor` if they do not fit. */
   missingAt(nowMs: number): number[] {
     const ids = [...this.#contacts]
       .filter(([, { earliestMs }]) => nowMs - earliestMs >= missingAfterMs)
@@ -77,14 +78,15 @@ export class PossibleSuccessors {
   }
 
   /**
-   * Updates the list on the leader. A member that has been silent since `crashedMs` is dropped, because it would have
-   * sent a probe by now if it were running.
+   * Updates the list on the leader. A member that has been silent since `crashCutoffMs` is dropped, because it would
+   * have sent a probe by now if it were running.
    */
-  updateAsLeader(followers: readonly Follower[], nowMs: number, crashedMs: number): void {
+  updateAsLeader(followers: readonly Follower[], nowMs: number, crashCutoffMs: number): void {
     for (const [id, contact] of this.#contacts) {
       // A member that was removed while still responsive has left gracefully.
       const hasLeft = !contact.isSilent && !followers.some((follower) => follower.id === id);
-      if (hasLeft || contact.latestMs <= crashedMs) this.#contacts.delete(id);
+      if (hasLeft || contact.latestMs <= crashCutoffMs) this.#contacts.delete(id);
+      // The next loop resets this for the members that are accounted for.
       contact.isSilent = true;
     }
     for (const { id, isAccountedFor, mayFailOver } of followers) {

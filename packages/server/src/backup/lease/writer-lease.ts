@@ -22,12 +22,15 @@ export interface LeaseHolder {
 
 /** The number of probing nodes that are tracked. If there are more, only the object store can renew the lease. */
 const maxProbers = 16;
+/** A probe that is expected, but has not been seen, counts as abandoned after this many poll intervals. */
+const expectedProbePolls = 3;
 /** Stands in for the address of a probing node that is unknown or not tracked. */
 const unknownProber = '';
 
 /**
- * Tracks how long a leader can be sure that it has not been replaced. A successor must first probe for the whole
- * failover timeout, so the lease lasts `leaseMs` from the later of two times:
+ * Tracks how long a leader can be sure that it has not been replaced. A successor must first store a probe in the
+ * object store, and see no heartbeat for the whole failover timeout. The lease therefore lasts `leaseMs` from the later
+ * of two times:
  *
  * - Proven: the object store had no probe, or accepted a heartbeat or record from this node. On a follower, the leader
  *   reported no missing member.
@@ -45,7 +48,8 @@ export class WriterLease {
   readonly #clock: Clock;
   readonly #holder: LeaseHolder;
   /** The clock for all times below. Its steady time (`steadyMs`) falls behind while the process is paused. */
-  readonly #time: LeaseClock;
+  readonly #leaseClock: LeaseClock;
+  /** The leader term at the last call of `remainingMs`. Undefined on a follower. */
   #term: number | undefined;
   #provenAtMs = Number.NEGATIVE_INFINITY;
   #assumedAtMs = Number.NEGATIVE_INFINITY;
@@ -55,7 +59,7 @@ export class WriterLease {
   #expiredAtMs: number | undefined;
   readonly #successors = new PossibleSuccessors();
   /** The content of the last probe, and when it counts as abandoned. */
-  #probe: { readonly mark: string | undefined; readonly untilMs: number } | undefined;
+  #probe: { readonly content: string | undefined; readonly untilMs: number } | undefined;
   /** The addresses of probing nodes that are not yet following this leader. */
   readonly #probers = new Set<string>();
   #lastHeartbeatAtMs = Number.NEGATIVE_INFINITY;
@@ -65,7 +69,7 @@ export class WriterLease {
     this.#timing = timing;
     this.#clock = clock;
     this.#holder = holder;
-    this.#time = new LeaseClock(clock, timing.tickMs);
+    this.#leaseClock = new LeaseClock(clock, timing.tickMs);
   }
 
   /** Whether the lease currently depends on the object store, which makes object store requests urgent. */
@@ -82,7 +86,7 @@ export class WriterLease {
 
   /** Whether the process has been running without pauses recently. */
   get isSteady(): boolean {
-    return this.#time.nowMs() - this.#time.steadyMs <= 2 * this.#timing.tickMs;
+    return this.#leaseClock.nowMs() - this.#leaseClock.steadyMs <= 2 * this.#timing.tickMs;
   }
 
   hasExpired(): boolean {
@@ -91,17 +95,17 @@ export class WriterLease {
 
   /** Returns the state of the lease. The first call after its expiry starts the `confirming` period. */
   checkState(): LeaseState {
-    this.#expiredAtMs = this.hasExpired() ? (this.#expiredAtMs ?? this.#time.steadyMs) : undefined;
+    this.#expiredAtMs = this.hasExpired() ? (this.#expiredAtMs ?? this.#leaseClock.steadyMs) : undefined;
     if (this.#expiredAtMs === undefined) return 'valid';
     // Measure in steady time, which excludes pauses, so that a throttled process also has time to renew. Steady time
     // runs at double speed after a pause.
-    return this.#time.steadyMs - this.#expiredAtMs < this.#timing.confirmMs ? 'confirming' : 'expired';
+    return this.#leaseClock.steadyMs - this.#expiredAtMs < this.#timing.confirmMs ? 'confirming' : 'expired';
   }
 
   /** Detects process pauses and updates the possible successors. Call this every `tickMs`. */
   tick(): void {
     const { leaseMs } = this.#timing;
-    const leaseClock = this.#time;
+    const leaseClock = this.#leaseClock;
     const isLeader = Number.isFinite(this.remainingMs());
     this.#wasPaused ||= isLeader && leaseClock.nowMs() - leaseClock.steadyMs >= leaseMs;
     leaseClock.tick();
@@ -119,31 +123,36 @@ export class WriterLease {
     const toPublishedIds = (ids: number[]): number[] => [...new Set([...placeholderIds, ...ids])].sort((a, b) => a - b);
     this.#holder.publish(
       toPublishedIds(this.#successors.ids),
-      toPublishedIds(this.#successors.missingAt(this.#time.nowMs())),
+      toPublishedIds(this.#successors.missingAt(this.#leaseClock.nowMs())),
     );
   }
 
   /** Acts as if a probe had arrived. Both sides of a handover know that the other side may replace them. */
   expectProbe(): void {
-    this.#probe ??= { mark: undefined, untilMs: this.#time.nowMs() + 3 * this.#timing.pollMs };
+    this.#probe ??= {
+      content: undefined,
+      untilMs: this.#leaseClock.nowMs() + expectedProbePolls * this.#timing.pollMs,
+    };
     this.#probers.add(unknownProber);
   }
 
-  /** Checks the object store for a probe, and responds with a heartbeat. */
+  /** Checks the object store for a probe. Renews the lease if there is none, and otherwise sends heartbeats. */
   async poll(): Promise<void> {
     const { takeoverMs, signalMs } = this.#timing;
-    const startMs = this.#time.nowMs();
-    const mark = await this.#archive.readSignal('standby');
-    if (mark !== undefined && mark !== this.#probe?.mark) {
-      this.#probe = { mark, untilMs: this.#time.nowMs() + takeoverMs };
-      this.#probers.add((this.#probers.size < maxProbers && senderIn(mark)) || unknownProber);
+    const startMs = this.#leaseClock.nowMs();
+    const content = await this.#archive.readSignal('standby');
+    if (content !== undefined && content !== this.#probe?.content) {
+      this.#probe = { content, untilMs: this.#leaseClock.nowMs() + takeoverMs };
+      const sender = this.#probers.size < maxProbers ? senderIn(content) : undefined;
+      this.#probers.add(sender || unknownProber);
       this.#assumedAtMs = Number.NEGATIVE_INFINITY;
     }
     // A promoted standby also deletes its probe, so only `regain` can renew an expired lease.
     if (this.#remainingAsLeaderMs <= 0) return this.#sendHeartbeat();
-    if (mark === undefined) this.#renewFrom(startMs);
-    if (this.#probe && (mark !== this.#probe.mark || startMs >= this.#probe.untilMs)) {
-      if (mark !== undefined) await this.#archive.storage.delete('standby');
+    if (content === undefined) this.#renewFrom(startMs);
+    // The probe has ended if its sender has deleted it or has stopped renewing it.
+    if (this.#probe && (content !== this.#probe.content || startMs >= this.#probe.untilMs)) {
+      if (content !== undefined) await this.#archive.storage.delete('standby');
       if (this.#remainingAsLeaderMs > 0) this.#forgetProbe();
     }
     if (this.#probe && startMs - this.#lastHeartbeatAtMs >= signalMs) await this.#sendHeartbeat();
@@ -155,7 +164,7 @@ export class WriterLease {
    * the record.
    */
   async regain(append: () => Promise<boolean>): Promise<boolean> {
-    const sentAtMs = this.#time.nowMs();
+    const sentAtMs = this.#leaseClock.nowMs();
     const isAdded = await this.withHeartbeats(append());
     if (isAdded) this.#renewFrom(sentAtMs);
     return isAdded;
@@ -173,15 +182,15 @@ export class WriterLease {
 
   /** Call this when Raft starts, with the possible successors that the previous process saved. */
   start(successors: readonly number[], hasReadBackup: boolean): void {
-    const nowMs = this.#time.nowMs();
-    this.#time.steadyMs = nowMs;
+    const nowMs = this.#leaseClock.nowMs();
+    this.#leaseClock.steadyMs = nowMs;
     this.#successors.markSilent(successors, nowMs);
     if (hasReadBackup && successors.length === 0) this.#renewFrom(nowMs);
   }
 
   /** The time that remains on the lease, assuming that this node is the leader. Never infinite. */
   get #remainingAsLeaderMs(): number {
-    return Math.max(0, Math.max(this.#provenAtMs, this.#assumedAtMs) + this.#timing.leaseMs - this.#time.nowMs());
+    return Math.max(0, Math.max(this.#provenAtMs, this.#assumedAtMs) + this.#timing.leaseMs - this.#leaseClock.nowMs());
   }
 
   get #mayHaveUnknownSuccessor(): boolean {
@@ -196,8 +205,10 @@ export class WriterLease {
   #observeAsLeader(): void {
     const followers = this.#holder.followers();
     for (const { address, isAccountedFor } of followers) if (isAccountedFor && address) this.#probers.delete(address);
-    this.#successors.updateAsLeader(followers, this.#time.nowMs(), this.#provenAtMs - this.#timing.probeDueMs);
-    const assumedAtMs = Math.min(this.#time.steadyMs, this.#successors.oldestContactAtMs);
+    // A member that went silent before this time would have probed by `#provenAtMs`, if it were still running.
+    const crashCutoffMs = this.#provenAtMs - this.#timing.probeDueMs;
+    this.#successors.updateAsLeader(followers, this.#leaseClock.nowMs(), crashCutoffMs);
+    const assumedAtMs = Math.min(this.#leaseClock.steadyMs, this.#successors.oldestContactAtMs);
     this.#assumedAtMs = this.#mayHaveUnknownSuccessor ? Number.NEGATIVE_INFINITY : assumedAtMs;
   }
 
@@ -208,16 +219,16 @@ export class WriterLease {
     this.#forgetProbe();
     this.#wasPaused = false;
     // Use steady time, because a node that resumes from a pause briefly assumes that its old leader is still there.
-    const { steadyMs } = this.#time;
+    const { steadyMs } = this.#leaseClock;
     this.#successors.updateAsFollower(report, steadyMs);
     if (report.missing.length === 0) this.#renewFrom(steadyMs);
   }
 
   /** Renews the lease from `atMs`, a time at which there was provably no successor. */
   #renewFrom(atMs: number): void {
-    assert(atMs <= this.#time.nowMs(), 'the writer lease cannot begin in the future');
+    assert(atMs <= this.#leaseClock.nowMs(), 'the writer lease cannot begin in the future');
     this.#provenAtMs = Math.max(this.#provenAtMs, atMs);
-    this.#time.steadyMs = Math.max(this.#time.steadyMs, atMs);
+    this.#leaseClock.steadyMs = Math.max(this.#leaseClock.steadyMs, atMs);
     this.#wasPaused = false;
   }
 
@@ -226,8 +237,9 @@ export class WriterLease {
     this.#probers.clear();
   }
 
+  /** Writes a heartbeat, which also renews the lease unless it has expired. */
   async #sendHeartbeat(): Promise<void> {
-    const sentAtMs = this.#time.nowMs();
+    const sentAtMs = this.#leaseClock.nowMs();
     await this.#archive.renewSignal('heartbeat');
     this.#lastHeartbeatAtMs = sentAtMs;
     // Count from the send time, because a standby may have read the heartbeat long before the response arrived here.

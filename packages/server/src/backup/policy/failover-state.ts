@@ -50,10 +50,10 @@ export interface Restart {
 }
 
 /** Returns the state after the first read of the backup. An empty node that uses discovery starts as a standby. */
-export function finishReading(state: FailoverState, usesDiscovery: boolean): FailoverState {
+export function finishReading(state: FailoverState, startsAsStandby: boolean): FailoverState {
   expectState(state, 'reading', 'standby');
   if (state.name === 'standby') return state;
-  return usesDiscovery ? { name: 'standby', verdict: undefined } : { name: 'starting' };
+  return startsAsStandby ? { name: 'standby', verdict: undefined } : { name: 'starting' };
 }
 
 export function joinWriter(state: FailoverState): FailoverState {

@@ -27,7 +27,8 @@ export class DiskCheck {
   }
 
   /**
-   * Reads the backup at startup. Rejects only if the key is unknown, or if a node with data could never use the backup.
+   * Reads the backup at startup. Rejects only if its encryption key is unknown, or if a node with data could never
+   * use the backup.
    */
   async readBackup(): Promise<void> {
     const { chain, localNode, clock, logger } = this.#context;
@@ -35,8 +36,9 @@ export class DiskCheck {
     if (dataDir !== '' && existsSync(join(dataDir, markerName))) this.#markerWrite = Promise.resolve();
     const timeoutError = (): Error => new BackupError('storage', `${chain.archive.url} is not responding`);
     try {
-      await inTime(clock, startupCheckTimeoutMs, chain.poll(false), timeoutError);
-      // The probe gets a longer timeout, because it writes one key three times and R2 allows one such write per second.
+      await inTime(clock, startupCheckTimeoutMs, chain.poll(/* checksNext */ false), timeoutError);
+      // `probe` tests conditional writes. It gets a longer timeout, because it writes one key three times, and
+      // Cloudflare R2 allows one such write per second.
       if (hasHistory) await inTime(clock, 2 * startupCheckTimeoutMs, chain.archive.probe(), timeoutError);
     } catch (error) {
       const { code, message } = error as BackupError;
@@ -50,16 +52,23 @@ export class DiskCheck {
 
   /**
    * On a sole voter, waits up to `startupCheckTimeoutMs` for the first upload, which compares the disk with the backup.
+   * Writes the marker file if the node has to start without a comparison.
    */
   async awaitComparison(isStandby: () => boolean): Promise<void> {
     const { group, localNode, chain, uploader, tasks, changes } = this.#context;
     const { dataDir } = localNode.openLog;
-    const isAlone = (): boolean => group.log.status().confState.voters.every((id) => id === group.log.id);
-    const isPending = (): boolean =>
+    const isSoleVoter = (): boolean => group.log.status().confState.voters.every((id) => id === group.log.id);
+    const isComparisonPending = (): boolean =>
       chain.head !== undefined && uploader.head?.term !== group.log.leaderTerm && tasks.errors.size === 0;
-    await changes.until(() => isStandby() || !isAlone() || !isPending() || tasks.signal.aborted, startupCheckTimeoutMs);
+    await changes.until(
+      () => isStandby() || !isSoleVoter() || !isComparisonPending() || tasks.signal.aborted,
+      startupCheckTimeoutMs,
+    );
     // In a cluster with several voters, the leader compares on behalf of all, if the object store is reachable.
-    if (dataDir === '' || isStandby() || uploader.head || (chain.head && !isAlone())) return;
+    const isLeftToLeader = chain.head !== undefined && !isSoleVoter();
+    const isCompared = uploader.head !== undefined;
+    const isInMemory = dataDir === '';
+    if (isInMemory || isStandby() || isCompared || isLeftToLeader) return;
     // Ignore errors, because a node must be able to start on a full disk.
     this.#markerWrite ??= replaceFile(nodeFileSystem, dataDir, markerName, new Uint8Array()).catch(() => {});
     await this.#markerWrite;

@@ -5,7 +5,7 @@ import { utf8 } from '@dcache/base';
 import { nodeFileSystem, replaceFile } from '@dcache/raft';
 import type { BackupContext } from '../backup-context.js';
 
-/** The file contains a single line: `CLUSTER ORIGIN SEQUENCE`. */
+/** The file contains a single line: `CLUSTER ORIGIN SEQUENCE`. The origin identifies the backup. */
 const fileName = 'backup-origin';
 
 type Context = Pick<BackupContext, 'chain' | 'localNode' | 'node'>;
@@ -24,6 +24,7 @@ export class OriginFile {
     this.#context = context;
   }
 
+  /** Sets `chain.ownRecord` from the file, if it is valid. An in-memory node (`dataDir` is '') has no file. */
   async load(): Promise<void> {
     const { chain, localNode } = this.#context;
     const { dataDir } = localNode.openLog;

@@ -51,6 +51,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
     cluster,
     clock,
     takeoverMs: timing.takeoverMs,
+    // Restores the records up to the latest. The claim calls this again whenever there may be new ones.
     follow: async () => {
       // Start over after the time was set back, because the state no longer matches any record.
       if (setsTimeBack) replay = createReplay(context);
@@ -84,7 +85,7 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   };
   const tryClaim = (): Promise<Head | undefined> =>
     verdict?.kind === 'vacant' ? claimAfter(archive, verdict.after, options) : claim(archive, options);
-  const claimRecord = await pruneIfFull(context, tryClaim).catch((error) => {
+  const claimRecord = await retryAfterPruningIfFull(context, tryClaim).catch((error) => {
     if (!(error instanceof BackupError)) throw error;
     throw new BackupError(error.code, `cannot start from the backup: ${error.message}`, { cause: error });
   });
@@ -103,9 +104,10 @@ export async function startFromBackup(context: Context, cluster: string, verdict
   }
   machine.continueAfter(claimRecord.position.revision);
   machine.buffer.restart(claimRecord.position);
+  // After a handover, the previous writer's nodes keep running as standbys, and will probe this cluster.
   if (hasWaitedForWriter && head.isReleased) lease.expectProbe();
-  if (hasWaitedForWriter || !head.isReleased || head.cluster.startsWith(rewindPrefix))
-    context.keyChange.expectStandby();
+  const mayHaveStandbys = hasWaitedForWriter || !head.isReleased || head.cluster.startsWith(rewindPrefix);
+  if (mayHaveStandbys) context.keyChange.expectStandby();
   reportRestore(context, head);
   return true;
 }
@@ -149,6 +151,7 @@ async function buildFirstRecord(
   const position = { ...firstPosition(machine), revision };
   const record = {
     cluster,
+    // The new cluster has not elected a leader yet.
     term: 0,
     takeoverMs: timing.takeoverMs,
     timeMs: Math.floor(clock.wallMs()),
@@ -173,8 +176,8 @@ async function setTimeBack({ chain, machine, clock, logger }: Context, head: Hea
   const nowMs = Math.floor(clock.wallMs());
   // If this clock predates the whole backup, it is probably wrong. In that case, keep the expiry times unchanged, or
   // the next instance would expire all keys.
-  const isPlausible = (await chain.archive.checkpoints()).some(({ timeMs }) => timeMs <= nowMs);
-  machine.setTimeBack(Math.min(nowMs, machine.stampMs), isPlausible);
+  const isClockPlausible = (await chain.archive.checkpoints()).some(({ timeMs }) => timeMs <= nowMs);
+  machine.setTimeBack(Math.min(nowMs, machine.stampMs), isClockPlausible);
   logger.warn(
     {},
     `the backup ends at ${formatTime(head.timeMs)}, but this machine's time is ${formatTime(nowMs)}, so one ` +
@@ -183,13 +186,17 @@ async function setTimeBack({ chain, machine, clock, logger }: Context, head: Hea
 }
 
 /** Runs a claim, and prunes and retries if the backup's volume is full. There may be no leader left to prune it. */
-async function pruneIfFull<Result>({ chain, settings, clock }: Context, run: () => Promise<Result>): Promise<Result> {
+async function retryAfterPruningIfFull<Result>(
+  { chain, settings, clock }: Context,
+  run: () => Promise<Result>,
+): Promise<Result> {
   try {
     return await run();
   } catch (error) {
     if (!chain.head || !isFull(error)) throw error;
     const retention = { retentionMs: settings.backupRetentionMs, nowMs: clock.wallMs(), uptimeMs: 0, isFull: true };
-    if ((await prune(chain.archive, chain.head, retention).catch(() => 0)) === 0) throw error;
+    const deletedCount = await prune(chain.archive, chain.head, retention).catch(() => 0);
+    if (deletedCount === 0) throw error;
     return run();
   }
 }

@@ -22,6 +22,7 @@ export class Chain {
   pollCount = 0;
   /** A record that this cluster is known to have written, persisted by `origin-file.ts`. */
   ownRecord: WrittenRecord | undefined;
+  /** The last cluster that `wasWrittenBy` found among a record's writers. */
   #knownWriter: string | undefined;
 
   constructor(archive: Archive) {
@@ -61,8 +62,8 @@ export class Chain {
    */
   async poll(checksNext: boolean): Promise<void> {
     const { archive, head } = this;
-    const next = checksNext && head !== undefined && archive.has(head.sequence + 1);
-    const [requester, hasNext] = await Promise.all([archive.handoverRequester(), next]);
+    const pendingHasNext = checksNext && head !== undefined ? archive.has(head.sequence + 1) : false;
+    const [requester, hasNext] = await Promise.all([archive.handoverRequester(), pendingHasNext]);
     if (!head || this.newerFormat || hasNext || requester !== this.requester) await this.read();
     this.requester = requester;
     this.pollCount++;
@@ -79,6 +80,7 @@ export class Chain {
     });
     this.newerFormat = undefined;
     if (cachedHead && (storedHead?.sequence ?? 0) <= cachedHead.sequence && storedHead?.hash !== cachedHead.hash) {
+      // The known head is gone. Either an unrelated cluster has started a new chain here, or the record was lost.
       const isNewChain = storedHead && ![cachedHead.cluster, ...cachedHead.predecessors].includes(storedHead.cluster);
       if (isNewChain) this.head = storedHead;
       else this.missingObject = 'its last record';

@@ -40,12 +40,14 @@ export class KeyChange {
   async checkDue({ keyId }: Head): Promise<boolean> {
     const { archive, clock, logger } = this.#context;
     if (keyId === archive.keys.encryptionKey?.id) return false;
+    // Nodes announce their keys by label. The first label is that of the key to switch to.
     const label = archive.keys.labels![0]!;
     // The result is undefined if no standby is probing, and null if the request failed.
     const standbyKeys = await archive.keyLabelsOf('standby').catch(() => null);
     if (standbyKeys === null) return false;
+    // The standby's probe lists its keys, so there is no need to wait for it any longer.
     if (standbyKeys) this.#standbyExpectedUntilMs = Number.NEGATIVE_INFINITY;
-    const nodeWithoutKey = standbyKeys?.includes(label) === false ? 'a standby' : this.#memberWithout(label);
+    const nodeWithoutKey = standbyKeys?.includes(label) === false ? 'a standby' : this.#describeMemberWithout(label);
     if (nodeWithoutKey && nodeWithoutKey !== this.#lastReportedNode)
       logger.warn(
         {},
@@ -59,7 +61,7 @@ export class KeyChange {
   /**
    * Finds a node without the key. This includes failed members, which may return, and nodes that may be about to join.
    */
-  #memberWithout(label: string): string | undefined {
+  #describeMemberWithout(label: string): string | undefined {
     const { group, localNode } = this.#context;
     const announcements = localNode.announcements();
     const alive = localNode.serf.members().filter(({ status }) => status === 'alive');

@@ -46,7 +46,7 @@ export interface UploadView {
 }
 
 export type UploadPlan =
-  /** The last record is not on the timeline of this leader. */
+  /** The last record is not on this leader's timeline: it does not describe a state that this leader's log produced. */
   | 'diverged'
   /** This follower does not have the entries that follow the last record. */
   | 'leave-to-leader'
@@ -55,16 +55,16 @@ export type UploadPlan =
   | 'append-snapshot';
 
 /** Decides what the next upload must contain, by comparing the last record with this node's buffered entries. */
-export function planUpload(view: UploadView, upload: UploadOptions): UploadPlan {
+export function planUpload(view: UploadView, options: UploadOptions): UploadPlan {
   const { role, head, entries } = view;
   const isBackupAhead = head !== undefined && entries === 'unknown' && !precedesBuffer(head, view);
   // A follower may lag, so only a leader can tell that a record is not on its timeline.
   if (role.kind === 'leader' && head && (isBackupAhead || isFromRival(head, role))) return 'diverged';
   if (isBackupAhead) return 'leave-to-leader';
   if (!head || entries === 'unknown')
-    return role.kind === 'leader' || upload.isFailover ? 'append-snapshot' : 'leave-to-leader';
+    return role.kind === 'leader' || options.isFailover ? 'append-snapshot' : 'leave-to-leader';
   if (view.isDamaged) return 'append-snapshot';
-  return needsRecord(head, view, upload) ? 'append-entries' : 'up-to-date';
+  return needsRecord(head, view, options) ? 'append-entries' : 'up-to-date';
 }
 
 /** Whether to upload a snapshot. `weight` measures the size of the records since the last snapshot. */
@@ -85,6 +85,7 @@ function isFromRival({ term, leader }: LastRecord, role: Extract<UploaderRole, {
   return term > role.term || (term === role.term && leader !== undefined && leader !== role.id);
 }
 
+/** Whether there is anything to record: new entries, a new term, a change of the release mark or of the hosts. */
 function needsRecord(head: LastRecord, view: UploadView, { isReleased = false, isForced }: UploadOptions): boolean {
   const { role } = view;
   if (isForced) return true;

@@ -69,6 +69,7 @@ export class Uploader {
   /** The term in which this leader last read or wrote `head`. In any other term, the head must be read again. */
   #headTerm: number | undefined;
   #needsCheckpointRetry = false;
+  /** Settles when the last queued upload has ended. Uploads run one at a time. */
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(chain: Chain, machine: BufferingMachine, node: UploadingNode, logger: Logger) {
@@ -87,8 +88,8 @@ export class Uploader {
   }
 
   /** Queues an upload, and resolves to whether it added a record. */
-  upload(upload: UploadOptions = {}): Promise<boolean> {
-    const run = this.#queue.then(() => this.#upload(upload));
+  upload(options: UploadOptions = {}): Promise<boolean> {
+    const run = this.#queue.then(() => this.#uploadUntilNoConflict(options));
     // Reread the head after an error, because the record may have been stored even though the request failed.
     this.#queue = run.catch(() => (this.#headTerm = undefined));
     return run;
@@ -115,26 +116,27 @@ export class Uploader {
     return added !== undefined;
   }
 
-  async #upload(upload: UploadOptions): Promise<boolean> {
+  async #uploadUntilNoConflict(options: UploadOptions): Promise<boolean> {
     for (;;) {
-      const result = await this.#attempt(upload);
+      const result = await this.#attempt(options);
       if (result !== 'conflict') return result === 'added';
       this.#headTerm = undefined;
     }
   }
 
   /** Makes one upload attempt. `conflict` means that another node added a record or that leadership changed. */
-  async #attempt(upload: UploadOptions): Promise<'added' | 'skipped' | 'conflict'> {
+  async #attempt(requestedOptions: UploadOptions): Promise<'added' | 'skipped' | 'conflict'> {
     const node = this.#node;
     const term = node.leaderTerm();
     const role = this.#roleIn(term);
-    const head = await this.#readHead(role, upload);
+    const head = await this.#readHeadAndCatchUp(role, requestedOptions);
+    let options = requestedOptions;
     // Changing the encryption key requires a checkpoint, which is a record with a full snapshot.
-    const mayRekey = head && role.kind === 'leader' && !upload.isReleased && !this.checkpoint;
+    const mayRekey = head && role.kind === 'leader' && !options.isReleased && !this.checkpoint;
     if (mayRekey && (await node.changesKey(head)))
-      upload = { ...upload, isForced: true, isCheckpoint: true, changesKey: true };
+      options = { ...options, isForced: true, isCheckpoint: true, changesKey: true };
     else if (mayRekey && (await this.#chain.archive.needsRekeying(head)))
-      upload = { ...upload, isForced: true, isCheckpoint: true };
+      options = { ...options, isForced: true, isCheckpoint: true };
     if (node.leaderTerm() !== term) return 'conflict';
     if (!this.#machine.isIntact) return 'skipped';
     const entries = head && this.#entriesAfter(head);
@@ -147,19 +149,20 @@ export class Uploader {
       revision: this.#machine.revision,
       isDamaged: this.#chain.missingObject !== undefined,
     } as const;
-    const plan = planUpload(uploadView, upload);
+    const plan = planUpload(uploadView, options);
     if (plan === 'diverged') {
       this.hasDiverged = true;
       throw this.#foreignError(head!);
     }
+    // The append methods below build on these two fields.
     this.head = head;
     this.#headTerm = term;
     if (plan === 'leave-to-leader') return 'skipped';
     node.onCompared(entries ? undefined : head);
     if (plan === 'up-to-date') return 'skipped';
     const isAdded = await (plan === 'append-entries'
-      ? this.#appendEntries(entries!, upload)
-      : this.#appendSnapshot(upload));
+      ? this.#appendEntries(entries!, options)
+      : this.#appendSnapshot(options));
     return isAdded ? 'added' : 'conflict';
   }
 
@@ -175,15 +178,17 @@ export class Uploader {
   }
 
   /** Returns the last record, after waiting until this node has applied enough of the log to compare with it. */
-  async #readHead(role: UploaderRole, { isCheckpoint }: UploadOptions): Promise<Head | undefined> {
+  async #readHeadAndCatchUp(role: UploaderRole, { isCheckpoint }: UploadOptions): Promise<Head | undefined> {
     const chain = this.#chain;
-    // A successor may have pruned the missing object.
-    if (role.kind === 'follower' || role.term !== this.#headTerm || chain.missingObject) await chain.read();
+    const isHeadCurrent = role.kind === 'leader' && role.term === this.#headTerm;
+    // Also reread if an object is missing, because a successor may have taken over and pruned it.
+    if (!isHeadCurrent || chain.missingObject) await chain.read();
     const { head } = chain;
     if (head && head.cluster !== this.#node.cluster()) throw this.#foreignError(head);
     // Catch up after the read, so that this node's log covers every record on its timeline.
-    const mayLag = role.kind === 'follower' ? isCheckpoint : head?.hash !== this.head?.hash || head?.term !== role.term;
-    if (mayLag) await this.#node.catchUp(role.kind === 'leader' ? role.term : undefined);
+    const mustCatchUp =
+      role.kind === 'follower' ? isCheckpoint : head?.hash !== this.head?.hash || head?.term !== role.term;
+    if (mustCatchUp) await this.#node.catchUp(role.kind === 'leader' ? role.term : undefined);
     return head;
   }
 
@@ -191,6 +196,7 @@ export class Uploader {
   #entriesAfter({ position: savedPosition }: Head): Uint8Array[] | undefined {
     const entries = this.#machine.buffer.borrowEntriesAfter(savedPosition);
     if (entries?.length !== 0) return entries;
+    // Without entries in between, the record must describe exactly the current state.
     const { hash, revision } = this.#machine.position;
     return hash === savedPosition.hash && revision === savedPosition.revision ? entries : undefined;
   }
@@ -228,10 +234,10 @@ export class Uploader {
     const { archive } = this.#chain;
     let failure: Error | undefined;
     try {
-      await archive.publishCheckpoint(
-        head,
-        await archive.upload(snapshotView.chunks(), head.timeMs, head).finally(() => snapshotView.close()),
-      );
+      const snapshot = await archive
+        .upload(snapshotView.chunks(), head.timeMs, head)
+        .finally(() => snapshotView.close());
+      await archive.publishCheckpoint(head, snapshot);
     } catch (error) {
       failure = error as Error;
     }
@@ -249,6 +255,7 @@ export class Uploader {
       : (gapReason ?? 'the backup location was empty');
     // Wait for any previous snapshot, because each open snapshot holds memory.
     await this.checkpoint;
+    // Rejects if the object store ignores conditional writes.
     await archive.probe();
     if (!this.#machine.isIntact) return false;
     const { position } = this.#machine;
@@ -273,6 +280,7 @@ export class Uploader {
     const addresses = this.#node.addresses(cluster);
     const writer = {
       cluster,
+      // A follower has no leader term.
       term: this.#headTerm ?? 0,
       leader: this.id,
       takeoverMs,
